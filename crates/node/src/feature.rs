@@ -1,7 +1,7 @@
 //! How a feature attaches to the core, which does not know its type.
 //!
 //! The core reports each [`Event`] to every [`Feature`], and the feature acts through a [`Handle`]. Its control commands and its
-//! `INFO` section find it by type, with [`Features::get`]. No data command causes an event: keys are followed through the keyspace's
+//! `INFO` section find it by type, with [`Features::get`]. A client's write causes no event: keys are followed through the keyspace's
 //! change feed.
 
 use std::any::Any;
@@ -16,7 +16,6 @@ use keyspace::{Key, Shard, Space};
 use persistence::StoredCatalog;
 use resp::args::Args;
 use resp::error::Error;
-use resp::reply::Reply;
 use value::Limits;
 use value::extension::AuxRecord;
 
@@ -41,6 +40,12 @@ pub enum Event<'a> {
     KeysMigrated { history: &'a str, offset: u64 },
     /// Ten times a second, on the control thread.
     Tick,
+    /// After each tick: the bytes that count against `maxmemory`, and that limit, which is 0 if there is none.
+    MemorySampled { counted: u64, limit: u64 },
+    /// The primary has sent a write without records about shadows. Reported only if there is a [`ShadowOwner`].
+    WriteWithoutShadows,
+    /// A client that is not a peer's link has published a message. Reported only if there is a [`ShadowOwner`].
+    Published { channel: &'a [u8], message: &'a [u8], is_sharded: bool },
     /// A pass of the thread for state files, which [`Handle::disk_thread`] requests.
     WriteFiles,
     /// The server has stopped, and its threads are to end. It can be repeated.
@@ -51,6 +56,11 @@ pub enum Event<'a> {
 pub trait Feature: Any + Send + Sync {
     /// Runs on the thread that has caused the event. It must not lock the keyspace.
     fn on_event(&self, server: &Handle<'_>, event: Event<'_>);
+
+    /// Why `/readyz` must fail, if it must.
+    fn unready(&self) -> Option<&'static str> {
+        None
+    }
 
     /// Its bytes that count against `maxmemory`. They are sampled on each tick.
     fn counted_memory(&self) -> usize {
@@ -68,24 +78,14 @@ pub trait ShadowOwner: Send + Sync {
     fn restore(&self, state: Option<&[u8]>);
     /// Applies a journal record.
     fn apply(&self, space: &mut Space<'_>, note: &Note<'_>, limits: &Limits);
-    /// The primary has sent a write that has no records about shadows.
-    fn note_plain_write(&self);
     /// A step of active expiry: adds the keys that may be deleted, and returns the next cursor.
     fn due_keys(&self, scan: DueScan<'_>, keys: &mut Vec<Box<[u8]>>) -> u64;
     /// Up to `most` fields of a hash that may be deleted, and the handler for their `HDEL`.
     fn due_fields(&self, space: &mut Space<'_>, key: &Key<'_>, most: usize) -> (Vec<Vec<u8>>, Handler);
-    /// The verdict on commands on data, and whether the server is ready.
-    fn serving(&self) -> (Verdict, bool);
+    /// Whether the data may be used: by this command, or in general.
+    fn verdict(&self, command: Option<&Row>) -> Verdict;
     /// The part of the keyspace's memory that [`Feature::counted_memory`] accounts for.
     fn tombstone_bytes(&self) -> u64;
-    /// Says on each tick whether memory is close to `maxmemory`.
-    fn set_memory_short(&self, is_short: bool);
-    /// A client has published a message.
-    fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool);
-    /// How many peers have the writes up to `stamp`, and how many peers there are.
-    fn acknowledged(&self, stamp: u64) -> (usize, usize);
-    /// Replies with the result of a comparison with the peers, unless it is still running.
-    fn answer_check(&self, id: u64, out: &mut Reply) -> bool;
 }
 
 /// The owner of the definitions of indexes, which snapshots carry and the core does not interpret. A `space` has the global lock.
@@ -98,8 +98,6 @@ pub trait CatalogOwner: Send + Sync {
     fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog);
     /// A command has flushed database 0.
     fn flush(&self, space: &mut Space<'_>, cluster: Option<&::cluster::View>);
-    /// Whether restored indexes are still being built.
-    fn is_rebuilding(&self) -> bool;
 }
 
 /// The features of a server. They are attached before it is shared.

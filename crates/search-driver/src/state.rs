@@ -154,8 +154,16 @@ impl Feature for Search {
             self.linker.start(&self.resources.platform, installed.contents());
             self.announcer.tick(server, &installed.catalog, &installed.stamp);
             // It notes the end of a rebuild.
-            self.is_rebuilding();
+            self.unready();
         }
+    }
+
+    fn unready(&self) -> Option<&'static str> {
+        let installed = self.installed.read();
+        if self.has_loaded.load(Relaxed) && installed.contents().all(|live| live.status().progress.is_none()) {
+            self.has_loaded.store(false, Relaxed);
+        }
+        self.has_loaded.load(Relaxed).then_some("indexes are being rebuilt")
     }
 
     fn counted_memory(&self) -> usize {
@@ -192,13 +200,5 @@ impl CatalogOwner for Search {
             0
         };
         self.install(space, Catalog { epoch, ..Catalog::default() }, false);
-    }
-
-    fn is_rebuilding(&self) -> bool {
-        let installed = self.installed.read();
-        if self.has_loaded.load(Relaxed) && installed.contents().all(|live| live.status().progress.is_none()) {
-            self.has_loaded.store(false, Relaxed);
-        }
-        self.has_loaded.load(Relaxed)
     }
 }

@@ -14,6 +14,7 @@ use node::replication::role::change_role;
 use node::run::{Executor, OwnTask, hooks};
 use node::server::{LogLevel, Server};
 use resp::error::{self, Error};
+use resp::reply::Reply;
 use roster::{Promotion, Reason, Standing};
 use session::{Flag, Message};
 
@@ -164,6 +165,17 @@ pub(crate) fn check_switch_off(server: &Server, in_exec: bool) -> Result<Option<
         _ => Ok(None),
     });
     verdict.unwrap_or(Ok(None))
+}
+
+/// Answers that command once the witnesses have recorded it.
+pub(crate) fn poll_switch_off(server: &Server, out: &mut Reply, timed_out: bool) -> Result<bool, Error> {
+    let is_off = server.durability.with(|state, at| state.is_switched_off(at.now)) == Some(true);
+    if is_off {
+        out.ok();
+    } else if timed_out {
+        return Err(error::replication::cannot_commit(Reason::NoMajority.text()));
+    }
+    Ok(is_off)
 }
 
 /// `CONFIG SET` is about to publish this configuration. The executor holds the global lock.

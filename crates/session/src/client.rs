@@ -61,17 +61,10 @@ pub enum Waiting {
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
-    /// SITE WAIT: until all peers have acknowledged the changes before a stamp.
-    Sites {
-        /// The stamp.
-        stamp: u64,
-        /// It is SITE CHECK instead, and the stamp names the comparison.
-        is_check: bool,
-        /// When to answer anyway.
-        deadline: Option<UnixMillis>,
-    },
-    /// `CONFIG SET durability async`: until the witnesses have recorded it.
-    Witnesses {
+    /// Until a condition that its command has supplied holds.
+    Condition {
+        /// The condition, in a type of the crate that runs commands.
+        poll: Box<dyn std::any::Any + Send>,
         /// When to give up.
         deadline: Option<UnixMillis>,
     },

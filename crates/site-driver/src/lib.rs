@@ -17,14 +17,10 @@ use node::handle::Handle;
 use platform::Platform;
 use resp::args::Args;
 use resp::error::Error;
-use resp::reply::Reply;
-use site::{Comparison, Serving, Site, Unmergeable};
+use site::{Serving, Site, Unmergeable};
 use value::Limits;
 
 pub use self::links::{Network, SiteLinks, key_count};
-
-/// How many of the slots that differ `SITE CHECK` names.
-const LISTED_SLOTS: usize = 100;
 
 struct SiteDriver(Arc<Site>);
 
@@ -57,8 +53,15 @@ impl Feature for SiteDriver {
                 self.0.set_unmergeable(found);
             }
             Event::SlotsDropped(slots) => self.0.forget_slots(slots),
+            Event::WriteWithoutShadows => self.0.note_plain_write(),
+            Event::Published { channel, message, is_sharded } => self.0.publish(channel, message, is_sharded),
+            Event::MemorySampled { counted, limit } => self.0.set_memory_short(limit > 0 && counted > limit / 5 * 4),
             _ => {}
         }
+    }
+
+    fn unready(&self) -> Option<&'static str> {
+        (!matches!(self.0.serving(), Serving::Open)).then(|| Reason::SiteRefilling.text())
     }
 
     fn counted_memory(&self) -> usize {
@@ -83,10 +86,6 @@ impl ShadowOwner for SiteDriver {
         self.0.apply_note(space, note, limits);
     }
 
-    fn note_plain_write(&self) {
-        self.0.note_plain_write();
-    }
-
     fn due_keys(&self, scan: DueScan<'_>, keys: &mut Vec<Box<[u8]>>) -> u64 {
         self.0.due(scan, keys)
     }
@@ -95,55 +94,20 @@ impl ShadowOwner for SiteDriver {
         (self.0.due_fields(space, key, most), site::expire_fields)
     }
 
-    fn serving(&self) -> (Verdict, bool) {
+    fn verdict(&self, command: Option<&Row>) -> Verdict {
+        // A refill ends only when merges have arrived and no slot is open.
+        let is_exempt = |row: &Row| {
+            matches!(row.fullname, "site|merge" | "site|round" | "migrate") || row.parent() == Some("cluster")
+        };
         match self.0.serving() {
-            Serving::Open => (Verdict::Open, true),
-            Serving::Unconfirmed => (Verdict::Open, false),
-            Serving::Waiting => (Verdict::Hold(Reason::SiteRefilling), false),
-            Serving::Refilling => (Verdict::Refuse(Reason::SiteRefilling), false),
+            Serving::Open | Serving::Unconfirmed => Verdict::Open,
+            _ if command.is_some_and(is_exempt) => Verdict::Open,
+            Serving::Waiting => Verdict::Hold(Reason::SiteRefilling),
+            Serving::Refilling => Verdict::Refuse(Reason::SiteRefilling),
         }
     }
 
     fn tombstone_bytes(&self) -> u64 {
         self.0.tombstone_bytes() as u64
     }
-
-    fn set_memory_short(&self, is_short: bool) {
-        self.0.set_memory_short(is_short);
-    }
-
-    fn publish(&self, channel: &[u8], message: &[u8], is_sharded: bool) {
-        self.0.publish(channel, message, is_sharded);
-    }
-
-    fn answer_check(&self, id: u64, out: &mut Reply) -> bool {
-        match self.0.comparisons(id) {
-            None => return false,
-            Some(Err(error)) => out.error(&error),
-            Some(Ok(all)) => {
-                out.array(all.len());
-                all.iter().for_each(|comparison| reply_with(comparison, out));
-            }
-        }
-        true
-    }
-
-    fn acknowledged(&self, stamp: u64) -> (usize, usize) {
-        self.0.acknowledged(stamp)
-    }
-}
-
-fn reply_with(it: &Comparison, out: &mut Reply) {
-    out.map(7);
-    ["peer", &it.peer, "status", it.status()].iter().for_each(|word| out.bulk(word.as_bytes()));
-    let different = it.different.len();
-    for (name, slots) in
-        [("equal", it.equal), ("changing", it.changing), ("different", different), ("unchecked", it.unchecked)]
-    {
-        out.bulk(name.as_bytes());
-        out.length(slots);
-    }
-    out.bulk(b"slots");
-    out.array(different.min(LISTED_SLOTS));
-    it.different.iter().take(LISTED_SLOTS).for_each(|slot| out.integer(slot.number().into()));
 }

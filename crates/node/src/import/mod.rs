@@ -208,10 +208,8 @@ impl<'a> Resolved<'a> {
 
     /// Starts the operation under its locks, for [`Resolved::run_part`].
     pub fn begin(&self, executor: &mut Executor<'_>) {
-        if let Some(owner) = &executor.server.features.shadows
-            && self.is_plain_write(executor.server)
-        {
-            owner.note_plain_write();
+        if executor.server.features.shadows.is_some() && self.is_plain_write(executor.server) {
+            executor.server.notify(crate::feature::Event::WriteWithoutShadows);
         }
         executor.begin(match self.source {
             Source::Primary => Purpose::Stream,

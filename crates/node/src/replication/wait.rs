@@ -1,9 +1,23 @@
-//! Clients that wait for replicas, disks, other sites or witnesses (WAIT, WAITAOF, SITE WAIT, CONFIG SET durability async).
+//! Clients that wait for replicas, disks or a condition: `WAIT`, `WAITAOF` and the commands that call [`until`].
 
-use resp::error;
+use keyspace::UnixMillis;
+use resp::error::{self, Error};
+use resp::reply::Reply;
 use session::{Client, Flag, Waiting};
 
 use crate::run::Executor;
+use crate::server::Server;
+
+type Poll = Box<dyn Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send>;
+
+/// A wait that ends when `poll` has replied and returns true, or fails. It is called after each `Clients::acknowledged`. Its last
+/// argument says that the time is over; if it has no reply even then, the client gets a null.
+pub fn until(
+    deadline: Option<UnixMillis>,
+    poll: impl Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send + 'static,
+) -> Waiting {
+    Waiting::Condition { poll: Box::new(Box::new(poll) as Poll), deadline }
+}
 
 /// Answers a client in WAIT or WAITAOF if it has what it wants, or if its time is over.
 pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
@@ -33,30 +47,16 @@ pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) ->
                 client.out.integer(there);
             }
         }
-        Waiting::Sites { stamp, is_check: true, .. } => {
-            if !server.features.shadows.as_ref().is_some_and(|owner| owner.answer_check(stamp, &mut client.out)) {
-                if !timed_out {
-                    return false;
+        Waiting::Condition { ref poll, .. } => {
+            let poll = poll.downcast_ref::<Poll>().expect("`until` has made it");
+            match poll(server, &mut client.out, timed_out) {
+                Ok(true) => {}
+                Ok(false) if timed_out => client.out.null_array(),
+                Ok(false) => return false,
+                Err(error) => {
+                    executor.note_error(error.code());
+                    client.out.error(&error);
                 }
-                client.out.null_array();
-            }
-        }
-        Waiting::Sites { stamp, .. } => {
-            let (reached, peers) = server.features.shadows.as_ref().map_or((0, 0), |owner| owner.acknowledged(stamp));
-            if reached < peers && !timed_out {
-                return false;
-            }
-            client.out.length(reached);
-        }
-        Waiting::Witnesses { .. } => {
-            if server.durability.with(|state, at| state.is_switched_off(at.now)) == Some(true) {
-                client.out.ok();
-            } else if timed_out {
-                let error = error::replication::cannot_commit(roster::Reason::NoMajority.text());
-                executor.note_error(error.code());
-                client.out.error(&error);
-            } else {
-                return false;
             }
         }
         Waiting::Replicated { wanted, offset, .. } => {

@@ -162,7 +162,7 @@ pub fn judge(
         return Refuse(error::common::OOM);
     }
     if let Some(owner) = &server.features.shadows
-        && let Some(admission) = judge_on_site(&**owner, server, client, row, &args)
+        && let Some(admission) = ask_shadow_owner(&**owner, server, client, row, &args)
     {
         return admission;
     }
@@ -243,21 +243,16 @@ fn is_round_of_link(client: &Client, row: &Row) -> bool {
 }
 
 #[inline(never)]
-fn judge_on_site(
+fn ask_shadow_owner(
     owner: &dyn ShadowOwner,
     server: &Server,
     client: &Client,
     row: &Row,
     args: &Args<'_>,
 ) -> Option<Admission> {
-    // A refill ends only when merges have arrived and no slot is open.
-    let is_exempt =
-        || matches!(row.fullname, "site|merge" | "site|round" | "migrate") || row.parent() == Some("cluster");
-    match owner.serving().0 {
-        Verdict::Hold(_) if is_on_data(server, client, row) && !is_exempt() => Some(Admission::Pause),
-        Verdict::Refuse(reason) if is_on_data(server, client, row) && !is_exempt() => {
-            Some(Admission::Refuse(error_for(reason)))
-        }
+    match owner.verdict(Some(row)) {
+        Verdict::Hold(_) if is_on_data(server, client, row) => Some(Admission::Pause),
+        Verdict::Refuse(reason) if is_on_data(server, client, row) => Some(Admission::Refuse(error_for(reason))),
         _ => owner.refusal(row, args).map(Admission::Refuse),
     }
 }

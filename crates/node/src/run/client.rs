@@ -287,9 +287,6 @@ impl Executor<'_> {
             return outcome;
         }
         self.perform(client, control, ready, meanwhile);
-        if client.task.is_some() {
-            return super::task::outcome(client);
-        }
         if let Some(taken) = self.op.interruption.take() {
             return (taken == Taken::Parked).then_some(Outcome::Parked);
         }

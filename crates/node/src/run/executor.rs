@@ -80,7 +80,7 @@ pub struct Operation {
     pub(super) skips_commit: bool,
     /// The request is a read on a primary that cannot commit, and its reply begins here or later.
     pub(super) needs_committed_data: Option<(usize, Reason)>,
-    /// A control command could not have its locks, and runs again: when it is woken, or at once.
+    /// A control command is unfinished, and runs again: when it is woken, or at once.
     pub(super) interruption: Option<Taken>,
     /// An import has met metadata of an active-active site, which this server is not.
     pub has_skipped_shadows: bool,

@@ -19,6 +19,7 @@
 //! | when it waits for a long script or for eviction | `conflicts.rs` |
 //! | what others get while an operation runs for long | `busy.rs` |
 //! | the commands that a control command carries, as one operation | `batch.rs` |
+//! | a control command that runs in steps | `task.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
 //! Whoever begins an operation says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
@@ -211,8 +212,7 @@ impl<'s> Executor<'s> {
                 let mark = client.out.mark();
                 start = task::began(client).unwrap_or(start);
                 let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
-                let is_unfinished = client.task.is_some() || self.op.interruption.is_some();
-                if is_unfinished || client.rerun.is_some() && self.scripts.begins_again {
+                if self.op.interruption.is_some() || client.rerun.is_some() && self.scripts.begins_again {
                     client.out.truncate(mark);
                     return false;
                 }

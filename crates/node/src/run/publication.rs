@@ -7,6 +7,7 @@ use pubsub::{Message, Subscriber};
 use session::{Client, Flag};
 
 use super::subscriptions::deliver_shard;
+use crate::feature::Event;
 use crate::run::Executor;
 use crate::run::hooks::{NodeHooks, publish};
 use crate::server::Server;
@@ -69,8 +70,9 @@ impl Publication<'_> {
             let (server, control) = (executor.server, executor.control());
             server.watched.hear(&*server.host, &control, server.sentinel_time(), &from.info, self.message);
         }
-        if let Some(owner) = executor.server.features.shadows.as_ref().filter(|_| from.peer_link.is_none()) {
-            owner.publish(self.channel, self.message, self.is_sharded);
+        if executor.server.features.shadows.is_some() && from.peer_link.is_none() {
+            let Publication { channel, message, is_sharded } = *self;
+            executor.server.notify(Event::Published { channel, message, is_sharded });
         }
         self.tell_cluster(executor, from);
     }

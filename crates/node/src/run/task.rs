@@ -29,7 +29,7 @@ use resp::reply::{Proto, Reply};
 use session::{Client, Mailbox, Message};
 
 use super::call::{Call, Done};
-use super::{Outcome, Purpose, admission, locks};
+use super::{Purpose, admission, locks};
 use crate::handlers::Bound;
 
 /// After so long, the other clients of the thread run before the next step.
@@ -172,8 +172,6 @@ struct Suspended {
     began: u64,
     /// The journal offset that its steps have revealed.
     reply_offset: u64,
-    /// `None` if it is to be dispatched again at once.
-    outcome: Option<Outcome>,
 }
 
 impl Drop for Suspended {
@@ -184,18 +182,9 @@ impl Drop for Suspended {
     }
 }
 
-fn suspended(client: &Client) -> Option<&Suspended> {
-    client.task.as_ref()?.downcast_ref()
-}
-
 /// When the client's suspended command began.
 pub(super) fn began(client: &Client) -> Option<u64> {
-    suspended(client).map(|it| it.began)
-}
-
-/// What has become of the client's suspended command.
-pub(super) fn outcome(client: &Client) -> Option<Outcome> {
-    suspended(client)?.outcome
+    client.task.as_ref()?.downcast_ref::<Suspended>().map(|it| it.began)
 }
 
 impl Call<'_, '_> {
@@ -209,7 +198,7 @@ impl Call<'_, '_> {
             None => {
                 let task = self.new_task();
                 let future = Box::pin(start(self, task.clone())?);
-                Box::new(Suspended { began: task.nanos(), task, future, reply_offset: 0, outcome: None })
+                Box::new(Suspended { began: task.nanos(), task, future, reply_offset: 0 })
             }
         };
         self.resume(state)
@@ -237,7 +226,7 @@ impl Call<'_, '_> {
         let task = state.task.clone();
         let slice_end = task.nanos() + SLICE_NANOS;
         self.executor.hold(state.reply_offset);
-        state.outcome = loop {
+        let interruption = loop {
             if self.executor.lease.global().is_none() {
                 self.executor.lease.drop_shards();
             }
@@ -263,22 +252,22 @@ impl Call<'_, '_> {
                         self.run_step(&task, step);
                         continue;
                     }
-                    Taken::Parked => Some(Outcome::Parked),
-                    Taken::Again => None,
+                    taken => taken,
                 }
             };
             *task.0.step.lock() = Some((lock, step));
             break outcome;
         };
         state.reply_offset = self.executor.op.reply_offset;
+        self.executor.op.interruption = Some(interruption);
         self.client.task = Some(state);
         Ok(())
     }
 
-    fn park(&mut self, millis: u64) -> Option<Outcome> {
+    fn park(&mut self, millis: u64) -> Taken {
         self.client.attempt.reset();
         self.client.retry_at = Some(UnixMillis(self.executor.server.engine.now().0 + millis as i64));
-        Some(Outcome::Parked)
+        Taken::Parked
     }
 
     fn take(&mut self, lock: &Lock) -> Taken {

@@ -12,6 +12,7 @@ use command::registry::Mode;
 use journal::Backlog;
 use keyspace::Account;
 
+use crate::feature::Event;
 use crate::server::{LogLevel, Server};
 
 /// The reserve stands for the buffers and statistics that a server allocates on first use and keeps. With it, `used_memory` of a
@@ -67,10 +68,8 @@ pub fn sample(server: &Server) {
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
     server.pressure.set_sampled(backlog + (functions + features) as u64);
-    if let Some(owner) = &server.features.shadows {
-        let limit = server.control.load().config.memory.maxmemory;
-        owner.set_memory_short(limit > 0 && counted(server) > limit / 5 * 4);
-    }
+    let limit = server.control.load().config.memory.maxmemory;
+    server.notify(Event::MemorySampled { counted: counted(server), limit });
 }
 
 /// Logs if `maxmemory` does not protect the server from its cgroup's limit, once for each pair of the two.

@@ -52,7 +52,7 @@ impl Server {
     /// What the authority does with a write now.
     pub fn verdict(&self, control: &Control) -> Verdict {
         match (control.authority.verdict(self.lease_has_expired(control)), &self.features.shadows) {
-            (Verdict::Open, Some(owner)) => owner.serving().0,
+            (Verdict::Open, Some(owner)) => owner.verdict(None),
             (verdict, _) => verdict,
         }
     }
@@ -69,12 +69,7 @@ impl Server {
         }
         match control.role {
             _ if self.is_over() => Unready("shutting down"),
-            _ if self.features.catalog.as_ref().is_some_and(|owner| owner.is_rebuilding()) => {
-                Unready("indexes are being rebuilt")
-            }
-            _ if self.features.shadows.as_ref().is_some_and(|owner| !owner.serving().1) => {
-                Unready(Reason::SiteRefilling.text())
-            }
+            _ if let Some(reason) = self.features.iter().find_map(|feature| feature.unready()) => Unready(reason),
             Role::Replica { online: false, .. } => {
                 Unready("the link to the primary is down, or a full sync is in progress")
             }

@@ -561,8 +561,7 @@ impl<'s> Worker<'s> {
             Waiting::Keys(..) => waiting::end_wait(&mut self.executor, client, who, None),
             Waiting::Replicas { .. }
             | Waiting::Durable { .. }
-            | Waiting::Sites { .. }
-            | Waiting::Witnesses { .. }
+            | Waiting::Condition { .. }
             | Waiting::Replicated { .. } => crate::replication::wait::is_over(&self.executor, client, true),
             Waiting::Reader(_) => {
                 // It cannot read what is held, so it has not shown that it ignores its replies.

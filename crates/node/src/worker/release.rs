@@ -62,11 +62,7 @@ impl Held {
 pub(super) fn awaits_acks(client: &Client) -> bool {
     matches!(
         client.waiting,
-        Waiting::Replicas { .. }
-            | Waiting::Durable { .. }
-            | Waiting::Sites { .. }
-            | Waiting::Witnesses { .. }
-            | Waiting::Replicated { .. }
+        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. }
     )
 }
 

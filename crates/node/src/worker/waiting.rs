@@ -18,8 +18,7 @@ pub fn deadline(client: &Client) -> Option<UnixMillis> {
         Waiting::Keys(entry) => entry.deadline,
         Waiting::Replicas { deadline, .. }
         | Waiting::Durable { deadline, .. }
-        | Waiting::Sites { deadline, .. }
-        | Waiting::Witnesses { deadline }
+        | Waiting::Condition { deadline, .. }
         | Waiting::Replicated { deadline, .. } => *deadline,
         Waiting::Reader(until) => Some(*until),
         Waiting::Parked(_) => client.retry_at,
@@ -52,23 +51,21 @@ pub fn unblocked(executor: &mut Executor<'_>, client: &mut Client, error: Option
             executor.pending.tombstones.push(entry);
             true
         }
-        Waiting::Replicas { .. }
-        | Waiting::Durable { .. }
-        | Waiting::Sites { .. }
-        | Waiting::Witnesses { .. }
-        | Waiting::Replicated { .. } => match error {
-            None => crate::replication::wait::is_over(executor, client, true),
-            Some(error) => {
-                client.waiting = Waiting::No;
-                client.info.set(Flag::Blocked, false);
-                note_rejected(executor, client);
-                executor.note_error(error.code());
-                let start = client.out.len();
-                client.out.error(&error);
-                client.finish_reply(start);
-                true
+        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. } => {
+            match error {
+                None => crate::replication::wait::is_over(executor, client, true),
+                Some(error) => {
+                    client.waiting = Waiting::No;
+                    client.info.set(Flag::Blocked, false);
+                    note_rejected(executor, client);
+                    executor.note_error(error.code());
+                    let start = client.out.len();
+                    client.out.error(&error);
+                    client.finish_reply(start);
+                    true
+                }
             }
-        },
+        }
         _ => false,
     }
 }

@@ -14,7 +14,7 @@ use node::persistence::{config_file, moves, saving};
 use node::run::Executor;
 use node::server::LogLevel;
 use resp::error;
-use session::{Flag, Waiting};
+use session::Flag;
 
 use super::{Call, ControlBinding, Done, free, global};
 
@@ -105,7 +105,8 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     server.recheck();
     match wait_ms {
         Some(ms) => {
-            call.client.waiting = Waiting::Witnesses { deadline: Some(UnixMillis(server.engine.now().0 + ms)) };
+            let deadline = Some(UnixMillis(server.engine.now().0 + ms));
+            call.client.waiting = node::replication::wait::until(deadline, crate::takeover::poll_switch_off);
             call.client.info.set(Flag::Blocked, true);
         }
         None => call.client.out.ok(),

@@ -1,16 +1,18 @@
 //! SITE: active-active replication. `SITE MERGE` is a data command, which crate `site` has.
 
-use ::site::{Inbound, Round, Site};
+use std::sync::Arc;
+
+use ::site::{Comparison, Inbound, Round, Site};
 use engine::operation::Call as OperationCall;
 use keyspace::DbIndex;
 use node::handlers::Bound;
-use node::replication::wait::is_over;
+use node::replication::wait::{is_over, until};
 use node::run::admission::asked;
 use node::run::denials;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
-use session::{Flag, Waiting};
+use session::Flag;
 use site_driver::key_count;
 
 use super::{Call, ControlBinding, Done, free, global};
@@ -26,14 +28,16 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("site|wait", wait),
 ];
 
+/// How many of the slots that differ `SITE CHECK` names.
+const LISTED_SLOTS: usize = 100;
 /// Keys that `SITE FLUSH` deletes in one journaled transaction.
 const FLUSH_BATCH: usize = 256;
 
-fn site<'s>(call: &Call<'_, 's>) -> Result<&'s Site, Error> {
-    site_driver::site(&call.executor.server.features).map(|site| &**site).ok_or(error::site::NOT_A_SITE)
+fn site<'s>(call: &Call<'_, 's>) -> Result<&'s Arc<Site>, Error> {
+    site_driver::site(&call.executor.server.features).ok_or(error::site::NOT_A_SITE)
 }
 
-fn primary<'s>(call: &mut Call<'_, 's>) -> Result<&'s Site, Error> {
+fn primary<'s>(call: &mut Call<'_, 's>) -> Result<&'s Arc<Site>, Error> {
     let site = site(call)?;
     if call.executor.control().is_replica() { Err(error::site::ON_REPLICA) } else { Ok(site) }
 }
@@ -76,10 +80,31 @@ fn check(call: &mut Call<'_, '_>) -> Done {
     if call.args.len() > 3 {
         return Err(error::common::wrong_arity(call.row.fullname));
     }
-    let stamp = primary(call)?.begin_check(call.args.get(2))?;
-    call.client.waiting = Waiting::Sites { stamp, is_check: true, deadline: None };
+    let site = primary(call)?.clone();
+    let id = site.begin_check(call.args.get(2))?;
+    call.client.waiting = until(None, move |_, out, _| {
+        let Some(all) = site.comparisons(id).transpose()? else { return Ok(false) };
+        out.array(all.len());
+        all.iter().for_each(|comparison| reply_with(comparison, out));
+        Ok(true)
+    });
     is_over(call.executor, call.client, false);
     Ok(())
+}
+
+fn reply_with(it: &Comparison, out: &mut Reply) {
+    out.map(7);
+    ["peer", &it.peer, "status", it.status()].iter().for_each(|word| out.bulk(word.as_bytes()));
+    let different = it.different.len();
+    for (name, slots) in
+        [("equal", it.equal), ("changing", it.changing), ("different", different), ("unchecked", it.unchecked)]
+    {
+        out.bulk(name.as_bytes());
+        out.length(slots);
+    }
+    out.bulk(b"slots");
+    out.array(different.min(LISTED_SLOTS));
+    it.different.iter().take(LISTED_SLOTS).for_each(|slot| out.integer(slot.number().into()));
 }
 
 /// `SITE FLUSH` is no way around an ACL that denies `FLUSHALL`.
@@ -99,7 +124,15 @@ fn resync(call: &mut Call<'_, '_>) -> Done {
 
 fn wait(call: &mut Call<'_, '_>) -> Done {
     let (site, deadline) = (primary(call)?, super::replication::deadline(call, 2)?);
-    call.client.waiting = Waiting::Sites { stamp: site.request_beat(), is_check: false, deadline };
+    let (site, stamp) = (site.clone(), site.request_beat());
+    call.client.waiting = until(deadline, move |_, out, timed_out| {
+        let (reached, peers) = site.acknowledged(stamp);
+        let is_done = reached >= peers || timed_out;
+        if is_done {
+            out.length(reached);
+        }
+        Ok(is_done)
+    });
     is_over(call.executor, call.client, call.executor.in_exec());
     Ok(())
 }
