@@ -130,6 +130,8 @@ pub(super) fn resolve(
             Step::Frame(id)
         }
         (Bound::Data(..), _) | (_, Source::Primary) => Step::Run(id),
+        // The definitions of indexes.
+        (_, Source::File) if writes && matches!(row.group, command::Group::Family(_)) => Step::Run(id),
         // Older servers logged scripts themselves.
         (_, Source::File) if row.is(Traits::RUNS_SCRIPT) => Step::Run(id),
         _ if row.is(Traits::RUNS_SCRIPT) => Step::Unknown(error::persistence::cannot_replay(row.fullname)),

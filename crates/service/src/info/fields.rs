@@ -291,7 +291,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
     ("search", &[
         ("search_number_of_indexes search_indexing", "Search indexes, and how many of them are being built."),
         ("search_used_memory_indexes", "Their bytes on this server, which `mem_keyspace` includes."),
-        ("search_open_cursors", "Cursors of `FT.AGGREGATE`."),
+        ("search_open_cursors", "Open cursors of aggregations."),
         ("search_index_<name>", "Documents and bytes on this server, writes that could not be indexed, vectors that wait for the HNSW graph, and the progress of the build from 0 to 1. In the name, `:`, `%`, spaces and bytes that are not printable ASCII are percent-encoded."),
     ]),
     ("keyspace", &[

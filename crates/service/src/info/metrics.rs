@@ -192,7 +192,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("search_number_of_indexes", "search_number_of_indexes", Gauge, Same, "Search indexes."),
     ("search_indexing", "search_indexing", Gauge, Same, "Search indexes that are being built."),
     ("search_used_memory_indexes", "search_used_memory_indexes_bytes", Gauge, Same, "Memory of all search indexes."),
-    ("search_open_cursors", "search_open_cursors", Gauge, Same, "Open cursors of FT.AGGREGATE."),
+    ("search_open_cursors", "search_open_cursors", Gauge, Same, "Open cursors of aggregations."),
     ("sentinel_masters", "sentinel_masters", Gauge, Same, "Primaries that this Sentinel monitors."),
     ("sentinel_tilt", "sentinel_tilt", Gauge, Same, "Whether this Sentinel is in TILT mode."),
     ("site_unsettled", "site_unsettled", Gauge, Same, "Changes that an active-active site keeps for sending again."),

@@ -69,7 +69,7 @@ impl Model {
         let [key, other] =
             [(); 2].map(|()| format!("{}:{{{slot}}}{}", if self.below(8) == 0 { "x" } else { "d" }, self.below(10)));
         match self.below(20) {
-            0..4 => format!("HSET {key} text '{a} {b}' tag {c} n {n} v {}", &format!("{a}{b}")[..4]),
+            0..4 => format!("HSET {key} text '{a} {b}' tag {c} n {n} v {}A", &a[..3]),
             4..8 => format!(r#"DEL {key}; JSON.SET {key} $ '{{"text":"{a} {b}","tag":"{c}","n":{n}}}'"#),
             8 => format!("HINCRBY {key} n 1; JSON.NUMINCRBY {key} $.n 1"),
             9 => format!("HDEL {key} tag; JSON.DEL {key} $.text"),
