@@ -201,7 +201,7 @@ pub struct Client {
     pub soft_limit_since: Option<UnixMillis>,
     /// Names of fields that it has said once for many hashes (HIMPORT), if it has.
     pub fieldsets: Option<Box<Fieldsets>>,
-    /// The state of the link, if this is a node of another active-active site. Limits on its input do not apply.
+    /// The state of the link, if this is a node of another active-active site.
     pub peer_link: Option<Box<dyn std::any::Any + Send>>,
 }
 

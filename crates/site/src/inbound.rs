@@ -78,6 +78,8 @@ impl Inbound {
                 Some(Refusal::Ask(_) | Refusal::Moved(_) | Refusal::TryAgain) => {
                     redirected.push((at, error.to_string()))
                 }
+                // The sender would repeat the messages that have been published.
+                _ if error == PATCH_MISSED => return Err(OUT_OF_SEQUENCE),
                 _ => return Err(error),
             }
         }

@@ -154,6 +154,8 @@ impl Ledger {
         self.refill.activate(self.stable());
         self.reset(&layout.roles.map(|role| role != Role::Stable));
         (self.writer, self.primaries, self.unassigned) = (writer, layout.primaries, layout.unassigned);
+        // From now on, a peer whose vector names this writer has seen our data.
+        self.note_quiescence(Stamp::NEVER.next());
         self.must_journal = true;
         self.terms.push(Dot { born: self.terms.last().map_or(Stamp::NEVER, |term| term.born), writer });
         self.terms.drain(..self.terms.len().saturating_sub(TERMS));

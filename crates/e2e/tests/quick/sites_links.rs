@@ -1,5 +1,8 @@
 //! The links between active-active sites: logins, TLS, addresses, and what operators see of them.
 
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
 use e2e::{Program, Server, dataset, ports, wait};
 
 use crate::support::sites::{Sites, words};
@@ -81,6 +84,44 @@ fn a_server_with_data_becomes_a_site_and_its_link_follows_a_promotion() {
     assert_eq!([&eu, &replica].map(|server| words(server, "SITE WAIT 0")), ["1", "1"]);
     dataset::assert_equal(&eu, &replica);
     assert_eq!(["GET n", "LRANGE l 0 -1"].map(|line| words(&eu, line)), ["8", "a b"]);
+}
+
+/// Leads to a server, but rejects the first request of each connection as an earlier release rejects the protocol in `SITE HELLO`.
+fn as_earlier_release(port: u16) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let own_port = listener.local_addr().unwrap().port();
+    let relay = move |mut near: TcpStream| {
+        let mut hello = Vec::new();
+        while !hello.ends_with(b"$1\r\n2\r\n") {
+            let mut byte = [0];
+            near.read_exact(&mut byte)?;
+            hello.extend(byte);
+        }
+        near.write_all(b"-ERR wrong number of arguments for 'site|hello' command\r\n")?;
+        let far = TcpStream::connect(("127.0.0.1", port))?;
+        for (mut from, mut to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
+            std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+        }
+        std::io::Result::Ok(())
+    };
+    std::thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(|near| drop(relay(near))));
+    own_port
+}
+
+#[test]
+fn a_peer_of_protocol_1_gets_single_merges_and_is_named_in_refusals() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    set_peers(eu, "s1", &[as_earlier_release(us.port())]);
+    wait::until("protocol 1", || eu.info("site_peer_s1").contains("protocol=1"));
+    for line in ["XADD s * f v", "HSETEX h EX 900 FIELDS 1 f v"] {
+        assert!(eu.run(line).to_string().ends_with("until site 's1' is upgraded"), "{line}");
+    }
+    eu.run("RPUSH l a");
+    sites.sync();
+    assert!(words(us, "INFO commandstats").contains("site|merge"));
+    sites.heal();
+    assert!(!eu.run("XADD s * f v").is_error());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use engine::lease::Taken;
 use engine::operation::Call as OperationCall;
 use keyspace::{DbIndex, Space};
 use resp::args::{Args, OwnedArgs};
-use resp::error::{self, Error};
+use resp::error::Error;
 use structures::number;
 
 use super::admission::{Admission, Circumstances, judge};
@@ -132,7 +132,7 @@ impl Call<'_, '_> {
                 operation.space.select(db);
                 _ = operation
                     .call(&OperationCall { row, handler, args, env: &control.env_no_block }, &mut self.client.out);
-                failures.extend(self.client.out.error_at(start).map(|_| (at, error::site::MALFORMED)));
+                failures.extend(self.client.out.error_at(start).map(|text| (at, Error::foreign(text))));
                 self.client.out.truncate(mark);
             }
         });

@@ -37,8 +37,12 @@ impl Executor<'_> {
         }
     }
 
-    /// A data command has run under the global lock in `db`. A flush of database 0 drops the indexes.
+    /// A data command has run under the global lock in `db`. A flush of database 0 drops the indexes, unless an active-active
+    /// site has turned it into deletions.
     pub(super) fn flush_catalog(&mut self, control: &Control, row: &Row, db: DbIndex) {
+        if self.server.features.shadows.is_some() && !self.obeys() {
+            return;
+        }
         if let (Some(owner), ("flushall", _) | ("flushdb", 0)) = (&self.server.features.catalog, (row.fullname, db.0)) {
             owner.flush(&mut self.lease.space(DbIndex(0)), control.cluster.as_deref());
         }

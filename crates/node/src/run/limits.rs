@@ -185,9 +185,7 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
     let queued = client.multi.as_ref().map_or(0, |multi| multi.bytes);
     let used = (client.input.len() + queued) as u64;
     // A slot migration sends a value of a module as one command, whatever its size.
-    if (used <= control.config.clients.client_query_buffer_limit
-        || client.info.is(Flag::SlotImport)
-        || client.peer_link.is_some())
+    if (used <= control.config.clients.client_query_buffer_limit || client.info.is(Flag::SlotImport))
         && (client.authenticated || used <= UNAUTHENTICATED_INPUT)
     {
         return;

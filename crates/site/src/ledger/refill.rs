@@ -111,8 +111,9 @@ impl Ledger {
     pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, u64), now_ms: u64) {
         // If no peer has data, the refill ends with what they all have sent.
         let has_heard_all = self.contacts().all(|contacts| contacts.any(|it| it.heard_ms != 0));
+        let has_heard = self.heard_ms(peer).any(|at| at != 0);
         let (refill, (my_keys, their_keys)) = (&mut self.refill, keys);
-        let has_just_started = refill.started_ms.is_some_and(|since| now_ms < since + STARTED_MS);
+        let has_just_started = !has_heard && refill.started_ms.is_some_and(|since| now_ms < since + STARTED_MS);
         let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
         let lacks = both.zip(&refill.doubtful, |(mine, theirs), is_doubtful| {
             let is_stale = mine.heard.born != Stamp::NEVER && mine.heard.born < theirs.settled;
