@@ -6,7 +6,8 @@ fn does_its_main_jobs(framework: &str) {
     let mut command = require::virtual_environment("frameworks");
     let server = Server::start(&[]);
     command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/slow/clients/frameworks"));
-    command.arg(format!("{framework}_app.py")).env("REDIS_URL", format!("redis://{}", server.address()));
+    let url = format!("redis://{}", server.address());
+    command.arg(format!("{framework}_app.py")).env("REDIS_URL", &url).env("REDIS_OM_URL", &url);
     let output = Output::of(command);
     assert!(output.status.success(), "{}{}", output.stdout, output.stderr);
 }

@@ -4,19 +4,9 @@ import datetime
 import struct
 from typing import Any
 
-from common import DIMENSIONS, URL, embed, expect
-from redis_om import (
-    EmbeddedJsonModel,
-    Field,
-    HashModel,
-    JsonModel,
-    KNNExpression,
-    Migrator,
-    VectorFieldOptions,
-    get_redis_connection,
-)
+from common import DIMENSIONS, embed, expect
+from redis_om import EmbeddedJsonModel, Field, HashModel, JsonModel, KNNExpression, Migrator, VectorFieldOptions
 
-REDIS = get_redis_connection(url=URL)
 VECTOR = VectorFieldOptions.flat(VectorFieldOptions.TYPE.FLOAT32, DIMENSIONS, VectorFieldOptions.DISTANCE_METRIC.COSINE)
 
 
@@ -24,9 +14,6 @@ class Account(HashModel, index=True):
     email: str = Field(index=True)
     number: int = Field(index=True, sortable=True)
     opened: datetime.date = Field(index=True)
-
-    class Meta:
-        database = REDIS
 
 
 class Origin(EmbeddedJsonModel):
@@ -41,9 +28,6 @@ class Product(JsonModel, index=True):
     origin: Origin
     embedding: list[float] = Field(vector_options=VECTOR)
     distance: float | None = Field(None, index=False)
-
-    class Meta:
-        database = REDIS
 
 
 def numbers(query: Any) -> list[int]:
@@ -74,7 +58,7 @@ def documents() -> None:
     expect([it.number for it in Product.find(knn=nearest).all()], [1, 0])
 
 
-Migrator(conn=REDIS).run()
+Migrator().run()
 hashes()
-Migrator(conn=REDIS).run()
+Migrator().run()
 documents()
