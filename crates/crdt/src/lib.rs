@@ -21,27 +21,31 @@
 //! | Stamps, writers | `stamp.rs` |
 //! | Writes; increments | `register.rs`; `counter.rs` |
 //! | Values; types and deadlines | `cell.rs`; `head.rs` |
+//! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
-//! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs` |
+//! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
 //!
 //! The crate knows no keyspace, clock or connection.
 
 #![forbid(unsafe_code)]
 
+mod attributes;
 mod cell;
 pub mod codec;
 mod counter;
 mod delta;
 mod head;
+pub mod patch;
 pub mod position;
 mod register;
 mod stamp;
 mod stored;
+pub mod stream;
 
 pub use cell::{Cell, score_bytes, score_of};
 pub use codec::Malformed;
 pub use counter::Amount;
-pub use delta::{Delta, DeltaWriter};
+pub use delta::{Delta, DeltaWriter, Header};
 pub use head::{Head, Kind, Root};
-pub use stamp::{Dot, Stamp, Writer};
+pub use stamp::{Cancelled, Dot, Stamp, Writer};
 pub use stored::Stored;

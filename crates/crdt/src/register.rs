@@ -5,7 +5,7 @@
 use smallvec::SmallVec;
 
 use crate::codec::{Codec, Malformed, require};
-use crate::{Dot, Stamp, Writer};
+use crate::{Cancelled, Dot, Writer};
 
 /// What can be written.
 pub(crate) trait Content: Clone + Ord {
@@ -70,18 +70,29 @@ impl<C: Content> Register<C> {
         self.0.iter_mut().filter(|write| condition(write)).for_each(Write::cancel);
     }
 
-    /// Cancels the writes before `horizon` whose writers `known` does not have.
-    pub fn cancel_unknown(&mut self, known: &Self, horizon: Stamp) {
-        self.cancel_if(|write| write.dot.born < horizon && known.find(write.dot.writer).is_err());
+    /// Cancels the writes that were `seen`, and that `known` lacks.
+    pub fn cancel_unknown(&mut self, known: &Self, seen: &dyn Fn(Dot) -> bool) {
+        self.cancel_if(|write| !write.is_cancelled && !known.knows(write.dot) && seen(write.dot));
+    }
+
+    /// Whether it has this write, or one that has replaced it.
+    pub fn knows(&self, dot: Dot) -> bool {
+        self.find(dot.writer).is_ok_and(|at| self.0[at].dot >= dot)
+    }
+
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.0.iter().filter(|write| write.is_cancelled).map(|write| Cancelled::Write(write.dot))
     }
 
     pub fn merge(&mut self, other: &Self) {
-        for write in &other.0 {
-            match self.find(write.dot.writer) {
-                Ok(at) if *write > self.0[at] => self.0[at] = write.clone(),
-                Ok(_) => {}
-                Err(at) => self.0.insert(at, write.clone()),
-            }
+        other.0.iter().for_each(|write| self.merge_write(write));
+    }
+
+    pub fn merge_write(&mut self, write: &Write<C>) {
+        match self.find(write.dot.writer) {
+            Ok(at) if *write > self.0[at] => self.0[at] = write.clone(),
+            Ok(_) => {}
+            Err(at) => self.0.insert(at, write.clone()),
         }
     }
 

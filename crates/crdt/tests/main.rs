@@ -1,6 +1,10 @@
 //! Property tests of the conflict rules.
 
+mod fields;
 mod history;
 mod laws;
 mod oracle;
+mod outages;
+mod patches;
 mod positions;
+mod streams;

@@ -61,15 +61,10 @@ pub enum Waiting {
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
-    /// SITE WAIT: until all peers have acknowledged the changes before a stamp.
-    Sites {
-        /// The stamp.
-        stamp: u64,
-        /// When to answer anyway.
-        deadline: Option<UnixMillis>,
-    },
-    /// `CONFIG SET durability async`: until the witnesses have recorded it.
-    Witnesses {
+    /// Until a condition that its command has supplied holds.
+    Condition {
+        /// The condition, in a type of the crate that runs commands.
+        poll: Box<dyn std::any::Any + Send>,
         /// When to give up.
         deadline: Option<UnixMillis>,
     },
@@ -206,6 +201,8 @@ pub struct Client {
     pub soft_limit_since: Option<UnixMillis>,
     /// Names of fields that it has said once for many hashes (HIMPORT), if it has.
     pub fieldsets: Option<Box<Fieldsets>>,
+    /// The state of the link, if this is a node of another active-active site. Limits on its input do not apply.
+    pub peer_link: Option<Box<dyn std::any::Any + Send>>,
 }
 
 /// One delay for a lagging replica. It is shared by all input that has arrived when a delayed write passes.
@@ -274,6 +271,7 @@ impl Client {
             write_offset: 0,
             soft_limit_since: None,
             fieldsets: None,
+            peer_link: None,
         }
     }
 

@@ -6,19 +6,21 @@ mod settings;
 
 use std::sync::Arc;
 
+use authority::{Reason, Verdict};
+use command::context::Handler;
 use command::row::Row;
-use keyspace::shadow::Note;
-use keyspace::{Space, UnixMillis};
+use keyspace::shadow::{DueScan, Note};
+use keyspace::{Key, Space};
 use node::control::Control;
-use node::feature::{Event, ExpiryClock, Feature, Features, ShadowOwner};
+use node::feature::{Event, Feature, Features, ShadowOwner};
 use node::handle::Handle;
 use platform::Platform;
 use resp::args::Args;
 use resp::error::Error;
-use site::{Site, Unmergeable};
+use site::{Serving, Site, Unmergeable};
 use value::Limits;
 
-pub use self::links::{Network, SiteLinks};
+pub use self::links::{Network, SiteLinks, key_count};
 
 struct SiteDriver(Arc<Site>);
 
@@ -51,18 +53,25 @@ impl Feature for SiteDriver {
                 self.0.set_unmergeable(found);
             }
             Event::SlotsDropped(slots) => self.0.forget_slots(slots),
+            Event::WriteWithoutShadows => self.0.note_plain_write(),
+            Event::Published { channel, message, is_sharded } => self.0.publish(channel, message, is_sharded),
+            Event::MemorySampled { counted, limit } => self.0.set_memory_short(limit > 0 && counted > limit / 5 * 4),
             _ => {}
         }
     }
 
+    fn unready(&self) -> Option<&'static str> {
+        (!matches!(self.0.serving(), Serving::Open)).then(|| Reason::SiteRefilling.text())
+    }
+
     fn counted_memory(&self) -> usize {
-        self.0.change_list_bytes()
+        self.0.counted_bytes()
     }
 }
 
 impl ShadowOwner for SiteDriver {
     fn refusal(&self, row: &Row, args: &Args<'_>) -> Option<Error> {
-        site::refusal(row, args)
+        self.0.refusal(row, args)
     }
 
     fn save(&self) -> Vec<u8> {
@@ -77,13 +86,28 @@ impl ShadowOwner for SiteDriver {
         self.0.apply_note(space, note, limits);
     }
 
-    fn expiry_clock(&self, now: UnixMillis) -> (UnixMillis, ExpiryClock) {
-        let limits = self.0.expiry_limits(now);
-        let latest = limits.values().max().unwrap_or(now);
-        (latest, Box::new(move |key| limits.of_key(key)))
+    fn due_keys(&self, scan: DueScan<'_>, keys: &mut Vec<Box<[u8]>>) -> u64 {
+        self.0.due(scan, keys)
     }
 
-    fn acknowledged(&self, stamp: u64) -> (usize, usize) {
-        self.0.acknowledged(stamp)
+    fn due_fields(&self, space: &mut Space<'_>, key: &Key<'_>, most: usize) -> (Vec<Vec<u8>>, Handler) {
+        (self.0.due_fields(space, key, most), site::expire_fields)
+    }
+
+    fn verdict(&self, command: Option<&Row>) -> Verdict {
+        // A refill ends only when merges have arrived and no slot is open.
+        let is_exempt = |row: &Row| {
+            matches!(row.fullname, "site|merge" | "site|round" | "migrate") || row.parent() == Some("cluster")
+        };
+        match self.0.serving() {
+            Serving::Open | Serving::Unconfirmed => Verdict::Open,
+            _ if command.is_some_and(is_exempt) => Verdict::Open,
+            Serving::Waiting => Verdict::Hold(Reason::SiteRefilling),
+            Serving::Refilling => Verdict::Refuse(Reason::SiteRefilling),
+        }
+    }
+
+    fn tombstone_bytes(&self) -> u64 {
+        self.0.tombstone_bytes() as u64
     }
 }

@@ -7,6 +7,7 @@ use pubsub::{Message, Subscriber};
 use session::{Client, Flag};
 
 use super::subscriptions::deliver_shard;
+use crate::feature::Event;
 use crate::run::Executor;
 use crate::run::hooks::{NodeHooks, publish};
 use crate::server::Server;
@@ -54,7 +55,10 @@ impl Publication<'_> {
             if executor.scratch.message_bytes() > MOST_QUEUED {
                 send_queued(executor);
             }
-        } else if server.cluster.is_some() || channel == authority::hello::HELLO_CHANNEL {
+        } else if server.cluster.is_some()
+            || server.features.shadows.is_some()
+            || channel == authority::hello::HELLO_CHANNEL
+        {
             executor.scripts.unsent.push(owned());
         }
         self.audience(server)
@@ -65,6 +69,10 @@ impl Publication<'_> {
         if self.channel == authority::hello::HELLO_CHANNEL && !self.is_sharded {
             let (server, control) = (executor.server, executor.control());
             server.watched.hear(&*server.host, &control, server.sentinel_time(), &from.info, self.message);
+        }
+        if executor.server.features.shadows.is_some() && from.peer_link.is_none() {
+            let Publication { channel, message, is_sharded } = *self;
+            executor.server.notify(Event::Published { channel, message, is_sharded });
         }
         self.tell_cluster(executor, from);
     }

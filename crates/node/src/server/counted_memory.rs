@@ -12,6 +12,7 @@ use command::registry::Mode;
 use journal::Backlog;
 use keyspace::Account;
 
+use crate::feature::Event;
 use crate::server::{LogLevel, Server};
 
 /// The reserve stands for the buffers and statistics that a server allocates on first use and keeps. With it, `used_memory` of a
@@ -32,8 +33,9 @@ pub(crate) fn base(server: &Server) -> u64 {
 
 /// What counts apart from clients.
 fn stored(server: &Server) -> u64 {
+    let tombstones = server.features.shadows.as_ref().map_or(0, |owner| owner.tombstone_bytes());
     base(server)
-        + server.engine.ledger.bytes(Account::Keyspace)
+        + server.engine.ledger.bytes(Account::Keyspace).saturating_sub(tombstones)
         + server.scripts.source_bytes()
         + server.pressure.sampled()
 }
@@ -66,6 +68,8 @@ pub fn sample(server: &Server) {
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
     server.pressure.set_sampled(backlog + (functions + features) as u64);
+    let limit = server.control.load().config.memory.maxmemory;
+    server.notify(Event::MemorySampled { counted: counted(server), limit });
 }
 
 /// Logs if `maxmemory` does not protect the server from its cgroup's limit, once for each pair of the two.
