@@ -40,7 +40,9 @@ def caches() -> None:
 
 
 def chat_history() -> None:
-    history, other = (RedisChatMessageHistory(name, redis_url=URL) for name in ("chat-1", "chat-2"))
+    history = RedisChatMessageHistory("chat-1", redis_url=URL)
+    # If the index exists, this class reads FT.INFO as a list. In RESP3, the default of redis-py 8, Redis too replies with a map.
+    other = RedisChatMessageHistory("chat-2", redis_url=f"{URL}?protocol=2")
     history.add_user_message("Are the trains running?")
     history.add_ai_message("Yes")
     other.add_user_message("Hello")

@@ -16,7 +16,7 @@ class Account(HashModel, index=True):
     opened: datetime.date = Field(index=True)
 
 
-class Origin(EmbeddedJsonModel):
+class Origin(EmbeddedJsonModel, index=True):
     country: str = Field(index=True)
 
 
