@@ -507,7 +507,9 @@ fn restore_from_an_archive() {
 #[test]
 fn a_site_merges_whole_values_and_refuses_the_others() {
     let Some(types) = types() else { return };
-    let Some(sites) = Sites::start(2, &["--appendonly", "yes", "--site-settle-time", "0"]) else { return };
+    // Without a settle time, a reloaded site counts as behind. The test reads what it has loaded before any refill.
+    let arguments = ["--appendonly", "yes", "--site-settle-time", "0", "--site-serve-stale-data", "yes"];
+    let Some(sites) = Sites::start(2, &arguments) else { return };
     let ([eu, us], plain) = (&sites.servers[..], start(&[])) else { unreachable!() };
     create(&plain);
     for of in types {

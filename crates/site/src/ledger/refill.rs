@@ -136,7 +136,7 @@ impl Ledger {
         let has_heard = || self.peers.values().any(|contacts| contacts.any(|it| it.heard.born != Stamp::NEVER));
         match &self.refill {
             _ if self.configured.is_empty() => Serving::Open,
-            it if it.is_missing() && is_recent(it.missing_since_ms) => Serving::Waiting,
+            it if it.is_missing() && is_recent(it.missing_since_ms.or(it.started_ms)) => Serving::Waiting,
             it if it.is_missing() => Serving::Refilling,
             it if self.writer == Writer::NONE || !it.doubtful.any(|is_doubtful| is_doubtful) => Serving::Open,
             it if !it.has_asked && is_recent(it.started_ms) => Serving::Waiting,
