@@ -16,6 +16,7 @@ mod manager;
 mod scripts;
 mod sentinels;
 mod server;
+mod site_link;
 mod texts;
 mod wire;
 
@@ -73,12 +74,17 @@ pub const TARGETS: &[Target] = &[
     Target { name: "restore", run: files::restore },
     Target { name: "restored", run: data::restored },
     Target { name: "roster", run: texts::roster },
+    Target { name: "search_definition", run: search_engine::hostile::definition },
+    Target { name: "search_part", run: search_engine::hostile::part },
+    Target { name: "search_query", run: search_engine::hostile::query },
     Target { name: "sentinel", run: sentinels::sentinel },
     Target { name: "sentinel_conf", run: sentinels::sentinel_conf },
     Target { name: "series_payload", run: data::series_payload },
     Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
     Target { name: "site_merge", run: server::site_merge },
+    Target { name: "site_round", run: server::site_round },
+    Target { name: "site_reply", run: site_link::replies },
     Target { name: "vector_filter", run: data::vector_filter },
 ];
 

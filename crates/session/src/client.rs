@@ -61,11 +61,11 @@ pub enum Waiting {
         /// When to answer anyway.
         deadline: Option<UnixMillis>,
     },
-    /// SITE WAIT: until all peers have acknowledged the changes before a stamp.
-    Sites {
-        /// The stamp.
-        stamp: u64,
-        /// When to answer anyway.
+    /// Until a condition that its command has supplied holds.
+    Condition {
+        /// The condition, in a type of the crate that runs commands.
+        poll: Box<dyn std::any::Any + Send>,
+        /// When to give up.
         deadline: Option<UnixMillis>,
     },
     /// A command that is carried out when so many replicas have it (CLUSTER SETSLOT): it is run again then.
@@ -191,6 +191,8 @@ pub struct Client {
     pub rerun: Option<Box<Rerun>>,
     /// What another thread makes for its command in progress.
     pub unpacked: Option<Unpacked>,
+    /// The state of its parked command, if that runs in steps.
+    pub task: Option<Box<dyn std::any::Any + Send>>,
     /// What the disk thread has read for its parked command, or why it could not.
     pub file_input: Option<Arc<FileRead>>,
     /// End offset of its own newest write, for WAIT.
@@ -199,6 +201,8 @@ pub struct Client {
     pub soft_limit_since: Option<UnixMillis>,
     /// Names of fields that it has said once for many hashes (HIMPORT), if it has.
     pub fieldsets: Option<Box<Fieldsets>>,
+    /// The state of the link, if this is a node of another active-active site.
+    pub peer_link: Option<Box<dyn std::any::Any + Send>>,
 }
 
 /// One delay for a lagging replica. It is shared by all input that has arrived when a delayed write passes.
@@ -257,6 +261,7 @@ impl Client {
             replicated: false,
             attempt: Attempt::new(client_id),
             retry_at: None,
+            task: None,
             is_postponed: false,
             throttled: None,
             debugs: false,
@@ -266,6 +271,7 @@ impl Client {
             write_offset: 0,
             soft_limit_since: None,
             fieldsets: None,
+            peer_link: None,
         }
     }
 

@@ -1,10 +1,12 @@
-// The Topology view: findings, slots, and a card for each shard.
+// The Topology view: findings, sites, slots, and a card for each shard.
 
 import { known, refresh, request } from './api.js'
 import { dialog } from './dialog.js'
-import { $, facts, findings, h, short, show, status } from './draw.js'
+import { $, facts, h, short, show, status } from './draw.js'
 import { clock, count, percent, several, size } from './format.js'
+import { health } from './health.js'
 import * as plans from './plans.js'
+import { sites } from './sites.js'
 import { SLOTS, bar, swatch } from './slots.js'
 import * as timeline from './timeline.js'
 
@@ -39,6 +41,17 @@ function roster(node) {
   if (node.role !== 'primary' || node.state !== 'up' || !node.durability) return null
   const { copies, witnesses, witnessesUp } = node.durability
   return h('p', { class: 'facts' }, `${several(copies, 'in-sync copy', 'in-sync copies')}, ${witnessesUp} of ${witnesses} witnesses up`)
+}
+
+/** A line for each search index, up to five; those that are being built come first. */
+function indexes(node) {
+  if (node.state !== 'up') return []
+  const lines = [...node.indexes].sort((a, b) => a.progress - b.progress).map(({ name, documents, memory, failures, progress }) =>
+    `index ${short(name)}: ${several(documents, 'document', 'documents')}, ${size(memory)}`
+      + (progress < 1 ? `, ${Math.floor(progress * 100)}% built` : '')
+      + (failures > 0 ? `, ${several(failures, 'indexing failure', 'indexing failures')}` : ''))
+  const shown = lines.length > 5 ? [...lines.slice(0, 4), `and ${lines.length - 4} more indexes`] : lines
+  return shown.map(line => h('p', { class: 'facts' }, line))
 }
 
 /** The state of a replica's link, or of a stalled primary, as `[text, isHealthy]`; null for other nodes. */
@@ -106,6 +119,7 @@ function server(node, state) {
       ? h('svg', { class: 'spark', width: 56, height: 32, 'aria-hidden': 'true' }, curve(node.spark, 56, 32, top))
       : null,
     roster(node),
+    ...indexes(node),
     node.refused.length > 0 ? h('p', { class: 'refused' }, 'The ACL user lacks permissions. ', node.refused.join('; '), '.') : null)
 }
 
@@ -128,7 +142,7 @@ function shards(state) {
   const cards = ordered.map(([name, nodes]) => {
     const head = byPlace.get(name)
     const has = head?.slots ?? 0
-    const title = !state.cluster ? (nodes.length > 1 ? 'Replication group' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
+    const title = !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
     return h('section', { class: 'shard', 'data-id': name, 'aria-label': `${title}: ${name}` },
       h('h3', {}, has > 0 ? swatch(name) : null, ' ', title),
       h('ul', {}, nodes.sort((one, other) => rank(one) - rank(other) || one.place.localeCompare(other.place)).map(one => server(one, state))))
@@ -143,7 +157,8 @@ function shards(state) {
 }
 
 export function draw(state) {
-  show($('findings'), findings(state.findings, 8), state.full ? h('p', { class: 'faint' }, `Only the first ${state.nodes.length} nodes are monitored.`) : null)
+  show($('findings'), health(state, 8), state.full ? h('p', { class: 'faint' }, `Only the first ${state.nodes.length} nodes are monitored.`) : null)
+  show($('sites'), sites(state.sites))
   show($('slots'), slots(state))
   plans.draw(state)
   show($('shards'), shards(state))

@@ -12,7 +12,7 @@ use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
 use persistence::load::{Context, Importer, LoadError, Refused, delay_micros};
 use persistence::origin::Writer;
-use persistence::{Persistence, SlotImports};
+use persistence::{Persistence, SlotImports, StoredCatalog};
 use resp::args::Args;
 use resp::error::Error;
 use script::Library;
@@ -27,7 +27,7 @@ use crate::server::Server;
 const POLL: Duration = Duration::from_millis(10);
 
 /// A server as the loaders see it.
-pub(crate) struct Loading<'s>(pub &'s Server);
+pub struct Loading<'s>(pub &'s Server);
 
 impl Context for Loading<'_> {
     fn persistence(&self) -> &Persistence {
@@ -58,13 +58,17 @@ impl Context for Loading<'_> {
         self.0.functions.adopt(code, replace)
     }
 
+    fn check_catalog(&self, record: &value::extension::AuxRecord) -> Result<(), Error> {
+        self.0.features.catalog.as_ref().map_or(Ok(()), |owner| owner.check(record))
+    }
+
     fn check_function(&self, code: &[u8]) -> Result<(), Error> {
         Library::name_in(code).map(drop)
     }
 }
 
 /// An executor that imports files.
-pub(crate) struct Files<'c, 's> {
+pub struct Files<'c, 's> {
     executor: &'c mut Executor<'s>,
     replay: Replay,
     lock: Lock<'c>,
@@ -131,16 +135,16 @@ impl Importer for Files<'_, '_> {
     }
 
     fn restore_site(&mut self, state: Option<&[u8]>) {
-        match &self.executor.server.site {
-            Some(site) => site.restore(state),
-            None if state.is_some() => super::skip_site_note(self.executor),
-            None => {}
-        }
+        super::restore_shadows(self.executor, state);
+    }
+
+    fn restore_catalog(&mut self, catalog: &StoredCatalog) {
+        self.executor.restore_catalog(catalog);
     }
 
     fn pause(&mut self, keys: u64) -> Result<(), LoadError> {
         // A load commits no operation.
-        self.executor.lease.all_shards().for_each(|shard| shard.publish_changes());
+        self.space().publish_changes();
         if let Lock::Held(_) = self.lock {
             return Ok(());
         }

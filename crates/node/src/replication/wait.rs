@@ -1,12 +1,26 @@
-//! Clients that wait for replicas, disks or other sites (WAIT, WAITAOF, SITE WAIT).
+//! Clients that wait for replicas, disks or a condition: `WAIT`, `WAITAOF` and the commands that call [`until`].
 
-use resp::error;
+use keyspace::UnixMillis;
+use resp::error::{self, Error};
+use resp::reply::Reply;
 use session::{Client, Flag, Waiting};
 
 use crate::run::Executor;
+use crate::server::Server;
+
+type Poll = Box<dyn Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send>;
+
+/// A wait that ends when `poll` has replied and returns true, or fails. It is called after each `Clients::acknowledged`. Its last
+/// argument says that the time is over; if it has no reply even then, the client gets a null.
+pub fn until(
+    deadline: Option<UnixMillis>,
+    poll: impl Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send + 'static,
+) -> Waiting {
+    Waiting::Condition { poll: Box::new(Box::new(poll) as Poll), deadline }
+}
 
 /// Answers a client in WAIT or WAITAOF if it has what it wants, or if its time is over.
-pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
+pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
     let server = executor.server;
     let start = client.out.len();
     match client.waiting {
@@ -33,12 +47,17 @@ pub(crate) fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: b
                 client.out.integer(there);
             }
         }
-        Waiting::Sites { stamp, .. } => {
-            let (reached, peers) = server.site.as_ref().map_or((0, 0), |site| site.acknowledged(stamp));
-            if reached < peers && !timed_out {
-                return false;
+        Waiting::Condition { ref poll, .. } => {
+            let poll = poll.downcast_ref::<Poll>().expect("`until` has made it");
+            match poll(server, &mut client.out, timed_out) {
+                Ok(true) => {}
+                Ok(false) if timed_out => client.out.null_array(),
+                Ok(false) => return false,
+                Err(error) => {
+                    executor.note_error(error.code());
+                    client.out.error(&error);
+                }
             }
-            client.out.length(reached);
         }
         Waiting::Replicated { wanted, offset, .. } => {
             // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.

@@ -16,6 +16,7 @@ use session::{Client, Flag};
 use super::write_check::{Refusal, check_disk, check_write, error_for};
 use crate::cluster::route;
 use crate::control::{Control, PRODUCT, Pause, PauseReason, Role};
+use crate::feature::ShadowOwner;
 use crate::server::Server;
 use crate::watched;
 
@@ -129,6 +130,7 @@ pub fn judge(
     }
     if !control.users.is_free(client.user)
         && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
+        && !is_round_of_link(client, row)
     {
         return Admission::Deny(denied);
     }
@@ -159,10 +161,10 @@ pub fn judge(
     if how.out_of_memory && (flags.contains(Flags::DENYOOM) || is_exec(row) && queue_has(client, Flags::DENYOOM)) {
         return Refuse(error::common::OOM);
     }
-    if server.site.is_some()
-        && let Some(error) = site::refusal(row, &args)
+    if let Some(owner) = &server.features.shadows
+        && let Some(admission) = ask_shadow_owner(&**owner, server, client, row, &args)
     {
-        return Refuse(error);
+        return admission;
     }
     let verdict = match () {
         () if writes || exec_writes => check_write(server, control),
@@ -235,6 +237,26 @@ pub fn judge(
     }
 }
 
+/// `SITE ROUND` needs no permission of its own: each merge in it is checked. So the users of links keep working after an upgrade.
+fn is_round_of_link(client: &Client, row: &Row) -> bool {
+    client.peer_link.is_some() && row.fullname == "site|round"
+}
+
+#[inline(never)]
+fn ask_shadow_owner(
+    owner: &dyn ShadowOwner,
+    server: &Server,
+    client: &Client,
+    row: &Row,
+    args: &Args<'_>,
+) -> Option<Admission> {
+    match owner.verdict(Some(row)) {
+        Verdict::Hold(_) if is_on_data(server, client, row) => Some(Admission::Pause),
+        Verdict::Refuse(reason) if is_on_data(server, client, row) => Some(Admission::Refuse(error_for(reason))),
+        _ => owner.refusal(row, args).map(Admission::Refuse),
+    }
+}
+
 /// Whether this request has no effect but its reply.
 fn only_reads(client: &Client, row: &Row, flags: Flags) -> bool {
     let has_effects = |flags: Flags| flags.intersects(Flags::WRITE.union(Flags::MAY_REPLICATE));
@@ -271,7 +293,7 @@ pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
 fn is_copying_functions(server: &Server, row: &Row) -> bool {
     match server.cluster.as_ref().map(|it| it.view().nodes().len()) {
         Some(1) => true,
-        Some(2) if !row.has(Flags::WRITE) => server.durability.with(|it, _| it.member.roster().is_none()) == Some(true),
+        Some(2) if !row.has(Flags::WRITE) => server.is_founding_group(),
         _ => false,
     }
 }

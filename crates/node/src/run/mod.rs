@@ -18,6 +18,8 @@
 //! | the keys of the blocked clients that it may serve | `reach.rs` |
 //! | when it waits for a long script or for eviction | `conflicts.rs` |
 //! | what others get while an operation runs for long | `busy.rs` |
+//! | the commands that a control command carries, as one operation | `batch.rs` |
+//! | a control command that runs in steps | `task.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
 //! Whoever begins an operation says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
@@ -46,8 +48,7 @@ use crate::server::Server;
 mod accounts;
 pub mod admission;
 pub(crate) mod ahead;
-#[cfg(test)]
-mod authority_tests;
+mod batch;
 mod blocking;
 pub mod busy;
 pub mod call;
@@ -55,12 +56,10 @@ mod client;
 mod conflicts;
 mod dataset;
 pub mod denials;
-pub(crate) mod durability;
+pub mod durability;
 pub mod eviction;
 mod executor;
 mod fast_path;
-#[cfg(test)]
-mod feed_tests;
 mod fieldsets;
 mod file_input;
 pub mod hooks;
@@ -68,31 +67,27 @@ pub mod limits;
 mod links;
 mod locks;
 mod lookup;
-#[cfg(test)]
-mod parking_tests;
 mod pending;
-pub(crate) mod publication;
+pub mod publication;
 mod reach;
 mod scan;
-pub(crate) mod script;
-pub(crate) mod slot_keys;
-pub(crate) mod subscriptions;
+pub mod script;
+pub mod slot_keys;
+pub mod subscriptions;
+pub mod task;
 mod throttle;
-mod tracking;
+pub mod tracking;
 pub mod transaction;
 mod unpack;
-#[cfg(test)]
-mod waiting_tests;
 pub(crate) mod write_check;
 
 pub(crate) use self::client::show_command;
-pub(crate) use self::executor::EXECUTOR_TICKETS;
 pub use self::executor::{Executor, OwnTask};
 pub use self::pending::Pending;
 
 /// What an operation runs for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// One command of a client.
     #[default]
     Client,
@@ -139,18 +134,18 @@ pub enum Outcome {
 
 /// A command with all that is known of it. Who performs it has judged it, and holds its shards.
 #[derive(Clone, Copy)]
-pub(crate) struct Ready<'c> {
-    pub(crate) id: RowId,
-    pub(crate) row: &'static Row,
-    pub(crate) args: Args<'c>,
-    pub(crate) bound: Bound,
+pub struct Ready<'c> {
+    pub id: RowId,
+    pub row: &'static Row,
+    pub args: Args<'c>,
+    pub bound: Bound,
 }
 
 pub(crate) type Shards = SmallVec<[ShardId; 8]>;
 
 impl<'s> Executor<'s> {
     /// Begins an operation of several commands; [`Executor::commit`] ends it.
-    pub(crate) fn begin(&mut self, purpose: Purpose) {
+    pub fn begin(&mut self, purpose: Purpose) {
         self.op.purpose = purpose;
         self.op.told_time = None;
         self.scratch.begin();
@@ -167,7 +162,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Whether the command in progress is executed as it stands: our primary has sent it, or a file holds it.
-    pub(crate) fn obeys(&self) -> bool {
+    pub fn obeys(&self) -> bool {
         self.op.purpose.obeys()
     }
 
@@ -194,10 +189,10 @@ impl<'s> Executor<'s> {
     ) -> bool {
         debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;
-        if !control.monitors.is_empty() && purpose != Purpose::Replay {
+        if !control.monitors.is_empty() && purpose != Purpose::Replay && client.task.is_none() {
             self.feed_monitors(control, client, row, ready.args);
         }
-        let start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
+        let mut start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
         let from = client.out.len();
         let failed = match bound {
             Bound::Data(handler, _) => {
@@ -215,8 +210,9 @@ impl<'s> Executor<'s> {
                     self.scratch.cover_shards();
                 }
                 let mark = client.out.mark();
+                start = task::began(client).unwrap_or(start);
                 let result = handler(&mut Call { executor: self, client, args: ready.args, row, meanwhile });
-                if client.rerun.is_some() && self.scripts.begins_again {
+                if self.op.interruption.is_some() || client.rerun.is_some() && self.scripts.begins_again {
                     client.out.truncate(mark);
                     return false;
                 }
@@ -233,6 +229,9 @@ impl<'s> Executor<'s> {
             // Nothing leads here: a command that this server does not have is not found.
             Bound::Absent => false,
         };
+        if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
+            self.flush_catalog(control, row, client.db);
+        }
         if purpose == Purpose::Replay {
             return failed;
         }
@@ -320,12 +319,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Works on the keyspace as part of the operation in progress.
-    pub(crate) fn within<R>(
-        &mut self,
-        control: &Control,
-        db: DbIndex,
-        work: impl FnOnce(&mut Operation<'_>) -> R,
-    ) -> R {
+    pub fn within<R>(&mut self, control: &Control, db: DbIndex, work: impl FnOnce(&mut Operation<'_>) -> R) -> R {
         let sink = self.sink(control);
         self.scratch.cover_shards();
         let mut operation = Operation::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
@@ -340,7 +334,7 @@ impl<'s> Executor<'s> {
     }
 
     /// Ends an operation: one append, the events, and those who waited for what it has made ready.
-    pub(crate) fn commit(&mut self, db: DbIndex) -> Committed {
+    pub fn commit(&mut self, db: DbIndex) -> Committed {
         // A command of it may have published another value.
         let control = self.control();
         let sink = self.sink(&control);
@@ -354,7 +348,7 @@ impl<'s> Executor<'s> {
 
     /// Ends the operation of a control command, which has touched no data unless it has said so. A script has read some, and what it
     /// tells must be durable.
-    pub(crate) fn commit_control(&mut self, client: &mut Client, row: &Row) {
+    pub fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
             let mut committed = self.commit(client.db);
             if row.has(command::row::Flags::PUBSUB) && !self.seen.latest().authority.awaits_commits() {
@@ -398,7 +392,7 @@ impl<'s> Executor<'s> {
 
     /// Whether what a command has answered from `start` on is an error; then it is counted.
     #[inline(always)]
-    pub(crate) fn note_failure(&mut self, client: &Client, start: usize) -> bool {
+    pub fn note_failure(&mut self, client: &Client, start: usize) -> bool {
         let text = client.out.error_at(start);
         if let Some(text) = text {
             self.report_error(stats::code_of(text));
@@ -431,7 +425,7 @@ fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &En
 
 /// Puts the policies of the control value into an operation's view of the keyspace.
 #[inline(always)]
-pub(crate) fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
+pub fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Client, writes: bool) {
     let replica = control.is_replica();
     let imports = !replica && control.config.replication.import_mode;
     // Expired keys of which another server decides are hidden, until a command writes to them here. During the handover of

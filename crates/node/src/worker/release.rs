@@ -62,7 +62,7 @@ impl Held {
 pub(super) fn awaits_acks(client: &Client) -> bool {
     matches!(
         client.waiting,
-        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. }
+        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. }
     )
 }
 
@@ -225,6 +225,3 @@ impl<'s> Worker<'s> {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

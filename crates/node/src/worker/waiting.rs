@@ -18,7 +18,7 @@ pub fn deadline(client: &Client) -> Option<UnixMillis> {
         Waiting::Keys(entry) => entry.deadline,
         Waiting::Replicas { deadline, .. }
         | Waiting::Durable { deadline, .. }
-        | Waiting::Sites { deadline, .. }
+        | Waiting::Condition { deadline, .. }
         | Waiting::Replicated { deadline, .. } => *deadline,
         Waiting::Reader(until) => Some(*until),
         Waiting::Parked(_) => client.retry_at,
@@ -51,7 +51,7 @@ pub fn unblocked(executor: &mut Executor<'_>, client: &mut Client, error: Option
             executor.pending.tombstones.push(entry);
             true
         }
-        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Sites { .. } | Waiting::Replicated { .. } => {
+        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. } => {
             match error {
                 None => crate::replication::wait::is_over(executor, client, true),
                 Some(error) => {

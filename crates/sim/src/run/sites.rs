@@ -52,9 +52,11 @@ impl World<'_> {
             let client = SiteClient { nodes, tags: scenario.tags, think: self.think, random, tally };
             self.start_script(|hand| client.work(hand));
         }
+        let mut watch = super::site_watch::Watch::default();
         while self.u.now < scenario.run_ms * 1000 {
             self.pass((self.u.now + LOOK).min(scenario.run_ms * 1000))?;
             self.check_nothing_is_cancelled()?;
+            self.watch_sites(&mut watch)?;
         }
         self.heal()?;
         // A server that was paused has missed the end of its fault.
@@ -67,6 +69,7 @@ impl World<'_> {
         loop {
             self.pass(self.u.now + LOOK)?;
             self.check_nothing_is_cancelled()?;
+            self.watch_sites(&mut watch)?;
             let is_repaired = benches.iter().all(|bench| bench.borrow().clean);
             let Err(why) = (if is_repaired { self.compare(&sites) } else { Err("a cluster needs repair".to_owned()) })
             else {
@@ -198,12 +201,16 @@ impl World<'_> {
         if view_of(server).is_some_and(|view| !view.is_ok()) {
             return Err(format!("server {} says that the cluster is down", pid.0));
         }
-        let report = server.server.site.as_ref().map(|site| site.report()).unwrap_or_default();
+        let report = site_driver::site(&server.server.features).map(|site| site.report()).unwrap_or_default();
         let is_quiet = match server.follows() {
             Some((_, is_online)) => is_online,
             None => report.unsettled == 0 && report.peers.iter().all(|peer| peer.down.is_none() && peer.pending == 0),
         };
-        if is_quiet { Ok(()) } else { Err(format!("server {} is not quiet: {report:?}", pid.0)) }
+        if is_quiet && report.serving == site::Serving::Open {
+            Ok(())
+        } else {
+            Err(format!("server {} is not quiet: {report:?}", pid.0))
+        }
     }
 
     /// The data of a server, if it has exactly one cell for each element and no shadow without a key.
@@ -211,6 +218,7 @@ impl World<'_> {
         let server = self.processes[pid.index()].server_mut().ok_or(format!("server {} is down", pid.0))?;
         server.ask(&["PING"], &mut self.u);
         let (engine, mut keys, mut sizes) = (&server.server.engine, Vec::new(), [BTreeMap::new(), BTreeMap::new()]);
+        let (mut details, mut fault) = (BTreeMap::new(), Ok(()));
         for id in (0..engine.map.shards() as u16).map(ShardId) {
             engine.shards.glance(id, |shard| {
                 let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
@@ -220,14 +228,23 @@ impl World<'_> {
                         sizes[0].insert(name(view.key()), 0);
                         continue;
                     };
-                    sizes[0].insert(name(view.key()), if view.string().is_ok() { 0 } else { value.len() });
+                    match super::site_values::describe(shard, view.key(), value) {
+                        Ok((cells, text)) => {
+                            sizes[0].insert(name(view.key()), if view.string().is_ok() { 0 } else { cells });
+                            details.insert(name(view.key()), text);
+                        }
+                        Err(why) => fault = Err(format!("{} at server {}: {why}", name(view.key()), pid.0)),
+                    }
                 }
                 let shadows = shard.db(shadows_of(DbIndex(0))).views();
                 sizes[1].extend(shadows.map(|view| (name(view.key()), Shadow(view.payload()).elements().count())));
             });
         }
+        fault?;
         same(&sizes[1], &sizes[0], &format!("the number of cells at server {}", pid.0))?;
-        let mut digest = |key: &str| server.ask(&["DEBUG", "DIGEST-VALUE", key], &mut self.u);
+        let mut digest = |key: &str| {
+            server.ask(&["DEBUG", "DIGEST-VALUE", key], &mut self.u) + details.get(key).map_or("", String::as_str)
+        };
         Ok(keys.into_iter().map(|(key, deadline)| (key.clone(), (deadline, digest(&key)))).collect())
     }
 
