@@ -121,10 +121,14 @@ fn main(desired: &Desired<'_>, group: Option<Group>) -> Value {
     main["livenessProbe"] = probe("/healthz", 10, 6);
     // A proxy holds requests during a failover, so it stays in the Service that long.
     main["readinessProbe"] = probe("/readyz", 2, if group.is_some() { 2 } else { 15 });
-    if group.is_none() {
+    let delay = match group {
         // New connections arrive until every node has removed the endpoint.
-        main["lifecycle"] = json!({"preStop": {"sleep": {"seconds": 5}}});
-    }
+        None => 5,
+        // A drain stops a primary and a Sentinel together, and that Sentinel may be elected to lead the handover.
+        Some(Group::Sentinels) => 10,
+        Some(Group::Shard(_)) => return main,
+    };
+    main["lifecycle"] = json!({"preStop": {"sleep": {"seconds": delay}}});
     main
 }
 

@@ -10,7 +10,7 @@ use crate::resource::Topology;
 
 /// Why some keys cannot be written.
 pub fn outage(observed: &Observed) -> Option<String> {
-    let mut serving = observed.primaries().filter(|primary| primary.is_serving());
+    let mut serving = observed.servers().filter(|member| member.is_primary() && member.is_serving());
     if observed.topology != Topology::Cluster {
         return serving.next().is_none().then(|| "no primary accepts writes".to_owned());
     }

@@ -156,7 +156,7 @@ fn a_ready_pod_is_not_proof_of_a_second_copy() {
         ("db-shard-0-1", "master_link_status:down", "not synced"),
         ("db-shard-0-1", "master_replid:other", "does not replicate"),
         ("db-shard-0-1", "run_id:new", "has not seen"),
-        ("db-shard-0-1", "role:master", "no primary"),
+        ("db-shard-0-1", "role:master", "exactly one primary"),
         ("db-shard-0-0", "durability_state:leading durability_copies:1", "in-sync set"),
         ("db-shard-0-0", "durability_state:leading durability_copies:2 durability_witnesses:3", "witnesses"),
     ] {

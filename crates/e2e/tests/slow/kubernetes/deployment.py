@@ -148,6 +148,8 @@ class Deployment:
         self.say(
             f"{what}: {len(writer.acknowledged)} writes, {len(writer.errors)} errors, {writer.reconnects} reconnects, pause {writer.longest_pause:.2f} s"
         )
+        for error in writer.errors[:3]:
+            self.say(f"  {error}")
         self.keys += writer.acknowledged
         self.check_keys(self.keys)
         assert may_fail or not writer.errors, writer.errors
