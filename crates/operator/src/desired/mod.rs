@@ -194,7 +194,7 @@ fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
 
 /// A lower `maxmemory` would make a server refuse writes, and a lower memory limit would keep it from loading its data.
 fn check_memory(directives: &BTreeMap<String, String>, observed: &Observed) -> Result<(), Problem> {
-    let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy != "noeviction");
+    let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy.starts_with("allkeys-"));
     let limit = directives.get("maxmemory").and_then(|limit| limit.parse::<u64>().ok());
     let Some(limit) = limit.filter(|limit| *limit > 0 && !evicts) else { return Ok(()) };
     observed.servers().try_for_each(|server| {

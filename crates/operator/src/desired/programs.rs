@@ -64,6 +64,10 @@ pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, 
         spec.topology != Topology::Standalone || is("durability", "async"),
         "durability replicated needs the sentinel or cluster topology",
     )?;
+    InvalidSpec.unless(
+        number("maxclients") >= Some(100),
+        "maxclients must be at least 100: the pods also connect to each other",
+    )?;
     let size = Some(spec.shard_size() as u64);
     InvalidSpec.unless(number("durability-min-copies") <= size, "durability-min-copies needs more replicas")?;
     InvalidSpec.unless(number("min-replicas-to-write") < size, "min-replicas-to-write needs more replicas")?;

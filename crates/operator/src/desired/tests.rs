@@ -32,6 +32,8 @@ fn bad_input_is_refused_without_quoting_a_password() {
         ("config", json!({"appendonly": false}), "storage needs"),
         ("config", json!({"cross-slot": "split"}), "proxy.config"),
         ("config", json!({"durability-min-copies": 3}), "more replicas"),
+        ("config", json!({"maxclients": 4}), "at least 100"),
+        ("config", json!({"maxmemory": "4mb", "maxmemory-policy": "volatile-lru"}), "uses more"),
         ("users", user("app", "+get"), "does not exist"),
         ("users", user("app", "+get\nuser other hunter2"), "invalid rules"),
         ("users", user("app", ">hunter2"), "passwordSecret"),

@@ -41,7 +41,8 @@ pub fn run(options: Options) -> Result<(), Box<dyn std::error::Error>> {
             .with_config(controller::Config::default().concurrency(CONCURRENT_PASSES))
             .shutdown_on_signal();
         let recorder = Recorder::new(client.clone(), api::MANAGER.into());
-        let context = Arc::new(Context { client, options, recorder, recent: Mutex::default() });
+        let context =
+            Arc::new(Context { client, options, recorder, pool: servers::Pool::default(), recent: Mutex::default() });
         let results = controller.run(pass, |_, never, _| match *never {}, context);
         let report = |result| async move {
             if let Err(controller::Error::QueueError(error)) = result {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::api::{self, Api};
 use super::certificates;
-use super::servers::Servers;
+use super::servers::{Pool, Servers};
 use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, Options};
 use crate::names::{self, Names};
@@ -32,6 +32,7 @@ pub struct Context {
     pub client: kube::Client,
     pub options: Options,
     pub recorder: Recorder,
+    pub pool: Pool,
     /// Each resource's latest step, by UID.
     pub recent: Mutex<BTreeMap<String, Attempt>>,
 }
@@ -95,7 +96,8 @@ impl<'a> Pass<'a> {
         let mut entropy = [0; 32];
         getrandom::fill(&mut entropy).map_err(|error| Cause::StepFailed.with(error.to_string()))?;
         let secrets = Secrets::new(&names, found, entropy);
-        let (servers, mut observed) = (Servers::new(&secrets), Observed::new(names, resource.spec.topology, &existing));
+        let (servers, mut observed) =
+            (Servers::new(&secrets, context.pool.clone()), Observed::new(names, resource.spec.topology, &existing));
         servers.ask_all(&mut observed, &resource.spec, &secrets).await;
         Ok(Pass { context, resource, api, existing, secrets, servers, observed })
     }
@@ -192,7 +194,7 @@ impl<'a> Pass<'a> {
             match action {
                 Action::Send { pod, command } => {
                     let member = observed.member(pod).expect("the planner names only observed pods");
-                    self.servers.send(&member.pod.ip, command.clone()).await?;
+                    self.servers.send(&member.pod, command.clone()).await?;
                 }
                 Action::DeletePod { name, uid } => api.delete("Pod", name, Some(uid)).await?,
                 Action::DeleteClaim(name) => api.delete(CLAIM, name, None).await?,

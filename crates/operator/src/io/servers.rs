@@ -1,7 +1,8 @@
 //! Commands to servers and Sentinels, on blocking threads.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use client::{Address, Caller, Client, Options, Value};
 use discovery::sentinel::{Instance, instances};
@@ -12,7 +13,7 @@ use super::certificates;
 use crate::desired::final_size;
 use crate::desired::secrets::Secrets;
 use crate::names::{PORT, SYSTEM_USER};
-use crate::observed::{Observed, Report};
+use crate::observed::{Observed, Pod, Report};
 use crate::problem::{Cause::StepFailed, Problem};
 use crate::resource::Spec;
 
@@ -28,14 +29,28 @@ impl From<client::Error> for Problem {
     }
 }
 
+/// A connection for each pod's UID, with the time of its last use. It lets the operator manage a server that has reached `maxclients`.
+#[derive(Clone, Default)]
+pub struct Pool(Arc<Mutex<BTreeMap<String, (Instant, Client)>>>);
+
+impl Pool {
+    const UNUSED: Duration = Duration::from_secs(120);
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Client)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 #[derive(Clone)]
 pub struct Servers {
+    pool: Pool,
     options: Options,
     password: Arc<str>,
 }
 
 impl Servers {
-    pub fn new(secrets: &Secrets) -> Servers {
+    pub fn new(secrets: &Secrets, pool: Pool) -> Servers {
+        pool.lock().retain(|_, (used, _)| used.elapsed() < Pool::UNUSED);
         let secure = certificates::read(&secrets.mounted).ok().flatten().as_ref().map(Caller::from);
         let options = Options {
             connect_timeout: TIMEOUT,
@@ -44,7 +59,7 @@ impl Servers {
             secure,
             ..Options::default()
         };
-        Servers { options, password: secrets.system_password.as_str().into() }
+        Servers { pool, options, password: secrets.system_password.as_str().into() }
     }
 
     /// Fills in the report of each running pod.
@@ -57,14 +72,14 @@ impl Servers {
         let questions = running.map(|member| async move {
             let (group, directives) = (group.clone(), Vec::from_iter(secrets.state.directives.clone()));
             let is_leaving = final_size(spec, member.group) == 0;
-            let report = self.with(&member.pod.ip, move |client| report(client, &group, &directives, is_leaving)).await;
+            let report = self.with(&member.pod, move |client| report(client, &group, &directives, is_leaving)).await;
             member.report = report.unwrap_or_else(|problem| Report { error: problem.message, ..Report::default() });
         });
         join_all(questions.collect::<Vec<_>>()).await;
     }
 
-    pub async fn send(&self, ip: &str, command: Vec<String>) -> Result<(), Problem> {
-        let reply = self.with(ip, move |client| call(client, &command)).await;
+    pub async fn send(&self, pod: &Pod, command: Vec<String>) -> Result<(), Problem> {
+        let reply = self.with(pod, move |client| call(client, &command)).await;
         match reply {
             // Nodes pass a CLUSTER FORGET on to each other.
             Err(problem) if problem.message.contains("Unknown node") => Ok(()),
@@ -74,17 +89,31 @@ impl Servers {
 
     async fn with<T: Send + 'static>(
         &self,
-        ip: &str,
+        pod: &Pod,
         work: impl FnOnce(&mut Client) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        let (Servers { options, password }, address) = (self.clone(), Address::tcp(ip, PORT));
+        let (servers, pod) = (self.clone(), pod.clone());
         let task = tokio::task::spawn_blocking(move || {
-            let mut client = Client::connect(&address, &options)?;
-            // The error of an unknown command would quote the password.
-            StepFailed.unless(client.call(&["AUTH", SYSTEM_USER, &password])?.is_ok(), "AUTH was refused")?;
-            work(&mut client)
+            let mut client = servers.connect(&pod)?;
+            let result = work(&mut client)?;
+            servers.pool.lock().insert(pod.uid, (Instant::now(), client));
+            Ok(result)
         });
         task.await.map_err(|error| StepFailed.with(error.to_string()))?
+    }
+
+    fn connect(&self, pod: &Pod) -> Result<Client, Problem> {
+        let kept = self.pool.lock().remove(&pod.uid);
+        if let Some((_, mut client)) = kept
+            && client.call(&["PING"]).is_ok()
+        {
+            return Ok(client);
+        }
+        let mut client = Client::connect(&Address::tcp(&pod.ip, PORT), &self.options)?;
+        // The error of an unknown command would quote the password.
+        let redact = |problem: Problem| StepFailed.with(problem.message.replace(&*self.password, "(password)"));
+        call(&mut client, &["AUTH", SYSTEM_USER, &self.password]).map_err(redact)?;
+        Ok(client)
     }
 }
 

@@ -1,5 +1,6 @@
 """The scenarios. Each gets a settled, durable deployment, and leaves it so."""
 
+import contextlib
 import datetime
 import functools
 import json
@@ -12,7 +13,7 @@ from typing import Any
 import s3
 from deployment import Deployment
 from kube import IMAGE, NEXT_IMAGE, OPERATOR, WORK, Failed, install_operator, kill_operator, kubectl, run, scale_operator, until
-from load import Refused
+from load import Connection, Refused
 
 CACHE: dict[str, Any] = {"config": {"durability": "replicated", "threads": 1}, "proxy": {"config": {"threads": 1}}}
 DURABLE = {**CACHE, "storage": {"size": "1Gi"}}
@@ -70,6 +71,20 @@ def bad_input(db: Deployment) -> None:
     logs = db.kubectl("logs", "-l", "rubellite.io/instance=db", "--all-containers", "--tail=-1")
     public = logs + db.kubectl("get", "events,pods", "-ojson") + kubectl(*OPERATOR, "logs", "deployment/rubellite-operator")
     assert not any(password in public for password in ("hunter2", db.password(), db.password("system")))
+
+
+def full_server(db: Deployment) -> None:
+    """The operator can raise maxclients on a server that has reached it."""
+    db.patch(config={"maxclients": 100})
+    db.settle()
+    host, password, clients = db.pods()[db.primary()]["status"]["podIP"], db.password(), []
+    with contextlib.suppress(Refused, ConnectionError):
+        for _ in range(100):
+            clients.append(Connection(host, "default", password, None))
+    assert 50 < len(clients) < 100
+    db.patch(config={"maxclients": None})
+    db.settle()
+    assert db.ask(db.primary(), "PING") == "PONG"
 
 
 def broken_rollout(db: Deployment) -> None:
@@ -282,9 +297,10 @@ def restore(db: Deployment) -> None:
 def lifecycle(db: Deployment) -> None:
     def versions() -> str:
         kinds = "statefulsets,deployments,services,secrets,networkpolicies,pvc"
-        return db.kubectl("get", kinds, "-l", "rubellite.io/instance=db", "-o", "jsonpath={..resourceVersion}")
+        return db.kubectl("get", kinds, "-l", "rubellite.io/instance=db", "-o", "jsonpath={.items[*].metadata.resourceVersion}")
 
     with db.writing("upgrading the operator"):
+        db.together(install_operator)
         before = versions(), db.processes()
         for _ in range(3):
             db.observe()
@@ -299,4 +315,4 @@ def lifecycle(db: Deployment) -> None:
         db.create(**DURABLE)
 
 
-ALL = [create, bad_input, node_failure, maintenance, lost_pods, scale, broken_rollout, rotation, restore, lifecycle]
+ALL = [create, bad_input, full_server, node_failure, maintenance, lost_pods, scale, broken_rollout, rotation, restore, lifecycle]
