@@ -155,7 +155,7 @@ impl Model {
         };
         let mut report = Report {
             users: vec![desired.acl_marker.clone()],
-            config: Fields::of_lines("hz:10\ndurability:async\nmaxmemory:0"),
+            config: Fields::of_lines("databases:16\nhz:10\ndurability:async\nmaxmemory:0"),
             ..Report::default()
         };
         desired.directives.iter().for_each(|(name, value)| report.config.set(name, value));

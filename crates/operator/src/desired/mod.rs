@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use self::directives::Directives;
 use self::secrets::{Secrets, State, TLS_FILES, hash};
 use crate::names::{Group, PORT, SENTINELS, SYSTEM_USER};
 use crate::observed::Observed;
@@ -75,6 +76,7 @@ impl<'a> Desired<'a> {
         state.directives.extend(server.run_time_names());
         let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
         check_memory(&directives, observed)?;
+        check_databases(&server, observed)?;
 
         let image =
             spec.image.as_ref().unwrap_or(state.default_image.get_or_insert_with(|| default_image.to_owned())).clone();
@@ -190,6 +192,15 @@ fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
             .unless(fits, format!("storage.size must be at least {}, the size of the volume {name}", claim.size))?;
     }
     Ok(())
+}
+
+/// An AOF may select a database that is empty by now. Without that database, its writes would be replayed into another.
+fn check_databases(server: &Directives, observed: &Observed) -> Result<(), Problem> {
+    ["databases", "cluster-databases"].into_iter().try_for_each(|name| {
+        let current = observed.servers().map(|member| member.report.config.number(name)).max().unwrap_or(0);
+        let wanted = server.show(name).and_then(|count| count.parse().ok());
+        InvalidSpec.unless(wanted >= Some(current), format!("{name} cannot be reduced below {current}"))
+    })
 }
 
 /// A lower `maxmemory` would make a server refuse writes, and a lower memory limit would keep it from loading its data.

@@ -57,8 +57,8 @@ pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, 
     let number = |name| file.show(name).and_then(|value| value.parse::<u64>().ok());
     InvalidSpec.unless(limit.is_none() || number("maxmemory") < limit, "maxmemory must be below the memory limit")?;
     InvalidSpec.unless(
-        spec.storage.is_none() || is("appendonly", "yes") || !is("save", ""),
-        "storage needs appendonly or save",
+        spec.storage.is_none() || is("appendonly", "yes"),
+        "storage needs appendonly yes: a server without it would ignore the data on its volume",
     )?;
     InvalidSpec.unless(
         spec.topology != Topology::Standalone || is("durability", "async"),

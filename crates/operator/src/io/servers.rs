@@ -136,7 +136,7 @@ fn report(client: &mut Client, group: &str, directives: &[String], is_leaving: b
     }
     let elements = |reply: Value| reply.as_array().unwrap_or_default().to_vec();
     let query: Vec<&str> =
-        ["CONFIG", "GET", "maxmemory"].into_iter().chain(directives.iter().map(String::as_str)).collect();
+        ["CONFIG", "GET", "maxmemory", "*databases"].into_iter().chain(directives.iter().map(String::as_str)).collect();
     report.config = Fields::of_reply(&call(client, &query)?);
     report.users =
         elements(call(client, &["ACL", "USERS"])?).iter().filter_map(Value::as_str).map(str::to_owned).collect();

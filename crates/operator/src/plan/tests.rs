@@ -164,7 +164,7 @@ fn a_ready_pod_is_not_proof_of_a_second_copy() {
         for (name, value) in fields.split(' ').filter_map(|field| field.split_once(':')) {
             model.member(pod).report.info.set(name, value);
         }
-        model.spec["config"] = json!({"databases": 2});
+        model.spec["config"] = json!({"databases": 32});
         let next = model.with_desired("first", |model, desired, _| super::next(desired, &model.observed)).unwrap();
         assert!(matches!(&next, Next::Wait(text) if text.contains(cause)), "{fields}: {next:?}");
     }

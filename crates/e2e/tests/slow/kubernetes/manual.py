@@ -36,9 +36,9 @@ def examples() -> None:
     cli = ["exec", "single-shard-0-0", "--", "sh", "-c", "REDISCLI_AUTH=$(cat /etc/rubellite/password) redis-cli -h single --user system $0"]
     kubectl(*wait)
     kubectl(*cli, "SET a 1")
-    kubectl("patch", "rubellite/single", "--type=merge", "-p", '{"spec": {"config": {"databases": 4}}}')
+    kubectl("patch", "rubellite/single", "--type=merge", "-p", '{"spec": {"config": {"databases": 32}}}')
     kubectl(*wait)
-    assert (kubectl(*cli, "GET a") + kubectl(*cli, "CONFIG GET databases")).split() == ["1", "databases", "4"]
+    assert (kubectl(*cli, "GET a") + kubectl(*cli, "CONFIG GET databases")).split() == ["1", "databases", "32"]
     kubectl("delete", "rubellite/single", "pvc/data-single-shard-0-0")
 
 

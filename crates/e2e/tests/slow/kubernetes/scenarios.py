@@ -52,6 +52,7 @@ def bad_input(db: Deployment) -> None:
         ("config", {"maxmemory-policy": "often"}, "InvalidSpec", "maxmemory-policy"),
         ("config", {"proc-title-template": "x\nrequirepass hunter2"}, "InvalidSpec", "control character"),
         ("config", {"requirepass": "hunter2"}, "InvalidSpec", "managed by the operator"),
+        ("config", {"databases": 2}, "InvalidSpec", "below 16"),
         ("users", [user], "InvalidSecret", '"absent" does not exist'),
         ("users", [{**user, "rules": ">hunter2"}], "InvalidSpec", "passwordSecret"),
         ("storage", {"size": "1Mi"}, "InvalidSpec", "at least 1Gi"),
