@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use self::directives::Directives;
 use self::secrets::{Secrets, State, TLS_FILES, hash};
 use crate::names::{Group, PORT, SENTINELS, SYSTEM_USER};
 use crate::observed::Observed;
@@ -75,6 +76,7 @@ impl<'a> Desired<'a> {
         state.directives.extend(server.run_time_names());
         let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
         check_memory(&directives, observed)?;
+        check_databases(&server, observed)?;
 
         let image =
             spec.image.as_ref().unwrap_or(state.default_image.get_or_insert_with(|| default_image.to_owned())).clone();
@@ -192,9 +194,18 @@ fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
     Ok(())
 }
 
+/// An AOF may select a database that is empty by now. Without that database, its writes would be replayed into another.
+fn check_databases(server: &Directives, observed: &Observed) -> Result<(), Problem> {
+    ["databases", "cluster-databases"].into_iter().try_for_each(|name| {
+        let current = observed.servers().map(|member| member.report.config.number(name)).max().unwrap_or(0);
+        let wanted = server.show(name).and_then(|count| count.parse().ok());
+        InvalidSpec.unless(wanted >= Some(current), format!("{name} cannot be reduced below {current}"))
+    })
+}
+
 /// A lower `maxmemory` would make a server refuse writes, and a lower memory limit would keep it from loading its data.
 fn check_memory(directives: &BTreeMap<String, String>, observed: &Observed) -> Result<(), Problem> {
-    let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy != "noeviction");
+    let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy.starts_with("allkeys-"));
     let limit = directives.get("maxmemory").and_then(|limit| limit.parse::<u64>().ok());
     let Some(limit) = limit.filter(|limit| *limit > 0 && !evicts) else { return Ok(()) };
     observed.servers().try_for_each(|server| {

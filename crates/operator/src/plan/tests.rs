@@ -156,7 +156,7 @@ fn a_ready_pod_is_not_proof_of_a_second_copy() {
         ("db-shard-0-1", "master_link_status:down", "not synced"),
         ("db-shard-0-1", "master_replid:other", "does not replicate"),
         ("db-shard-0-1", "run_id:new", "has not seen"),
-        ("db-shard-0-1", "role:master", "no primary"),
+        ("db-shard-0-1", "role:master", "exactly one primary"),
         ("db-shard-0-0", "durability_state:leading durability_copies:1", "in-sync set"),
         ("db-shard-0-0", "durability_state:leading durability_copies:2 durability_witnesses:3", "witnesses"),
     ] {
@@ -164,7 +164,7 @@ fn a_ready_pod_is_not_proof_of_a_second_copy() {
         for (name, value) in fields.split(' ').filter_map(|field| field.split_once(':')) {
             model.member(pod).report.info.set(name, value);
         }
-        model.spec["config"] = json!({"databases": 2});
+        model.spec["config"] = json!({"databases": 32});
         let next = model.with_desired("first", |model, desired, _| super::next(desired, &model.observed)).unwrap();
         assert!(matches!(&next, Next::Wait(text) if text.contains(cause)), "{fields}: {next:?}");
     }
