@@ -30,7 +30,8 @@ fn address(host: &[u8], port: u16) -> Address {
     Address { host: String::from_utf8_lossy(host).into_owned(), port }
 }
 
-fn settings(Config { site, memory, .. }: &Config) -> Settings {
+fn settings(config: &Config) -> Settings {
+    let (site, memory) = (&config.site, &config.memory);
     let share = if memory.maxmemory == 0 { u64::MAX } else { memory.maxmemory / 10 };
     let addresses = |all: &[Endpoint]| all.iter().map(|it| address(&it.host, it.port)).collect();
     Settings {

@@ -7,10 +7,12 @@ use e2e::Reply;
 use crate::operations::deployment::{Deployment, Kind};
 use crate::operations::finding::{Checked, ensure, eventually};
 
+pub const CREATE: &str = "FT.CREATE orders ON JSON PREFIX 1 order: SCHEMA $.n AS n NUMERIC";
+
 /// Creates it at each site.
 pub fn create(deployment: &Deployment) -> Checked {
     let mut sites = deployment.all(Kind::Remote).chain([&deployment[deployment.primaries()[0]]]);
-    sites.try_for_each(|node| node.query("FT.CREATE orders ON JSON PREFIX 1 order: SCHEMA $.n AS n NUMERIC").map(drop))
+    sites.try_for_each(|node| node.query(CREATE).map(drop))
 }
 
 fn stored(deployment: &Deployment) -> Checked<BTreeSet<String>> {

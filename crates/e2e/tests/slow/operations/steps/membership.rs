@@ -1,7 +1,7 @@
 //! Adding, removing and replacing nodes, as in the guides to Sentinel, clusters and active-active sites.
 
 use super::restarts;
-use crate::operations::checks::health;
+use crate::operations::checks::{health, index};
 use crate::operations::deployment::{Kind, NodeId};
 use crate::operations::finding::{Checked, ensure, eventually};
 use crate::operations::scene::Scene;
@@ -76,7 +76,9 @@ pub fn rebuild_site(scene: &mut Scene) -> Checked {
     scene
         .nodes
         .all(Kind::Server)
-        .try_for_each(|node| node.set(&format!("site-peers {}", scene.nodes.site_peers(Kind::Server))))
+        .try_for_each(|node| node.set(&format!("site-peers {}", scene.nodes.site_peers(Kind::Server))))?;
+    // Each site has its own index definitions.
+    eventually(|| scene.nodes[remote].query(index::CREATE).map(drop))
 }
 
 pub fn add_replica(scene: &mut Scene, primary: NodeId) -> Checked<NodeId> {
