@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use keyspace::{Account, Db, DbIndex, Ledger, Shard, ShardId, ShardMap, View};
 use parking_lot::Mutex;
@@ -32,6 +32,8 @@ pub struct Live {
     state: Mutex<State>,
     /// The queries that it has served.
     pub uses: AtomicU64,
+    /// The last query that moved to another thread was too long for an I/O thread.
+    pub has_long_queries: AtomicBool,
 }
 
 struct State {
@@ -76,7 +78,7 @@ impl Live {
     pub fn new(resources: Resources, definition: Arc<Definition>, scans: bool) -> Live {
         let (index, scan) = (Index::new(definition), scans.then(Scan::default));
         let state = State { index, stamp: 0, declared: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
-        Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0) }
+        Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0), has_long_queries: AtomicBool::new(false) }
     }
 
     fn update<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {

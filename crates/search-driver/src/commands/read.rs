@@ -103,13 +103,21 @@ impl Budget {
     ) -> Result<R, Error> {
         let task = self.task.clone();
         if !task.is_atomic() {
-            let brief = Budget { task: task.clone(), end_nanos: task.nanos() + INLINE_NANOS };
+            // An attempt that does not finish is wasted.
+            let nanos = if moment.live.has_long_queries.load(Relaxed) { INLINE_NANOS / 5 } else { INLINE_NANOS };
+            let brief = Budget { task: task.clone(), end_nanos: task.nanos() + nanos };
             match brief.run(Some(&moment), &work) {
                 Err(error) if is_timeout(&error) => {}
                 result => return result,
             }
         }
-        task.compute(true, move || self.run(Some(&moment), work)).await
+        let whole = move || {
+            let began = self.task.nanos();
+            let result = self.run(Some(&moment), work);
+            moment.live.has_long_queries.store(self.task.nanos() - began > INLINE_NANOS, Relaxed);
+            result
+        };
+        task.compute(true, whole).await
     }
 }
 
