@@ -220,12 +220,14 @@ impl Server {
     /// A new connection, with the password given if there is one.
     pub fn connect(&self) -> Connection {
         let what = format!("a connection to port {}", self.port);
-        let mut connection = wait::until_some(&what, || Connection::open_at(self.address()).ok());
-        if let Some(password) = &self.password {
-            let reply = connection.call(&["AUTH", password]).expect("AUTH is answered");
-            assert_eq!(reply.to_string(), "OK");
-        }
-        connection
+        wait::until_some(&what, || {
+            let mut connection = Connection::open_at(self.address()).ok()?;
+            if let Some(password) = &self.password {
+                // A Sentinel's CLIENT KILL can close the connection before the reply.
+                assert_eq!(connection.call(&["AUTH", password]).ok()?.to_string(), "OK");
+            }
+            Some(connection)
+        })
     }
 
     /// Runs one command on a connection of its own.

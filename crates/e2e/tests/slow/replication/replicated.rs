@@ -216,7 +216,7 @@ fn sentinels_fail_over_after_the_mode_is_switched_off() {
             replica.connect().expect("CONFIG SET durability async", "OK");
         }
         wait::until("the failover", || primary_of(&sentinels[0]) == replica.port());
-        wait::until("a read", || replica.run("GET key").to_string().contains("value"));
+        wait::until("a read", || replica.read("GET key").to_string().contains("value"));
     }
 }
 

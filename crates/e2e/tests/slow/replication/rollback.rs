@@ -58,7 +58,7 @@ fn group_with_image<const N: usize>(of: usize) -> ([Server; N], Image, [Server; 
 
 fn leads_with_key(server: &Server) {
     server.wait_for_info("durability_state", "leading");
-    wait::until("the key", || server.connect().call(&["GET", "key"]).is_ok_and(|it| it.to_string().contains("value")));
+    wait::until("the key", || server.read("GET key").to_string().contains("value"));
 }
 
 #[test]
