@@ -46,7 +46,7 @@ pub enum Name {
     RollBack,
     /// The same, but another replica of its group gets that disk.
     Clone,
-    /// A process is isolated for 8 to 16 seconds.
+    /// A server is cut off from the other servers, but not from its clients, for 8 to 16 seconds.
     Outage,
     /// A rollback for which the other servers of the group are killed, and stay down for up to six seconds.
     RollBackAlone,

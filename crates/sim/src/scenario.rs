@@ -13,7 +13,7 @@
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
-//!   max-backlog 20000        bytes of unsettled changes that a site may have
+//!   max-backlog 3000         bytes of unsettled changes that an idle site keeps during a last outage
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
 //!   calm-ms    300           how long nothing happens at first
@@ -113,8 +113,8 @@ pub struct Scenario {
     pub nothing_lost: bool,
     /// No deleted or expired data may return at a site.
     pub deletes_are_final: bool,
-    /// The most bytes in the backlog of a site.
-    pub max_backlog: usize,
+    /// The most bytes in the backlog of an idle site whose peer is away.
+    pub max_backlog: Option<usize>,
     /// The history of the clients must be linearizable.
     pub linearizable: bool,
     /// A rule of the durability protocol that the servers run without.
@@ -175,7 +175,7 @@ impl Scenario {
             patient: false,
             nothing_lost: false,
             deletes_are_final: false,
-            max_backlog: usize::MAX,
+            max_backlog: None,
             linearizable: false,
             weakened: None,
             second_deployment: false,
@@ -225,7 +225,7 @@ impl Scenario {
             "operator" if value == "patient" => self.patient = true,
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
             "deletes" if value == "final" => self.deletes_are_final = true,
-            "max-backlog" => self.max_backlog = value.parse().ok()?,
+            "max-backlog" => self.max_backlog = Some(value.parse().ok()?),
             "history" if value == "linearizable" => self.linearizable = true,
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,

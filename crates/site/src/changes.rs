@@ -155,10 +155,14 @@ impl ChangeList {
     }
 
     fn start_after(&self, stamp: Stamp) -> usize {
-        match self.changes.back() {
-            Some(last) if last.stamp > stamp => self.changes.partition_point(|change| change.stamp <= stamp),
-            _ => self.changes.len(),
+        // Most stamps are near the end, where the changes are still in the cache.
+        let mut recent = self.changes.iter().rev().take(BLOCK);
+        if let Some(newer) = recent.position(|change| change.stamp <= stamp) {
+            return self.changes.len() - newer;
         }
+        let block = self.index.partition_point(|first| *first <= stamp).saturating_sub(1);
+        let start = (block * BLOCK).saturating_sub(self.removed);
+        start + self.changes.range(start..).take_while(|change| change.stamp <= stamp).count()
     }
 
     /// The changes after a stamp.
@@ -270,6 +274,7 @@ mod tests {
                     *stamp = list.push(change(key), *stamp, Stamp::NEVER);
                 }
                 assert_eq!(list.len(), 3 * BLOCK, "after {settled} have settled");
+                assert!(stamps.iter().enumerate().all(|(later, stamp)| list.after(*stamp).count() == later));
             }
         }
     }

@@ -247,6 +247,16 @@ impl Executor<'_> {
             return;
         }
         ahead.recent.sift(&mut ahead.hashes);
+        let writes =
+            |it: &Request| it.row.is_some_and(|id| self.server.registry.row(id).has(command::row::Flags::WRITE));
+        if self.server.features.shadows.is_some() && ahead.requests.iter().any(writes) {
+            self.fetch_hashes(keyspace::shadow::shadows_of(db), ahead);
+        }
+        self.fetch_hashes(db, ahead);
+    }
+
+    #[inline(always)]
+    fn fetch_hashes(&mut self, db: DbIndex, ahead: &Ahead) {
         let map = self.server.engine.map;
         if map.shards() > 1 {
             let shards = &self.server.engine.shards;

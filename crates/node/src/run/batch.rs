@@ -5,9 +5,11 @@ use command::registry::Lookup;
 use command::row::{Flags, Row};
 use engine::lease::Taken;
 use engine::operation::Call as OperationCall;
-use keyspace::{DbIndex, Space};
+use keyspace::shadow::shadows_of;
+use keyspace::{Db, DbIndex, Space};
 use resp::args::{Args, OwnedArgs};
 use resp::error::Error;
+use smallvec::SmallVec;
 use structures::number;
 
 use super::admission::{Admission, Circumstances, judge};
@@ -17,6 +19,9 @@ use super::{Purpose, Ready, denials};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
+
+/// The keys of so many commands are fetched from memory together.
+const FETCHED: usize = 16;
 
 /// A command with its index and its database.
 type Part<'c> = (usize, DbIndex, Ready<'c>);
@@ -127,7 +132,10 @@ impl Call<'_, '_> {
         self.executor.begin(Purpose::Exec);
         let (mark, start) = (self.client.out.mark(), self.client.out.len());
         self.executor.within(control, self.client.db, |operation| {
-            for &(at, db, Ready { row, args, bound, .. }) in parts {
+            for (nth, &(at, db, Ready { row, args, bound, .. })) in parts.iter().enumerate() {
+                if nth.is_multiple_of(FETCHED) {
+                    fetch(&operation.space, &parts[nth..parts.len().min(nth + FETCHED)]);
+                }
                 let Bound::Data(handler, _) = bound else { continue };
                 operation.space.select(db);
                 _ = operation
@@ -143,4 +151,18 @@ impl Call<'_, '_> {
         let committed = self.executor.commit(self.client.db);
         self.executor.settle(self.client, committed);
     }
+}
+
+/// Fetches the keys of commands and their shadows into the cache.
+fn fetch(space: &Space<'_>, parts: &[Part<'_>]) {
+    let mut places = SmallVec::<[(&Db, u64); 2 * FETCHED]>::new();
+    for (_, db, Ready { row, args, .. }) in parts {
+        for at in row.keys_of(args).into_iter().flatten() {
+            let hash = space.key(args.at(at.index as usize)).hash;
+            let Some(shard) = space.shard_ref(space.map().of(hash)) else { continue };
+            places.extend([(shard.db(*db), hash), (shard.db(shadows_of(*db)), hash)]);
+        }
+    }
+    places.iter().for_each(|(keys, hash)| keys.fetch_bucket(*hash));
+    places.iter().for_each(|(keys, hash)| keys.fetch_entry(*hash));
 }

@@ -72,7 +72,8 @@ impl World<'_> {
                     self.u.net.cut(a, b, begins);
                 }
             }
-            Name::Isolate | Name::Outage => {
+            Name::Outage => self.cut_off(who, begins),
+            Name::Isolate => {
                 for (a, b) in pairs(&all).filter(|(a, b)| *a == who || *b == who) {
                     self.u.net.cut(a, b, begins);
                 }

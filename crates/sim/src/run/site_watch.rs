@@ -7,7 +7,9 @@ use value::Set;
 
 use super::World;
 use crate::process::site_client::ONCE;
-use crate::world::Pid;
+use crate::world::{Micros, Pid};
+
+const SECOND: Micros = 1_000_000;
 
 type Names = BTreeSet<Vec<u8>>;
 
@@ -16,13 +18,40 @@ type Names = BTreeSet<Vec<u8>>;
 pub(super) struct Watch(BTreeMap<(Pid, u32), (Names, Names)>);
 
 impl World<'_> {
+    /// Cuts or restores the network between one server and the others.
+    pub(super) fn cut_off(&mut self, who: Pid, begins: bool) {
+        for other in (0..self.servers as u16).map(Pid).filter(|other| *other != who) {
+            self.u.net.cut(who, other, begins);
+            self.u.net.cut(other, who, begins);
+        }
+    }
+
+    /// A last outage, during which the clients stop. Every backlog must then shrink to the limit.
+    pub(super) fn check_backlogs(
+        &mut self,
+        limit: usize,
+        stop_clients: impl FnOnce(),
+        watch: &mut Watch,
+    ) -> Result<(), String> {
+        self.cut_off(Pid(0), true);
+        self.pass(self.u.now + 2 * SECOND)?;
+        stop_clients();
+        for _ in 0..20 {
+            self.watch_sites(watch)?;
+            let servers = self.processes[..self.servers].iter().filter_map(|process| process.server());
+            let mut sites = servers.filter_map(|it| site_driver::site(&it.server.features));
+            if sites.all(|site| site.report().backlog_bytes <= limit) {
+                self.cut_off(Pid(0), false);
+                return Ok(());
+            }
+            self.pass(self.u.now + SECOND)?;
+        }
+        Err(format!("a backlog stays above {limit} bytes during an outage"))
+    }
+
     pub(super) fn watch_sites(&self, watch: &mut Watch) -> Result<(), String> {
         for process in &self.processes[..self.servers] {
             let Some(server) = process.server().map(|it| it.server) else { continue };
-            let backlog = site_driver::site(&server.features).map_or(0, |site| site.report().backlog_bytes);
-            if backlog > self.scenario.max_backlog {
-                return Err(format!("server {} has a backlog of {backlog} bytes", process.pid.0));
-            }
             let (mut names, mut unread) = (Names::new(), server.engine.map.shards());
             for id in (0..unread as u16).map(ShardId).filter(|_| self.scenario.deletes_are_final) {
                 server.engine.shards.glance(id, |shard| {

@@ -63,6 +63,9 @@ impl World<'_> {
         if self.faults.iter().any(|fault| fault.name == Name::RestartAlone) {
             sites.iter().flatten().for_each(|pid| self.restore_peers(*pid));
         }
+        if let Some(limit) = scenario.max_backlog {
+            self.check_backlogs(limit, || tally.borrow_mut().is_quiet = true, &mut watch)?;
+        }
         tally.borrow_mut().is_quiet = true;
         benches.iter().for_each(|bench| bench.borrow_mut().mends = true);
         let began = self.u.now;
