@@ -2,14 +2,17 @@
 //!
 //! A key keeps its document number while it is indexed, so a write changes only the fields that differ.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use search_index::terms::{Posting, TermId, Terms};
+use search_index::sequence::Token;
+use search_index::terms::{Frequency, Terms};
 use search_index::vectors::{Plan, Vectors};
 use search_index::{DocId, Ids, Pages, Sorted};
 use structures::footprint::arc_size;
 use structures::{crc16, hash};
 
+use crate::column::Column;
 use crate::datum::{Datum, ordered_bits};
 use crate::definition::{Definition, Field, FieldId, Flag, Kind};
 use crate::document::{Content, Document, FieldContent};
@@ -25,6 +28,7 @@ pub struct Contents {
     pub by_key: Sorted<(u32, DocId)>,
     entries: Pages<Option<Entry>>,
     ranks: Pages<Rank>,
+    deadlines_by_doc: Pages<Option<Arc<Deadlines>>>,
     /// The earliest deadline of each document that has one.
     pub deadlines: Sorted<(i64, DocId)>,
     pub text: Terms,
@@ -40,10 +44,11 @@ pub struct Contents {
 #[derive(Clone)]
 pub struct Entry {
     pub key: Arc<[u8]>,
-    pub slot: u16,
     pub stamp: u64,
-    deadlines: Option<Arc<[(FieldId, i64)]>>,
 }
+
+/// Of a key and its fields.
+type Deadlines = [(FieldId, i64)];
 
 /// What ranking reads of every match. It is apart from [`Entry`] to keep it dense.
 #[derive(Clone, Copy, Default)]
@@ -54,11 +59,12 @@ pub struct Rank {
     /// The number of terms, weighted by field.
     pub length: u32,
     pub top_frequency: f32,
+    pub slot: u16,
 }
 
 #[derive(Clone)]
 pub struct FieldIndex {
-    column: Pages<Datum>,
+    column: Column,
     cell_bytes: usize,
     pub lookup: Lookup,
     pub failures: Failures,
@@ -192,8 +198,12 @@ impl Contents {
 
     /// See [`FieldContent::cell`].
     #[inline]
-    pub fn cell(&self, doc: DocId, field: FieldId) -> &Datum {
-        self.fields.get(usize::from(field)).and_then(|field| field.column.get(doc)).unwrap_or(&Datum::Null)
+    pub fn cell(&self, doc: DocId, field: FieldId) -> Cow<'_, Datum> {
+        self.fields.get(usize::from(field)).map_or(Cow::Borrowed(&Datum::Null), |field| field.column.get(doc))
+    }
+
+    pub fn deadlines_of(&self, doc: DocId) -> &Deadlines {
+        self.deadlines_by_doc.get(doc).and_then(Option::as_deref).unwrap_or_default()
     }
 
     pub fn lookup(&self, field: FieldId) -> &Lookup {
@@ -201,7 +211,8 @@ impl Contents {
     }
 
     pub fn table_bytes(&self) -> usize {
-        self.ids.memory() + self.entries.memory() + self.ranks.memory() + self.deadlines.memory() + self.entry_bytes
+        let deadlines = self.deadlines.memory() + self.deadlines_by_doc.memory();
+        self.ids.memory() + self.entries.memory() + self.ranks.memory() + deadlines + self.entry_bytes
     }
 
     fn vector_fields(&self) -> impl Iterator<Item = (usize, &Vectors)> {
@@ -212,24 +223,25 @@ impl Contents {
     }
 
     fn put(&mut self, known: Option<DocId>, key: &[u8], content: Content, stamp: u64) {
-        let deadlines = (!content.deadlines.is_empty()).then(|| content.deadlines[..].into());
         let (doc, key) = match known {
             Some(doc) => (doc, self.entry(doc).key.clone()),
             None => {
                 let doc = self.ids.allocate();
                 self.by_key.insert((hash::hash(key) as u32, doc));
                 self.arrivals += 1;
-                self.ranks.get_mut(doc).arrival = self.arrivals;
+                self.entry_bytes += arc_size(key.len());
+                *self.ranks.get_mut(doc) = Rank { arrival: self.arrivals, slot: crc16::slot(key), ..Rank::default() };
                 (doc, key.into())
             }
         };
-        self.set_entry(doc, Some(Entry { slot: crc16::slot(&key), key, stamp, deadlines }));
+        *self.entries.get_mut(doc) = Some(Entry { key, stamp });
         self.set_content(doc, content);
     }
 
     fn remove(&mut self, doc: DocId, key: &[u8]) {
         self.set_content(doc, Content::default());
-        self.set_entry(doc, None);
+        self.entry_bytes -= arc_size(key.len());
+        *self.entries.get_mut(doc) = None;
         *self.ranks.get_mut(doc) = Rank::default();
         self.by_key.remove(&(hash::hash(key) as u32, doc));
         self.ids.release(doc);
@@ -237,33 +249,39 @@ impl Contents {
         if end <= doc {
             self.entries.truncate(end);
             self.ranks.truncate(end);
+            self.deadlines_by_doc.truncate(end);
             self.text.truncate(end);
             self.fields.iter_mut().for_each(|field| field.truncate(end));
         }
     }
 
-    fn set_entry(&mut self, doc: DocId, entry: Option<Entry>) {
-        let place = self.entries.get_mut(doc);
-        let old = std::mem::replace(place, entry);
-        self.entry_bytes += place.as_ref().map_or(0, Entry::heap_bytes);
-        self.entry_bytes -= old.as_ref().map_or(0, Entry::heap_bytes);
-        if let Some(at) = old.as_ref().and_then(Entry::earliest_deadline) {
-            self.deadlines.remove(&(at, doc));
+    fn set_deadlines(&mut self, doc: DocId, new: &Deadlines) {
+        if self.deadlines_of(doc) == new {
+            return;
         }
-        if let Some(at) = place.as_ref().and_then(Entry::earliest_deadline) {
-            self.deadlines.insert((at, doc));
+        let earliest = |all: &Deadlines| all.iter().fold(i64::MAX, |earliest, it| earliest.min(it.1));
+        let place = self.deadlines_by_doc.get_mut(doc);
+        if let Some(old) = place.take() {
+            self.deadlines.remove(&(earliest(&old), doc));
+            self.entry_bytes -= arc_size(size_of_val(&*old));
+        }
+        if !new.is_empty() {
+            self.deadlines.insert((earliest(new), doc));
+            self.entry_bytes += arc_size(size_of_val(new));
+            *place = Some(new.into());
         }
     }
 
     fn set_content(&mut self, doc: DocId, content: Content) {
+        self.set_deadlines(doc, &content.deadlines);
         let rank = self.ranks.get_mut(doc);
         rank.score = content.score;
-        if let Some(postings) = self.text.set(doc, &content.text, Some(content.language)) {
-            let weighted = |(_, posting): &(TermId, Posting)| {
-                f32::from(posting.count)
-                    * self.definition.fields.get(usize::from(posting.field)).map_or(0.0, Field::weight)
+        if let Some(counts) = self.text.set(doc, &content.text, Some(content.language)) {
+            let weighted = |it: &Frequency| {
+                it.count as f32 * self.definition.fields.get(usize::from(it.field)).map_or(0.0, Field::weight)
             };
-            let frequencies = postings.chunk_by(|a, b| a.0 == b.0).map(|term| term.iter().map(weighted).sum::<f32>());
+            let frequencies =
+                counts.chunk_by(|a, b| a.term == b.term).map(|term| term.iter().map(weighted).sum::<f32>());
             let (length, top) = frequencies.fold((0.0, 0.0), |(sum, top), next| (sum + next, next.max(top)));
             self.total_length -= u64::from(rank.length);
             (rank.length, rank.top_frequency) = (f32::ceil(length) as u32, top);
@@ -284,20 +302,6 @@ impl Contents {
     }
 }
 
-impl Entry {
-    pub fn has_expired(&self, field: FieldId, now_ms: i64) -> bool {
-        self.deadlines.as_ref().is_some_and(|all| all.iter().any(|&(of, at)| of == field && at < now_ms))
-    }
-
-    fn earliest_deadline(&self) -> Option<i64> {
-        self.deadlines.as_ref()?.iter().map(|deadline| deadline.1).min()
-    }
-
-    fn heap_bytes(&self) -> usize {
-        arc_size(self.key.len()) + self.deadlines.as_deref().map_or(0, |all| arc_size(size_of_val(all)))
-    }
-}
-
 impl FieldIndex {
     fn new(field: &Field) -> FieldIndex {
         let lookup = match field.kind {
@@ -308,7 +312,7 @@ impl FieldIndex {
             Kind::Geo => Lookup::Range { entries: Sorted::default(), stride: 2 },
             Kind::Vector { space, hnsw } => Lookup::Vectors(Vectors::new(space, hnsw).into()),
         };
-        FieldIndex { column: Pages::default(), cell_bytes: 0, lookup, failures: Failures::default() }
+        FieldIndex { column: Column::default(), cell_bytes: 0, lookup, failures: Failures::default() }
     }
 
     pub fn column_bytes(&self) -> usize {
@@ -316,12 +320,14 @@ impl FieldIndex {
     }
 
     fn set(&mut self, doc: DocId, FieldContent { cell, tags, vectors }: FieldContent) {
-        let old = self.column.get(doc).unwrap_or(&Datum::Null);
-        let has_changed = *old != cell;
+        let old = self.column.get(doc);
+        if self.lookup.shared(doc, &old).is_none() {
+            self.cell_bytes -= old.heap_bytes();
+        }
         match &mut self.lookup {
             Lookup::Tags(terms) => _ = Arc::make_mut(terms).set(doc, &tags, None),
             Lookup::Vectors(stored) => Arc::make_mut(stored).set(doc, vectors),
-            Lookup::Range { entries, stride } if has_changed => {
+            Lookup::Range { entries, stride } if *old != cell => {
                 for number in old.items().iter().step_by(*stride).filter_map(Datum::to_number) {
                     entries.remove(&(ordered_bits(number), doc));
                 }
@@ -331,10 +337,9 @@ impl FieldIndex {
             }
             Lookup::Range { .. } | Lookup::None => {}
         }
-        if has_changed {
-            self.cell_bytes = self.cell_bytes + cell.heap_bytes() - old.heap_bytes();
-            *self.column.get_mut(doc) = cell;
-        }
+        let shared = self.lookup.shared(doc, &cell);
+        self.cell_bytes += if shared.is_some() { 0 } else { cell.heap_bytes() };
+        self.column.set(doc, shared.unwrap_or(cell));
     }
 
     fn truncate(&mut self, end: DocId) {
@@ -348,6 +353,13 @@ impl FieldIndex {
 }
 
 impl Lookup {
+    /// The dictionary's copy of a cell that is exactly the document's tag.
+    fn shared(&self, doc: DocId, cell: &Datum) -> Option<Datum> {
+        let (Lookup::Tags(tags), Datum::Text(text)) = (self, cell) else { return None };
+        let Token::Term(first) = tags.sequence(doc).tokens().next()? else { return None };
+        Some(&tags.term(first).text).filter(|tag| *tag == text).cloned().map(Datum::Text)
+    }
+
     pub fn memory(&self) -> usize {
         match self {
             Lookup::None => 0,

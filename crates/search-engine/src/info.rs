@@ -26,6 +26,7 @@ enum Counter {
     Positions,
     Backlog,
     InvertedBytes,
+    PositionBytes,
     VectorBytes,
     TableBytes,
     ColumnBytes,
@@ -56,7 +57,8 @@ impl Index {
         add(Counter::Records, contents.text.records());
         add(Counter::Positions, contents.text.positions());
         add(Counter::Backlog, self.backlog());
-        add(Counter::InvertedBytes, contents.text.memory() - contents.text.positions() * size_of::<u32>());
+        add(Counter::InvertedBytes, contents.text.memory() - contents.text.position_bytes());
+        add(Counter::PositionBytes, contents.text.position_bytes());
         add(Counter::TableBytes, contents.table_bytes());
         add(Counter::KeyBytes, contents.by_key.memory());
         add(Counter::TotalBytes, self.memory());
@@ -148,7 +150,7 @@ pub fn write_info(definition: &Definition, statistics: &Statistics, activity: &A
         ("inverted_sz_mb", Real(megabytes(Counter::InvertedBytes))),
         ("vector_index_sz_mb", Real(megabytes(Counter::VectorBytes))),
         ("total_inverted_index_blocks", Count(count(Counter::Lists))),
-        ("offset_vectors_sz_mb", Real(megabytes(Counter::Positions) * size_of::<u32>() as f64)),
+        ("offset_vectors_sz_mb", Real(megabytes(Counter::PositionBytes))),
         ("doc_table_size_mb", Real(megabytes(Counter::TableBytes))),
         ("sortable_values_size_mb", Real(megabytes(Counter::ColumnBytes))),
         ("key_table_size_mb", Real(megabytes(Counter::KeyBytes))),
@@ -160,7 +162,10 @@ pub fn write_info(definition: &Definition, statistics: &Statistics, activity: &A
         ("records_per_doc_avg", ratio(Counter::Records, Counter::Documents)),
         ("bytes_per_record_avg", ratio(Counter::InvertedBytes, Counter::Records)),
         ("offsets_per_term_avg", ratio(Counter::Positions, Counter::Records)),
-        ("offset_bits_per_record_avg", Real(u32::BITS.into())),
+        (
+            "offset_bits_per_record_avg",
+            Real(8.0 * count(Counter::PositionBytes) as f64 / count(Counter::Positions).max(1) as f64),
+        ),
         ("hash_indexing_failures", Count(failures(0).count)),
         ("total_indexing_time", Real(activity.indexing_ms)),
         ("indexing", Count(activity.progress.is_some().into())),

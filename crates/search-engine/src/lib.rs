@@ -12,6 +12,7 @@
 
 mod answer;
 mod arguments;
+mod column;
 mod context;
 mod datum;
 mod definition;

@@ -107,7 +107,7 @@ fn indexed_value(origin: &Origin, hit: Hit, view: View<'_>, found: &Found) -> Da
         Origin::Score => Datum::Number(hit.score.into()),
         Origin::Distance(clause) => found.distance(clause, hit.doc),
         Origin::Indexed(field) => view.cell(hit.doc, field).item(0).clone(),
-        Origin::IndexedIfPlain(field) => view.cell(hit.doc, field).clone(),
+        Origin::IndexedIfPlain(field) => view.cell(hit.doc, field).into_owned(),
         Origin::Text(_) | Origin::Stored(_) | Origin::WholeDocument => Datum::List(Arc::default()),
         Origin::Computed => Datum::Null,
     }

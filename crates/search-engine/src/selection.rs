@@ -47,7 +47,7 @@ pub fn select(
             if !(plan.definition.is_json && matches!(origin, Origin::IndexedIfPlain(_))) =>
         {
             selector.keeps_ties |= matches!(origin, Origin::Text(_));
-            selector.best(|hit| view.cell(hit.doc, field).item(0), |a, b| a.sort_order(b, is_descending))
+            selector.best(|hit| view.cell(hit.doc, field), |a, b| a.item(0).sort_order(b.item(0), is_descending))
         }
         _ => {
             selector.keeps_ties = origin.is_some();

@@ -10,6 +10,7 @@ mod budget;
 mod ids;
 mod language;
 mod pages;
+pub mod sequence;
 mod sorted;
 pub mod terms;
 pub mod vectors;

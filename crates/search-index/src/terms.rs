@@ -13,12 +13,10 @@ use std::sync::Arc;
 
 use structures::footprint::arc_size;
 
+pub use crate::sequence::TermId;
+use crate::sequence::{Sequence, Token};
 use crate::{DocId, Ids, Language, Pages, Sorted};
 
-pub type TermId = u32;
-
-/// Marks the start of a value in a sequence. The low bits are the field.
-const VALUE_START: u32 = 1 << 31;
 /// Redis' default for `MINSTEMLEN`.
 const MIN_STEMMED_BYTES: usize = 4;
 
@@ -26,51 +24,68 @@ const MIN_STEMMED_BYTES: usize = 4;
 #[derive(Clone, Default)]
 pub struct Tokens {
     bytes: Vec<u8>,
-    /// The length of each term, or [`VALUE_START`] with a field.
-    entries: Vec<u32>,
+    /// With the length of each term.
+    entries: Vec<Token<u32>>,
 }
 
 impl Tokens {
     /// Starts a value. A phrase never spans two.
     pub fn start_value(&mut self, field: u16) {
-        self.entries.push(VALUE_START | u32::from(field));
+        self.entries.push(Token::Start(field));
     }
 
     pub fn push(&mut self, term: &[u8]) {
-        let term = &term[..term.len().min(VALUE_START as usize - 1)];
+        let term = &term[..term.len().min(u32::MAX as usize)];
         self.bytes.extend_from_slice(term);
-        self.entries.push(term.len() as u32);
+        self.entries.push(Token::Term(term.len() as u32));
     }
 
-    fn iter(&self) -> impl Iterator<Item = Token<'_>> {
+    fn iter(&self) -> impl Iterator<Item = Token<&[u8]>> {
         let mut rest = &self.bytes[..];
-        self.entries.iter().map(move |&entry| match value_start(entry) {
-            Some(field) => Token::Start(field),
-            None => Token::Term(rest.split_off(..entry as usize).unwrap_or_default()),
+        self.entries.iter().map(move |entry| match *entry {
+            Token::Start(field) => Token::Start(field),
+            Token::Term(len) => Token::Term(rest.split_off(..len as usize).unwrap_or_default()),
         })
     }
 }
 
-#[derive(PartialEq)]
-enum Token<'a> {
-    Start(u16),
-    Term(&'a [u8]),
+/// How often a term occurs in one field of a document.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Frequency {
+    pub term: TermId,
+    pub field: u16,
+    pub count: u32,
 }
 
-/// The field of an entry of a sequence that starts a value.
-#[inline]
-pub fn value_start(entry: u32) -> Option<u16> {
-    (entry >= VALUE_START).then_some(entry as u16)
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(C, packed(2))]
 pub struct Posting {
     pub doc: DocId,
-    pub field: u16,
-    pub count: u16,
+    /// Ten bits for the field, and six for the count as a small float: exact up to 16, and then within an eighth, up to 960.
+    detail: u16,
 }
 
-#[derive(Clone, Default)]
+impl Posting {
+    pub const MAX_FIELDS: usize = 1 << 10;
+
+    fn new(doc: DocId, frequency: &Frequency) -> Posting {
+        let shift = frequency.count.ilog2().saturating_sub(3);
+        Posting { doc, detail: frequency.field << 6 | (8 * shift + (frequency.count >> shift)).min(63) as u16 }
+    }
+
+    #[inline]
+    pub fn field(self) -> u16 {
+        self.detail >> 6
+    }
+
+    #[inline]
+    pub fn count(self) -> u16 {
+        let code = self.detail & 63;
+        if code < 16 { code } else { (8 + code % 8) << (code / 8 - 1) }
+    }
+}
+
+#[derive(Clone)]
 pub struct Term {
     pub text: Arc<[u8]>,
     pub postings: Sorted<Posting>,
@@ -110,10 +125,11 @@ pub struct Terms {
     stems: Sorted<Word>,
     ids: Ids,
     terms: Pages<Option<Term>>,
-    sequences: Pages<Option<Arc<[u32]>>>,
+    sequences: Pages<Sequence>,
     records: usize,
     positions: usize,
-    /// Of texts, postings and sequences.
+    sequence_bytes: usize,
+    /// Of texts and postings.
     heap_bytes: usize,
 }
 
@@ -138,33 +154,31 @@ impl Terms {
         forms.map(|word| word.term).chain(self.find(stem))
     }
 
-    /// Term numbers, and the marks that [`value_start`] recognises.
     #[inline]
-    pub fn sequence(&self, doc: DocId) -> &[u32] {
-        self.sequences.get(doc).and_then(Option::as_deref).unwrap_or_default()
+    pub fn sequence(&self, doc: DocId) -> &Sequence {
+        self.sequences.get(doc).unwrap_or(const { &Sequence::EMPTY })
     }
 
-    /// Replaces the terms of a document. Returns its postings by term, unless they are unchanged.
-    pub fn set(&mut self, doc: DocId, tokens: &Tokens, language: Option<Language>) -> Option<Vec<(TermId, Posting)>> {
+    /// Replaces the terms of a document. Returns their frequencies by term, unless they are unchanged.
+    pub fn set(&mut self, doc: DocId, tokens: &Tokens, language: Option<Language>) -> Option<Vec<Frequency>> {
         if self.is_unchanged(doc, tokens, language) {
             return None;
         }
-        let mut intern = |token| match token {
-            Token::Start(field) => VALUE_START | u32::from(field),
-            Token::Term(text) => self.intern(text, language),
-        };
-        let sequence: Arc<[u32]> = tokens.iter().map(&mut intern).collect();
-        let (old, new) = (postings(doc, self.sequence(doc)), postings(doc, &sequence));
+        let old_tokens = Vec::from_iter(self.sequence(doc).tokens());
+        let new_tokens = Vec::from_iter(tokens.iter().map(|token| match token {
+            Token::Start(field) => Token::Start(field),
+            Token::Term(text) => Token::Term(self.intern(text, language)),
+        }));
+        let (old, new) = (frequencies(&old_tokens), frequencies(&new_tokens));
         let (mut old_rest, mut new_rest) = (&old[..], &new[..]);
-        while let Some(id) = old_rest.first().into_iter().chain(new_rest.first()).map(|entry| entry.0).min() {
-            self.replace_postings(id, take_term(&mut old_rest, id), take_term(&mut new_rest, id));
+        while let Some(id) = old_rest.first().into_iter().chain(new_rest.first()).map(|entry| entry.term).min() {
+            self.replace_postings(id, doc, take_term(&mut old_rest, id), take_term(&mut new_rest, id));
         }
-        let size = |len: usize| if len == 0 { 0 } else { arc_size(len * size_of::<u32>()) };
-        let old_len = self.sequence(doc).len();
-        self.heap_bytes = self.heap_bytes + size(sequence.len()) - size(old_len);
-        self.positions = self.positions + sequence.len() - old_len;
+        let sequence = Sequence::new(&new_tokens);
+        self.sequence_bytes = self.sequence_bytes + sequence.heap_bytes() - self.sequence(doc).heap_bytes();
+        self.positions = self.positions + new_tokens.len() - old_tokens.len();
         self.records = self.records + new.len() - old.len();
-        *self.sequences.get_mut(doc) = Some(sequence).filter(|sequence| !sequence.is_empty());
+        *self.sequences.get_mut(doc) = sequence;
         Some(new)
     }
 
@@ -187,19 +201,22 @@ impl Terms {
 
     pub fn memory(&self) -> usize {
         let words = self.dictionary.memory() + self.stems.memory();
-        words + self.ids.memory() + self.terms.memory() + self.sequences.memory() + self.heap_bytes
+        words + self.ids.memory() + self.terms.memory() + self.position_bytes() + self.heap_bytes
+    }
+
+    pub fn position_bytes(&self) -> usize {
+        self.sequences.memory() + self.sequence_bytes
     }
 
     fn is_unchanged(&self, doc: DocId, tokens: &Tokens, language: Option<Language>) -> bool {
-        let sequence = self.sequence(doc);
-        let is_same = |(&entry, token)| match value_start(entry) {
-            Some(field) => Token::Start(field) == token,
-            None => {
-                let term = self.term(entry);
-                Token::Term(&term.text) == token && language.is_none_or(|language| term.is_stemmed_in(language))
+        let stored = self.sequence(doc).tokens().map(|token| match token {
+            Token::Start(field) => Some(Token::Start(field)),
+            Token::Term(id) => {
+                let term = self.term(id);
+                language.is_none_or(|language| term.is_stemmed_in(language)).then_some(Token::Term(&*term.text))
             }
-        };
-        sequence.len() == tokens.entries.len() && sequence.iter().zip(tokens.iter()).all(is_same)
+        });
+        stored.eq(tokens.iter().map(Some))
     }
 
     fn term_mut(&mut self, id: TermId) -> &mut Term {
@@ -225,17 +242,17 @@ impl Terms {
         id
     }
 
-    fn replace_postings(&mut self, id: TermId, old: &[(TermId, Posting)], new: &[(TermId, Posting)]) {
+    fn replace_postings(&mut self, id: TermId, doc: DocId, old: &[Frequency], new: &[Frequency]) {
         if old == new {
             return;
         }
         let term = self.term_mut(id);
         let before = term.postings.memory();
-        for (_, posting) in old {
-            term.postings.remove(posting);
+        for frequency in old {
+            term.postings.remove(&Posting::new(doc, frequency));
         }
-        for (_, posting) in new {
-            term.postings.insert(*posting);
+        for frequency in new {
+            term.postings.insert(Posting::new(doc, frequency));
         }
         term.docs = term.docs + u32::from(old.is_empty()) - u32::from(new.is_empty());
         let (after, is_unused) = (term.postings.memory(), term.docs == 0);
@@ -271,24 +288,36 @@ fn stem_entry(text: &[u8], id: TermId, language: Language) -> Option<Word> {
     (text.len() >= MIN_STEMMED_BYTES).then(|| language.stem(text))?.map(|stem| Word::new(stem.into(), id))
 }
 
-fn postings(doc: DocId, sequence: &[u32]) -> Vec<(TermId, Posting)> {
-    let (mut field, mut occurrences) = (0, Vec::with_capacity(sequence.len()));
-    for &entry in sequence {
-        match value_start(entry) {
-            Some(next) => field = next,
-            None => occurrences.push(u64::from(entry) << 16 | u64::from(field)),
+fn frequencies(tokens: &[Token<TermId>]) -> Vec<Frequency> {
+    let (mut field, mut occurrences) = (0, Vec::with_capacity(tokens.len()));
+    for token in tokens {
+        match *token {
+            Token::Start(next) => field = next,
+            Token::Term(term) => occurrences.push(u64::from(term) << 16 | u64::from(field)),
         }
     }
     occurrences.sort_unstable();
-    let mut postings = Vec::with_capacity(occurrences.len());
+    let mut frequencies = Vec::with_capacity(occurrences.len());
     for run in occurrences.chunk_by(u64::eq) {
-        let count = run.len().try_into().unwrap_or(u16::MAX);
-        postings.push(((run[0] >> 16) as TermId, Posting { doc, field: run[0] as u16, count }));
+        frequencies.push(Frequency { term: (run[0] >> 16) as TermId, field: run[0] as u16, count: run.len() as u32 });
     }
-    postings
+    frequencies
 }
 
-fn take_term<'a>(postings: &mut &'a [(TermId, Posting)], id: TermId) -> &'a [(TermId, Posting)] {
-    let len = postings.iter().take_while(|entry| entry.0 == id).count();
-    postings.split_off(..len).unwrap_or_default()
+fn take_term<'a>(frequencies: &mut &'a [Frequency], id: TermId) -> &'a [Frequency] {
+    let len = frequencies.iter().take_while(|entry| entry.term == id).count();
+    frequencies.split_off(..len).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_posting_rounds_only_large_counts() {
+        for (count, stored) in [(1, 1), (15, 15), (16, 16), (19, 18), (100, 96), (u32::MAX, 960)] {
+            let posting = Posting::new(7, &Frequency { term: 0, field: 1023, count });
+            assert_eq!((posting.field(), posting.count()), (1023, stored));
+        }
+    }
 }

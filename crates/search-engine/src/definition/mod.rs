@@ -7,6 +7,7 @@ pub mod stored;
 use json::read::Path;
 use resp::Error;
 use search_index::Language;
+use search_index::terms::Posting;
 use search_index::vectors::{Element, Hnsw, Metric, Space};
 
 pub use self::parse::Altered;
@@ -14,7 +15,7 @@ use crate::error;
 use crate::expression::Expression;
 use crate::tokenizer::{fold_case, is_default_stop_word};
 
-const MAX_FIELDS: usize = 1024;
+const MAX_FIELDS: usize = Posting::MAX_FIELDS;
 const MAX_M: usize = 512;
 const MAX_EF_CONSTRUCTION: usize = 4096;
 

@@ -1,6 +1,6 @@
 //! Checks phrases, `SLOP` and `INORDER` against the term sequence of each candidate. A match lies within one value of one field.
 
-use search_index::terms::{TermId, value_start};
+use search_index::sequence::{Phrase, TermId, Token};
 use search_index::{DocId, Stopped};
 use structures::vector::prefetch;
 
@@ -8,9 +8,9 @@ use super::terms::Form;
 use super::{Hit, Matcher};
 use crate::query::{Node, Proximity, Scope};
 
-/// How many candidates ahead a sequence is prefetched, and how many of its terms.
+/// How many candidates ahead a sequence is prefetched, and how many of its bytes.
 const PREFETCH_AHEAD: usize = 8;
-const PREFETCH_TERMS: usize = 48;
+const PREFETCH_BYTES: usize = 128;
 
 /// The terms that satisfy one clause.
 type Slot<'a> = Vec<(Form, &'a Scope)>;
@@ -24,15 +24,14 @@ impl Matcher<'_> {
             return Ok(hits);
         }
         let terms: Vec<TermId> = slots.iter().flatten().map(|(form, _)| form.term).collect();
-        let is_phrase = proximity == Proximity::PHRASE && terms.len() == slots.len();
+        let phrase = (proximity == Proximity::PHRASE && terms.len() == slots.len()).then(|| Phrase::new(&terms));
         let (text, mut close) = (&self.view.contents.text, Vec::new());
         for (at, hit) in hits.iter().enumerate() {
-            let ahead = hits.get(at + PREFETCH_AHEAD).map_or(&[][..], |hit| text.sequence(hit.doc));
-            prefetch(ahead.get(..PREFETCH_TERMS).unwrap_or(ahead));
-            let is_match = if is_phrase {
-                self.has_phrase(hit.doc, &slots, &terms)
-            } else {
-                self.is_close(hit.doc, &slots, proximity)
+            let ahead = hits.get(at + PREFETCH_AHEAD).map_or(&[][..], |hit| text.sequence(hit.doc).bytes());
+            prefetch(ahead.get(..PREFETCH_BYTES).unwrap_or(ahead));
+            let is_match = match &phrase {
+                Some(phrase) => self.has_phrase(hit.doc, &slots, phrase),
+                None => self.is_close(hit.doc, &slots, proximity),
             };
             close.extend(is_match?.then_some(*hit));
         }
@@ -57,43 +56,28 @@ impl Matcher<'_> {
         Ok(())
     }
 
-    fn has_phrase(&self, doc: DocId, slots: &[Slot<'_>], terms: &[TermId]) -> Result<bool, Stopped> {
+    fn has_phrase(&self, doc: DocId, slots: &[Slot<'_>], phrase: &Phrase) -> Result<bool, Stopped> {
         let sequence = self.view.contents.text.sequence(doc);
-        self.budget.spend(4 + sequence.len() / 16)?;
-        let (first, second) = (terms[0], terms[1]);
-        // Most candidates fail this test, which has no branches and is vectorised.
-        let pairs = sequence.iter().zip(sequence.get(1..).unwrap_or_default());
-        if pairs.map(|(a, b)| u32::from(*a == first) & u32::from(*b == second)).fold(0, |any, next| any | next) == 0 {
-            return Ok(false);
-        }
-        let mut field = 0;
-        for window in sequence.windows(terms.len()) {
-            field = value_start(window[0]).unwrap_or(field);
-            if window[..2] == [first, second] {
-                self.budget.spend(terms.len())?;
-                if window == terms && slots.iter().flatten().all(|it| self.weight(it.0, it.1, doc, field).is_some()) {
-                    return Ok(true);
-                }
-            }
-        }
-        Ok(false)
+        self.budget.spend(4 + sequence.bytes().len() / 64)?;
+        Ok(phrase
+            .fields_in(sequence)
+            .any(|field| slots.iter().flatten().all(|it| self.weight(it.0, it.1, doc, field).is_some())))
     }
 
     fn is_close(&self, doc: DocId, slots: &[Slot<'_>], proximity: Proximity) -> Result<bool, Stopped> {
         // In order: the latest start of a chain up to each slot. Otherwise: the latest position of each slot.
         let (mut field, mut latest) = (0, vec![None; slots.len()]);
         let cost = 1 + slots.iter().map(Vec::len).sum::<usize>() / 8;
-        for (position, &entry) in self.view.contents.text.sequence(doc).iter().enumerate() {
+        for (position, token) in self.view.contents.text.sequence(doc).tokens().enumerate() {
             self.budget.spend(cost)?;
-            if let Some(next) = value_start(entry) {
+            if let Token::Start(next) = token {
                 field = next;
                 latest.fill(None);
             }
             for (at, slot) in slots.iter().enumerate().rev() {
-                if slot
-                    .iter()
-                    .any(|&(form, scope)| form.term == entry && self.weight(form, scope, doc, field).is_some())
-                {
+                if slot.iter().any(|&(form, scope)| {
+                    Token::Term(form.term) == token && self.weight(form, scope, doc, field).is_some()
+                }) {
                     latest[at] = if proximity.is_ordered && at > 0 { latest[at - 1] } else { Some(position) };
                 }
             }

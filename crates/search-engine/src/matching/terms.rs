@@ -49,7 +49,7 @@ impl Matcher<'_> {
         let mut union = Union::new(|a, b| a + b);
         for &form in &forms {
             union.add(self.read(contents.text.term(form.term), among, |posting| {
-                Some(self.weight(form, scope, posting.doc, posting.field)? * f32::from(posting.count))
+                Some(self.weight(form, scope, posting.doc, posting.field())? * f32::from(posting.count()))
             })?);
         }
         let mut hits = union.finish();
@@ -93,7 +93,7 @@ impl Matcher<'_> {
                 continue;
             }
             let postings = &terms.term(term).postings;
-            if !postings.iter().any(|posting| scope.contains(posting.field)) {
+            if !postings.iter().any(|posting| scope.contains(posting.field())) {
                 self.budget.spend(postings.len())?;
             } else if forms.len() < self.max_expansions {
                 forms.push(Form { term, is_inflection: false });

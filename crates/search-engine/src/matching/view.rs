@@ -1,5 +1,7 @@
 //! A version of an index as one query sees it: without what has expired, and without the keys that another node answers for.
 
+use std::borrow::Cow;
+
 use search_index::{Budget, DocId};
 
 use crate::context::{Context, Failure};
@@ -29,18 +31,22 @@ impl<'a> View<'a> {
 
     #[inline]
     pub fn shows(&self, doc: DocId) -> bool {
-        let entry = || self.contents.entry(doc);
-        self.is_alive(doc, WHOLE_KEY) && self.context.visible.is_none_or(|visible| visible(entry().slot, &entry().key))
+        self.is_alive(doc, WHOLE_KEY)
+            && self
+                .context
+                .visible
+                .is_none_or(|visible| visible(self.contents.rank(doc).slot, &self.contents.entry(doc).key))
     }
 
     #[inline]
     pub fn is_alive(&self, doc: DocId, field: FieldId) -> bool {
-        !self.has_overdue || !self.contents.entry(doc).has_expired(field, self.context.now_ms)
+        !self.has_overdue
+            || !self.contents.deadlines_of(doc).iter().any(|&(of, at)| of == field && at < self.context.now_ms)
     }
 
     #[inline]
-    pub fn cell(&self, doc: DocId, field: FieldId) -> &'a Datum {
-        if self.is_alive(doc, field) { self.contents.cell(doc, field) } else { &Datum::Null }
+    pub fn cell(&self, doc: DocId, field: FieldId) -> Cow<'a, Datum> {
+        if self.is_alive(doc, field) { self.contents.cell(doc, field) } else { Cow::Borrowed(&Datum::Null) }
     }
 
     pub fn has_field(&self, doc: DocId, field: FieldId) -> bool {

@@ -141,17 +141,12 @@ where
                     sums[lane] = sums[lane] + term(decode(a[lane]), decode(b[lane]));
                 }
             }
-            for (sum, (a, b)) in sums.iter_mut().zip(a_rest.iter().zip(b_rest)) {
-                *sum = *sum + term(decode(*a), decode(*b));
-            }
-            let mut width = LANES;
-            while width > 1 {
-                width /= 2;
-                for lane in 0..width {
-                    sums[lane] = sums[lane] + sums[lane + width];
-                }
-            }
-            sums[0].into()
+            // Without the barrier, the compiler narrows the vectors of the loop above to suit the additions below.
+            let sums = std::hint::black_box(sums);
+            let eight: [T; 8] = std::array::from_fn(|at| (sums[at] + sums[at + 8]) + (sums[at + 16] + sums[at + 24]));
+            let four: [T; 4] = std::array::from_fn(|at| eight[at] + eight[at + 4]);
+            let total = (four[0] + four[2]) + (four[1] + four[3]);
+            a_rest.iter().zip(b_rest).fold(total, |total, (a, b)| total + term(decode(*a), decode(*b))).into()
         },
     )
 }
