@@ -6,6 +6,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use ::cluster::SlotSet;
 use authority::Verdict;
@@ -96,6 +97,8 @@ pub trait CatalogOwner: Send + Sync {
     fn check(&self, record: &AuxRecord) -> Result<(), Error>;
     /// The data were replaced by a snapshot with these definitions.
     fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog);
+    /// Whether a write to this key of database 0 has to wait for background work of an index.
+    fn delays_write(&self, key: &[u8]) -> bool;
     /// A command has flushed database 0.
     fn flush(&self, space: &mut Space<'_>, cluster: Option<&::cluster::View>);
 }
@@ -108,6 +111,8 @@ pub struct Features {
     pub shadows: Option<Arc<dyn ShadowOwner>>,
     /// `None` if the server cannot have indexes.
     pub catalog: Option<Arc<dyn CatalogOwner>>,
+    /// The number of indexes that delay writes. While it is 0, [`CatalogOwner::delays_write`] is not asked.
+    pub lagging_indexes: Arc<AtomicUsize>,
 }
 
 impl Features {

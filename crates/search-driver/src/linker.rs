@@ -13,7 +13,7 @@ pub struct Linker(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// The indexes that had work at the last tick.
+    /// The indexes that had work at the last call of [`Linker::start`].
     waiting: Mutex<Option<Vec<Arc<Live>>>>,
     is_running: AtomicBool,
 }

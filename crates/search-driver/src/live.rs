@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use keyspace::{Account, Db, DbIndex, Ledger, Shard, ShardId, ShardMap, View};
 use parking_lot::Mutex;
@@ -19,12 +19,19 @@ use structures::entry::Payload;
 const STEP_DOCUMENTS: usize = 8;
 const STEP_BUCKETS: usize = 64;
 
+/// Writers wait while they are further ahead of the linker than so many vectors.
+const MAX_LEAD: usize = 256;
+/// A larger lead is not counted, so that no writer waits for long after a bulk change.
+const COUNTED_LEAD: usize = 4 * MAX_LEAD;
+
 /// What an index needs of its server.
 #[derive(Clone)]
 pub struct Resources {
     pub platform: Platform,
     pub ledger: Arc<Ledger>,
     pub map: ShardMap,
+    /// The number of indexes whose writers wait.
+    pub lagging: Arc<AtomicUsize>,
 }
 
 pub struct Live {
@@ -42,6 +49,8 @@ struct State {
     stamp: u64,
     /// Its bytes in the ledger.
     declared: usize,
+    /// The work for the linker that writes have added, less what it has done since. A build adds none.
+    lead: usize,
     scan: Option<Scan>,
     /// The keys of slots that were added or removed as a whole.
     moved: VecDeque<(u16, Vec<Box<[u8]>>)>,
@@ -77,13 +86,20 @@ pub fn source<'v>(view: &View<'v>) -> Option<Source<'v>> {
 impl Live {
     pub fn new(resources: Resources, definition: Arc<Definition>, scans: bool) -> Live {
         let (index, scan) = (Index::new(definition), scans.then(Scan::default));
-        let state = State { index, stamp: 0, declared: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
+        let state = State { index, stamp: 0, declared: 0, lead: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
         Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0), has_long_queries: AtomicBool::new(false) }
     }
 
     fn update<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
         let mut state = self.state.lock();
+        let was_lagging = state.lead > MAX_LEAD;
         let result = change(&mut state);
+        state.lead = state.lead.min(state.index.backlog()).min(COUNTED_LEAD);
+        match (was_lagging, state.lead > MAX_LEAD) {
+            (false, true) => _ = self.resources.lagging.fetch_add(1, Relaxed),
+            (true, false) => _ = self.resources.lagging.fetch_sub(1, Relaxed),
+            _ => {}
+        }
         let memory = state.index.memory();
         self.resources.ledger.resize(Account::Keyspace, std::mem::replace(&mut state.declared, memory), memory);
         result
@@ -109,8 +125,13 @@ impl Live {
         }
     }
 
-    /// Indexes the present state of these keys.
-    pub fn apply(&self, definition: &Definition, changes: &[(&[u8], Option<View<'_>>)]) {
+    /// Whether its writers wait for the linker.
+    pub fn is_lagging(&self) -> bool {
+        self.state.lock().lead > MAX_LEAD
+    }
+
+    /// Indexes the present state of keys that were written, or that a build has found.
+    pub fn apply(&self, definition: &Definition, changes: &[(&[u8], Option<View<'_>>)], is_write: bool) {
         let mut covered: Vec<_> = changes.iter().filter(|(key, _)| definition.covers(key)).collect();
         if covered.is_empty() {
             return;
@@ -122,7 +143,11 @@ impl Live {
             covered.into_iter().map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
         self.update(|state| {
             state.stamp += 1;
+            let backlog = state.index.backlog();
             documents.into_iter().for_each(|(key, document)| state.index.apply(key, document, state.stamp));
+            if is_write {
+                state.lead += state.index.backlog().saturating_sub(backlog);
+            }
         });
     }
 
@@ -157,7 +182,7 @@ impl Live {
         let Some(mut scan) = state.scan else {
             let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
             drop(state);
-            self.apply(&definition, &keys.iter().map(|key| (&**key, db.get(&map.key(key)))).collect::<Vec<_>>());
+            self.apply(&definition, &keys.iter().map(|key| (&**key, db.get(&map.key(key)))).collect::<Vec<_>>(), false);
             let moved = &mut self.state.lock().moved;
             match moved[0].1.len() - keys.len() {
                 0 => drop(moved.pop_front()),
@@ -178,7 +203,7 @@ impl Live {
                 break;
             }
         }
-        self.apply(&definition, &found);
+        self.apply(&definition, &found, false);
         scan.shard += u16::from(scan.position == 0);
         let mut state = self.state.lock();
         state.scan = (usize::from(scan.shard) < map.shards()).then_some(scan);
@@ -204,8 +229,12 @@ impl Live {
 
     /// Links or unlinks one vector. False if there was none.
     pub fn link(&self) -> bool {
-        let plan = self.version().plan_link();
-        plan.map(|plan| self.update(|state| state.index.apply_link(plan))).is_some()
+        let Some(plan) = self.version().plan_link() else { return false };
+        self.update(|state| {
+            state.lead = state.lead.saturating_sub(1);
+            state.index.apply_link(plan);
+        });
+        true
     }
 
     pub fn status(&self) -> Status {

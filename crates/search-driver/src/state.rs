@@ -56,7 +56,7 @@ impl Installed {
 
 impl Observer for Installed {
     fn committed(&self, changes: &[(&[u8], Option<View<'_>>)]) {
-        self.indexes.values().for_each(|(definition, live)| live.apply(definition, changes));
+        self.indexes.values().for_each(|(definition, live)| live.apply(definition, changes, true));
     }
 
     fn replaced(&self) {
@@ -88,7 +88,12 @@ impl Search {
     /// Adds it to a server.
     pub fn attach(features: &mut Features, engine: &Engine, platform: &Platform) {
         let search = Arc::new(Search {
-            resources: Resources { platform: platform.clone(), ledger: engine.ledger.clone(), map: engine.map },
+            resources: Resources {
+                platform: platform.clone(),
+                ledger: engine.ledger.clone(),
+                map: engine.map,
+                lagging: features.lagging_indexes.clone(),
+            },
             installed: RwLock::new(Arc::new(Installed::bare(Catalog::default()))),
             has_loaded: AtomicBool::new(false),
             cursors: Arc::default(),
@@ -189,6 +194,15 @@ impl CatalogOwner for Search {
         );
         let _exclusive = self.installed.write();
         self.has_loaded.store(true, Relaxed);
+    }
+
+    fn delays_write(&self, key: &[u8]) -> bool {
+        let installed = self.installed();
+        let waits = installed.indexes.values().any(|(definition, live)| definition.covers(key) && live.is_lagging());
+        if waits {
+            self.linker.start(&self.resources.platform, installed.contents());
+        }
+        waits
     }
 
     fn flush(&self, space: &mut Space<'_>, cluster: Option<&ClusterView>) {

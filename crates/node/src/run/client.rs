@@ -235,7 +235,12 @@ impl Executor<'_> {
                 self.lease.end_operation();
                 Err(Outcome::Parked)
             }
-            Admission::Run if !super::throttle::delays(self.server, client, row, how.flags) => Ok(()),
+            Admission::Run
+                if !super::throttle::delays(self.server, client, row, how.flags)
+                    && !super::throttle::waits_for_index(self.server, client, row, args) =>
+            {
+                Ok(())
+            }
             // A command that was parked before may have a place in a queue, which it gives up.
             admission @ (Admission::Run | Admission::Pause) => {
                 client.is_postponed = matches!(admission, Admission::Pause);

@@ -1,8 +1,12 @@
 //! Delays writes while a replica is about to lose its place in the backlog. [`replication::State`] decides from which offset on.
+//! Also delays the writers of an index that lags behind them.
+
+use std::sync::atomic::Ordering::Relaxed;
 
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use keyspace::UnixMillis;
+use resp::args::Args;
 use session::{Client, Throttled};
 
 use crate::server::Server;
@@ -40,6 +44,34 @@ fn delay(server: &Server, client: &mut Client, row: &Row) -> bool {
         server.replication.with(|state| state.write_delayed(RETRY_MS as u64));
     } else if let Some(throttled) = &mut client.throttled {
         throttled.unread.get_or_insert_with(|| server.host.unread(client.info.fd));
+    }
+    waits
+}
+
+/// Like [`delays`], for a command that adds to an index whose background work lags.
+#[inline(always)]
+pub(super) fn waits_for_index(server: &Server, client: &mut Client, row: &Row, args: Args<'_>) -> bool {
+    server.features.lagging_indexes.load(Relaxed) != 0 && wait_for_index(server, client, row, args)
+}
+
+#[cold]
+fn wait_for_index(server: &Server, client: &mut Client, row: &Row, args: Args<'_>) -> bool {
+    const INDEX_RETRY_MS: i64 = 2;
+    let Some(owner) = &server.features.catalog else { return false };
+    let is_delayed = |row: &Row, args: Args<'_>| {
+        (row.has(Flags::DENYOOM) || row.is(Traits::RUNS_SCRIPT) && !row.has(Flags::READONLY))
+            && row.keys_of(&args).into_iter().flatten().any(|at| owner.delays_write(args.at(at.index as usize)))
+    };
+    let waits = match &client.multi {
+        _ if client.db.0 != 0 || client.attempt.is_queued() || client.rerun.is_some() => false,
+        Some(multi) => {
+            row.is(Traits::RUNS_QUEUE)
+                && multi.queue.iter().any(|it| is_delayed(server.registry.row(it.row), it.args.as_args()))
+        }
+        None => is_delayed(row, args),
+    };
+    if waits {
+        client.retry_at = Some(UnixMillis(server.engine.now().0 + INDEX_RETRY_MS));
     }
     waits
 }

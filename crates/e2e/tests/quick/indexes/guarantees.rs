@@ -152,3 +152,20 @@ fn cursors_are_limited_and_expire() {
     ok(&server, "FT.DROPINDEX i");
     assert_eq!(number(&server, "search_open_cursors"), 0);
 }
+
+#[test]
+fn writers_do_not_outrun_the_graph() {
+    let Some(server) = start(&[]) else { return };
+    ok(&server, CREATE);
+    let mut client = server.connect();
+    let write = |n: u16| {
+        vec![b"HSET".to_vec(), format!("d:{n}").into_bytes(), b"v".to_vec(), f32::from(n).to_le_bytes().to_vec()]
+    };
+    for batch in Vec::from_iter((0..1200).map(write)).chunks(100) {
+        client.pipeline(batch).unwrap();
+        let status = server.info("search_index_i");
+        let pending = status.split(',').find_map(|part| part.strip_prefix("pending_vectors=")).unwrap();
+        assert!(pending.parse::<usize>().unwrap() <= 256 + 100, "{status}");
+    }
+    assert_eq!(count(&server, "i", "*"), 1200);
+}
