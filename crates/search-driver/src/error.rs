@@ -11,11 +11,13 @@ pub const OTHER_DB: Error = Error::fixed("ERR no such index: indexes exist only 
 pub const NO_CURSOR: Error = Error::fixed("Cursor not found");
 pub const NO_CURSOR_TO_DELETE: Error = Error::fixed("Cursor does not exist");
 pub const TOO_MANY_CURSORS: Error = Error::fixed("ERR too many cursors for this index (search-index-cursor-limit)");
+pub const CURSOR_MEMORY: Error =
+    Error::fixed("ERR the rows of all open cursors would exceed maxmemory or proto-max-bulk-len");
 pub const OPTION: Error = Error::fixed("Invalid option");
 pub const NO_PERMISSION: Error = Error::fixed("NOPERM User does not have the required permissions to query the index");
 pub const BUILDING: Error = Error::fixed("LOADING The index is being built; FT.INFO shows its progress");
 /// A command that gets this resolves its index again, and returns it only after some seconds.
-pub const STALE: Error = Error::fixed("TRYAGAIN The index definitions are changing");
+pub const STALE: Error = Error::fixed("TRYAGAIN The definition of the index is changing, or a primary cannot store it");
 
 pub fn no_index(name: &[u8]) -> Error {
     Error::composed(&[name, b": no such index"])

@@ -170,10 +170,6 @@ impl Feature for Search {
         }
         self.has_loaded.load(Relaxed).then_some("indexes are being rebuilt")
     }
-
-    fn counted_memory(&self) -> usize {
-        self.cursors.memory()
-    }
 }
 
 impl CatalogOwner for Search {

@@ -134,6 +134,7 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "replica",
         "split",
         "close",
+        "return",
         "normal 1mb 2mb 3",
     ];
     for text in words.iter().chain(&names) {

@@ -44,6 +44,11 @@ pub async fn open(caller: &Arc<Caller>, index: &[u8], answer: Answer, options: C
     if cursors.count(Some(index)) >= config.index_cursor_limit as usize {
         return Err(error::TOO_MANY_CURSORS);
     }
+    // Cursors are working memory, so a read evicts no key.
+    let (env, memory) = (&caller.control.env, cursors.memory() + answer.memory());
+    if memory > env.max_string || env.max_memory != 0 && memory as u64 > env.max_memory {
+        return Err(error::CURSOR_MEMORY);
+    }
     let node = caller.control.cluster.as_ref().map(|view| view.me().id);
     let id = caller
         .task

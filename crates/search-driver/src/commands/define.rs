@@ -92,7 +92,7 @@ pub async fn change(caller: Arc<Caller>, change: Change) -> Answered {
     if caller.is_cluster_wide() {
         let mut deadline = None;
         loop {
-            let old = sync::newest(&caller).await?;
+            let old = sync::newest_writable(&caller).await?;
             let (new, _) = change.apply(&caller, &old.catalog)?;
             if new == old.catalog || sync::publish(&caller, new, &old.stamp).await? {
                 return caller.reply(Reply::ok);
@@ -127,8 +127,8 @@ pub async fn drop_index(caller: Arc<Caller>, deletes_by_default: bool) -> Answer
         if caller.control.config.site.name.is_some() {
             return Err(resp::error::site::unsupported("ft.dropindex dd"));
         }
-        // Nothing is deleted unless all shards can be reached.
-        sync::newest(&caller).await?;
+        // Nothing is deleted unless all shards accept writes.
+        sync::newest_writable(&caller).await?;
         sync::on_index(&caller, 1, |target| parts::collect(caller.clone(), target, Operation::Delete)).await?;
     }
     change(caller, Change::Drop).await

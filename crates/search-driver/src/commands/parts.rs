@@ -1,4 +1,4 @@
-//! An operation on the documents of an index: on this server, or on every shard with `FT._PART scope stamp operation index args...`.
+//! An operation on the documents of an index: on this server, or on every shard with `FT._PART scope catalog operation index args...`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,7 +10,7 @@ use node::run::call::Call;
 use node::run::task::{Lock, Task};
 use resp::Error;
 use resp::args::OwnedArgs;
-use search_engine::{Command, Index, Request};
+use search_engine::{Command, Definition, Index, Request};
 use structures::frames;
 
 use super::caller::{Answered, Caller};
@@ -28,6 +28,10 @@ pub enum Operation {
     TagValues(Vec<u8>),
     Info,
     Delete,
+}
+
+fn checksum(definition: &Definition) -> [u8; 8] {
+    structures::crc64::crc64(0, &frames::join(definition.arguments())).to_le_bytes()
 }
 
 /// The encoded results of all shards.
@@ -48,7 +52,8 @@ pub async fn collect(caller: Arc<Caller>, target: Target, operation: Operation) 
         Operation::Info => ("FT._PART", "info", Vec::new(), 1),
         Operation::Delete => ("FT._DELPART", "delete", Vec::new(), 0),
     };
-    let args = [vec![&target.stamp[..], name.as_bytes(), target.definition.name()], args].concat();
+    let catalog = frames::join([&target.stamp[..], &checksum(&target.definition)]);
+    let args = [vec![&catalog[..], name.as_bytes(), target.definition.name()], args].concat();
     let work_ms = u64::from(config.build_wait) + if millis == 0 { UNLIMITED_MS } else { millis.min(UNLIMITED_MS) };
     let mut parts =
         fanout::gather(&caller.task, Query { command, args: &args, work_ms }, |scope| local(Some(scope))).await?;
@@ -63,10 +68,9 @@ pub async fn collect(caller: Arc<Caller>, target: Target, operation: Operation) 
 /// `FT._PART` and `FT._DELPART`.
 pub async fn serve(caller: Arc<Caller>) -> Answered {
     let (scope, deletes) = (Scope::decode(caller.arg(1))?, caller.name == "ft._delpart");
-    if caller.installed.stamp != caller.arg(2) {
-        return Err(error::STALE);
-    }
-    let definition = caller.installed.catalog.resolve(caller.arg(4))?.clone();
+    let [stamp, expected] = frames::fields(caller.arg(2)).ok_or(MALFORMED)?;
+    let own = caller.installed.catalog.indexes.get(caller.arg(4));
+    let definition = own.filter(|own| checksum(own) == expected).ok_or(error::STALE)?.clone();
     caller.check_access(&definition, deletes)?;
     let parse = |command, default_dialect: u8, args: &[&[u8]]| {
         Request::parse(command, &definition, args, &search_engine::Settings { default_dialect, ..caller.settings() })
@@ -83,7 +87,7 @@ pub async fn serve(caller: Arc<Caller>) -> Answered {
         (b"delete", []) if deletes => Operation::Delete,
         _ => return Err(MALFORMED),
     };
-    let target = Target { definition, stamp: caller.arg(2).to_vec() };
+    let target = Target { definition, stamp: stamp.to_vec() };
     let part = part(Arc::new(Reader { caller: caller.clone(), target, scope: Some(scope) }), operation).await?;
     caller.reply(|reply| reply.bulk(&part))
 }

@@ -21,7 +21,7 @@ use node::run::call::Call;
 use node::run::task::{Lock, Task};
 use resp::Error;
 use resp::args::OwnedArgs;
-use search_engine::{Context, Failure, Index, Loaded, Matches, Part, Request};
+use search_engine::{Context, Definition, Failure, Index, Loaded, Matches, Part, Request};
 
 use super::caller::{Caller, search};
 use super::sync::Target;
@@ -164,7 +164,10 @@ impl Reader {
     ) -> Result<Taken<R>, Error> {
         let (installed, control, server) = (search(call).installed(), call.executor.control(), call.executor.server);
         let (definition, lease, map) = (&self.target.definition, &mut call.executor.lease, server.engine.map);
-        let found = installed.indexes.get(definition.name()).filter(|_| installed.stamp == self.target.stamp);
+        // A newer catalog may give the name to another index. An older one will do if it has the same definition.
+        let is_newer = self.scope.is_some() && installed.stamp > self.target.stamp;
+        let is_same = |own: &Arc<Definition>| Arc::ptr_eq(own, definition) || own == definition;
+        let found = installed.indexes.get(definition.name()).filter(|(own, _)| !is_newer && is_same(own));
         let live = found.ok_or(error::STALE)?.1.clone();
         let mut shards: Vec<_> = self.scope.iter().flat_map(|scope| scope.shards(&control, map)).collect();
         shards.extend(needs.keys.iter().map(|key| map.of_key(key)));

@@ -74,6 +74,18 @@ pub async fn newest(caller: &Caller) -> Result<Arc<Installed>, Error> {
     Ok(newest)
 }
 
+/// The same, for a change. It fails unless every shard accepts writes.
+pub async fn newest_writable(caller: &Caller) -> Result<Arc<Installed>, Error> {
+    let newest = newest(caller).await?;
+    if caller.is_cluster_wide() {
+        let (control, view) = peers::current(&caller.task).await?;
+        for node in peers::owners(&view) {
+            offer(caller, &control, &view, node, &newest.catalog, None).await?;
+        }
+    }
+    Ok(newest)
+}
+
 /// Makes `catalog` the successor of `base` on all shards. False if another change has come first.
 pub async fn publish(caller: &Caller, mut catalog: Catalog, base: &Stamp) -> Result<bool, Error> {
     let (control, view) = peers::current(&caller.task).await?;
@@ -86,7 +98,7 @@ pub async fn publish(caller: &Caller, mut catalog: Catalog, base: &Stamp) -> Res
         return Ok(false);
     }
     for node in others {
-        // The change is made: no query is answered until this node has caught up.
+        // The change is made: the changed index answers no query until this node has caught up.
         let _ = offer(caller, &control, &view, *node, &catalog, None).await;
     }
     Ok(true)

@@ -143,7 +143,9 @@ impl Vectors {
 
     pub fn memory(&self) -> usize {
         let backlog = self.tail.memory() + self.removed.memory();
-        self.nodes.memory() + self.heads.memory() + self.graph.as_ref().map_or(0, Graph::memory) + backlog
+        // Removed vectors are about to be freed. If they counted, eviction would delete more keys than it needs to.
+        let nodes = self.nodes.memory() - self.removed.len() * self.nodes.space.vector_bytes();
+        nodes + self.heads.memory() + self.graph.as_ref().map_or(0, Graph::memory) + backlog
     }
 
     /// The documents that meet the goal, by number. A graph search is widened until it has enough of them, or a scan is cheaper.

@@ -147,3 +147,14 @@ fn nodes_log_in_with_primaryauth() {
     ["CONFIG SET primaryauth secret", CREATE].iter().for_each(|line| ok(&one, line));
     assert_eq!(count(&one, "i", "*"), 0);
 }
+
+#[test]
+fn a_shard_that_refuses_writes_stops_changes_but_not_queries() {
+    let Some([one, other, proxy]) = pair(&[]) else { return };
+    ok(&proxy, CREATE);
+    fill(&proxy, 10);
+    ok(&other, "CONFIG SET min-replicas-to-write 1");
+    fails(&mut one.connect(), "FT.CREATE x SCHEMA n TAG", "NOREPLICAS");
+    fails(&mut one.connect(), "FT.DROPINDEX i DD", "NOREPLICAS");
+    assert_eq!((count(&one, "i", "*"), one.run("FT._LIST").items().len()), (10, 1));
+}

@@ -169,3 +169,14 @@ fn writers_do_not_outrun_the_graph() {
     }
     assert_eq!(count(&server, "i", "*"), 1200);
 }
+
+#[test]
+fn cursors_evict_nothing_and_their_memory_is_bounded() {
+    let Some(server) = start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]) else { return };
+    ok(&server, CREATE);
+    server.run("EVAL \"for n = 1, 500 do redis.call('HSET', 'd:' .. n, 'blob', string.rep('x', 10000)) end\" 0");
+    let open = "FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1";
+    assert_ne!(server.run(open).items()[1].integer(), 0);
+    fails(&mut server.connect(), open, "open cursors would exceed");
+    assert_eq!(count(&server, "i", "*"), 500);
+}
