@@ -138,6 +138,7 @@ impl Terms {
         words_from(&self.dictionary, text).next().filter(|word| *word.text == *text).map(|word| word.term)
     }
 
+    #[inline]
     pub fn term(&self, id: TermId) -> &Term {
         self.terms.get(id).and_then(Option::as_ref).expect("the term is in use")
     }

@@ -141,11 +141,12 @@ where
                     sums[lane] = sums[lane] + term(decode(a[lane]), decode(b[lane]));
                 }
             }
-            // Without the barrier, the compiler narrows the vectors of the loop above to suit the additions below.
-            let sums = std::hint::black_box(sums);
-            let eight: [T; 8] = std::array::from_fn(|at| (sums[at] + sums[at + 8]) + (sums[at + 16] + sums[at + 24]));
-            let four: [T; 4] = std::array::from_fn(|at| eight[at] + eight[at + 4]);
-            let total = (four[0] + four[2]) + (four[1] + four[3]);
+            // The barrier keeps the additions below from affecting how the loop above is vectorised.
+            let mut sums = std::hint::black_box(sums);
+            for at in 0..8 {
+                sums[at] = (sums[at] + sums[at + 8]) + (sums[at + 16] + sums[at + 24]);
+            }
+            let total = ((sums[0] + sums[4]) + (sums[2] + sums[6])) + ((sums[1] + sums[5]) + (sums[3] + sums[7]));
             a_rest.iter().zip(b_rest).fold(total, |total, (a, b)| total + term(decode(*a), decode(*b))).into()
         },
     )
