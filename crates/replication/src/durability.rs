@@ -83,6 +83,8 @@ pub struct State {
 /// A replica's connection.
 #[derive(Default)]
 struct Connection {
+    /// The address that it has announced, while its handshake has had no claim.
+    anonymous: Option<String>,
     claim: Option<Claim>,
     /// The copy ID under which it follows, as far as that is known.
     copy: Option<CopyId>,
@@ -491,10 +493,10 @@ impl State {
     }
 
     /// A client makes the handshake of a replica. Returns the answer.
-    pub fn greet(&mut self, at: Moment, client: u64, greeting: &Greeting) -> Greeting {
+    pub fn greet(&mut self, at: Moment, client: u64, address: String, greeting: &Greeting) -> Greeting {
         let claim = greeting.claim();
-        if claim.is_none() && self.replicas.contains_key(&client) {
-            // The repetition for earlier releases.
+        if self.replicas.get(&client).is_some_and(|it| it.claim.is_some()) {
+            // A repetition for earlier releases.
             return self.member.greeting();
         }
         let is_duplicate = claim.is_some_and(|claim| {
@@ -503,7 +505,8 @@ impl State {
         });
         let answer = self.member.greeted(at, greeting, is_duplicate);
         let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
-        self.replicas.insert(client, Connection { claim, copy, ack: None });
+        self.replicas
+            .insert(client, Connection { anonymous: claim.is_none().then_some(address), claim, copy, ack: None });
         answer
     }
 
@@ -515,7 +518,9 @@ impl State {
 
     /// A client has disconnected. Its copy stays a member until it is late.
     pub fn detach(&mut self, client: u64) {
-        self.replicas.remove(&client);
+        if let Some(address) = self.replicas.remove(&client).and_then(|it| it.anonymous) {
+            self.member.met_without_claim(&address);
+        }
         if let Some((name, _)) = self.sentinels.remove(&client)
             && self.sentinels.values().all(|(other, _)| *other != name)
         {

@@ -4,10 +4,11 @@
 //!   <role> <roster> holds <copy> <former copy> <process> <end> <data end> <is verified> <is redirected>     a replica
 //!   <role> <roster> answer <end> <is rejected>                                                              the reply to that
 //!   <role> <roster>                                                                                         both ends, all releases
+//!   <role> <roster> copy <copy> <process> <end> <data end> <is electable>                                   a replica, shorter
 //! ```
 //!
-//! Earlier releases answer the first form with an error, so a replica sends the last one after it. A connection that begins with the
-//! last form is from an earlier release.
+//! An earlier release answers a form that it does not know with an error, so a replica sends all three of its forms. The first claim
+//! on a connection counts.
 
 use std::fmt;
 use std::str::FromStr;
@@ -70,6 +71,13 @@ impl Greeting {
         matches!(self.detail, Detail::Answer { is_rejected: true, .. })
     }
 
+    /// What a replica sends, in order. A primary that knows only the shorter claim needs it last.
+    pub fn forms(&self) -> [String; 3] {
+        let short = self.claim().map(|it| format!(" copy {} {} {} {} true", it.copy, it.process, it.end, it.data_end));
+        let plain = self.plain().to_string();
+        [self.to_string(), plain.clone(), plain + &short.unwrap_or_default()]
+    }
+
     /// The form that all releases understand.
     pub fn plain(&self) -> Greeting {
         Greeting { detail: Detail::None, ..self.clone() }
@@ -118,6 +126,20 @@ impl FromStr for Greeting {
                 is_verified: fields.value()?,
                 is_redirected: fields.value()?,
             }),
+            Some("copy") => {
+                let (copy, process, end, data_end) =
+                    (fields.value()?, fields.value()?, fields.value()?, fields.value()?);
+                let _is_electable: bool = fields.value()?;
+                Detail::Claim(Claim {
+                    copy,
+                    former: None,
+                    process,
+                    end,
+                    data_end,
+                    is_verified: false,
+                    is_redirected: true,
+                })
+            }
             Some("answer") => Detail::Answer { end: fields.value()?, is_rejected: fields.value()? },
             Some(_) => return Err(Malformed),
         };

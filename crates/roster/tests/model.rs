@@ -24,6 +24,8 @@ pub struct Server {
     pub has_aof: bool,
     /// It sends only the plain greeting, and does not resign.
     pub is_earlier_release: bool,
+    /// It sends the shorter form of the claim.
+    pub has_short_claim: bool,
     /// It has started from an image, so it may lack writes until it is verified.
     is_restored: bool,
     pub follows: Option<usize>,
@@ -101,6 +103,7 @@ impl Model {
                 is_up: true,
                 has_aof: true,
                 is_earlier_release: false,
+                has_short_claim: false,
                 is_restored: false,
                 follows: (n > 0).then_some(0),
                 is_linked: false,
@@ -288,8 +291,10 @@ impl Model {
         let heartbeats =
             self.servers[n].stream.iter().rev().take_while(|it| matches!(it, Entry::Heartbeat(..))).count();
         let greeting = self.call(n, |member, at| member.introduction(at, heartbeats as u64))?;
-        let greeting = if self.servers[n].is_earlier_release { greeting.plain() } else { greeting };
-        let greeting = greeting.to_string().parse().expect("a greeting can be parsed");
+        let [full, plain, short] = greeting.forms();
+        let claim = if self.servers[n].has_short_claim { short } else { full };
+        let greeting = if self.servers[n].is_earlier_release { plain } else { claim };
+        let greeting = greeting.parse().expect("a greeting can be parsed");
         let copy = self.servers[n].member.stored().copy;
         let is_duplicate = self
             .servers
@@ -298,6 +303,9 @@ impl Model {
         let answer = self.call(primary, |member, at| member.greeted(at, &greeting, is_duplicate))?;
         let answer = answer.to_string().parse().expect("an answer can be parsed");
         if self.call(n, |member, at| member.judge(at, Some(&answer), false))?.is_err() {
+            if self.servers[n].is_earlier_release {
+                self.call(primary, |member, _| member.met_without_claim(&n.to_string()))?;
+            }
             return Ok(());
         }
         self.call(primary, |member, _| member.replica_attached())?;

@@ -178,6 +178,16 @@ fn a_member_without_its_proof_or_of_an_earlier_release_ends_the_wait() -> Verdic
 }
 
 #[test]
+fn a_replica_without_a_claim_stands_for_one_member_and_a_short_claim_is_compared() -> Verdict {
+    let (mut model, image) = with_image(3, 0)?;
+    (model.servers[1].has_short_claim, model.servers[2].is_earlier_release) = (true, true);
+    model.crash(1);
+    model.start_from(0, image)?;
+    model.run(10 * TIMEOUT)?;
+    replica_returns(&mut model, Reason::Behind)
+}
+
+#[test]
 fn without_witnesses_a_replica_exposes_a_disk_from_before_it_joined() {
     depends_on(Rule::Premise, || {
         let mut model = Model::new(1, 2, 0, 1);

@@ -48,6 +48,8 @@ pub(super) struct Comparison {
     pub failed: Option<CopyId>,
     /// The copies that have yet to show their offset.
     pub awaited: BTreeSet<CopyId>,
+    /// The addresses of replicas whose release cannot show it. Each stands for one of those copies.
+    pub anonymous: BTreeSet<String>,
 }
 
 /// What a primary has had to assume, because no witness could confirm it. A replica's roster can disprove it (rule 17).
@@ -96,7 +98,7 @@ impl Member {
         Greeting { detail: Detail::Claim(claim), ..self.greeting() }
     }
 
-    /// Answers the first greeting on a replica's connection. A primary that was replaced or wiped learns so here at the latest.
+    /// Answers a replica's greeting. A primary that was replaced or wiped learns so here at the latest.
     /// `is_duplicate`: another process is connected under the copy ID that it claims.
     pub fn greeted(&mut self, at: Moment, greeting: &Greeting, is_duplicate: bool) -> Greeting {
         self.greeted_at = Some(at.now);
@@ -104,8 +106,8 @@ impl Member {
             self.check_premise(at.now, roster, greeting.claim());
             self.learn(at, roster);
             self.advance(at);
-            if self.roster().is_some_and(|own| own.group == roster.group) {
-                self.compare(at, greeting.claim());
+            if let Some(claim) = greeting.claim() {
+                self.compare(at, claim);
                 self.advance(at);
             }
         }
@@ -120,18 +122,24 @@ impl Member {
 
     /// This server has been promoted while a replica is connected. A primary that hands over does not repeat its handshake.
     pub fn still_connected(&mut self, at: Moment, claim: Claim) {
-        self.compare(at, Some(claim));
+        self.compare(at, claim);
         self.advance(at);
     }
 
-    /// Compares this copy with a replica's. Without a claim that runs an earlier release, and would be awaited for ever.
-    fn compare(&mut self, at: Moment, claim: Option<Claim>) {
+    /// The replica at this address has made its handshake without a claim. It runs an earlier release, and would be awaited for ever.
+    pub fn met_without_claim(&mut self, address: &str) {
+        if let State::Comparing(it) = &mut self.state
+            && it.anonymous.len() < it.awaited.len()
+            && it.anonymous.insert(address.to_owned())
+        {
+            self.warn(&format!("replica {address} runs an earlier release, so its data cannot be compared"));
+        }
+    }
+
+    /// Compares this copy with a replica's.
+    fn compare(&mut self, at: Moment, claim: Claim) {
         let end = self.comparable_end(at);
         let (State::Comparing(comparison), Some(roster)) = (&mut self.state, &self.stored.roster) else { return };
-        let Some(claim) = claim else {
-            comparison.awaited.clear();
-            return self.warn("a replica runs an earlier release, so a rollback of this server would go unnoticed");
-        };
         let mut names = [Some(claim.copy), claim.former].into_iter().flatten();
         let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
         if claim.data_end > end {

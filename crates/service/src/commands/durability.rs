@@ -26,9 +26,11 @@ fn loading() -> Error {
 pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
     let (server, client) = (call.executor.server, call.client.id());
     let greeting: Greeting = parse(call.args.at(2))?;
+    let port = server.replication.with(|state| state.announced(client).port);
+    let address = call.client.info.addr.map(|addr| format!("{}:{port}", addr.ip())).unwrap_or_default();
     let answer = server.durability.with(|state, at| {
         server.enter_shard(state, at);
-        state.greet(at, client, &greeting)
+        state.greet(at, client, address, &greeting)
     });
     // A replica that knew a roster which the next process does not would be evidence of a rollback.
     if server.durability.with(|state, _| state.is_saving()) == Some(true) {

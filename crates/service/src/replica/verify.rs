@@ -46,17 +46,20 @@ impl Check {
             Check::Sentinel => &[&["INFO"]],
             Check::Cluster => &sync_checks::PROBES,
         };
-        let forms = greeting.into_iter().flat_map(|it| [it.clone(), it.plain()]);
-        let handshake = forms.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it.to_string()]);
+        let forms = greeting.into_iter().flat_map(Greeting::forms);
+        let handshake = forms.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it]);
         own.iter().map(|words| words.iter().map(|word| (*word).to_owned()).collect()).chain(handshake).collect()
     }
 
     /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
     /// whatever else this replica has is of no value.
     pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let (others, [full, plain]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
-        let greeting: Option<Greeting> =
-            full.as_ref().or(plain.as_ref()).and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+        let (others, [full, plain, short]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        let greeting: Option<Greeting> = full
+            .as_ref()
+            .or(short.as_ref())
+            .or(plain.as_ref())
+            .and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
         let hands_over = server.replication.with(|state| state.is_handing_over());
         let verdict = server.durability.with(|state, at| {
             server.enter_shard(state, at);
