@@ -27,7 +27,7 @@ const HAS_STOP_WORDS: u64 = 1 << 3;
 const SKIPS_INITIAL_SCAN: u64 = 1 << 12;
 const HAS_ALIASED_FIELD: u64 = 1 << 14;
 const HAS_VECTORS: u64 = 1 << 15;
-const HAS_TEXT: u64 = 1 << 19;
+const HAS_TERMS: u64 = 1 << 19;
 const UNSUPPORTED: &[(&str, u64)] =
     &[("synonyms", 1 << 8), ("TEMPORARY", 1 << 9), ("PHONETIC", 1 << 10), ("GEOSHAPE", 1 << 18)];
 
@@ -76,7 +76,7 @@ impl Writer {
             (SKIPS_INITIAL_SCAN, it.skips_initial_scan),
             (HAS_ALIASED_FIELD, it.fields.iter().any(|field| field.name != field.path)),
             (HAS_VECTORS, it.fields.iter().any(|field| matches!(field.kind, Kind::Vector { .. }))),
-            (HAS_TEXT, it.fields.iter().any(|field| matches!(field.kind, Kind::Text { .. }))),
+            (HAS_TERMS, it.fields.iter().any(|field| matches!(field.kind, Kind::Text { .. } | Kind::Tag { .. }))),
         ];
         let features: u64 = features.iter().filter(|feature| feature.1).map(|feature| feature.0).sum();
         self.name(&it.name);
