@@ -25,7 +25,7 @@ use replication::Replica;
 
 /// How long a replica that was told to take over has to win its election.
 const ELECTION_MS: i64 = 2_000;
-/// How long a former primary tries to reach its successor.
+/// How long a former primary tries to reach its successor, and in a cluster redirects clients to it.
 const FOLLOW_MS: i64 = 2_000;
 /// How long the Sentinels have to send `FAILOVER`. Those of Redis and Valkey never do.
 const SENTINELS_MS: i64 = 4_000;
@@ -74,6 +74,9 @@ pub(super) fn step(
     let is_replica = control.is_replica() && !is_failing_over;
     // A Sentinel ends its pause last, after it has rewritten this server's configuration and disconnected its clients.
     let is_paused = control.pauses[PauseReason::Client as usize].what != Pause::None;
+    // A write that is paused, or that a client sends before it has learned of the successor, must get MOVED. If its connection closed
+    // instead, the client could not know whether it has run.
+    let redirects = server.cluster.is_some() && !progress.wish.now;
     match state {
         Handover::Choosing | Handover::Telling | Handover::Told { .. } if is_replica => follow(executor),
         Handover::Choosing => {
@@ -93,7 +96,7 @@ pub(super) fn step(
         }
         Handover::BySentinel if (is_failing_over || is_paused) && now < deadline => Outcome::Next(state),
         Handover::BySentinel if is_replica => follow(executor),
-        Handover::Following { until } if now < until && holds_lease(server) => Outcome::Next(state),
+        Handover::Following { until } if now < until && (redirects || holds_lease(server)) => Outcome::Next(state),
         Handover::Following { .. } => Outcome::Replaced,
         Handover::Told { .. } | Handover::AskingSentinels { .. } | Handover::BySentinel => {
             server.host.log(LogLevel::Warning, "No replica has taken over in time. Continuing the shutdown.");

@@ -198,3 +198,19 @@ fn a_durable_primary_that_is_shut_down_does_not_leave_its_successor_waiting_for_
     client.set_patience(std::time::Duration::from_secs(10)).unwrap();
     client.expect("INCR n", "(integer) 2");
 }
+
+#[test]
+fn a_primary_that_is_shut_down_redirects_its_clients_before_it_exits() {
+    let settings = ["--cluster-enabled", "yes", "--shutdown-on-sigterm", "failover", "--save", ""];
+    let mut nodes: Vec<Server> = (0..2).map(|_| Server::start(&settings)).collect();
+    nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+    must(&["add-node", &address(&nodes[1]), &address(&nodes[0]), "--cluster-slave"]);
+    let mut client = nodes[0].connect();
+    wait::until("a write", || client.run("SET k v").to_string() == "OK");
+    client.expect("WAIT 1 0", "(integer) 1");
+
+    nodes[0].signal("TERM");
+    wait::until("a redirection", || client.run("SET k v").to_string().contains("MOVED"));
+    assert!(nodes[0].run("SET k v").to_string().contains("MOVED"));
+    assert!(nodes[0].wait_for_end().success());
+}
