@@ -61,6 +61,10 @@ fn check(name: &str, config: &str, expected: Expected, enter: impl Fn(&mut Node<
                     observe(&node, Evidence::RoleConfirmed);
                     observe(&node, Evidence::Roster(Standing::Off));
                     enter_state(node.server, "", |control| control.end_pause(PauseReason::Client));
+                    if node.server.features.shadows.is_some() {
+                        // The site has no peers any more. The thread of its links would report that.
+                        node.server.handle().recheck();
+                    }
                     node.settle();
                     assert_eq!(node.server.engine.keys(DbIndex(0)), 1, "{context}");
                 }
