@@ -107,18 +107,22 @@ impl Refill {
 }
 
 impl Ledger {
-    /// Compares this node with one of a peer, by their standings and their numbers of keys.
-    pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, u64), now_ms: u64) {
+    /// Compares this node with one of a peer, by their standings and their numbers of keys. Protocol 1 reports no number.
+    pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, Option<u64>), now_ms: u64) {
         // If no peer has data, the refill ends with what they all have sent.
         let has_heard_all = self.contacts().all(|contacts| contacts.any(|it| it.heard_ms != 0));
         let has_heard = self.heard_ms(peer).any(|at| at != 0);
+        let has_met_any = self.has_met_any();
         let (refill, (my_keys, their_keys)) = (&mut self.refill, keys);
         let has_just_started = !has_heard && refill.started_ms.is_some_and(|since| now_ms < since + STARTED_MS);
         let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
+        let is_joining = !has_met_any && (has_just_started || refill.is_refused || my_keys == 0);
+        // A node that has served on its own for long stops only for a peer that has much more.
+        let has_less = their_keys.map_or(is_joining, |theirs| theirs > if is_joining { my_keys } else { 2 * my_keys });
         let lacks = both.zip(&refill.doubtful, |(mine, theirs), is_doubtful| {
             let is_stale = mine.heard.born != Stamp::NEVER && mine.heard.born < theirs.settled;
             let is_behind = is_stale && (has_just_started || mine.heard.born < theirs.pushed.born);
-            is_doubtful && theirs.role.owns() && (is_behind || is_new && their_keys / 2 >= my_keys && their_keys > 0)
+            is_doubtful && theirs.role.owns() && (is_behind || is_new && has_less)
         });
         let is_lacking = lacks.any(|lacks| lacks);
         if is_lacking && !refill.is_missing() {
@@ -126,21 +130,24 @@ impl Ledger {
             refill.sources.clear();
         }
         refill.missing = refill.missing.zip(&lacks, |is_missing, lacks| is_missing || lacks);
-        if is_lacking || their_keys > 0 || refill.is_missing() && has_heard_all {
+        if is_lacking || their_keys != Some(0) || refill.is_missing() && has_heard_all {
             refill.sources.insert(peer.to_owned());
         }
     }
 
+    fn has_met_any(&self) -> bool {
+        self.peers.values().any(|contacts| contacts.any(|it| it.heard.born != Stamp::NEVER))
+    }
+
     pub fn serving(&self, now_ms: u64) -> Serving {
         let is_recent = |since: Option<u64>| since.is_some_and(|since| now_ms < since + WAIT_MS);
-        let has_heard = || self.peers.values().any(|contacts| contacts.any(|it| it.heard.born != Stamp::NEVER));
         match &self.refill {
             _ if self.configured.is_empty() => Serving::Open,
             it if it.is_missing() && is_recent(it.missing_since_ms.or(it.started_ms)) => Serving::Waiting,
             it if it.is_missing() => Serving::Refilling,
             it if self.writer == Writer::NONE || !it.doubtful.any(|is_doubtful| is_doubtful) => Serving::Open,
             it if !it.has_asked && is_recent(it.started_ms) => Serving::Waiting,
-            it if it.is_refused && !has_heard() => Serving::Unconfirmed,
+            it if it.is_refused && !self.has_met_any() => Serving::Unconfirmed,
             _ => Serving::Open,
         }
     }

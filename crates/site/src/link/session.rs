@@ -356,8 +356,7 @@ impl Session {
     ) {
         (self.owned, self.status_ms) = (status.slots.map(|it| it.role.owns()), Some(turn.now_ms));
         if status.writer != Writer::NONE && ledger.writer == turn.writer {
-            let has_settled = || status.slots.any(|it| it.settled != Stamp::NEVER);
-            let their_keys = status.extension.0.as_ref().map_or_else(|| has_settled().into(), |it| it.keys);
+            let their_keys = status.extension.0.as_ref().map(|it| it.keys);
             ledger.compare(peer, both, (turn.keyspace.keys(), their_keys), turn.now_ms);
         }
     }
