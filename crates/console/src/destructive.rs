@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn listed_commands_exist() {
-        let known: Vec<&str> = command::table::rows().map(|row| row.fullname).collect();
+        let known: Vec<&str> = command::table::rows().chain(search::FAMILY.rows()).map(|row| row.fullname).collect();
         let listed = EFFECTS.iter().flat_map(|(names, _)| *names).chain(HARMLESS);
         let unknown: Vec<_> = listed.filter(|name| !known.contains(name)).collect();
         assert!(unknown.is_empty(), "{unknown:?}");

@@ -175,11 +175,19 @@ fn at_each_step_of_both_slot_migrations() {
     let Some([one, other, proxy]) = super::cluster::pair(&[]) else { return };
     let (mut model, shards, asked) = (Model::new(), [&one, &other], [&one, &other, &proxy]);
     [CREATE, CREATE_JSON].iter().for_each(|line| ok(&proxy, line));
+    // `MIGRATE` answers `NOKEY` for a key that has expired.
+    let delete_expired = |shard: &Server| {
+        e2e::wait::until("no key has a TTL", || {
+            shard.run("INFO keyspace").text().split("expires=").skip(1).all(|it| it.starts_with('0'))
+        });
+    };
     for round in 0..2 * variable("RUBELLITE_SCALE", 1) as usize {
         let (source, target, slot) = (shards[round % 2], shards[1 - round % 2], e2e::cluster::slot(b"1"));
         model.write(&proxy, 100);
+        delete_expired(source);
         migration::migrate(source, target, slot, || model.compare(&shards, &asked));
         model.write(&proxy, 50);
+        delete_expired(target);
         migration::migrate(target, source, slot, || {});
         migration::begin(source, target);
         assert_eq!((migration::outcome(source), migration::outcome(target)), (Ok(()), Ok(())));
