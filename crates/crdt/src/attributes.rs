@@ -108,6 +108,13 @@ impl Cell {
         self.attributes.is_some()
     }
 
+    /// Drops the attributes of a field that has no deadline, so that protocol 1 can carry it.
+    pub fn hide_removed_deadline(&mut self) {
+        if self.deadline().is_none() {
+            self.attributes = None;
+        }
+    }
+
     /// When the field expires, in milliseconds of Unix time.
     pub fn deadline(&self) -> Option<i64> {
         let Attributes { stated, kept, .. } = self.attributes.as_deref().filter(|_| self.is_live())?;

@@ -78,6 +78,8 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Box<[u8]>> {
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
     pub header: Header,
+    /// The receiver speaks protocol 1. Streams and field deadlines keep its link down, but what is left of deleted ones must not.
+    pub is_old: bool,
     /// Set if a long string may be sent as a patch.
     pub patcher: Option<Patcher<'e>>,
     /// A message takes no further element when it has this size.
@@ -103,11 +105,20 @@ impl Exporter<'_> {
         if patch.is_none() {
             fill(space, key, ROOT, &mut root.string);
         }
+        if self.is_old {
+            root.head.hide_deleted_streams();
+        }
         out.clear();
         let mut writer = DeltaWriter::new(out, &Header { patch, ..self.header }, &root);
         for (at, name) in names.iter().map(AsRef::as_ref).enumerate() {
             let mut cell = read::<Cell>(space, key, name).state;
             fill(space, key, name, &mut cell);
+            if self.is_old {
+                cell.hide_removed_deadline();
+                if !cell.is_live() && name.first() == Some(&(Kind::Stream as u8)) {
+                    continue;
+                }
+            }
             if !cell.is_empty() && writer.add(name, &cell) >= self.max_bytes {
                 return Some(at + 1);
             }

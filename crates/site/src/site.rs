@@ -314,7 +314,7 @@ impl Site {
         }
         self.ledger.lock().note_left(&BySlot::only(Slot::of(key.bytes)));
         let header = Header { sender: self.writer(), ..Header::default() };
-        let exporter = Exporter { header, patcher: None, max_bytes: usize::MAX, limits };
+        let exporter = Exporter { header, is_old: false, patcher: None, max_bytes: usize::MAX, limits };
         let (names, mut message) = (shadow::names(space, key), Vec::new());
         exporter.encode(space, key, &names, &mut message).map(|_| message)
     }

@@ -48,7 +48,9 @@ impl fmt::Display for Down {
             Down::Timeout => f.write_str("the peer does not answer"),
             Down::NoPrimary => f.write_str("a primary of the peer is unreachable"),
             Down::Refused(error) => write!(f, "the peer replied {error}"),
-            Down::NeedsUpgrade => f.write_str("the peer must be upgraded for the data types of this site"),
+            Down::NeedsUpgrade => {
+                f.write_str("upgrade the peer or delete what it cannot merge (streams; field TTLs; JSON)")
+            }
             Down::NotASite => f.write_str("the peer is not an active-active site"),
             Down::Protocol => f.write_str("the peer sent a malformed reply"),
             Down::WrongName => f.write_str("the peer has an unexpected site name"),

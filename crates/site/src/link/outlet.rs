@@ -53,6 +53,8 @@ pub(super) struct Outlet<'o> {
     pub flows: &'o BySlot<Flow>,
     pub sender: Writer,
     pub receiver: Writer,
+    /// It speaks protocol 1.
+    pub is_old: bool,
     /// Whether the receiver has a use for [`Header::direct`].
     pub marks_direct: bool,
     /// If patches may be sent: the stamp of the last cut.
@@ -77,6 +79,7 @@ impl Outlet<'_> {
         let exporter = Exporter {
             header: Header { sender: self.sender, horizon: flow.horizon, direct, patch: None },
             patcher: sent.map(|sent| Patcher { site, receiver: self.receiver, sent }),
+            is_old: self.is_old,
             max_bytes: MESSAGE_BYTES,
             limits: &self.limits,
         };

@@ -36,12 +36,22 @@ impl<'r> Reader<'r> {
         Reader { site: turn.site, writer: turn.writer, now_ms: turn.now_ms, limits, has_third_site }
     }
 
-    fn outlet<'o>(self, flows: &'o BySlot<Flow>, receiver: Writer) -> Outlet<'o>
+    fn outlet<'o>(self, flows: &'o BySlot<Flow>, receiver: Writer, is_old: bool) -> Outlet<'o>
     where
         'r: 'o,
     {
         let Reader { site, writer: sender, limits, .. } = self;
-        Outlet { site, flows, sender, receiver, marks_direct: false, patches_from: None, limits, buffer: Vec::new() }
+        Outlet {
+            site,
+            flows,
+            sender,
+            receiver,
+            is_old,
+            marks_direct: false,
+            patches_from: None,
+            limits,
+            buffer: Vec::new(),
+        }
     }
 }
 
@@ -114,7 +124,7 @@ impl Session {
         let mut outlet = Outlet {
             marks_direct: reader.has_third_site && !self.pipeline.is_old,
             patches_from: may_patch.then_some(self.last_cut),
-            ..reader.outlet(&self.flows, self.receiver)
+            ..reader.outlet(&self.flows, self.receiver, self.pipeline.is_old)
         };
         let stop = self.feed.read(fence.stamp, &mut outlet, access);
         self.reading = Some(Reading { stop, fence });
@@ -177,7 +187,8 @@ impl Session {
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| !exchange.is_done()) else {
             return Progress::Done;
         };
-        let (mut body, mut outlet) = (Body::default(), Reader::of(turn).outlet(&self.flows, self.receiver));
+        let (mut body, mut outlet) =
+            (Body::default(), Reader::of(turn).outlet(&self.flows, self.receiver, self.pipeline.is_old));
         let progress = exchange.read(&mut body, &mut outlet, turn.keyspace);
         if body.weight > 0 || exchange.is_done() {
             self.pipeline.round(body, Vec::new());
