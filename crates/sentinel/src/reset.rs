@@ -190,6 +190,12 @@ impl Sentinel {
         let mut count = 0;
         for id in self.group_ids() {
             if structures::glob::matches(pattern, &self.group(id).name) {
+                // The epoch already names the promoted replica, so no hello would correct the old address.
+                if self.group(id).failover.is_promoted() {
+                    let promoted = self.current_primary(id).clone();
+                    self.announce_switch(id, &promoted, out);
+                    self.switch_address(id, promoted, out);
+                }
                 self.reset_group(id, true, out);
                 self.group_mut(id).chain.clear();
                 let primary = self.group(id).primary;

@@ -451,3 +451,17 @@ fn after_a_durable_hand_over_all_members_follow_at_once_and_the_new_primary_keep
         assert_eq!((it.server(1).kills > 0, it.server(2).kills > 0), (true, !is_durable));
     }
 }
+
+#[test]
+fn a_reset_after_the_promotion_keeps_the_new_primary() {
+    let mut it = Universe::new(3, FILE, 70).with_servers(3);
+    it.start_all();
+    it.settle("mymaster");
+    let old = it.primary_of(0, "mymaster");
+    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    it.run_until(20_000, |it| it.any_heard("+promoted-slave", 0));
+    let promoted = it.primary_of(0, "mymaster");
+    assert!(promoted != old && it.heard(0, "+switch-master", 0).is_none(), "{}", it.story());
+    let _ = it.sentinel(0, "reset mymaster");
+    assert_eq!(it.primary_of(0, "mymaster"), promoted);
+}
