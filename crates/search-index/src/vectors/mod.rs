@@ -55,7 +55,6 @@ pub struct Vectors {
     graph: Option<Graph>,
     tail: Sorted<NodeId>,
     removed: Sorted<NodeId>,
-    removed_bytes: usize,
     /// Counts the edits of the graph.
     revision: u64,
 }
@@ -71,15 +70,7 @@ pub struct Plan {
 impl Vectors {
     pub fn new(space: Space, hnsw: Option<Hnsw>) -> Vectors {
         let (heads, tail, removed) = Default::default();
-        Vectors {
-            nodes: Nodes::new(space),
-            heads,
-            graph: hnsw.map(Graph::new),
-            tail,
-            removed,
-            removed_bytes: 0,
-            revision: 0,
-        }
+        Vectors { nodes: Nodes::new(space), heads, graph: hnsw.map(Graph::new), tail, removed, revision: 0 }
     }
 
     /// Replaces the vectors of a document.
@@ -93,7 +84,6 @@ impl Vectors {
             next = node.next;
             if node.state == State::Linked {
                 node.state = State::Removed;
-                self.removed_bytes += node.vector.memory();
                 self.removed.insert(id);
             } else {
                 self.tail.remove(&id);
@@ -143,7 +133,6 @@ impl Vectors {
         self.revision += 1;
         graph.apply(plan.edit);
         if self.removed.remove(&plan.id) {
-            self.removed_bytes -= plan.node.vector.memory();
             self.nodes.free(plan.id);
             graph.free(plan.id, self.nodes.ids.end());
         } else {
@@ -152,7 +141,6 @@ impl Vectors {
         }
     }
 
-    /// Leaves out removed vectors, which are about to be freed. Otherwise eviction would remove more keys in their place.
     pub fn memory(&self) -> usize {
         let backlog = self.tail.memory() + self.removed.memory();
         // Removed vectors are about to be freed. If they counted, eviction would delete more keys than it needs to.
