@@ -60,4 +60,5 @@ pub use notify::Notify;
 pub use query::get;
 pub use reason::Reason;
 pub use rewrite::{Generated, rewrite};
+pub use secrets::without_superseded;
 pub use sources::{Dialect, Sources};

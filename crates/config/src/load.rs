@@ -66,6 +66,8 @@ pub struct Loaded {
     pub renames: Vec<Line>,
     /// `sentinel …`, in order. Empty for a server.
     pub sentinel: Vec<Line>,
+    /// The numbers of the lines of the main file that were skipped, because an included password has changed.
+    pub superseded: Vec<usize>,
     /// The directives that a line has set.
     given: Vec<&'static str>,
 }
@@ -164,6 +166,8 @@ impl Loader<'_> {
             } else if !markers.get(&line.number).is_some_and(|marker| self.secrets.supersede(&line, marker)) {
                 self.line(&line).map_err(|why| line.refuse(why))?;
                 self.secrets.note(&line);
+            } else if *place == Place::File {
+                self.loaded.superseded.push(line.number);
             }
         }
         Ok(())

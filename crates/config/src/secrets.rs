@@ -74,6 +74,13 @@ pub(crate) fn without_provisional(text: &[u8]) -> Vec<u8> {
     kept.flat_map(|(_, line)| line).copied().collect()
 }
 
+/// The main file without the lines that its load has skipped, and without their markers. Storing this keeps a retired password
+/// from returning when the included one is changed back.
+pub fn without_superseded(text: &[u8], superseded: &[usize]) -> Vec<u8> {
+    let kept = numbered(text).filter(|(number, _)| !superseded.contains(number) && !superseded.contains(&(number + 1)));
+    kept.flat_map(|(_, line)| line).copied().collect()
+}
+
 fn numbered(text: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     (1..).zip(text.split_inclusive(|byte| *byte == b'\n'))
 }
@@ -138,6 +145,8 @@ mod tests {
                 assert_eq!(password(&main, unchanged), "second");
             }
             assert_eq!(password(&main, "requirepass third"), "third");
+            let pruned = super::without_superseded(&main, &start(&main, "requirepass third").superseded);
+            assert_eq!(password(&pruned, secret), password(MAIN, secret));
             let cleaned = String::from_utf8(rewritten(&main, "requirepass third", "third")).unwrap();
             assert!(!cleaned.contains("requirepass") && !cleaned.contains("next line"), "{cleaned}");
         }

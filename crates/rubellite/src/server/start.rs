@@ -141,6 +141,12 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
     let registry = settings::registry(&loaded.renames, mode).map_err(refused)?;
     let users = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
     let machine = is_sentinel.then(|| sentinel::machine(&loaded)).transpose().map_err(refused)?;
+    // A Sentinel rewrites its file anyway.
+    if let Some(path) = file.as_deref().filter(|_| !is_sentinel && !loaded.superseded.is_empty())
+        && let Err(why) = SystemDisk.replace(path, &config::without_superseded(&text, &loaded.superseded))
+    {
+        warning = Some(format!("Cannot remove a superseded password from {}: {}", path.display(), why.text));
+    }
     Ok(Texts { loaded, registry, users, file, machine, warning })
 }
 
