@@ -99,8 +99,10 @@ fn run(host: &str, mount: &Path, directory: &Path) -> Result<(), Error> {
         (false, true) => ("server.conf", "cluster-announce-hostname"),
         (false, false) => ("server.conf", "replica-announce-ip"),
     };
+    let template = read(&mount.join(template))?;
+    lines.extend(previous.iter().flat_map(|previous| kept_databases(previous, &template)));
     lines.push(format!("{announce} {host}\n"));
-    let text = read(&mount.join(template))? + &lines.join("\n");
+    let text = template + &lines.join("\n");
     files::replace(&path, text.as_bytes()).map_err(Error::of(&path))?;
     remove_directory(&directory.join(STAGING))
 }
@@ -125,6 +127,16 @@ fn read_previous(path: &Path) -> Result<Option<String>, Error> {
 
 fn learned(text: &str) -> Vec<String> {
     text.lines().filter(|line| LEARNED.iter().any(|start| line.starts_with(start))).map(str::to_owned).collect()
+}
+
+/// A volume never gets fewer databases, because its AOF would replay the writes of a missing one into another.
+fn kept_databases(previous: &str, template: &str) -> Vec<String> {
+    let kept = |(name, default): (&str, u64)| {
+        let value = |line: &str| line.strip_prefix(name)?.trim().parse::<u64>().ok();
+        let [before, now] = [previous, template].map(|text| text.lines().rev().find_map(value).unwrap_or(default));
+        (before > now).then(|| format!("{name} {before}"))
+    };
+    [("databases", 16), ("cluster-databases", 1)].into_iter().filter_map(kept).collect()
 }
 
 /// The line that names the primary; `None` for the primary itself. The settings are read again, because they may change during a wait.
@@ -225,6 +237,12 @@ mod tests {
             after("s", "sentinel auth-pass g old\nsentinel monitor g b 1 2\nsentinel leader-epoch g 4\n"),
             "hz 3\nsentinel monitor g b 1 2\nsentinel leader-epoch g 4\nsentinel announce-ip s\n"
         );
+    }
+
+    #[test]
+    fn a_volume_keeps_its_databases() {
+        assert!(start("a", r#""sentinels":[]"#, (CONFIG, "databases 32\n")).unwrap().contains("databases 32\n"));
+        assert_eq!(kept_databases("", "databases 2\ncluster-databases 4\n"), ["databases 16"]);
     }
 
     #[test]
