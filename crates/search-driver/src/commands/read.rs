@@ -21,7 +21,7 @@ use node::run::call::Call;
 use node::run::task::{Lock, Task};
 use resp::Error;
 use resp::args::OwnedArgs;
-use search_engine::{Context, Failure, Index, Loaded, Matches, Part, Request};
+use search_engine::{Context, Definition, Failure, Index, Loaded, Matches, Part, Request};
 
 use super::caller::{Caller, search};
 use super::sync::Target;
@@ -103,13 +103,21 @@ impl Budget {
     ) -> Result<R, Error> {
         let task = self.task.clone();
         if !task.is_atomic() {
-            let brief = Budget { task: task.clone(), end_nanos: task.nanos() + INLINE_NANOS };
+            // An attempt that does not finish is wasted.
+            let nanos = if moment.live.has_long_queries.load(Relaxed) { INLINE_NANOS / 5 } else { INLINE_NANOS };
+            let brief = Budget { task: task.clone(), end_nanos: task.nanos() + nanos };
             match brief.run(Some(&moment), &work) {
                 Err(error) if is_timeout(&error) => {}
                 result => return result,
             }
         }
-        task.compute(true, move || self.run(Some(&moment), work)).await
+        let whole = move || {
+            let began = self.task.nanos();
+            let result = self.run(Some(&moment), work);
+            moment.live.has_long_queries.store(self.task.nanos() - began > INLINE_NANOS, Relaxed);
+            result
+        };
+        task.compute(true, whole).await
     }
 }
 
@@ -156,7 +164,10 @@ impl Reader {
     ) -> Result<Taken<R>, Error> {
         let (installed, control, server) = (search(call).installed(), call.executor.control(), call.executor.server);
         let (definition, lease, map) = (&self.target.definition, &mut call.executor.lease, server.engine.map);
-        let found = installed.indexes.get(definition.name()).filter(|_| installed.stamp == self.target.stamp);
+        // A newer catalog may give the name to another index. An older one will do if it has the same definition.
+        let is_newer = self.scope.is_some() && installed.stamp > self.target.stamp;
+        let is_same = |own: &Arc<Definition>| Arc::ptr_eq(own, definition) || own == definition;
+        let found = installed.indexes.get(definition.name()).filter(|(own, _)| !is_newer && is_same(own));
         let live = found.ok_or(error::STALE)?.1.clone();
         let mut shards: Vec<_> = self.scope.iter().flat_map(|scope| scope.shards(&control, map)).collect();
         shards.extend(needs.keys.iter().map(|key| map.of_key(key)));

@@ -141,17 +141,13 @@ where
                     sums[lane] = sums[lane] + term(decode(a[lane]), decode(b[lane]));
                 }
             }
-            for (sum, (a, b)) in sums.iter_mut().zip(a_rest.iter().zip(b_rest)) {
-                *sum = *sum + term(decode(*a), decode(*b));
+            // The barrier keeps the additions below from affecting how the loop above is vectorised.
+            let mut sums = std::hint::black_box(sums);
+            for at in 0..8 {
+                sums[at] = (sums[at] + sums[at + 8]) + (sums[at + 16] + sums[at + 24]);
             }
-            let mut width = LANES;
-            while width > 1 {
-                width /= 2;
-                for lane in 0..width {
-                    sums[lane] = sums[lane] + sums[lane + width];
-                }
-            }
-            sums[0].into()
+            let total = ((sums[0] + sums[4]) + (sums[2] + sums[6])) + ((sums[1] + sums[5]) + (sums[3] + sums[7]));
+            a_rest.iter().zip(b_rest).fold(total, |total, (a, b)| total + term(decode(*a), decode(*b))).into()
         },
     )
 }

@@ -152,3 +152,31 @@ fn cursors_are_limited_and_expire() {
     ok(&server, "FT.DROPINDEX i");
     assert_eq!(number(&server, "search_open_cursors"), 0);
 }
+
+#[test]
+fn writers_do_not_outrun_the_graph() {
+    let Some(server) = start(&[]) else { return };
+    ok(&server, CREATE);
+    let mut client = server.connect();
+    let write = |n: u16| {
+        vec![b"HSET".to_vec(), format!("d:{n}").into_bytes(), b"v".to_vec(), f32::from(n).to_le_bytes().to_vec()]
+    };
+    for batch in Vec::from_iter((0..1200).map(write)).chunks(100) {
+        client.pipeline(batch).unwrap();
+        let status = server.info("search_index_i");
+        let pending = status.split(',').find_map(|part| part.strip_prefix("pending_vectors=")).unwrap();
+        assert!(pending.parse::<usize>().unwrap() <= 256 + 100, "{status}");
+    }
+    assert_eq!(count(&server, "i", "*"), 1200);
+}
+
+#[test]
+fn cursors_evict_nothing_and_their_memory_is_bounded() {
+    let Some(server) = start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]) else { return };
+    ok(&server, CREATE);
+    server.run("EVAL \"for n = 1, 500 do redis.call('HSET', 'd:' .. n, 'blob', string.rep('x', 10000)) end\" 0");
+    let open = "FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1";
+    assert_ne!(server.run(open).items()[1].integer(), 0);
+    fails(&mut server.connect(), open, "open cursors would exceed");
+    assert_eq!(count(&server, "i", "*"), 500);
+}
