@@ -21,8 +21,9 @@ use crate::{Budget, Pages, Stopped};
 
 /// The links that replace each link to or from a deleted node.
 const REPLACEMENTS: usize = 2;
-/// The hardware prefetcher takes over after the start of a vector.
-const PREFETCH_BYTES: usize = 256;
+/// How much of a vector is prefetched when its node is found, and how much shortly before its turn. The hardware does the rest.
+const EARLY_PREFETCH_BYTES: usize = 128;
+const LATE_PREFETCH_BYTES: usize = 512;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Hnsw {
@@ -203,20 +204,27 @@ impl Walk<'_> {
             if best.len() >= ef && best.peek().is_some_and(|worst| current > *worst) {
                 break;
             }
-            // Three passes, so that the cache misses of one pass overlap, and the first has no unpredictable branch.
+            // Separate passes, so that the cache misses of one pass overlap, and the first has no unpredictable branch.
             let mut count = 0;
             for &id in self.graph.links(current.id(), level) {
                 unseen[count] = id;
                 count += usize::from(is_first_visit(id));
             }
             for &id in &unseen[..count] {
+                prefetch(self.nodes.rows.get(id).map_or(&[][..], |node| std::slice::from_ref(&node.state)));
+            }
+            fresh.clear();
+            for &id in &unseen[..count] {
                 if let Some(node) = self.nodes.in_graph(id) {
-                    prefetch(node.vector.bytes.get(..PREFETCH_BYTES).unwrap_or(&node.vector.bytes));
+                    node.vector.prefetch(if fresh.len() < 2 { LATE_PREFETCH_BYTES } else { EARLY_PREFETCH_BYTES });
                     fresh.push((id, node));
                 }
             }
             self.budget.spend(4 + count * self.nodes.cost())?;
-            for (id, node) in fresh.drain(..) {
+            for (at, &(id, node)) in fresh.iter().enumerate() {
+                if let Some((_, later)) = fresh.get(at + 2) {
+                    later.vector.prefetch(LATE_PREFETCH_BYTES);
+                }
                 let candidate = Candidate::new(self.nodes.space.distance(self.query, &node.vector), id);
                 if best.len() < ef {
                     best.extend(accepts(node).then_some(candidate));

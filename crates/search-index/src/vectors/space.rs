@@ -4,7 +4,7 @@ use std::ops::{Add, Mul, Sub};
 
 use bytes::Bytes;
 use half::{bf16, f16};
-use structures::vector::vectorized;
+use structures::vector::{prefetch, vectorized};
 
 /// Independent sums, which the compiler keeps in vector registers.
 const LANES: usize = 32;
@@ -44,6 +44,11 @@ pub struct Vector {
 }
 
 impl Vector {
+    #[inline]
+    pub(super) fn prefetch(&self, bytes: usize) {
+        prefetch(self.bytes.get(..bytes).unwrap_or(&self.bytes));
+    }
+
     pub fn memory(&self) -> usize {
         // A shared `Bytes` allocates its reference count separately.
         self.bytes.len() + 3 * size_of::<usize>()
