@@ -79,7 +79,11 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let node = server.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
                 let id = node.ask(|machine| machine.node_named(value));
                 if id.is_none() {
-                    server.replication.with(|state| state.announce(client).is_unknown_node = true);
+                    // A node that is still joining does not repeat its ID, which a later handover needs.
+                    server.replication.with(|state| {
+                        state.announce(client).is_unknown_node = true;
+                        state.announce(client).node_id = <[u8; 40]>::try_from(value).ok();
+                    });
                 }
                 announced.node_id = Some(*id.ok_or_else(|| error::cluster::unknown_node(value))?.as_bytes());
             }

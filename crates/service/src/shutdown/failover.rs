@@ -153,7 +153,9 @@ fn successor(server: &Server, wanted: u64) -> Option<NodeId> {
         return None;
     }
     let named = |replica: &Replica| Some((replica.acked(), NodeId::parse(&replica.announced().node_id?)?));
-    let best = candidates(server).iter().filter_map(named).filter(|(acked, _)| *acked >= wanted).max();
+    let view = server.cluster.as_ref()?.view();
+    let is_known = |id: &NodeId| view.nodes().iter().any(|node| node.id.as_bytes() == id.as_bytes());
+    let best = candidates(server).iter().filter_map(named).filter(|(acked, id)| *acked >= wanted && is_known(id)).max();
     if best.is_none() {
         server.host.log(LogLevel::Notice, log_text::shutdown::NO_HEIR);
     }
@@ -218,6 +220,16 @@ mod tests {
         pass(&mut node, 6);
         assert!(!node.streamed(replica).contains("REPLICAID"));
         assert!(node.notes.log.lock().iter().any(|line| line == log_text::shutdown::NO_HEIR));
+    }
+
+    #[test]
+    fn a_replica_that_syncs_before_it_has_joined_keeps_its_id() {
+        let mut node = primary("cluster-enabled yes");
+        let replica = node.connect();
+        assert_eq!(node.say(replica, "REPLCONF capa verifies-primary"), "+OK\r\n");
+        assert!(node.say(replica, &format!("REPLCONF set-cluster-node-id {ID}")).contains("Unknown node"));
+        node.say(replica, &format!("PSYNC {ID} {}", node.server.journal.end().next_byte()));
+        assert!(node.server.replication.replicas()[0].announced().node_id.is_some());
     }
 
     #[test]
