@@ -32,7 +32,7 @@ BATCH = 10_000
 def running(options: Options, url: str | None) -> Iterator[Server]:
     with tempfile.TemporaryDirectory() as directory:
         extra = f"{options.ours_args} --archive-url {url}" if url else options.ours_args
-        server = Server("ours", options.ours.absolute(), extra, directory)
+        server = Server("ours", [options.ours.absolute()], extra, directory)
         try:
             if url:
                 archive(server, "FLUSH")

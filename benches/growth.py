@@ -32,7 +32,7 @@ def measure(options: Options, program: pathlib.Path, name: str, extra: str, keys
     """All figures of one server at one size."""
     found: dict[str, float] = {}
     with tempfile.TemporaryDirectory() as folder:
-        server = Server(name, program, extra, folder)
+        server = Server(name, [program], extra, folder)
         empty = server.resident()
 
         def load(count: int, arguments: str, space: int = keys) -> None:

@@ -52,7 +52,7 @@ def cluster(name: str, program: pathlib.Path, extra: str) -> Iterator[list[Serve
         nodes: list[Server] = []
         for epoch, slots in ((1, (0, LAST_SLOT - 1)), (2, (LAST_SLOT, LAST_SLOT))):
             folder, bus = stack.enter_context(tempfile.TemporaryDirectory()), free_port()
-            node = Server(name, program, f"--cluster-enabled yes --cluster-port {bus} {extra}", folder)
+            node = Server(name, [program], f"--cluster-enabled yes --cluster-port {bus} {extra}", folder)
             stack.callback(node.stop)
             node.say("CLUSTER", "ADDSLOTSRANGE", *slots)
             node.say("CLUSTER", "SET-CONFIG-EPOCH", epoch)

@@ -1,9 +1,10 @@
-"""A server under measurement: ours or a peer's, started in a folder of its own, asked and watched from outside."""
+"""Starts the servers under measurement, sends them commands, and reads their CPU time and memory from /proc."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import dataclasses
 import json
 import pathlib
 import re
@@ -15,7 +16,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 Word = str | bytes | int
 
@@ -35,26 +36,37 @@ def free_port() -> int:
         return int(free.getsockname()[1])
 
 
+def until(what: str, condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 300
+    while not condition():
+        if time.monotonic() > deadline:
+            sys.exit(f"timed out waiting until {what}")
+        time.sleep(0.005)
+
+
 class Server:
     """A process and one connection to it."""
 
-    def __init__(self, name: str, program: pathlib.Path, extra: str, folder: str) -> None:
-        self.name, self.program, self.extra, self.folder = name, program, shlex.split(extra), folder
+    def __init__(self, name: str, command: Sequence[str | pathlib.Path], extra: str, folder: str) -> None:
+        self.name, self.command, self.extra, self.folder = name, command, shlex.split(extra), folder
         self.start()
 
     def start(self) -> float:
-        """Starts it, and answers how long it took until it served."""
+        """Starts the process, and returns the seconds until it answered."""
         self.port = free_port()
         options = ["--port", str(self.port), "--bind", "127.0.0.1", "--dir", self.folder, "--save", ""]
         began = time.perf_counter()
         self.process = subprocess.Popen(
-            [self.program, *options, *self.extra], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            [*self.command, *options, *self.extra], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         )
         while True:
             with contextlib.suppress(OSError):
                 self.line = self.connect()
                 if self.say("PING").startswith(b"+PONG"):
-                    return time.perf_counter() - began
+                    seconds = time.perf_counter() - began
+                    # Earlier attempts may have been counted as LOADING errors.
+                    self.say("CONFIG", "RESETSTAT")
+                    return seconds
             if self.process.poll() is not None:
                 sys.exit(f"{self.name}: the server ended with status {self.process.returncode}")
             time.sleep(0.01)
@@ -76,12 +88,24 @@ class Server:
             got += self.line.recv(1 << 20)
         return got
 
+    def call(self, *words: Word) -> bytes:
+        """Like `say`, for a command that must succeed."""
+        reply = self.say(*words)
+        if reply.startswith(b"-"):
+            sys.exit(f"{self.name}: {words[0]!s}: {reply.decode(errors='replace').strip()}")
+        return reply
+
+    def check_no_errors(self) -> None:
+        """Ends the benchmark if any command has failed, because errors are cheaper than the work to be measured."""
+        if b"errorstat_" in (errors := self.say("INFO", "errorstats")):
+            sys.exit(f"{self.name}: commands have failed: {errors.decode().partition('Errorstats')[2].strip()}")
+
     def info(self, field: str) -> str:
         found = re.search(rf"^{field}:(.*?)\r?$", self.say("INFO", "everything").decode(errors="replace"), re.M)
         return found.group(1) if found else ""
 
     def send(self, batch: bytes) -> bytes:
-        """Sends a pipeline and reads all of its replies, while requests still leave; answers the first bytes."""
+        """Sends a pipeline and reads all of its replies, while still sending; returns the first bytes."""
         # Joining the two would copy the batch, which takes longer than a server needs for long values.
         left, behind, end = memoryview(batch), memoryview(wire("ECHO", MARK)), MARK + b"\r\n"
         tail = first = b""
@@ -119,9 +143,9 @@ class Server:
         return sum(int(task.read_text().split()[0]) for task in tasks) / 1e9
 
     def resident(self) -> int:
-        """Bytes of memory that it has."""
+        """Bytes of resident memory, without the program's own pages."""
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
-        found = re.search(r"VmRSS:\s+(\d+)", status)
+        found = re.search(r"RssAnon:\s+(\d+)", status)
         return int(found.group(1)) * 1024 if found else 0
 
     def copied(self) -> int:
@@ -161,8 +185,28 @@ def longest_wait(server: Server, work: Callable[[], object], *words: Word) -> fl
     return worst[0]
 
 
+@dataclasses.dataclass(frozen=True)
+class Program:
+    """A server program, with the settings that all its processes get."""
+
+    name: str
+    command: Sequence[str | pathlib.Path]
+    settings: str = ""
+
+    @contextlib.contextmanager
+    def running(self, settings: str = "") -> Iterator[Server]:
+        # The default port of the cluster bus, 10,000 higher, may not exist.
+        bus = f"--cluster-port {free_port()}" if "--cluster-enabled" in settings else ""
+        with tempfile.TemporaryDirectory() as directory:
+            server = Server(self.name, self.command, f"{self.settings} {bus} {settings}", directory)
+            try:
+                yield server
+            finally:
+                server.stop()
+
+
 class Options(argparse.Namespace):
-    """What all benchmarks are told."""
+    """The options of all benchmarks."""
 
     peers: pathlib.Path
     ours: pathlib.Path
@@ -171,22 +215,35 @@ class Options(argparse.Namespace):
     peer_args: str
     only: list[str]
     rounds: int
+    seconds: float
     scale: float
     json: pathlib.Path | None
     generator: pathlib.Path | None
 
+    def wants(self, name: str) -> bool:
+        return not self.only or any(part.lower() in name.lower() for part in self.only)
+
+    def scaled(self, amount: int) -> int:
+        return max(1000, int(amount * self.scale))
+
+    def programs(self) -> tuple[Program, Program]:
+        """Rubellite and the peer."""
+        peer = self.peers.resolve() / f"bin/{self.peer}-server"
+        ours = Program("Rubellite", [self.ours.absolute()], self.ours_args)
+        return ours, Program(self.peer.capitalize(), [peer], self.peer_args)
+
 
 def parser(about: str | None) -> argparse.ArgumentParser:
-    """The options of all benchmarks."""
     new = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
-    new.add_argument("peers", type=pathlib.Path, help="a folder whose bin/ has Valkey's programs, or Redis's")
+    new.add_argument("peers", type=pathlib.Path, help="a directory whose bin/ has Valkey's programs, or Redis's")
     new.add_argument("ours", type=pathlib.Path, help="our program, under the name redis-server")
     new.add_argument("--peer", default="valkey", choices=["valkey", "redis"])
     new.add_argument("--ours-args", default="", help="options for our server, as one word")
     new.add_argument("--peer-args", default="", help="options for the peer's, as one word")
     new.add_argument("--only", default="", type=lambda text: list(filter(None, text.split(","))), help="parts of names")
     new.add_argument("--rounds", type=int, default=3)
-    new.add_argument("--scale", type=float, default=1.0, help="a part of the usual amounts, or a multiple")
+    new.add_argument("--seconds", type=float, default=1.0, help="the length of a round, where it is limited by time")
+    new.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of keys and requests")
     new.add_argument("--json", type=pathlib.Path, help="a file for the figures")
     new.add_argument("--generator", type=pathlib.Path, help="what makes the load, if not the peers' valkey-benchmark")
     return new
@@ -195,17 +252,9 @@ def parser(about: str | None) -> argparse.ArgumentParser:
 @contextlib.contextmanager
 def both(options: Options) -> Iterator[tuple[Server, Server]]:
     """Our server and the peer's, which end with the block."""
-    with tempfile.TemporaryDirectory() as mine, tempfile.TemporaryDirectory() as theirs:
-        program = options.peers.resolve() / f"bin/{options.peer}-server"
-        servers = (
-            Server("ours", options.ours.absolute(), options.ours_args, mine),
-            Server(options.peer, program, options.peer_args, theirs),
-        )
-        try:
-            yield servers
-        finally:
-            for server in servers:
-                server.stop()
+    ours, peer = options.programs()
+    with ours.running() as first, peer.running() as second:
+        yield first, second
 
 
 def generator_output(options: Options, server: Server, count: int, arguments: str) -> str:

@@ -128,7 +128,7 @@ def running(name: str, program: pathlib.Path, settings: str) -> Iterator[Server]
     with tempfile.TemporaryDirectory() as directory:
         # The default port of the cluster bus, 10,000 higher, may not exist.
         bus = f"--cluster-port {free_port()}" if "--cluster-enabled" in settings else ""
-        server = Server(name, program, f"--repl-diskless-sync-delay 0 {bus} {settings}", directory)
+        server = Server(name, [program], f"--repl-diskless-sync-delay 0 {bus} {settings}", directory)
         try:
             yield server
         finally:

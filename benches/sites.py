@@ -50,7 +50,7 @@ def until(what: str, condition: Callable[[], bool]) -> None:
 @contextlib.contextmanager
 def running(options: Options, extra: str = "") -> Iterator[Server]:
     with tempfile.TemporaryDirectory() as directory:
-        server = Server("ours", options.ours.absolute(), f"{options.ours_args} {extra}", directory)
+        server = Server("ours", [options.ours.absolute()], f"{options.ours_args} {extra}", directory)
         try:
             yield server
         finally:

@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+"""The command mixes of typical applications, compared with Valkey or Redis in the same run.
+
+  benches/apps.py PEERS OURS [--only cache,queue] [--rounds 3] [--seconds 1] [--scale 1] [--ours-args '--threads 8']
+
+Fifty connections send pipelines of about 32 commands; workloads.py has the mixes. The requests are encoded in advance and the
+replies are not parsed, so the generator needs less CPU than the server, except in the row with blocked workers. Memory is
+measured after loading. Each cell has Rubellite's median and the peer's, and a ratio above 1 favours Rubellite.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import itertools
+import select
+import socket
+import sys
+import time
+from collections.abc import Iterator
+
+from server import Options, Server, both, keep, parser
+from table import CPU, RATE, Measure, Table, medians
+from workloads import CLIENTS, LAST_REPLY, WORKLOADS, Turn, Workload, load
+
+# The commands that are encoded. A run repeats them.
+COMMANDS = 300_000
+
+
+@dataclasses.dataclass
+class Group:
+    connections: list[socket.socket]
+    # The connections that have not yet received all their replies.
+    waiting: int = 0
+
+    def send(self, turn: Turn) -> int:
+        for connection, pipeline in zip(self.connections, turn.pipelines, strict=True):
+            connection.sendall(pipeline)
+        self.waiting = len(self.connections)
+        return turn.commands
+
+
+def run(server: Server, group_size: int, turns: Iterator[Turn], seconds: float) -> tuple[float, float]:
+    """Returns the commands per second, and the microseconds of the server's CPU time for each."""
+    with contextlib.ExitStack() as stack:
+        poll = stack.enter_context(select.epoll())
+        groups = [Group([stack.enter_context(server.connect()) for _ in range(group_size)]) for _ in range(CLIENTS // group_size)]
+        clients = {connection.fileno(): (connection, group) for group in groups for connection in group.connections}
+        # The last bytes that each connection has received; the final reply may arrive in parts.
+        tails = dict.fromkeys(clients, b"")
+        for descriptor in clients:
+            poll.register(descriptor, select.EPOLLIN)
+        buffer, tail = bytearray(1 << 18), len(LAST_REPLY)
+
+        cpu, began = server.cpu(), time.perf_counter()
+        commands, active = sum(group.send(next(turns)) for group in groups), len(groups)
+        while active:
+            events = poll.poll(60) or sys.exit(f"{server.name} has not replied for a minute")
+            is_over = time.perf_counter() - began > seconds
+            for descriptor, _ in events:
+                connection, group = clients[descriptor]
+                size = connection.recv_into(buffer) or sys.exit(f"{server.name} has closed a connection")
+                tails[descriptor] = (tails[descriptor] + buffer[max(0, size - tail) : size])[-tail:]
+                if tails[descriptor] == LAST_REPLY:
+                    group.waiting -= 1
+                    if not group.waiting and is_over:
+                        active -= 1
+                    elif not group.waiting:
+                        commands += group.send(next(turns))
+        return commands / (time.perf_counter() - began), (server.cpu() - cpu) / commands * 1e6
+
+
+def compare(options: Options, workload: Workload, table: Table) -> None:
+    data, turns = workload.data(), workload.turns(options.scaled(COMMANDS))
+    with both(options) as servers:
+        for server in servers:
+            load(server, data)
+        megabytes = [server.resident() / 1e6 for server in servers]
+        sides = [(server, itertools.cycle(turns)) for server in servers]
+        rounds = [
+            [run(server, workload.group_size, cycle, options.seconds) for server, cycle in sides] for _ in range(options.rounds)
+        ]
+        for server in servers:
+            server.check_no_errors()
+    table.add(workload.name, *([*medians(one[side] for one in rounds), megabytes[side]] for side in (0, 1)))
+
+
+def measure(options: Options) -> Table:
+    table = Table("Workload", RATE, CPU, Measure("Memory, MB"))
+    for workload in WORKLOADS:
+        if options.wants(workload.name):
+            compare(options, workload(options.scale), table)
+    table.add_medians()
+    return table
+
+
+if __name__ == "__main__":
+    arguments = parser(__doc__).parse_args(namespace=Options())
+    keep(arguments, measure(arguments).figures())
