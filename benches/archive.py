@@ -12,14 +12,13 @@ from __future__ import annotations
 import contextlib
 import os
 import pathlib
-import statistics
 import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
 
-from pair import Figures, show
 from server import Options, Server, generate, keep, parser, wire
+from table import CPU, RATE, Table, medians
 
 REQUESTS = 5_000_000
 LOAD = "-t set -P 16 -c 50 -r 1000000 -d 64"
@@ -27,24 +26,15 @@ MEGABYTES = (100, 1000)
 VALUE = 1000
 BATCH = 10_000
 
+Figures = dict[str, object]
+
 
 @contextlib.contextmanager
 def running(options: Options, url: str | None) -> Iterator[Server]:
-    with tempfile.TemporaryDirectory() as directory:
-        extra = f"{options.ours_args} --archive-url {url}" if url else options.ours_args
-        server = Server("ours", [options.ours.absolute()], extra, directory)
-        try:
-            if url:
-                archive(server, "FLUSH")
-            yield server
-        finally:
-            server.stop()
-
-
-def archive(server: Server, subcommand: str) -> None:
-    reply = server.say("ARCHIVE", subcommand)
-    if reply != b"+OK\r\n":
-        raise SystemExit(reply.decode().strip())
+    with options.programs()[0].running(f"--archive-url {url}" if url else "") as server:
+        if url:
+            server.call("ARCHIVE", "FLUSH")
+        yield server
 
 
 def throughput(options: Options, figures: Figures) -> None:
@@ -54,18 +44,17 @@ def throughput(options: Options, figures: Figures) -> None:
         before = server.cpu()
         rate = generate(options, server, count, LOAD)
         if is_archived:
-            archive(server, "FLUSH")
+            server.call("ARCHIVE", "FLUSH")
         return rate, (server.cpu() - before) / count * 1e6
 
     with tempfile.TemporaryDirectory() as store, running(options, f"file://{store}") as on:
         with running(options, None) as off:
-            rounds = [(*once(on, True), *once(off, False)) for _ in range(options.rounds)]
+            rounds = [(once(on, True), once(off, False)) for _ in range(options.rounds)]
         if on.info("archive_gaps") != "0":
             raise SystemExit("the archive has a gap")
-    rate_on, cpu_on, rate_off, cpu_off = (statistics.median(column) for column in zip(*rounds, strict=True))
-    print(f"{'':26} {'archived':>14} {'not archived':>14} {'':10}  ratio")
-    show(figures, "pipelined set", rate_on, rate_off, "op/s", more_is_better=True)
-    show(figures, "pipelined set cpu", cpu_on, cpu_off, "us/op")
+    table = Table("Archived / not archived", RATE, CPU)
+    table.add("pipelined SET", *map(medians, zip(*rounds, strict=True)))
+    figures.update(table.figures())
 
 
 def fill(server: Server, keys: range) -> None:
@@ -100,12 +89,12 @@ def growth(options: Options, figures: Figures) -> None:
         with tempfile.TemporaryDirectory() as store:
             with running(options, f"file://{store}") as server:
                 fill(server, range(keys // 2))
-                archive(server, "BASE")
+                server.call("ARCHIVE", "BASE")
                 fill(server, range(keys // 2, keys))
-                archive(server, "FLUSH")
+                server.call("ARCHIVE", "FLUSH")
                 resident = server.resident() / 1e6
             rounds = [restore(options.ours.absolute(), f"file://{store}", keys) for _ in range(options.rounds)]
-        seconds, peak = (statistics.median(column) for column in zip(*rounds, strict=True))
+        seconds, peak = medians(rounds)
         name = f"{megabytes:g} MB"
         figures[f"restore {name}"] = {"seconds": seconds, "peak_mb": peak, "server_mb": resident}
         print(f"{name:26} {seconds:10.2f} {megabytes / seconds:10.0f} {peak:10.0f} {resident:10.0f}", flush=True)

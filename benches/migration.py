@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Atomic slot migration between two of our nodes, beside the same between two of Valkey's.
 
-  benches/migration.py PEERS OURS [--rounds 5]
+  benches/migration.py PEERS OURS [--rounds 5] [--scale 4]
 
 All slots but two move back and forth. Each figure is the median of the rounds. CPU time is that of both nodes and their children,
 until the source has freed the keys. The stall is the longest wait of a client that writes to a slot that stays on the source.
+A ratio above 1 favours Rubellite.
 """
 
 from __future__ import annotations
@@ -13,50 +14,31 @@ import binascii
 import contextlib
 import os
 import pathlib
-import socket
-import statistics
-import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
-from pair import Figures, show
-from server import Options, Server, keep, longest_wait, parser
+from server import Options, Program, Server, keep, longest_wait, parser, until
+from table import Measure, Table, medians
 
-SIZES = (200_000, 2_000_000)
+KEYS = 500_000
 VALUE = b"v" * 100
 LAST_SLOT = 16383
 # A key in the one slot that stays on each node: 0 and 16383.
 STAYING = ("{06S}", "{6ZJ}")
 MOVING = "key:0"
-PATIENCE = 300
-
-
-def until(what: str, is_so: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not is_so():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"timed out waiting until {what}")
-        time.sleep(0.005)
-
-
-def free_port() -> int:
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return int(free.getsockname()[1])
 
 
 @contextlib.contextmanager
-def cluster(name: str, program: pathlib.Path, extra: str) -> Iterator[list[Server]]:
+def cluster(program: Program) -> Iterator[list[Server]]:
     """Two nodes, of which the first has the moving slots."""
     with contextlib.ExitStack() as stack:
         nodes: list[Server] = []
         for epoch, slots in ((1, (0, LAST_SLOT - 1)), (2, (LAST_SLOT, LAST_SLOT))):
-            folder, bus = stack.enter_context(tempfile.TemporaryDirectory()), free_port()
-            node = Server(name, [program], f"--cluster-enabled yes --cluster-port {bus} {extra}", folder)
-            stack.callback(node.stop)
+            node = stack.enter_context(program.running("--cluster-enabled yes"))
             node.say("CLUSTER", "ADDSLOTSRANGE", *slots)
             node.say("CLUSTER", "SET-CONFIG-EPOCH", epoch)
             nodes.append(node)
+        bus = nodes[1].call("CONFIG", "GET", "cluster-port").split()[-1]
         nodes[0].say("CLUSTER", "MEET", "127.0.0.1", nodes[1].port, bus)
         until("the cluster is up", lambda: all(b"cluster_state:ok" in node.say("CLUSTER", "INFO") for node in nodes))
         yield nodes
@@ -102,31 +84,19 @@ def migrate(source: Server, target: Server, staying: str, keys: int) -> tuple[fl
     return keys / seconds, used / keys * 1e6, stall * 1e3
 
 
-def measure(name: str, program: pathlib.Path, extra: str, count: int, rounds: int) -> list[float]:
-    with cluster(name, program, extra) as nodes:
+def run(options: Options, program: Program, count: int) -> list[float]:
+    with cluster(program) as nodes:
         keys = fill(nodes[0], count)
-        results = [migrate(nodes[n % 2], nodes[1 - n % 2], STAYING[n % 2], keys) for n in range(rounds)]
-    return [statistics.median(column) for column in zip(*results, strict=True)]
+        return medians(migrate(nodes[n % 2], nodes[1 - n % 2], STAYING[n % 2], keys) for n in range(options.rounds))
 
 
-def main() -> None:
-    arguments = parser(__doc__)
-    arguments.set_defaults(rounds=5)
-    options = arguments.parse_args(namespace=Options())
-    valkey = options.peers.resolve() / "bin/valkey-server"
-    figures: Figures = {}
-    print(f"{'':26} {'ours':>14} {'valkey':>14} {'':10}  ratio")
-    for count in (int(size * options.scale) for size in SIZES):
-        name = f"{count} keys"
-        if options.only and not any(part in name for part in options.only):
-            continue
-        ours = measure("ours", options.ours.absolute(), options.ours_args, count, options.rounds)
-        peer = measure("valkey", valkey, options.peer_args, count, options.rounds)
-        show(figures, name, ours[0], peer[0], "keys/s", more_is_better=True)
-        show(figures, f"{name} cpu", ours[1], peer[1], "us/key")
-        show(figures, f"{name} stall", ours[2], peer[2], "ms")
-    keep(options, figures)
+def measure(options: Options) -> Table:
+    count = options.scaled(KEYS)
+    table = Table("Data", Measure("Keys per second", more_is_better=True), Measure("CPU per key, µs"), Measure("Longest stall, ms"))
+    table.add(f"{count:,} strings of {len(VALUE)} bytes", *(run(options, program, count) for program in options.programs()))
+    return table
 
 
 if __name__ == "__main__":
-    main()
+    arguments = parser(__doc__).parse_args(namespace=Options())
+    keep(arguments, measure(arguments).figures())

@@ -271,6 +271,13 @@ def generate(options: Options, server: Server, count: int, arguments: str) -> fl
     return float(rates[-1]) if rates else 0.0
 
 
+def load_seconds(options: Options, server: Server, count: int, arguments: str) -> float:
+    """Runs the load generator and returns how long the requests took, without the time to start and connect."""
+    rate = generate(options, server, count, arguments)
+    # The generator's clock has whole milliseconds.
+    return count / rate if rate else 0.001
+
+
 def keep(options: Options, figures: object) -> None:
     """Writes the figures to the file that was asked for."""
     if options.json:

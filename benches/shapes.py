@@ -65,7 +65,8 @@ class Commands:
             "{r}": str(turn * 7919 % SPACE),
         }
         words = self.templates[number % len(self.templates)]
-        return wire(*(re.sub(r"\{.\}", lambda found: places[found[0]], word) if "{" in word else word for word in words))
+        filled: list[str] = [re.sub(r"\{.\}", lambda found: places[found[0]], word) if "{" in word else word for word in words]
+        return wire(*filled)
 
 
 def names(count: int) -> list[str]:

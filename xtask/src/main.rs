@@ -5,7 +5,7 @@
 //! cargo xtask reference         regenerate the generated pages of docs/reference
 //! cargo xtask docs              every crate's documentation, warnings denied
 //! cargo xtask bless [SPEC ...]  expected replies of the literate specs, from a real Valkey
-//! cargo xtask measure ...       figures beside Valkey's: `failover`, `save`, `cluster`, `vectors`; `--peers DIR` names the folder
+//! cargo xtask measure cluster   resharding and throughput beside Valkey's; `--peers DIR` names the folder
 //!                               whose `bin/` has Valkey's programs (crates/e2e/examples/measure/main.rs)
 //! ```
 //!
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         Some("bless") => cargo(&root, &["run", "--quiet", "-p", "conformance", "--", "--bless"], &words[1..], &[]),
         Some("measure") => measure(&root, &words[1..]),
         _ => {
-            eprintln!("usage: cargo xtask tidy | reference | docs | bless [SPEC ...] | measure ...");
+            eprintln!("usage: cargo xtask tidy | reference | docs | bless [SPEC ...] | measure cluster ...");
             ExitCode::from(2)
         }
     }

@@ -21,7 +21,7 @@
 //!    1.
 //! 4. When standard output is not a terminal, the format is that of `redis-benchmark`.
 //!
-//! Costs: see `worker.rs`; `benches/results/generators.md` compares CPU time with `valkey-benchmark`.
+//! Costs: see `worker.rs`.
 //! `docs/reference/cli.md` lists the differences.
 
 #![forbid(unsafe_code)]

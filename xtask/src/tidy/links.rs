@@ -12,7 +12,7 @@ use super::{Finding, entries};
 const DIRECTORIES: &[&str] = &[".ci", ".github", "benches", "crates", "docs", "fuzz/fuzz_targets", "utils", "xtask"];
 
 /// Directories whose Markdown files other files mention by their path from the workspace root.
-const MANUAL: &[&str] = &["docs/", "benches/results/"];
+const MANUAL: &[&str] = &["docs/"];
 
 pub fn check(root: &Path, findings: &mut Vec<Finding>) {
     let mut files: Vec<PathBuf> = entries(root).into_iter().filter(|path| path.is_file()).collect();

@@ -46,7 +46,7 @@ pub fn measure(scale: f64) {
     );
     println!("|---|---|---|---|---|");
     for servers in shared::programs() {
-        let Cluster { nodes } = shared::cluster(&servers, 0);
+        let Cluster { nodes } = shared::cluster(&servers);
         let [from, to] = [0, 1].map(|at| nodes[at].run("CLUSTER MYID").text());
         for kind in ["list", "hash", "sorted set"] {
             // The manager takes the first slots of a node.

@@ -55,7 +55,7 @@ pub fn measure(scale: f64) {
         "\n| servers | manager | keys/s | slots/s | client: median | 99 % | 99.9 % | worst |\n|---|---|---|---|---|---|---|---|"
     );
     for servers in shared::programs() {
-        let Cluster { nodes } = shared::cluster(&servers, 0);
+        let Cluster { nodes } = shared::cluster(&servers);
         shared::fill(&nodes, keys, BYTES);
         let probe = Probe::anywhere(&nodes, keys, BYTES);
         std::thread::sleep(QUIET.mul_f64(scale.min(1.0)));

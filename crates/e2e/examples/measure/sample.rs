@@ -12,27 +12,10 @@ impl Sample {
         Sample(durations)
     }
 
-    /// Those of several samples.
-    pub fn together(samples: Vec<Sample>) -> Sample {
-        Sample::of(samples.into_iter().flat_map(|sample| sample.0).collect())
-    }
-
-    pub fn count(&self) -> usize {
-        self.0.len()
-    }
-
     /// The duration that this share of all do not exceed.
     pub fn share(&self, share: f64) -> Duration {
         let at = (self.0.len() as f64 * share).ceil() as usize;
         self.0[at.clamp(1, self.0.len()) - 1]
-    }
-
-    pub fn least(&self) -> Duration {
-        self.0[0]
-    }
-
-    pub fn median(&self) -> Duration {
-        self.share(0.5)
     }
 
     pub fn most(&self) -> Duration {

@@ -10,9 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// How often a client tries what cannot be done yet.
-pub const STEP: Duration = Duration::from_millis(5);
-
 /// How long a probing client rests between two requests: it is to see every stall and to take no processor from the servers.
 const REST: Duration = Duration::from_micros(500);
 
@@ -30,10 +27,10 @@ pub fn title(program: &Program) -> &'static str {
     if program.is_rubellite() { "Rubellite" } else { program.name }
 }
 
-/// A cluster of three primaries on this machine, each with so many replicas, with default settings but for the timeout.
-pub fn cluster(program: &Program, replicas: usize) -> Cluster {
+/// A cluster of three primaries on this machine, with default settings but for the timeout.
+pub fn cluster(program: &Program) -> Cluster {
     let node = |_| cluster::node(program, None, Duration::from_secs(5));
-    Cluster::create((0..3 * (1 + replicas)).map(node).collect(), replicas)
+    Cluster::create((0..3).map(node).collect(), 0)
 }
 
 /// For each slot, whose of these it is.

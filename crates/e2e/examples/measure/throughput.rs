@@ -47,7 +47,7 @@ fn median(mut figures: Vec<f64>) -> f64 {
 pub fn measure(scale: f64) {
     let load = Program::valkey();
     let programs = shared::programs();
-    let clusters: Vec<Cluster> = programs.iter().map(|program| shared::cluster(program, 0)).collect();
+    let clusters: Vec<Cluster> = programs.iter().map(shared::cluster).collect();
     println!("\n| three primaries | whose | requests/s | processor time for each |\n|---|---|---|---|");
     for (name, words, requests) in ROWS {
         let requests = ((requests as f64 * scale) as usize).max(1000);
