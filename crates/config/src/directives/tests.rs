@@ -54,6 +54,16 @@ fn every_directive_of_the_peers_is_known() {
 }
 
 #[test]
+fn the_manual_lists_every_directive_that_the_peers_reject() {
+    let page = include_str!("../../../../docs/reference/compatibility.md");
+    let section = page.split("### ").find(|section| section.starts_with("Additional directives")).unwrap();
+    let known: BTreeSet<&str> = data(include_str!("../../testdata/peer_directives.txt")).collect();
+    for name in all().map(|directive| directive.name) {
+        assert!(known.contains(name) || section.contains(&format!("`{name}`")), "{name}");
+    }
+}
+
+#[test]
 fn defaults_are_the_peers_but_for_those_named_here() {
     let ours: BTreeMap<&str, &str> =
         [("syslog-ident", "rubellite"), ("enable-debug-command", "restricted"), ("propagation-error-behavior", "stop")]
