@@ -15,6 +15,7 @@
 //! | every link, anchor and path to the manual resolves | `links.rs` |
 //! | every test runs in the quick or the slow tier | `programs.rs` |
 //! | every public item is used | `unused.rs` |
+//! | files that repeat the version agree with `Cargo.toml` | `version.rs` |
 //!
 //! A rule that must be broken is broken in one place: a row of the rule's own table of exceptions, with the reason.
 
@@ -31,6 +32,7 @@ mod programs;
 mod purity;
 mod text;
 mod unused;
+mod version;
 
 pub use links::anchor;
 
@@ -89,6 +91,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     links::check(root, &mut findings);
     programs::check(&members, &mut findings);
     unused::check(&members, &mut findings);
+    version::check(root, &mut findings);
     findings
 }
 
