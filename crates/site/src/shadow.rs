@@ -9,7 +9,7 @@
 //! the list is first used on a primary.
 
 use crdt::codec::Codec;
-use crdt::{Cell, DeltaWriter, Header, Kind, Root, Stored};
+use crdt::{Cell, DeltaWriter, Dot, Header, Kind, Root, Stamp, Stored};
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space};
 use value::{Limits, Zset};
@@ -75,6 +75,20 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Box<[u8]>> {
     names
 }
 
+/// The horizon that is safe for a root or cell. Only what was listed before the horizon is known to have reached the receiver. A cell
+/// that was listed later may have an older entry that arrived late, such as the last write of a server that crashed. `entries` visits
+/// those that a horizon could cancel.
+fn limit_horizon(horizon: Option<Stamp>, listed: Stamp, entries: impl FnOnce(&dyn Fn(Dot) -> bool)) -> Option<Stamp> {
+    let limit = std::cell::Cell::new(horizon?);
+    if listed >= limit.get() {
+        entries(&|dot| {
+            limit.set(limit.get().min(dot.born));
+            false
+        });
+    }
+    Some(limit.get())
+}
+
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
     pub header: Header,
@@ -97,7 +111,7 @@ impl Exporter<'_> {
         names: &[impl AsRef<[u8]>],
         out: &mut Vec<u8>,
     ) -> Option<usize> {
-        let mut root = read::<Root>(space, key, ROOT).state;
+        let Stored { state: mut root, listed } = read::<Root>(space, key, ROOT);
         if root.head.kind()? == Kind::List && visible::list(space, key).is_some() {
             ensure_index(space, key, self.limits);
         }
@@ -108,10 +122,20 @@ impl Exporter<'_> {
         if self.is_old {
             root.head.hide_deleted_streams();
         }
+        let of_root = limit_horizon(self.header.horizon, listed, |visit| root.cancel_unknown(&Root::default(), visit));
+        let mut cells = names.iter().map(AsRef::as_ref).map(|name| {
+            let Stored { state: mut cell, listed } = read::<Cell>(space, key, name);
+            (name, limit_horizon(of_root, listed, |visit| cell.cancel_unknown(&Cell::default(), visit)), cell)
+        });
+        let first = cells.next();
+        let horizon = first.as_ref().map_or(of_root, |(_, horizon, _)| *horizon);
         out.clear();
-        let mut writer = DeltaWriter::new(out, &Header { patch, ..self.header }, &root);
-        for (at, name) in names.iter().map(AsRef::as_ref).enumerate() {
-            let mut cell = read::<Cell>(space, key, name).state;
+        let mut writer = DeltaWriter::new(out, &Header { patch, horizon, ..self.header }, &root);
+        for (at, (name, of_cell, mut cell)) in first.into_iter().chain(cells).enumerate() {
+            // A message has one horizon.
+            if of_cell != horizon {
+                return Some(at);
+            }
             fill(space, key, name, &mut cell);
             if self.is_old {
                 cell.hide_removed_deadline();
@@ -124,5 +148,46 @@ impl Exporter<'_> {
             }
         }
         Some(names.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdt::{Delta, Writer};
+    use keyspace::{DbIndex, Shard, ShardId, ShardMap, UnixMillis};
+    use smallvec::smallvec;
+
+    use super::*;
+
+    /// The horizon and the number of cells of each message about a hash. The head and the fields are given as (born, listed).
+    fn messages(head: (u64, u64), fields: &[(u64, u64)]) -> Vec<(u64, usize)> {
+        let (map, limits) = (ShardMap::new(1), Limits::default());
+        let mut shard = Shard::new(1, map);
+        let space = &mut Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(0), UnixMillis(1));
+        let (key, dot) = (space.key(b"h"), |born| Dot { born: Stamp(born), writer: Writer(7) });
+        let mut root = Stored { state: Root::default(), listed: Stamp(head.1) };
+        root.state.head.create(dot(head.0), Kind::Hash, None);
+        space.set_shadow_field(&key, ROOT, Some(&root.to_bytes()), &limits);
+        for (at, (born, listed)) in fields.iter().enumerate() {
+            let mut cell = Stored { state: Cell::default(), listed: Stamp(*listed) };
+            cell.state.write(dot(*born), Vec::new());
+            space.set_shadow_field(&key, &Kind::Hash.cell_name(&[at as u8]), Some(&cell.to_bytes()), &limits);
+        }
+        let header = Header { horizon: Some(Stamp(100)), ..Header::default() };
+        let exporter = Exporter { header, is_old: false, patcher: None, max_bytes: usize::MAX, limits: &limits };
+        let (names, mut sent, mut messages, mut out) = (names(space, &key), 0, Vec::new(), Vec::new());
+        while sent < names.len() {
+            sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap();
+            let delta = Delta::parse(&out).unwrap();
+            messages.push((delta.header.horizon.unwrap().0, delta.elements.len()));
+        }
+        messages
+    }
+
+    #[test]
+    fn a_horizon_spares_an_entry_that_arrived_after_it() {
+        assert_eq!(messages((10, 10), &[(20, 20), (30, 99), (120, 120)]), [(100, 3)]);
+        assert_eq!(messages((10, 10), &[(20, 20), (30, 100), (40, 40), (50, 50)]), [(100, 1), (30, 1), (100, 2)]);
+        assert_eq!(messages((10, 150), &[(10, 150)]), [(10, 1)]);
     }
 }
