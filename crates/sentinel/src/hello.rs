@@ -13,8 +13,8 @@
 //! 1. Tokens are checked: addresses, 40-character run IDs, epochs below [`MAX_EPOCH`]. What does not pass is logged, at
 //!    most once a second, and has no effect.
 //! 2. Hellos are published only on servers that are identified as this group's, and an unknown Sentinel is believed only there.
-//!    If it names an unknown primary, that server must replicate it. After an address has been reused, the hellos on it are
-//!    another group's, even when that group has the same name.
+//!    If it names an unknown primary, that server must replicate it; if it names a foreign one, our primary must. After an address
+//!    has been reused, the hellos on it are another group's, even when that group has the same name.
 //! 3. A primary that another group of ours has, with another history, is not followed.
 
 use authority::hello::Hello;
@@ -178,12 +178,14 @@ impl Sentinel {
         let Some(server) = heard_on.and_then(|id| self.instances.get(&id)).filter(|i| i.group == id) else {
             return named.is_some_and(|named| !is_other(named));
         };
-        if let Some(named) = named {
-            return !is_other(named) && (self.is_our_channel(server.id) || self.is_our_channel(named.id));
-        }
         let is_followed = server.role_reported == Role::Replica
             && server.primary_port == i64::from(primary.port)
             && server.primary_host.as_deref().is_some_and(|host| self.names.is_at(primary, host));
+        // A promoted replica looks foreign to a Sentinel that has missed its history. The former primary vouches for it.
+        let is_successor = is_followed && server.is_primary() && server.primary_link_up;
+        if let Some(named) = named.filter(|named| !(named.foreign && is_successor)) {
+            return !is_other(named) && (self.is_our_channel(server.id) || self.is_our_channel(named.id));
+        }
         // A Sentinel on the primary's host may know it by a loopback address.
         let own = &self.instance(group.primary).addr;
         let is_local = |addr: &Addr| addr.ip.is_some_and(|ip| ip.is_loopback());

@@ -183,6 +183,30 @@ fn restarted_sentinels_notice_that_a_promoted_primary_has_returned_empty() {
     assert_eq!(it.server(1).keys, 100);
 }
 
+#[test]
+fn a_reset_sentinel_that_missed_the_failover_follows_its_former_primary() {
+    let mut it = with_data(FILE, 30);
+    it.sentinel(0, "RESET mymaster");
+    it.run_until(1_000, |it| it.field(0, "mymaster", "num-slaves").as_deref() == Some("1"));
+    assert_eq!(it.field(0, "mymaster", "num-other-sentinels").as_deref(), Some("0"));
+    it.isolate(sentinel_at(0));
+    it.kill(1);
+    it.run_until(20_000, |it| it.server(2).primary.is_none());
+    it.run(5_000);
+    // After a restart the successor shows neither the old history nor that Sentinel.
+    it.stop(2);
+    it.restart(2);
+    it.server(2).extra_info = "master_repl_origin:loaded\r\n".to_owned();
+    it.server(2).watchers.clear();
+    it.run(5_000);
+    it.heal();
+    (1..3).for_each(|other| it.cut(sentinel_at(0), sentinel_at(other)));
+    it.run_until(30_000, |it| it.heard(0, "+foreign", 0).is_some());
+    it.heal();
+    it.restart(1);
+    it.await_switch("mymaster", 2, 60_000);
+}
+
 /// The primary of another deployment, whose Sentinel it lists.
 fn neighbor(number: u8) -> Server {
     let mut server = Server::primary(number);
