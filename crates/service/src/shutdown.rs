@@ -132,7 +132,8 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
     // Dropped, and so out of its queue, unless the hand-over is still due.
     let mut attempt = hand_over_attempt.take();
     let Some(progress @ Progress { wish, stage, has_waiters, .. }) = server.life.shutdown.progress() else { return };
-    if stage == Stage::Asked && rests(server, has_waiters) {
+    // An exit without a save leaves the stage as it was, and must not be repeated.
+    if server.is_over() || stage == Stage::Asked && rests(server, has_waiters) {
         return;
     }
     let now = server.engine.now();
@@ -314,6 +315,17 @@ mod tests {
     use crate::testing::Node;
 
     const ID: &[u8; 40] = b"0123456789012345678901234567890123456789";
+
+    #[test]
+    fn an_exit_without_a_save_happens_once() {
+        let mut node = Node::start("save ''");
+        let (client, sentinel) = (node.connect(), node.connect());
+        node.say(sentinel, "SUBSCRIBE __sentinel__:hello");
+        node.say(client, "SHUTDOWN");
+        node.pass(100);
+        assert!(node.server.is_over());
+        assert_eq!(node.heard(sentinel).matches("goodbye").count(), 1);
+    }
 
     #[test]
     fn a_replica_that_is_behind_is_waited_for() {
