@@ -161,7 +161,8 @@ groups:
 
       - alert: RubelliteMemoryNearlyFull
         expr: >-
-          redis_memory_used_bytes{job="rubellite"} / (redis_memory_max_bytes{job="rubellite"} > 0) > 0.9
+          (redis_memory_used_bytes{job="rubellite"} - redis_mem_not_counted_for_eviction_bytes{job="rubellite"})
+          / (redis_memory_max_bytes{job="rubellite"} > 0) > 0.9
           and on (instance) redis_instance_info{job="rubellite", maxmemory_policy="noeviction"}
         for: 1m
         labels: { severity: warning }
