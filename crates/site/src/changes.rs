@@ -19,7 +19,7 @@ use newtypes::{DbIndex, Slot};
 const FEW: usize = 32;
 
 /// Changes for each entry of the sparse index.
-const BLOCK: usize = 16;
+const BLOCK: usize = 4;
 
 /// About what a tombstone takes in its shadow, beside its name.
 const TOMBSTONE_BYTES: usize = 64;
