@@ -14,6 +14,8 @@ pub const SHARD: &str = "rubellite.io/shard";
 pub const TOPOLOGY: &str = "rubellite.io/topology";
 /// On a pod: a hash of the settings that need a restart.
 pub const REVISION: &str = "rubellite.io/revision";
+/// On a StatefulSet's template: a hash of the settings that need a trial.
+pub const TRIED: &str = "rubellite.io/tried";
 /// On a claim that has been part of a working deployment: the backup from which that started, or nothing.
 pub const ORIGIN: &str = "rubellite.io/origin";
 /// On an object: a hash of what was last applied.

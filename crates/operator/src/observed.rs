@@ -17,12 +17,23 @@ pub struct Observed {
     pub sets: BTreeMap<Group, usize>,
     /// Whether the StatefulSet controller has seen the newest templates.
     pub are_sets_current: bool,
+    /// The annotation [`names::TRIED`] of each StatefulSet.
+    pub tried: BTreeMap<Group, String>,
     /// Servers and Sentinels.
     pub members: Vec<Member>,
     pub proxies: Vec<Pod>,
     /// Why the Deployment cannot create a proxy.
     pub proxy_failure: Option<String>,
+    pub trial: Option<Trial>,
     pub claims: Vec<Claim>,
+}
+
+/// The Deployment of a trial pod.
+#[derive(Clone, Debug)]
+pub struct Trial {
+    pub pods: Vec<Pod>,
+    /// Why it cannot create a pod.
+    pub failure: Option<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -112,21 +123,28 @@ impl Observed {
                 report: Report::default(),
             })
         };
-        // An evicted pod of a Deployment stays in the list.
-        let is_proxy = |pod: &&Value| {
-            label(pod, names::COMPONENT) == "proxy" && !matches!(text(&pod["status"]["phase"]), "Failed" | "Succeeded")
+        let tried = |set: &Value| {
+            Some((group(set)?, set["spec"]["template"]["metadata"]["annotations"][names::TRIED].as_str()?.to_owned()))
         };
+        // An evicted pod of a Deployment stays in the list.
+        let is_live =
+            |pod: &&Value| !is_terminating(pod) && !matches!(text(&pod["status"]["phase"]), "Failed" | "Succeeded");
+        let pods = |component: &str| -> Vec<Pod> {
+            of("Pod").filter(|it| label(it, names::COMPONENT) == component).filter(is_live).map(pod).collect()
+        };
+        let deployment = |component: &str| of("Deployment").find(|it| label(it, names::COMPONENT) == component);
+        let refusal = |it: &Value| condition(it, "ReplicaFailure")["message"].as_str().map(str::to_owned);
         Observed {
             names,
             topology,
             sets: of("StatefulSet").filter(|set| !is_terminating(set)).filter_map(size).collect(),
             are_sets_current: of("StatefulSet")
                 .all(|set| set["status"]["observedGeneration"] == set["metadata"]["generation"]),
+            tried: of("StatefulSet").filter_map(tried).collect(),
             members: of("Pod").filter_map(member).collect(),
-            proxies: of("Pod").filter(is_proxy).map(pod).filter(|pod| !pod.is_terminating).collect(),
-            proxy_failure: of("Deployment")
-                .find_map(|it| condition(it, "ReplicaFailure")["message"].as_str())
-                .map(str::to_owned),
+            proxies: pods("proxy"),
+            proxy_failure: deployment("proxy").and_then(refusal),
+            trial: deployment("trial").map(|it| Trial { pods: pods("trial"), failure: refusal(it) }),
             claims: of("PersistentVolumeClaim").filter_map(claim).collect(),
         }
     }
@@ -210,7 +228,7 @@ fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
 fn pod(object: &Value) -> Pod {
     let status = &object["status"];
     let main =
-        items(&status["containerStatuses"]).find(|container| container["name"] == label(object, names::COMPONENT));
+        items(&status["containerStatuses"]).find(|it| matches!(text(&it["name"]), "server" | "sentinel" | "proxy"));
     let scheduled = condition(object, "PodScheduled");
     // Each new pod is unschedulable until its volume has been provisioned.
     let unschedulable =

@@ -9,6 +9,7 @@ pub enum Cause {
     Conflict,
     ApiError,
     PodFailing,
+    TrialFailed,
     StepFailed,
     DataWouldNotFit,
     DataWouldBeLost,

@@ -60,6 +60,9 @@ pub struct Spec {
     #[serde(default)]
     #[schemars(schema_with = "any_object")]
     pub pod_template: Object,
+    /// Restart a server that has no replica without first starting a trial pod with its new settings.
+    #[serde(default)]
+    pub skip_trial: bool,
     /// The operator only updates the status.
     #[serde(default)]
     pub paused: bool,

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, final_size};
 use crate::names::{Group, Names, PORT};
-use crate::observed::{Claim, Member, Observed, Pod, Report};
+use crate::observed::{Claim, Member, Observed, Pod, Report, Trial};
 use crate::plan::{self, Action, Next, health};
 use crate::problem::Problem;
 use crate::resource::{Files, Spec, Topology};
@@ -19,6 +19,8 @@ pub struct Model {
     pub spec: Value,
     pub secrets: BTreeMap<String, Files>,
     pub observed: Observed,
+    /// How many servers that request CPU can be scheduled.
+    pub room: usize,
     /// The role of each server, in every topology. A lost server's node stays until it is forgotten.
     nodes: Vec<Node>,
     /// Each pod's node.
@@ -35,6 +37,7 @@ impl Model {
         Model {
             spec,
             observed,
+            room: 0,
             secrets: BTreeMap::new(),
             nodes: Vec::new(),
             ids: BTreeMap::new(),
@@ -67,9 +70,11 @@ impl Model {
         let mut messages = Vec::new();
         loop {
             assert!(messages.len() < 100, "{messages:#?}");
-            match self.with_desired("first", |model, desired, _| model.pass(desired)).unwrap_or_else(Next::Blocked) {
-                Next::Step(step) => messages.push(step.message),
-                end => return (messages, end),
+            match self.with_desired("first", |model, desired, _| model.pass(desired)) {
+                Ok(None) => {}
+                Ok(Some(Next::Step(step))) => messages.push(step.message),
+                Ok(Some(end)) => return (messages, end),
+                Err(problem) => return (messages, Next::Blocked(problem)),
             }
         }
     }
@@ -98,7 +103,9 @@ impl Model {
         self.nodes.iter_mut().find(|node| node.id == self.ids[pod]).unwrap()
     }
 
-    fn pass(&mut self, desired: &Desired<'_>) -> Next {
+    /// `None` if a pod has started that a trial depends on.
+    fn pass(&mut self, desired: &Desired<'_>) -> Option<Next> {
+        let starts = self.starts;
         self.secrets.insert("db-config".into(), desired.files.clone());
         self.observed.sets = desired.sets.clone();
         let works = desired.image != "broken";
@@ -106,15 +113,49 @@ impl Model {
             Pod { has_started: works, is_ready: works, revision: desired.revisions.proxy.clone(), ..Pod::default() };
         self.observed.proxies = vec![proxy; desired.proxies()];
         for (&group, &size) in &desired.sets {
-            (0..size).for_each(|ordinal| self.start(desired, group, ordinal));
+            if !desired.trials.held.contains(&group) {
+                self.observed.tried.insert(group, desired.revisions.tried.clone());
+                (0..size).for_each(|ordinal| self.start(desired, group, ordinal));
+            }
+        }
+        if let Some(group) = desired.trials.current {
+            let revision = desired.revisions.trial(&self.observed.names, group);
+            if self.observed.trial.as_ref().is_none_or(|trial| trial.pods[0].revision != revision) {
+                let pod = Pod { revision, ..self.schedule(desired, group, "trial") };
+                self.observed.trial = Some(Trial { pods: vec![pod], failure: None });
+                self.starts += 1;
+            }
         }
         self.observed.members.sort_by_key(|member| member.pod.name.clone());
         self.report(desired.spec);
+        if self.starts != starts && !desired.trials.held.is_empty() {
+            return None;
+        }
         let next = plan::next(desired, &self.observed);
         if let Next::Step(step) = &next {
             step.actions.iter().for_each(|action| self.execute(desired, action));
         }
-        next
+        Some(next)
+    }
+
+    fn schedule(&self, desired: &Desired<'_>, group: Group, name: &str) -> Pod {
+        let is_server = group != Group::Sentinels;
+        let is_large = is_server && desired.spec.resources.as_ref().is_some_and(|it| it.requests.contains_key("cpu"));
+        let trial = self.observed.trial.iter().flat_map(|trial| &trial.pods);
+        let pods = self.observed.members.iter().map(|member| &member.pod).chain(trial);
+        let fits = !is_large || pods.filter(|pod| pod.node.starts_with("large-")).count() < self.room;
+        let works = fits && (desired.image != "broken-server" || !is_server);
+        Pod {
+            name: name.into(),
+            ip: name.into(),
+            node: if fits { format!("{}{name}", if is_large { "large-" } else { "" }) } else { String::new() },
+            revision: desired.revision(group).into(),
+            is_running: works,
+            has_started: works,
+            is_ready: works,
+            failure: (!works).then(|| "it cannot start".to_owned()),
+            ..Pod::default()
+        }
     }
 
     fn start(&mut self, desired: &Desired<'_>, group: Group, ordinal: usize) {
@@ -143,16 +184,7 @@ impl Model {
             };
             self.observed.claims.extend(desired.spec.storage.as_ref().map(|storage| claim(storage.size.clone())));
         }
-        let works = desired.image != "broken-server" || group == Group::Sentinels;
-        let pod = Pod {
-            ip: name.clone(),
-            node: name.clone(),
-            name,
-            revision: desired.revision(group).into(),
-            is_running: works,
-            is_ready: works,
-            ..Pod::default()
-        };
+        let pod = self.schedule(desired, group, &name);
         let mut report = Report {
             users: vec![desired.acl_marker.clone()],
             config: Fields::of_lines("databases:16\nhz:10\ndurability:async\nmaxmemory:0"),
@@ -211,6 +243,7 @@ impl Model {
                 assert!(self.node(name).slots.is_empty(), "{name} is a primary");
                 self.lose_volume(name);
             }
+            Action::DeleteTrial => self.observed.trial = None,
             Action::GrowClaim { name, size } => {
                 claims.iter_mut().find(|it| it.name == *name).unwrap().size = size.clone()
             }

@@ -6,6 +6,7 @@ pub mod quantity;
 pub mod secrets;
 #[cfg(test)]
 mod tests;
+pub mod trial;
 mod users;
 
 use std::collections::BTreeMap;
@@ -14,7 +15,8 @@ use serde_json::{Value, json};
 
 use self::directives::Directives;
 use self::secrets::{Secrets, State, TLS_FILES, hash};
-use crate::names::{Group, PORT, SENTINELS, SYSTEM_USER};
+use self::trial::Trials;
+use crate::names::{Group, Names, PORT, SENTINELS, SYSTEM_USER};
 use crate::observed::Observed;
 use crate::problem::Cause::{DataWouldNotFit, InvalidSpec};
 use crate::problem::Problem;
@@ -39,6 +41,7 @@ pub struct Desired<'a> {
     /// The sizes of the StatefulSets for now. Only a step of the planner shrinks one.
     pub sets: BTreeMap<Group, usize>,
     pub revisions: Revisions,
+    pub trials: Trials,
 }
 
 /// Hashes of the user's settings that need a restart. They omit what the operator adds, which may differ in its next release.
@@ -46,6 +49,15 @@ pub struct Revisions {
     pub server: String,
     pub sentinel: String,
     pub proxy: String,
+    /// The part of `server` that can keep a pod from starting, and that the proxies do not try.
+    pub tried: String,
+}
+
+impl Revisions {
+    /// That of a shard's trial pod.
+    pub fn trial(&self, names: &Names, group: Group) -> String {
+        format!("{}/{}", names.set(group), self.server)
+    }
 }
 
 impl<'a> Desired<'a> {
@@ -82,7 +94,8 @@ impl<'a> Desired<'a> {
             spec.image.as_ref().unwrap_or(state.default_image.get_or_insert_with(|| default_image.to_owned())).clone();
         let credentials = spec.archive_secret().map(|name| secrets.get(name)).transpose()?;
         // The password is a salt: a pod's annotation must not confirm a guess of the credentials.
-        let revision = |own: Value| hash(json!([password, image, spec.pod_template, own]).to_string())[..16].to_owned();
+        let digest = |settings: Value| hash(settings.to_string())[..16].to_owned();
+        let revision = |own: Value| digest(json!([password, image, spec.pod_template, own]));
         let (proxy, sentinel) = (spec.proxy.clone().unwrap_or_default(), spec.sentinel.clone().unwrap_or_default());
         let revisions = Revisions {
             server: revision(json!([
@@ -94,7 +107,16 @@ impl<'a> Desired<'a> {
             ])),
             sentinel: revision(json!([sentinel.resources, sentinel.down_after_milliseconds])),
             proxy: revision(json!([proxy.resources, proxy.config])),
+            // With replicas, a StatefulSet gets its template without a trial.
+            tried: digest(json!([
+                password,
+                spec.pod_template,
+                spec.resources,
+                server.startup_lines(),
+                spec.shard_size() == 1
+            ])),
         };
+        let trials = Trials::new(spec, &revisions, observed);
 
         let sets = sizes(spec, observed);
         let hosts = |group| names.hosts(group, sets.get(&group).copied().unwrap_or(0));
@@ -111,18 +133,23 @@ impl<'a> Desired<'a> {
             ("server.conf", server.text()),
             ("sentinel.conf", programs::sentinel(spec, names, password)?),
             ("proxy.conf", programs::proxy(spec, names, password)?.text()),
+            ("trial.conf", programs::trial(&server)?),
             ("users.acl", acl.text),
             ("password", password.clone()),
             ("pod.json", pod.to_string()),
             ("state.json", json!(state).to_string()),
         ];
         let mut files = Files::from(texts.map(|(name, text)| (name.to_owned(), text.into_bytes())));
+        // Until a trial has passed, a server that restarts must find the configuration that fits its old pod.
+        if observed.shards().all(|group| trials.held.contains(&group)) && !trials.held.is_empty() {
+            files.extend(secrets.mounted.get("server.conf").map(|old| ("server.conf".to_owned(), old.clone())));
+        }
         if let Some(tls) = &spec.tls {
             for name in TLS_FILES {
                 files.insert(name.to_owned(), secrets.key(&tls.secret_name, name)?.to_vec());
             }
         }
-        Ok(Desired { spec, image, state, files, directives, acl_marker: acl.marker, sets, revisions })
+        Ok(Desired { spec, image, state, files, directives, acl_marker: acl.marker, sets, revisions, trials })
     }
 
     pub fn revision(&self, group: Group) -> &str {

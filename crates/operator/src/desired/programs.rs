@@ -8,11 +8,16 @@ use crate::resource::{Spec, Topology};
 
 const FAILURE_TIMEOUT_MS: i32 = 5000;
 
-fn common(spec: &Spec) -> Result<Directives, Problem> {
+fn probed() -> Result<Directives, Problem> {
     let mut file = Directives::default();
-    file.set("port", if spec.tls.is_some() { 0 } else { PORT })?;
     file.set("metrics-port", METRICS_PORT)?;
     file.set("metrics-bind", "* -::*")?;
+    Ok(file)
+}
+
+fn common(spec: &Spec) -> Result<Directives, Problem> {
+    let mut file = probed()?;
+    file.set("port", if spec.tls.is_some() { 0 } else { PORT })?;
     if spec.tls.is_some() {
         file.set("tls-port", PORT)?;
         file.set("tls-cert-file", format!("{MOUNT}/tls.crt"))?;
@@ -72,6 +77,14 @@ pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, 
     InvalidSpec.unless(number("durability-min-copies") <= size, "durability-min-copies needs more replicas")?;
     InvalidSpec.unless(number("min-replicas-to-write") < size, "min-replicas-to-write needs more replicas")?;
     Ok(file)
+}
+
+/// An empty server with the spec's startup directives. It has no peers and no archive, and no client reaches it.
+pub fn trial(server: &Directives) -> Result<String, Problem> {
+    let mut file = probed()?;
+    file.set("bind", "127.0.0.1")?;
+    file.set("save", "")?;
+    Ok(file.text() + &server.startup_lines())
 }
 
 fn memory_limit(spec: &Spec) -> Result<Option<u64>, Problem> {

@@ -96,6 +96,26 @@ fn the_pod_template_is_merged_by_name_and_cannot_change_the_selector() {
 }
 
 #[test]
+fn a_trial_pod_has_the_new_settings_and_nothing_of_the_server() {
+    let mut model = Model::settled(
+        json!({"topology": "standalone", "storage": {"size": "1Gi"}, "archive": {"url": "s3://backups"}}),
+    );
+    let before = file(&mut model, "server.conf");
+    (model.spec["resources"], model.spec["config"]) = (json!({"requests": {"cpu": 1}}), json!({"databases": 32}));
+    model.run();
+    assert_eq!(file(&mut model, "server.conf"), before);
+    let trial = file(&mut model, "trial.conf");
+    assert!(trial.contains("databases 32") && !trial.contains("archive"), "{trial}");
+    let all = built(&mut model, "first");
+    let pod = &objects::find(&all, "Deployment", "db-trial").unwrap()["spec"]["template"];
+    assert_eq!(pod["spec"]["containers"][0]["resources"], model.spec["resources"]);
+    assert!(pod["metadata"]["labels"]["rubellite.io/shard"].is_null());
+    let volumes = pod["spec"]["volumes"].as_array().unwrap();
+    let claimed = volumes.iter().find(|it| it["persistentVolumeClaim"]["claimName"] == "db-shard-0-0").unwrap();
+    assert!(!pod["spec"]["containers"].to_string().contains(&claimed["name"].to_string()));
+}
+
+#[test]
 fn only_the_resource_s_own_objects_are_adopted() {
     let wanted = built(&mut Model::new(json!({"topology": "standalone"})), "first").remove(0);
     for (field, value, is_adopted) in [

@@ -198,6 +198,7 @@ impl<'a> Pass<'a> {
                 }
                 Action::DeletePod { name, uid } => api.delete("Pod", name, Some(uid)).await?,
                 Action::DeleteClaim(name) => api.delete(CLAIM, name, None).await?,
+                Action::DeleteTrial => api.delete("Deployment", &observed.names.with("trial"), None).await?,
                 Action::GrowClaim { name, size } => {
                     api.merge(CLAIM, name, json!({"spec": {"resources": {"requests": {"storage": size}}}})).await?
                 }

@@ -56,7 +56,7 @@ pub fn build(
     for (&group, &size) in &desired.sets {
         let (name, labels) = (names.set(group), selector(names, Some(group)));
         let current = find(existing, "StatefulSet", &name);
-        if current.is_none() || desired.is_proven(observed) {
+        if current.is_none() || desired.is_proven(observed) && !desired.trials.held.contains(&group) {
             objects.push(object(
                 "StatefulSet",
                 &name,
@@ -65,6 +65,13 @@ pub fn build(
             ));
         }
         objects.push(budget(&name, &labels));
+    }
+    if let Some(group) = desired.trials.current.filter(|_| desired.is_proven(observed)) {
+        let labels = json!({names::INSTANCE: names.resource, names::COMPONENT: "trial"});
+        let claim = observed.live_claims().find(|claim| (claim.group, claim.ordinal) == (group, 0));
+        let template = pod::trial(desired, names, group, claim.map(|claim| claim.name.as_str()));
+        let spec = json!({"replicas": 1, "selector": {"matchLabels": labels}, "strategy": {"type": "Recreate"}, "template": template});
+        objects.push(object("Deployment", &names.with("trial"), &labels, ("spec", spec)));
     }
     Ok(objects)
 }
@@ -114,6 +121,9 @@ fn stateful_set(desired: &Desired<'_>, names: &Names, group: Group, size: usize,
         "template": pod::template(desired, names, Some(group)),
     });
     set["template"]["metadata"]["labels"][names::TOPOLOGY] = json!(desired.spec.topology);
+    if group != Group::Sentinels {
+        set["template"]["metadata"]["annotations"][names::TRIED] = json!(desired.revisions.tried);
+    }
     if let Some(storage) = &desired.spec.storage {
         // The template is immutable, so the planner grows the claims themselves.
         let fixed = current

@@ -71,6 +71,28 @@ pub fn template(desired: &Desired<'_>, names: &Names, group: Option<Group>) -> V
     pod
 }
 
+/// A shard's template, changed to run an empty server that no Service or disruption budget selects.
+pub fn trial(desired: &Desired<'_>, names: &Names, group: Group, claim: Option<&str>) -> Value {
+    let mut volumes = vec![json!({"name": "data", "emptyDir": {}})];
+    // No container mounts the claim. It confines the pod to the nodes that can reach the server's volume.
+    volumes.extend(claim.map(|name| json!({"name": "placement", "persistentVolumeClaim": {"claimName": name}})));
+    let changes = json!({
+        "metadata": {
+            "labels": {names::COMPONENT: "trial", names::SHARD: null},
+            "annotations": {names::REVISION: desired.revisions.trial(names, group), "prometheus.io/scrape": null},
+        },
+        "spec": {
+            "terminationGracePeriodSeconds": 1,
+            "volumes": volumes,
+            "initContainers": [{"name": "init", "command": ["rubellite", "--version"]}],
+            "containers": [{"name": "server", "command": ["rubellite", "server", format!("{MOUNT}/trial.conf")]}],
+        },
+    });
+    let mut pod = template(desired, names, Some(group));
+    merge(&mut pod, &changes);
+    pod
+}
+
 fn container(
     desired: &Desired<'_>,
     group: Option<Group>,

@@ -5,6 +5,7 @@
 //! 2. It never promotes a replica. It requests a planned failover, and only in a settled deployment.
 //! 3. A working pod is restarted only in a settled deployment, and never with the only copy of some keys.
 //! 4. A volume is deleted only while the remaining pods serve all slots.
+//! 5. A server without a replica is restarted only with settings that have started in another pod.
 
 pub mod health;
 mod membership;
@@ -14,6 +15,7 @@ mod slots;
 mod step;
 #[cfg(test)]
 mod tests;
+mod trial;
 
 pub use self::step::{Action, Next, Step};
 use crate::desired::Desired;
@@ -46,6 +48,7 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
                 "the StatefulSets are being updated",
             )
         })
+        .or_else(|| trial::end(desired, observed))
         .or_else(|| pods::replace_broken(desired, observed))
         .or_else(|| slots::running(observed))
         .or_else(|| pods::remove_unused(spec, observed))
@@ -56,6 +59,7 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| pods::roll_out(desired, observed))
         .or_else(|| slots::next(spec, observed))
         .or_else(|| pods::spread_primaries(observed))
+        .or_else(|| trial::wait(desired, observed))
         .or_else(|| wait_unless(are_proxies_done, "not all proxies are up to date and ready"))
         .unwrap_or(Next::Done)
 }

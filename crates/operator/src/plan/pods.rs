@@ -13,7 +13,7 @@ use crate::problem::Cause;
 use crate::resource::Spec;
 
 fn is_outdated(desired: &Desired<'_>, member: &Member) -> bool {
-    member.pod.revision != desired.revision(member.group)
+    member.pod.revision != desired.revision(member.group) && !desired.trials.held.contains(&member.group)
 }
 
 fn restart(member: &Member) -> Option<Next> {
@@ -43,7 +43,14 @@ pub fn replace_broken(desired: &Desired<'_>, observed: &Observed) -> Option<Next
         trouble(member).is_some() && !member.pod.is_ready && suffice(observed, |_, name| name != member.pod.name)
     };
     let keeps_volume = |member: &Member| observed.claim(member).is_none_or(|claim| !claim.is_terminating);
-    let mut outdated = observed.members.iter().filter(|it| is_outdated(desired, it) && !it.pod.is_terminating);
+    // Where a rollout has stopped at a failing pod, a container that is only restarting must not get the same settings.
+    let would_fail = |member: &Member| {
+        let mut updated = observed.members.iter().filter(|it| it.pod.revision == desired.revision(member.group));
+        updated.clone().any(|it| it.pod.failure.is_some()) && !updated.any(|it| it.pod.is_running)
+    };
+    let may_improve = |member: &&Member| member.pod.node.is_empty() || !would_fail(member);
+    let mut outdated =
+        observed.members.iter().filter(|it| is_outdated(desired, it) && !it.pod.is_terminating).filter(may_improve);
     restart(outdated.find(|member| !member.pod.is_running && keeps_volume(member) || is_dispensable(member))?)
 }
 

@@ -32,6 +32,7 @@ pub enum Action {
         uid: String,
     },
     DeleteClaim(String),
+    DeleteTrial,
     GrowClaim {
         name: String,
         size: String,

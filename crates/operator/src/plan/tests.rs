@@ -61,6 +61,47 @@ fn a_broken_image_stops_at_one_pod_and_a_revert_recovers() {
 }
 
 #[test]
+fn a_stopped_rollout_does_not_spread_to_a_restarting_container() {
+    let mut model = stored("sentinel");
+    model.spec["image"] = json!("broken-server");
+    assert_eq!(model.run().0.last().unwrap(), "restarting db-shard-0-1");
+    model.member("db-shard-0-0").pod.is_running = false;
+    assert_eq!(model.run().0, [""; 0]);
+}
+
+#[test]
+fn a_single_server_is_restarted_only_after_a_trial() {
+    let (mut model, large) = (stored("standalone"), json!({"requests": {"cpu": 1}}));
+    model.spec["resources"] = large.clone();
+    assert_eq!(blocked(&mut model), Cause::TrialFailed);
+    model.spec["resources"] = json!(null);
+    assert_eq!(completes(&mut model), ["removing the trial pod"]);
+    model.spec["image"] = json!("second");
+    assert_eq!(completes(&mut model), ["restarting db-shard-0-0"]);
+    (model.spec["resources"], model.room) = (large, 1);
+    assert_eq!(completes(&mut model), ["removing the trial pod", "restarting db-shard-0-0"]);
+    // There is no room for both pods.
+    model.spec["resources"]["requests"]["cpu"] = json!(2);
+    assert_eq!(blocked(&mut model), Cause::TrialFailed);
+    model.spec["skipTrial"] = json!(true);
+    assert_eq!(completes(&mut model), ["removing the trial pod", "restarting db-shard-0-0"]);
+}
+
+#[test]
+fn each_shard_without_replicas_has_its_own_trial() {
+    for room in [0, 2] {
+        let mut model = stored("cluster");
+        model.spec["resources"] = json!({"requests": {"cpu": 1}});
+        // This stops at a replica, and leaves the StatefulSets with a template that has had no trial.
+        assert!(matches!(model.run().1, Next::Wait(_)));
+        (model.spec["replicas"], model.room) = (json!(0), room);
+        assert_eq!(blocked(&mut model), Cause::TrialFailed);
+        assert_eq!(health::unsettled(&model.observed), None);
+        assert_eq!(model.observed.servers().filter(|it| it.pod.node.starts_with("large-")).count(), room);
+    }
+}
+
+#[test]
 fn a_cache_is_rolled_out_only_with_replicas() {
     let [mut cluster, mut single] = ["cluster", "standalone"].map(|it| Model::settled(json!({"topology": it})));
     (cluster.spec["image"], single.spec["image"]) = (json!("second"), json!("second"));

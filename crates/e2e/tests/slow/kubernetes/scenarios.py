@@ -100,6 +100,34 @@ def broken_rollout(db: Deployment) -> None:
         db.patch(podTemplate=None)
 
 
+def single_server(db: Deployment) -> None:
+    """Settings that cannot start do not stop a server without replicas: a standalone one, or a cluster's."""
+    db = db.sibling("single")
+    shape: dict[str, Any] = {"replicas": 0} if db.topology == "cluster" else {"topology": "standalone"}
+    db.create(**shape, storage={"size": "1Gi"}, config={"threads": 1}, proxy={"replicas": 1, "config": {"threads": 1}})
+    db.settle()
+    before, huge = db.processes(), {"requests": {"cpu": 1000}}
+    with db.writing("settings that cannot start"):
+        db.patch(config={"unixsocket": "/absent/socket"})
+        db.reports("TrialFailed", "/absent/socket")
+        db.patch(resources=huge, config={"unixsocket": None})
+        db.reports("TrialFailed", "Insufficient cpu")
+        db.patch(resources=None)
+    assert db.processes() == before
+    with db.writing("an eviction during a trial", may_fail=True):
+        db.patch(resources=huge, config={"unixsocket": "/absent/socket"})
+        db.reports("TrialFailed", "Insufficient cpu")
+        db.kubectl("delete", "pod", db.primary())
+        db.observe()
+        until("the pod with its old settings", lambda: db.condition("Ready")["reason"] == "Serving")
+        db.patch(resources=None, config={"unixsocket": None})
+    with db.writing("new resources", may_fail=True):
+        db.patch(resources={"requests": {"cpu": "10m"}})
+    assert all(pod["spec"]["containers"][0]["resources"]["requests"] == {"cpu": "10m"} for pod in db.pods().values())
+    until("the trial pod to end", lambda: not db.pods("trial"))
+    db.delete()
+
+
 def promote(db: Deployment, pod: str) -> None:
     """The operator is paused, because it would spread a cluster's primaries again."""
     db.patch(paused=True)
@@ -316,4 +344,4 @@ def lifecycle(db: Deployment) -> None:
         db.create(**DURABLE)
 
 
-ALL = [create, bad_input, full_server, node_failure, maintenance, lost_pods, scale, broken_rollout, rotation, restore, lifecycle]
+ALL = [create, bad_input, full_server, node_failure, maintenance, lost_pods, scale, broken_rollout, single_server, rotation, restore, lifecycle]
