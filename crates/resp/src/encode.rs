@@ -29,6 +29,46 @@ pub(crate) const fn header_room(len: usize) -> usize {
     len + 24
 }
 
+/// The room that [`number_arg`] needs.
+pub(crate) const NUMBER_ROOM: usize = 32;
+
+/// Appends a number as an argument. Its digits are made eight at a time, in a register.
+#[inline]
+pub(crate) fn number_arg(out: &mut Vec<u8>, n: u64) {
+    const GROUP: u64 = 100_000_000;
+    let (first, groups) = match n {
+        ..GROUP => (n, 0),
+        GROUP..10_000_000_000_000_000 => (n / GROUP, 1),
+        _ => (n / (GROUP * GROUP), 2),
+    };
+    let first = eight_digits(first);
+    let zeros = (first.trailing_zeros() as usize / 8).min(7);
+    header(out, b'$', 8 - zeros + 8 * groups);
+    let mut put = |digits: u64, unused: usize| {
+        out.extend_from_slice(&(digits | u64::from_le_bytes([b'0'; 8])).to_le_bytes());
+        out.truncate(out.len() - unused);
+    };
+    put(first >> (8 * zeros), zeros);
+    if groups == 2 {
+        put(eight_digits(n / GROUP % GROUP), 0);
+    }
+    if groups > 0 {
+        put(eight_digits(n % GROUP), 0);
+    }
+    out.extend_from_slice(b"\r\n");
+}
+
+/// The decimal digits of a number below 10⁸, one in each byte, the first in the lowest.
+#[inline]
+fn eight_digits(n: u64) -> u64 {
+    // Each step divides all lanes at once, by a multiplication and a shift, and puts the remainders into lanes of their own.
+    let fours = (n / 10_000) | ((n % 10_000) << 32);
+    let high = ((fours * 10_486) >> 20) & 0x7f_0000_007f;
+    let twos = high | ((fours - high * 100) << 16);
+    let high = ((twos * 103) >> 10) & 0x000f_000f_000f_000f;
+    high | ((twos - high * 10) << 8)
+}
+
 /// Appends a whole request.
 pub fn command<S: AsRef<[u8]>>(out: &mut Vec<u8>, arguments: &[S]) {
     begin(out, arguments.len());
@@ -37,13 +77,16 @@ pub fn command<S: AsRef<[u8]>>(out: &mut Vec<u8>, arguments: &[S]) {
     }
 }
 
-/// Appends `<prefix><n>\r\n`. Lengths below a hundred, the common ones, are one fixed-size store.
+/// Appends `<prefix><n>\r\n`. Lengths below a thousand, the common ones, are one fixed-size store.
 #[inline]
 pub(crate) fn header(out: &mut Vec<u8>, prefix: u8, n: usize) {
     if n < 10 {
         out.extend_from_slice(&[prefix, b'0' + n as u8, b'\r', b'\n']);
     } else if n < 100 {
         out.extend_from_slice(&[prefix, b'0' + (n / 10) as u8, b'0' + (n % 10) as u8, b'\r', b'\n']);
+    } else if n < 1000 {
+        let digit = |unit: usize| b'0' + (n / unit % 10) as u8;
+        out.extend_from_slice(&[prefix, digit(100), digit(10), digit(1), b'\r', b'\n']);
     } else {
         long_header(out, prefix, n);
     }

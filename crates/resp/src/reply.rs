@@ -230,7 +230,11 @@ impl Reply {
     /// An integer in the form of a bulk.
     #[inline]
     pub fn bulk_int(&mut self, n: i64) {
-        self.bulk(itoa::Buffer::new().format(n).as_bytes());
+        if n >= 0 && self.bytes.has_room(encode::NUMBER_ROOM) {
+            encode::number_arg(self.bytes.room(0), n.cast_unsigned());
+        } else {
+            self.bulk(itoa::Buffer::new().format(n).as_bytes());
+        }
     }
 
     #[inline]
@@ -293,6 +297,10 @@ impl Reply {
     }
 
     pub fn double(&mut self, value: f64) {
+        // Most scores are positive integers.
+        if self.proto == Proto::Resp2 && (1.0..1e18).contains(&value) && (value as i64) as f64 == value {
+            return self.bulk_int(value as i64);
+        }
         self.double_text(double::format(value).as_bytes());
     }
 
