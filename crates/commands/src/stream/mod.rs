@@ -170,6 +170,9 @@ fn is_idle(group: &Group, pending: &Pending, least: i64, now: i64) -> bool {
 
 /// The ID of a group's last delivery, and how many entries it has read.
 fn journal_progress(ctx: &mut Context<'_, '_>, key: &Key<'_>, name: &[u8], last_id: StreamId, read: Option<u64>) {
+    if !ctx.effects.is_logged() {
+        return;
+    }
     let read = read.map_or(number::int(-1), number::unsigned);
     let words = [&b"XGROUP"[..], b"SETID", key.bytes, name, &last_id.text(), b"ENTRIESREAD", &read];
     ctx.effects.rewrite(ctx.space.db, &words);

@@ -25,6 +25,7 @@ use structures::number;
 use structures::packed::size_class;
 
 use super::StreamId;
+use super::bookmark::Bookmark;
 use crate::Item;
 
 /// The bits of an entry's head.
@@ -54,6 +55,7 @@ pub(super) struct Block {
     /// How many fields the first entry had, and where their names end.
     fields: u32,
     names_end: u32,
+    bookmark: Bookmark,
     bytes: Vec<u8>,
 }
 
@@ -237,7 +239,7 @@ impl Block {
             packed += Listpack::cost(name);
         }
         let (fields, names_end) = (count as u32, bytes.len() as u32);
-        Self { base, last: base, live: 0, ever: 0, packed, fields, names_end, bytes }
+        Self { base, last: base, live: 0, ever: 0, packed, fields, names_end, bookmark: Bookmark::default(), bytes }
     }
 
     pub(super) fn base(&self) -> StreamId {
@@ -287,8 +289,15 @@ impl Block {
 
     /// The entries from the first that is not below `id`.
     pub(super) fn entries_from(&self, id: StreamId) -> Entries<'_> {
-        let all = self.entries();
-        if id <= self.base { all } else { all.skip_below(id) }
+        if id <= self.base {
+            return self.entries();
+        }
+        let found = match self.bookmark.get(self.base) {
+            Some((at, before)) if before < id => Entries { block: self, at, before }.skip_below(id),
+            _ => self.entries().skip_below(id),
+        };
+        self.bookmark.set(self.base, found.at, found.before);
+        found
     }
 
     /// Whether an entry with this ID can be told here; only IDs hundreds of millions of years apart cannot.
@@ -363,6 +372,7 @@ impl Block {
     /// Cuts entries out; the next one is told from the one before them.
     fn cut(&mut self, cut: Cut) {
         self.live -= cut.count;
+        self.bookmark = Bookmark::default();
         if cut.end == self.bytes.len() {
             self.bytes.truncate(cut.start);
             self.last = cut.before;

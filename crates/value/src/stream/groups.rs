@@ -82,17 +82,23 @@ impl Groups {
         self.map.get(name).map_or(0, |group| memory_of(name, group))
     }
 
+    fn is_open(&self, name: &[u8]) -> bool {
+        matches!(&self.open, Open::One(open) if **open == *name)
+    }
+
     /// The group of this name is about to change, appear or disappear.
     fn open(&mut self, name: &[u8]) {
-        if !matches!(&self.open, Open::One(open) if **open == *name) {
+        if !self.is_open(name) {
             (self.closed_bytes, self.open) = (self.group_bytes() - self.bytes_of(name), Open::One(name.into()));
         }
     }
 
     /// A group, to be changed.
     pub fn get_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
-        self.map.get(name)?;
-        self.open(name);
+        if !self.is_open(name) {
+            self.map.get(name)?;
+            self.open(name);
+        }
         let group = self.map.get_mut(name)?;
         if let Some(undo) = self.undo.as_mut() {
             undo.open(name, group);

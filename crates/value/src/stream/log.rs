@@ -320,10 +320,13 @@ impl Log {
 
     /// The entries from one ID to another, both included.
     pub fn range(&self, from: StreamId, to: StreamId) -> Range<'_> {
+        if let Some(last) = self.blocks.last().filter(|last| last.base <= from) {
+            return Range { shelves: None, entries: Some(last.block.entries_from(from)), to };
+        }
         let base = self.blocks.at_or_before(from).map_or(from, |shelf| shelf.base);
         let mut shelves = self.blocks.range(base..=to.max(base));
         let entries = shelves.next().map(|shelf| shelf.block.entries_from(from));
-        Range { shelves, entries, to }
+        Range { shelves: Some(shelves), entries, to }
     }
 
     /// The same, last first.
@@ -387,7 +390,8 @@ fn index_nodes(ids: &[[u8; ID_LEN]], depth: usize) -> usize {
 
 /// Entries in order.
 pub struct Range<'a> {
-    shelves: runs::Iter<'a, Shelf>,
+    /// The blocks that follow, if any may.
+    shelves: Option<runs::Iter<'a, Shelf>>,
     entries: Option<Entries<'a>>,
     to: StreamId,
 }
@@ -404,7 +408,7 @@ impl<'a> Iterator for Range<'a> {
                 self.entries = None;
                 return None;
             }
-            self.entries = self.shelves.next().map(|shelf| shelf.block.entries());
+            self.entries = self.shelves.as_mut()?.next().map(|shelf| shelf.block.entries());
         }
     }
 }

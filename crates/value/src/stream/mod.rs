@@ -12,6 +12,7 @@
 //! Costs: append O(1), an entry by its ID O(log n) and a walk in its block; trimming O(blocks dropped).
 
 mod block;
+mod bookmark;
 mod group;
 mod groups;
 mod id;
