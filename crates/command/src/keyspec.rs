@@ -321,10 +321,9 @@ impl Row {
                 if last < usize::from(first) || last >= args.len() {
                     return Err(InvalidKeys);
                 }
-                Ok((u32::from(first)..=last as u32)
-                    .step_by(usize::from(step))
-                    .map(|index| KeyAt { index, flags })
-                    .collect())
+                let (first, step) = (u32::from(first), u32::from(step));
+                let count = (last as u32 - first) / step + 1;
+                Ok((0..count).map(|nth| KeyAt { index: first + nth * step, flags }).collect())
             }
             Plan::Specs => by_specs(self.key_specs, args),
             Plan::Rule(rule) => rule::find(rule, args),

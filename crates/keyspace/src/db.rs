@@ -2,6 +2,7 @@
 
 use structures::entry::{Entry, Payload};
 use structures::footprint::Footprint;
+use structures::listpack::Listpack;
 use structures::table::Thin;
 use value::Value;
 
@@ -148,13 +149,14 @@ impl Db {
         self.tables.of(hash).prefetch_entry(hash);
     }
 
-    /// Asks for the values of those entries where they stand elsewhere; when [`Db::fetch_entry`] has had its time.
+    /// Asks for the values of those entries; when [`Db::fetch_entry`] has had its time.
     #[inline]
     pub fn fetch_value(&self, hash: u64) {
-        self.tables.of(hash).candidates(hash, |entry| {
-            if let Payload::Value(Value::Raw(string)) = entry.payload() {
-                string.prefetch();
-            }
+        self.tables.of(hash).prefetch_owned(hash, |entry| match entry.payload() {
+            Payload::Int(_) => {}
+            Payload::Bytes { bytes, .. } => structures::prefetch::bytes(bytes),
+            Payload::Value(Value::Raw(string)) => string.prefetch(),
+            Payload::Value(value) => value.listpack().map_or((), Listpack::prefetch),
         });
     }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::entry::{Entry, Payload};
-use structures::table::Found;
+use structures::table::{Found, Position};
 use value::{StringRef, Typed, Value};
 
 use crate::{Changes, DbIndex, Key, Shard, ShardId, ShardMap, UnixMillis};
@@ -433,11 +433,10 @@ impl<'a> Space<'a> {
 
     fn look_up(&mut self, key: &Key<'_>, touch: bool) -> Option<View<'_>> {
         let at = self.position_of(key);
-        let alive = self.drop_expired_at(at, key).is_some();
+        let position = self.locate_alive(at, key);
         let coin = self.toss();
         let (db, clock) = (self.db, self.clock);
-        let found =
-            if alive { self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes) } else { None };
+        let found = position.and_then(|it| self.shards[at].1.dbs[db.index()].tables.of(key.hash).at(key.hash, it));
         match &found {
             Some(found) => {
                 self.stats.hits += 1;
@@ -467,11 +466,11 @@ impl<'a> Space<'a> {
     /// change that follows is the same use.
     pub fn find_to_write(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         let at = self.position_of(key);
-        self.drop_expired_at(at, key)?;
+        self.has_counted(key);
+        let position = self.locate_alive(at, key)?;
         let coin = self.toss();
         let (db, clock, touch) = (self.db, self.clock, self.lookup == Lookup::Touch);
-        self.has_counted(key);
-        let found = self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes)?;
+        let found = self.shards[at].1.dbs[db.index()].tables.of(key.hash).at(key.hash, position)?;
         if touch
             && let Some(former) = note_use(&found, clock, coin)
             && let Some(undo) = &mut self.undo
@@ -494,8 +493,8 @@ impl<'a> Space<'a> {
     /// Looks a key up without a trace: no statistics, no access clock. An expired key is absent.
     pub fn peek(&mut self, key: &Key<'_>) -> Option<View<'_>> {
         let (db, at) = (self.db, self.position_of(key));
-        self.drop_expired_at(at, key)?;
-        self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).map(View)
+        let position = self.locate_alive(at, key)?;
+        self.shards[at].1.dbs[db.index()].tables.of(key.hash).at(key.hash, position).map(View)
     }
 
     /// Looks a key up without a trace and without deleting anything, so that several values can be borrowed at once.
@@ -537,21 +536,27 @@ impl<'a> Space<'a> {
 
     /// Whether the key can be seen; deletes it when its time has come and the policy says so.
     pub(crate) fn alive(&mut self, key: &Key<'_>) -> bool {
-        let (db, at) = (self.db, self.position_of(key));
-        self.drop_expired_at(at, key).is_some()
-            && self.shards[at].1.dbs[db.index()].tables.of(key.hash).find(key.hash, key.bytes).is_some()
+        self.locate_alive(self.position_of(key), key).is_some()
+    }
+
+    /// Where a key is in the table of the held shard `at`, if it can be seen. An expired key is deleted if the policy says so.
+    #[inline(always)]
+    fn locate_alive(&mut self, at: usize, key: &Key<'_>) -> Option<Position> {
+        let table = self.shards[at].1.dbs[self.db.index()].tables.of(key.hash);
+        let (found, position) = table.find_position(key.hash, key.bytes)?;
+        if self.on_expired == OnExpired::Obey || !View(found).is_expired(self.now) {
+            return Some(position);
+        }
+        if self.on_expired == OnExpired::Delete {
+            self.expire_now(key);
+        }
+        None
     }
 
     /// `None`: the key's time has come, and it is absent for this operation; then it is deleted if the policy says so.
     #[inline(always)]
     pub(crate) fn drop_expired(&mut self, key: &Key<'_>) -> Option<()> {
-        self.drop_expired_at(self.position_of(key), key)
-    }
-
-    /// The same for who knows the place of its shard.
-    #[inline(always)]
-    fn drop_expired_at(&mut self, at: usize, key: &Key<'_>) -> Option<()> {
-        let db = self.db;
+        let (db, at) = (self.db, self.position_of(key));
         // Only a table with expiring keys pays for a look of its own; the second one then hits the cache.
         if self.shards[at].1.dbs[db.index()].tables.of(key.hash).flagged() == 0 || self.on_expired == OnExpired::Obey {
             return Some(());

@@ -56,6 +56,12 @@ impl Block {
         Self { start }
     }
 
+    /// Brings the start of the block towards the cache. Its length is not known before that.
+    #[inline]
+    pub(crate) fn prefetch(&self) {
+        crate::prefetch::lines(self.start.as_ptr(), 4);
+    }
+
     /// The first `N` bytes.
     ///
     /// # Safety

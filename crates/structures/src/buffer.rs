@@ -37,7 +37,7 @@ unsafe impl Send for Buffer {}
 unsafe impl Sync for Buffer {}
 
 /// How much of a buffer a hint asks for; what follows the processor fetches by itself when it is read in order.
-const PREFETCHED: usize = 512;
+const PREFETCHED_LINES: usize = 8;
 
 fn layout(capacity: usize) -> Layout {
     Layout::from_size_align(HEADER + capacity, align_of::<Header>()).expect("a buffer fits the address space")
@@ -86,8 +86,7 @@ impl Buffer {
     /// Brings the length and the first half kilobyte towards the cache. A hint: nothing is read.
     #[inline]
     pub fn prefetch(&self) {
-        let start: *const u8 = self.header.as_ptr().cast();
-        (0..PREFETCHED).step_by(64).for_each(|at| crate::table::prefetch(start.wrapping_add(at)));
+        crate::prefetch::lines(self.header.as_ptr().cast(), PREFETCHED_LINES);
     }
 
     /// The count of bytes.

@@ -204,15 +204,20 @@ impl<V> Entry<V> {
     /// When the entry expires, in milliseconds of Unix time.
     #[inline]
     pub fn expire(&self) -> Option<i64> {
-        let width = width_of(self.flags());
-        if width == 0 {
-            return None;
+        match width_of(self.flags()) {
+            0 => None,
+            6 => Some(self.read_expiry::<6>()),
+            _ => Some(self.read_expiry::<8>()),
         }
+    }
+
+    /// The expiry, which has this width. A width that is known makes the copy a load.
+    #[inline(always)]
+    fn read_expiry<const WIDTH: usize>(&self) -> i64 {
         let mut bytes = [0; 8];
-        // SAFETY: the entry is alive and has an expiry of this width.
-        bytes[..width].copy_from_slice(unsafe { slice(self.raw, self.expiry_at(), width) });
-        let unused = 64 - 8 * width as u32;
-        Some(i64::from_le_bytes(bytes) << unused >> unused)
+        // SAFETY: the entry is alive, and the caller has seen that it has an expiry of this width.
+        bytes[8 - WIDTH..].copy_from_slice(unsafe { slice(self.raw, self.expiry_at(), WIDTH) });
+        i64::from_le_bytes(bytes) >> (64 - 8 * WIDTH)
     }
 
     /// Sets or takes away the expiry. The allocation changes when there was none, or there is none now.

@@ -17,6 +17,7 @@
 //! - [`hyperloglog`]: cardinality estimation.
 //! - [`murmur`]: the fixed hashes of HyperLogLogs, filters and sketches.
 //! - [`pace`]: yielding while a huge value is freed.
+//! - [`prefetch`]: cache hints.
 //! - [`random`]: the seeded random generator.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
@@ -52,6 +53,7 @@ pub mod murmur;
 pub mod number;
 pub mod pace;
 pub mod packed;
+pub mod prefetch;
 pub mod quicklist;
 pub mod random;
 pub mod ranked;

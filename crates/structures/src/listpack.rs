@@ -167,6 +167,12 @@ impl Listpack {
         self.iter().position(|item| is_disputed(item.len()))
     }
 
+    /// Brings the first elements towards the cache. A hint: nothing is read.
+    #[inline]
+    pub fn prefetch(&self) {
+        self.block.prefetch();
+    }
+
     /// The count of bytes.
     #[inline]
     pub fn byte_len(&self) -> usize {

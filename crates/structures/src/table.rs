@@ -55,12 +55,13 @@ mod scan;
 mod segment;
 mod snapshot;
 
-pub use find::{Found, FoundMut, Probe, Vacant};
+pub use find::{Found, FoundMut, Position, Probe, Vacant};
 pub use scan::{IntoIter, Iter};
 pub use snapshot::{Watch, walk_cost};
 
 use crate::footprint::Footprint;
 use crate::pace;
+use crate::prefetch::{self, prefetch};
 use bucket::{Bucket, Word};
 use directory::Directory;
 use segment::Segment;
@@ -261,18 +262,24 @@ impl<E: Thin> Table<E> {
         hashes.iter().for_each(|&hash| self.prefetch_entry(hash));
     }
 
-    /// Shows the entries that a lookup of this hash compares first; one of them is, nearly always, the one that it finds.
+    /// The step after `prefetch_entry`: shows the entry that it has requested, so that `f` can request what that owns. An entry that
+    /// has spilled from its home is a step behind, and is only requested now.
     #[inline]
-    pub fn candidates(&self, hash: u64, mut f: impl FnMut(&E)) {
-        if let Some(&segment) = self.segments.get(self.directory_index(hash)) {
-            let (home, tag) = segment.home(hash);
-            // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
-            let bucket = unsafe { segment.bucket(home) };
-            for slot in bucket.matches(tag) {
-                // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.
-                let entry = unsafe { peek::<E>(bucket.word(slot)) };
-                f(&entry);
-            }
+    pub fn prefetch_owned(&self, hash: u64, mut f: impl FnMut(&E)) {
+        let Some(&segment) = self.segments.get(self.directory_index(hash)) else { return };
+        let (home, tag) = segment.home(hash);
+        // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
+        let bucket = unsafe { segment.bucket(home) };
+        if let Some(slot) = bucket.matches(tag).next() {
+            // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.
+            let entry = unsafe { peek::<E>(bucket.word(slot)) };
+            return f(&entry);
+        }
+        let spills = bucket.spills();
+        for code in (1..segment::PLACES).filter(|code| spills >> code & 1 == 1) {
+            // SAFETY: as above.
+            let bucket = unsafe { segment.bucket(segment.place(home, code)) };
+            bucket.matches(tag).for_each(|slot| prefetch::lines(bucket.word(slot).pointer().as_ptr(), 2));
         }
     }
 
@@ -347,21 +354,4 @@ impl<E: Thin> Drop for Table<E> {
 unsafe fn peek<E: Thin>(word: Word) -> ManuallyDrop<E> {
     // SAFETY: a slot in use holds what `into_raw` gave.
     ManuallyDrop::new(unsafe { E::from_raw(word.pointer()) })
-}
-
-/// A hint to the processor; any address will do.
-#[inline]
-pub(crate) fn prefetch(address: *const u8) {
-    #[cfg(all(target_arch = "x86_64", not(miri)))]
-    // SAFETY: a prefetch never faults.
-    unsafe {
-        std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(address.cast());
-    }
-    #[cfg(all(target_arch = "aarch64", not(miri)))]
-    // SAFETY: a prefetch never faults and touches no register.
-    unsafe {
-        std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, preserves_flags, readonly));
-    }
-    #[cfg(any(miri, not(any(target_arch = "x86_64", target_arch = "aarch64"))))]
-    let _ = address;
 }

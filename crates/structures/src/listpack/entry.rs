@@ -186,17 +186,18 @@ pub(super) fn decode(bytes: &[u8], at: usize) -> (Item<'_>, usize) {
             let len = 5 + u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
             (Item::Bytes(&bytes[at + 5..at + len]), len)
         }
-        _ => {
-            let width = match code {
-                0xF1 => 2,
-                0xF2 => 3,
-                0xF3 => 4,
-                _ => 8,
-            };
-            let mut raw = [0; 8];
-            raw[8 - width..].copy_from_slice(&bytes[at + 1..at + 1 + width]);
-            (Item::Int(i64::from_le_bytes(raw) >> (64 - 8 * width)), 1 + width)
-        }
+        0xF1 => return decode_int::<2>(bytes, at),
+        0xF2 => return decode_int::<3>(bytes, at),
+        0xF3 => return decode_int::<4>(bytes, at),
+        _ => return decode_int::<8>(bytes, at),
     };
     (item, at + len + back_len(len))
+}
+
+/// [`decode`] for an integer of `WIDTH` bytes. A width that is known makes the copy a load.
+#[inline(always)]
+fn decode_int<const WIDTH: usize>(bytes: &[u8], at: usize) -> (Item<'_>, usize) {
+    let mut raw = [0; 8];
+    raw[8 - WIDTH..].copy_from_slice(&bytes[at + 1..at + 1 + WIDTH]);
+    (Item::Int(i64::from_le_bytes(raw) >> (64 - 8 * WIDTH)), at + WIDTH + 2)
 }

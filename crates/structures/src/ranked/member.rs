@@ -144,7 +144,7 @@ impl Pointer {
 
     #[inline]
     pub(super) fn prefetch(self) {
-        crate::table::prefetch(self.0);
+        crate::prefetch::prefetch(self.0);
     }
 
     /// # Safety

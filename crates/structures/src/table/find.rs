@@ -37,7 +37,10 @@ impl<'a, E: Thin> Found<'a, E> {
     /// Writes the access word. Readers that share the table may do so at the same time: one of them wins.
     #[inline]
     pub fn set_access(&self, access: u16) {
-        self.bucket.set_word(self.slot, self.bucket.word(self.slot).with_access(access));
+        // A word that stays the same leaves the cache line clean, and shared between cores.
+        if self.access() != access {
+            self.bucket.set_word(self.slot, self.bucket.word(self.slot).with_access(access));
+        }
     }
 
     #[inline]
@@ -80,7 +83,6 @@ impl<'a, E: Thin> FoundMut<'a, E> {
     #[inline]
     fn new(table: &'a mut Table<E>, place: Place) -> FoundMut<'a, E> {
         let Place { at, segment, index, slot } = place;
-        table.close_entry();
         // SAFETY: the place was found in this table, which is borrowed mutably.
         let entry = unsafe { peek(segment.bucket(index).word(slot)) };
         FoundMut { table, at, segment, index, slot, lent: false, entry }
@@ -108,6 +110,7 @@ impl<'a, E: Thin> FoundMut<'a, E> {
     pub fn get_mut(&mut self) -> &mut E {
         if !self.lent {
             self.lent = true;
+            self.table.close_entry();
             // SAFETY: as in `word`; the slot is in use.
             self.slot = unsafe { self.segment.bucket_mut(self.index) }.lend(self.slot);
             self.table.tallies[self.at].len -= 1;
@@ -131,7 +134,9 @@ impl<'a, E: Thin> FoundMut<'a, E> {
 
     #[inline]
     pub fn set_access(&mut self, access: u16) {
-        self.set_word(self.word().with_access(access));
+        if self.access() != access {
+            self.set_word(self.word().with_access(access));
+        }
     }
 
     #[inline]
@@ -158,6 +163,7 @@ impl<'a, E: Thin> FoundMut<'a, E> {
 
     /// Takes the entry out. May shrink its segment, whose entries are then handed over to `watch` first.
     pub fn remove<W: Watch<E>>(mut self, watch: &mut W) -> E {
+        self.table.close_entry();
         self.set_flag(false);
         self.restore();
         let this = ManuallyDrop::new(self);
@@ -177,6 +183,10 @@ impl<'a, E: Thin> FoundMut<'a, E> {
     /// Ends the guard and leaves the entry open: its content may change for `'a`, but it must not move.
     #[inline]
     pub(crate) fn leave_open(mut self) {
+        if self.table.open == Some(self.word().pointer()) {
+            return;
+        }
+        self.table.close_entry();
         let bytes = self.entry.footprint();
         self.restore();
         self.table.entry_bytes -= bytes;
@@ -225,6 +235,13 @@ impl<'a, E: Thin> Vacant<'a, E> {
     }
 }
 
+/// Where a lookup has found an entry within its segment. It borrows nothing, and is good until the table changes.
+#[derive(Clone, Copy)]
+pub struct Position {
+    index: u32,
+    slot: u32,
+}
+
 #[derive(Clone, Copy)]
 struct Place {
     /// The first directory index of the segment.
@@ -242,6 +259,26 @@ impl<E: Thin> Table<E> {
         let (segment, index, slot) = self.locate(hash, key)?;
         // SAFETY: the slot was found in this table, borrowed for the lifetime of the answer.
         Some(unsafe { Found::new(segment.bucket(index), slot) })
+    }
+
+    /// Like [`Table::find`], with a position by which [`Table::at`] finds the entry again without comparing keys.
+    #[inline]
+    pub fn find_position(&self, hash: u64, key: &[u8]) -> Option<(Found<'_, E>, Position)> {
+        let (segment, index, slot) = self.locate(hash, key)?;
+        // SAFETY: the slot was found in this table, borrowed for the lifetime of the answer.
+        let found = unsafe { Found::new(segment.bucket(index), slot) };
+        Some((found, Position { index: index as u32, slot: slot as u32 }))
+    }
+
+    /// The entry at a position that was found with this hash. A stale position gives another entry or none.
+    #[inline]
+    pub fn at(&self, hash: u64, position: Position) -> Option<Found<'_, E>> {
+        let (index, slot) = (position.index as usize, position.slot as usize);
+        let segment = *self.segments.get(self.directory_index(hash)).filter(|segment| index < segment.buckets())?;
+        // SAFETY: the segment is alive and has this bucket, and `&self` keeps it unchanged.
+        let bucket = unsafe { segment.bucket(index) };
+        // SAFETY: the slot is in use.
+        (slot < bucket.len()).then(|| unsafe { Found::new(bucket, slot) })
     }
 
     /// The entry of `key` to be changed; its bucket is handed over to `watch` first.
