@@ -14,6 +14,7 @@ use std::sync::Arc;
 use keyspace::Shard;
 
 use crate::gate::Gate;
+use crate::hot::Heat;
 use crate::id::ShardId;
 use crate::shard::{Shards, Turn};
 use crate::ticket::Ticket;
@@ -75,12 +76,25 @@ pub struct Attempt {
     /// How often the operation has been parked at a shard.
     pub(crate) parked: u32,
     wait: Option<Box<Wait>>,
+    /// Outlasts the operation: it describes the owner.
+    pub(crate) heat: Heat,
 }
 
 impl Attempt {
     /// The first try of an operation. `ticket` is unique among the operations that may be parked at the same time.
     pub fn new(ticket: u64) -> Self {
-        Attempt { place: Place { ticket, queue: None }, parked: 0, wait: None }
+        Attempt { place: Place { ticket, queue: None }, parked: 0, wait: None, heat: Heat::default() }
+    }
+
+    /// Whether the owner's operations keep contending for the same shard ([`crate::hot`]).
+    #[inline]
+    pub fn is_hot(&self) -> bool {
+        self.heat.is_hot()
+    }
+
+    /// Forgets that they did.
+    pub fn cool(&mut self) {
+        self.heat = Heat::default();
     }
 
     /// Whether the operation is in the queue of a lock, so that it will be woken.

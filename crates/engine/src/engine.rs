@@ -8,6 +8,7 @@ use command::context::Random;
 use keyspace::{AccessClock, Counts, DbIndex, Ledger, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
 
 use crate::gate::Gate;
+use crate::hot::HotLock;
 use crate::shard::Shards;
 
 /// Where time comes from. Implemented by the runtime and by the simulator.
@@ -55,6 +56,8 @@ pub struct Engine {
     pub gate: Arc<Gate>,
     /// The keyspace.
     pub shards: Arc<Shards<Shard>>,
+    /// Makes threads take turns with the clients that share hot keys.
+    pub hot: HotLock,
     /// Which shard a key is in.
     pub map: ShardMap,
     /// The memory that counts against `maxmemory`.
@@ -90,6 +93,7 @@ impl Engine {
         Engine {
             gate: Arc::new(Gate::new(executors)),
             shards: Arc::new(shards_of_keys),
+            hot: HotLock::default(),
             counts,
             watched,
             tracked,

@@ -151,6 +151,7 @@ impl<'e> Lease<'e> {
     /// Takes shards, in ascending order; the lease has entered, and has not left the gate when the answer is `Yes`.
     #[inline(always)]
     pub fn take(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
+        attempt.heat.note_use(ids);
         if let ([id], Some(held)) = (ids, &mut self.held)
             && self.entered
             && !attempt.is_queued()
@@ -202,6 +203,7 @@ impl<'e> Lease<'e> {
             Err(id) => {
                 self.release();
                 attempt.parked += 1;
+                attempt.heat.note_park(id);
                 attempt.move_to(Queue::Shard(self.engine.shards.clone(), id));
                 match self.engine.shards.park(id, self.ticket(attempt)) {
                     Parking::Parked => Taken::Parked,

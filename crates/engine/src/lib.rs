@@ -17,6 +17,7 @@ pub mod background;
 pub mod control;
 mod engine;
 pub mod gate;
+pub mod hot;
 pub mod id;
 pub mod lease;
 pub mod operation;

@@ -454,7 +454,10 @@ impl<'u> Operation<'u> {
         let mut has_changes = false;
         for (_, shard) in self.space.shards_mut() {
             last = last.max(shard.last_offset);
-            shard.last_time = time;
+            // Reads leave the cache line shared between cores.
+            if shard.last_time != time {
+                shard.last_time = time;
+            }
             has_changes |= shard.has_unpublished_changes();
         }
         if has_changes {

@@ -42,9 +42,13 @@ use crate::sync::{AtomicU32, Mutex, MutexGuard, Ordering, SPINS, fence, spin_loo
 use crate::ticket::{Parking, Ticket};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
+use structures::prefetch;
 
 /// How many acquisitions by operations without a ticket may pass the head of a shard's FIFO.
 pub const BARGE_LIMIT: u32 = 8;
+
+/// The most shards that [`Shards::glance_all`] shows at once.
+pub const GLANCED: usize = 16;
 
 /// Stands for an operation that passes reservations without being in any FIFO.
 const NO_TICKET: u64 = u64::MAX;
@@ -55,9 +59,10 @@ pub struct Shards<T> {
 }
 
 /// One shard; a pair of cache lines to itself, so that neighbours do not slow each other down.
-#[repr(align(128))]
+#[repr(C, align(128))]
 struct Slot<T> {
     data: Mutex<T>,
+    /// Next to the lock's own word, which follows the data.
     waiting: AtomicU32,
     barges: AtomicU32,
     /// How many tickets have left the FIFO.
@@ -116,6 +121,9 @@ impl<T> Shards<T> {
         let mut held = Held { shards: self, guards: SmallVec::with_capacity(ids.len()) };
         let mut spins = SPINS;
         let mut turn_taken = false;
+        if ids.len() > 1 {
+            self.prefetch_locks(ids);
+        }
         for &id in ids {
             let here = turn.is_some_and(|turn| turn.shard == id);
             let Some(guard) = self.slots[id.index()].take(ticket, here, &mut spins) else {
@@ -186,25 +194,44 @@ impl<T> Shards<T> {
     ///
     /// The caller gives the shards back before it ends the global lock.
     pub fn acquire_all(&self, _: &GlobalLock<'_>) -> Held<'_, T> {
-        // Only a parker's look can be in the way, and that is over in nanoseconds.
+        // Only a parker's look or a glance can be in the way, and those are over in microseconds.
         let guards = self.slots.iter().enumerate().map(|(at, slot)| (ShardId(at as u16), slot.data.lock()));
         Held { shards: self, guards: guards.collect() }
     }
 
-    /// Shows a shard for a moment if it is free and nobody waits for it: for hints to the processor, not for commands.
-    /// As an acquisition it is over in nanoseconds, and its release wakes like any other.
-    #[inline]
+    /// Shows a shard for a moment if it is free and nobody waits for it.
     pub fn glance(&self, id: ShardId, f: impl FnOnce(&T)) {
-        let slot = &self.slots[id.index()];
-        if slot.waiting.load(Ordering::Relaxed) != 0 {
-            return;
+        self.glance_all(&[id], |shown| shown[0].map_or((), f));
+    }
+
+    /// Shows those of `ids` that are free and have no waiters: for hints to the processor, not for commands. `ids` are at most
+    /// [`GLANCED`], in any order, and may repeat. Nothing is waited for, and the release wakes like any other.
+    #[inline]
+    pub fn glance_all(&self, ids: &[ShardId], f: impl FnOnce(&[Option<&T>])) {
+        self.prefetch_locks(ids);
+        let mut guards = [const { None }; GLANCED];
+        let mut is_locked = [false; GLANCED];
+        for (at, id) in ids.iter().enumerate() {
+            let slot = &self.slots[id.index()];
+            guards[at] = if slot.waiting.load(Ordering::Relaxed) == 0 { slot.data.try_lock() } else { None };
+            is_locked[at] = guards[at].is_some();
         }
-        if let Some(guard) = slot.data.try_lock() {
-            f(&guard);
-            drop(guard);
-            fence(Ordering::SeqCst);
-            slot.after_unlock();
+        let mut shown: [Option<&T>; GLANCED] = [None; GLANCED];
+        for (at, id) in ids.iter().enumerate() {
+            shown[at] = guards[at].as_deref().or_else(|| shown[ids.iter().position(|first| first == id)?]);
         }
+        f(&shown[..ids.len()]);
+        drop(guards);
+        fence(Ordering::SeqCst);
+        for (id, _) in ids.iter().zip(is_locked).filter(|(_, is_locked)| *is_locked) {
+            self.slots[id.index()].after_unlock();
+        }
+    }
+
+    /// Other cores have written these locks. Taking one waits for its cache line, so all lines are requested first.
+    #[inline]
+    fn prefetch_locks(&self, ids: &[ShardId]) {
+        ids.iter().for_each(|id| prefetch::for_write(&self.slots[id.index()].waiting));
     }
 
     /// Takes a shard if it is free, and releases another for it.

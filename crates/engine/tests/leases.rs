@@ -43,6 +43,9 @@ mod background;
 #[path = "../src/gate.rs"]
 mod gate;
 #[allow(dead_code)]
+#[path = "../src/hot.rs"]
+mod hot;
+#[allow(dead_code)]
 #[path = "../src/id.rs"]
 mod id;
 #[allow(dead_code)]
@@ -505,6 +508,40 @@ fn the_end_of_a_worker_frees_its_places() {
         ];
         threads.into_iter().for_each(|thread| thread.join().expect("a thread that panics ends the schedule"));
         assert!(engine.operations(1) >= 4);
+    };
+    shuttle::check_random(scenario, SCHEDULES);
+    shuttle::check_pct(scenario, SCHEDULES, 4);
+}
+
+/// Threads run their pipelines under the hot lock, among a thread that gives its place up and operations that need no such lock.
+/// Nobody here has a timer, so a lost turn is a deadlock.
+#[test]
+fn every_thread_gets_the_hot_lock_alone() {
+    let scenario = || {
+        let (engine, lock, holders) =
+            (Engine::new(4, 2), Arc::new(hot::HotLock::default()), Arc::new(AtomicU32::new(0)));
+        let threads = [0, 1, 2, 3].map(|me: u16| {
+            let (engine, lock, holders) = (engine.clone(), lock.clone(), holders.clone());
+            shuttle::thread::spawn(move || {
+                let sleeper = Sleeper::new();
+                let mut place = hot::HotPlace::new(&lock, ticket::Ticket { id: me.into(), wake: sleeper.clone() });
+                match me {
+                    0 => _ = place.try_lock(),
+                    1 => worker(&engine, me, &[ONE, Global], false),
+                    _ => (0..2).for_each(|_| {
+                        while !place.try_lock() {
+                            sleeper.sleep();
+                        }
+                        assert_eq!(holders.fetch_add(1, Ordering::SeqCst), 0);
+                        worker(&engine, me, &[BOTH], false);
+                        holders.fetch_sub(1, Ordering::SeqCst);
+                        place.release();
+                    }),
+                }
+            })
+        });
+        threads.into_iter().for_each(|thread| thread.join().expect("a thread that panics ends the schedule"));
+        assert_eq!((engine.operations(0), engine.operations(1)), (5, 4));
     };
     shuttle::check_random(scenario, SCHEDULES);
     shuttle::check_pct(scenario, SCHEDULES, 4);

@@ -135,6 +135,28 @@ fn glances_wake_like_any_release() {
     });
 }
 
+/// A glance at several shards shows none that is taken, shows a repeated one each time, and wakes the waiters of all.
+#[test]
+fn a_glance_at_several_shards_wakes_the_waiters_of_each() {
+    explore(|| {
+        let node = Node::new(3, 2, 0);
+        let done = node.threads(3, |node, me| match me.0 {
+            0 => node.shards.glance_all(&[1, 0, 1].map(ShardId), |shown| {
+                assert!(shown[0].is_none() || shown[2].is_some());
+                assert!(shown.iter().flatten().all(|value| **value % 2 == 0), "an operation is under way");
+                shuttle::thread::yield_now();
+            }),
+            other => node.patient_operation(me, &[other - 1], |held| {
+                for _ in 0..2 {
+                    *held.get_mut(ShardId(other - 1)).unwrap() += 1;
+                    shuttle::thread::yield_now();
+                }
+            }),
+        });
+        assert_eq!((done.value(0), done.value(1)), (2, 2));
+    });
+}
+
 /// A worker serves several clients: it parks an operation that fails, goes on, and comes back when it is woken. It keeps its
 /// shards from one operation to the next while nobody else waits for them.
 #[test]

@@ -82,6 +82,8 @@ pub enum Waiting {
     /// Enough of its replies are on their way: its further requests run when it has read most of them. When it has read
     /// nothing until then, it may be one that sends everything before it reads anything.
     Reader(UnixMillis),
+    /// Its input runs when its thread has the hot lock.
+    HotLock,
     /// A control command that goes on elsewhere (SAVE, SHUTDOWN, FAILOVER, MIGRATE) and will post its reply.
     Action,
 }
@@ -324,7 +326,7 @@ impl Client {
     /// noticed and cancels its commands. During any other wait the input stays in the socket, and runs even after a disconnect.
     pub fn waits_long(&self) -> bool {
         match self.waiting {
-            Waiting::No | Waiting::Reader(_) => false,
+            Waiting::No | Waiting::Reader(_) | Waiting::HotLock => false,
             Waiting::Parked(_) => self.info.is(Flag::Paused) && (self.is_postponed || self.info.is(Flag::SlotImport)),
             Waiting::Action => self.input.is_empty(),
             _ => true,

@@ -7,7 +7,7 @@
 //! ```text
 //!   input   *3 SET a 1 │ *2 GET b │ *2 INCR c │ *2 GE…
 //!           └ look: ends, ranges, rows ───────┘ Stop::Incomplete
-//!             fetch: buckets of a, b, c; then their entries; then long strings beside them
+//!             fetch: buckets of a, b, c; then their entries; then their values
 //!             run:   SET ─ GET ─ INCR
 //! ```
 //!
@@ -17,17 +17,16 @@
 //! 2. An inline request is unquoted in place and could not be understood twice: it is looked at only when it is next.
 //! 3. Before authentication there is no looking ahead, because what a request may hold depends on the one before.
 //!
-//! Fetching needs the shard that holds the table. With one shard the thread has it from the first command of a turn to its
-//! end, and fetches only then. With several it takes each for a glance, and goes without the hint when another thread has
-//! it: the two short locks cost less than the two waits for memory. A command with many keys needs no glances: it has enough
-//! keys of its own to fetch together, under the locks that it takes anyway.
+//! Fetching needs the shards that hold the tables. The thread locks those of a group of keys for a glance, and goes without the hint
+//! for a shard that another thread has. A command that is not in a pipeline, or that has very many keys, fetches
+//! them under the locks that it takes anyway.
 
 use std::ops::Range;
 
 use bytes::Bytes;
 use command::registry::{Lookup, RowId};
 use command::row::Row;
-use keyspace::{DbIndex, ShardMap};
+use keyspace::{Db, DbIndex, ShardMap};
 use resp::args::{ArgRange, Args, is_nearly_all};
 use resp::error::Error;
 use resp::request::{Parsed, Parser, RequestKind, RequestLimits};
@@ -35,6 +34,7 @@ use session::Client;
 use smallvec::SmallVec;
 
 use engine::id::ShardId;
+use engine::shard::GLANCED;
 
 use crate::control::Control;
 use crate::run::Executor;
@@ -45,8 +45,11 @@ pub const LONG: usize = 32 * 1024;
 /// So few keys stay in the cache by themselves.
 const CACHED_KEYS: usize = 1024;
 
-/// With several shards, a command with so many keys fetches them itself.
+/// A command with fewer keys gains nothing from fetching them by itself.
 const MANY_KEYS: usize = 4;
+
+/// A command with more arguments does so in a pipeline too.
+const MOST_ARGS_AHEAD: usize = 32;
 
 /// So many of its keys are fetched; more would leave the cache before they are used.
 const MOST_FETCHED: usize = 128;
@@ -204,7 +207,8 @@ impl Executor<'_> {
     /// Fetches the keys of a command that has many, once their shards are held.
     #[inline(always)]
     pub(super) fn fetch_many(&mut self, db: DbIndex, row: &Row, args: Args<'_>) {
-        if args.len() > MANY_KEYS && self.server.engine.map.shards() > 1 && row.only_key(args).is_none() {
+        let is_fetched = self.has_fetched && is_fetched_ahead(args);
+        if args.len() > MANY_KEYS && !is_fetched && row.only_key(args).is_none() {
             self.fetch_held(db, row, args);
         }
     }
@@ -218,12 +222,9 @@ impl Executor<'_> {
         let (map, lease) = (self.server.engine.map, &self.lease);
         let places = keys.iter().take(MOST_FETCHED).filter_map(|at| {
             let hash = map.key(args.at(at.index as usize)).hash;
-            let keys = lease.shard(map.of(hash))?.db(db);
-            keys.fetch_bucket(hash);
-            Some((keys, hash))
+            Some((lease.shard(map.of(hash))?.db(db), hash))
         });
-        let places: SmallVec<[_; 32]> = places.collect();
-        places.iter().for_each(|(keys, hash)| keys.fetch_entry(*hash));
+        fetch_places(&places.collect::<SmallVec<[_; MOST_ARGS_AHEAD]>>());
     }
 
     /// Begins a run of commands: looks them up and fetches their keys, if there are several.
@@ -231,6 +232,7 @@ impl Executor<'_> {
         self.begin_run();
         let engine = &self.server.engine;
         let is_worth = ahead.requests.len() > 1 && self.is_worth_fetching(db);
+        self.has_fetched = is_worth;
         ahead.hashes.clear();
         for request in &mut ahead.requests {
             let Some(args) = request.args(input, ranges) else { continue };
@@ -255,20 +257,31 @@ impl Executor<'_> {
         self.fetch_hashes(db, ahead);
     }
 
-    #[inline(always)]
-    fn fetch_hashes(&mut self, db: DbIndex, ahead: &Ahead) {
-        let map = self.server.engine.map;
-        if map.shards() > 1 {
-            let shards = &self.server.engine.shards;
-            ahead.hashes.iter().for_each(|&hash| shards.glance(map.of(hash), |shard| shard.db(db).fetch_bucket(hash)));
-            ahead.hashes.iter().for_each(|&hash| shards.glance(map.of(hash), |shard| shard.db(db).fetch_entry(hash)));
-            return;
+    /// A shard that is taken is usually free a microsecond later, so its keys get a second try.
+    fn fetch_hashes(&self, db: DbIndex, ahead: &Ahead) {
+        let mut skipped = SmallVec::<[u64; GLANCED]>::new();
+        self.fetch_free(db, &ahead.hashes, &mut |hash| skipped.push(hash));
+        self.fetch_free(db, &skipped, &mut |_| ());
+    }
+
+    /// Fetches the keys whose shards are free or held by this executor, and reports the others.
+    #[inline(never)]
+    fn fetch_free(&self, db: DbIndex, hashes: &[u64], skip: &mut dyn FnMut(u64)) {
+        let engine = &self.server.engine;
+        for hashes in hashes.chunks(GLANCED) {
+            let mut ids = [ShardId(0); GLANCED];
+            ids.iter_mut().zip(hashes).for_each(|(id, hash)| *id = engine.map.of(*hash));
+            engine.shards.glance_all(&ids[..hashes.len()], |shown| {
+                let mut places = SmallVec::<[_; GLANCED]>::new();
+                for ((shard, id), hash) in shown.iter().zip(ids).zip(hashes) {
+                    match shard.or_else(|| self.lease.shard(id)) {
+                        Some(shard) => places.push((shard.db(db), *hash)),
+                        None => skip(*hash),
+                    }
+                }
+                fetch_places(&places);
+            });
         }
-        let Some(shard) = self.lease.shard_mut(ShardId(0)) else { return };
-        let part = shard.db(db);
-        ahead.hashes.iter().for_each(|&hash| part.fetch_bucket(hash));
-        ahead.hashes.iter().for_each(|&hash| part.fetch_entry(hash));
-        ahead.hashes.iter().for_each(|&hash| part.fetch_value(hash));
     }
 
     /// Fetches the keys of commands whose shards are held.
@@ -297,12 +310,26 @@ impl Executor<'_> {
     }
 }
 
+/// Each step reads what the one before has requested, so the waits for all keys overlap.
+#[inline(never)]
+fn fetch_places(places: &[(&Db, u64)]) {
+    places.iter().for_each(|(keys, hash)| keys.fetch_bucket(*hash));
+    places.iter().for_each(|(keys, hash)| keys.fetch_entry(*hash));
+    places.iter().for_each(|(keys, hash)| keys.fetch_value(*hash));
+}
+
+/// Whether the keys of a command in a pipeline are fetched together with those of the others.
+#[inline]
+fn is_fetched_ahead(args: Args<'_>) -> bool {
+    args.len() <= MOST_ARGS_AHEAD
+}
+
 /// Adds the hashes of a command's keys.
 fn add_keys(map: ShardMap, row: &Row, args: Args<'_>, hashes: &mut Vec<u64>) {
     if let Some(key) = row.only_key(args) {
         hashes.push(map.key(key).hash);
     } else if let Ok(keys) = &row.keys_of(&args)
-        && (keys.len() < MANY_KEYS || map.shards() == 1)
+        && (keys.len() < MANY_KEYS || is_fetched_ahead(args))
     {
         hashes.extend(keys.iter().map(|at| map.key(args.at(at.index as usize)).hash));
     }

@@ -17,10 +17,11 @@ use authority::{Evidence, Reason};
 use command::context::Random;
 use engine::background::Background;
 use engine::control::Copied;
+use engine::hot::HotPlace;
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Lease, Taken};
 use engine::operation::Scratch;
-use engine::ticket::Wake;
+use engine::ticket::{Ticket, Wake};
 use keyspace::Shard;
 use session::{Mailbox, Message};
 
@@ -59,6 +60,8 @@ pub struct Executor<'s> {
     /// Work for the end of the event loop iteration.
     pub pending: Pending,
     pub(super) turn: TurnAccount,
+    /// The keys of the requests that are about to run have been prefetched.
+    pub(super) has_fetched: bool,
     /// The eviction pool.
     pub(super) candidates: Candidates,
 }
@@ -113,10 +116,16 @@ pub enum OwnTask {
     Expire,
     /// What is given up at once when it cannot be had.
     InPassing,
+    /// The pipelines of hot clients.
+    Hot,
 }
 
 fn own_attempt(task: OwnTask, me: usize) -> Attempt {
-    Attempt::new(EXECUTOR_TICKETS + ((task as u64) << 32) + me as u64)
+    Attempt::new(own_ticket(task, me))
+}
+
+fn own_ticket(task: OwnTask, me: usize) -> u64 {
+    EXECUTOR_TICKETS + ((task as u64) << 32) + me as u64
 }
 
 /// Wakes a parked client by a message to its thread.
@@ -158,6 +167,7 @@ impl<'s> Executor<'s> {
             scripts: ScriptState::default(),
             pending: Pending::new(own_attempt(OwnTask::Change, me), own_attempt(OwnTask::EndMigrations, me)),
             turn: TurnAccount::default(),
+            has_fetched: false,
             candidates: Candidates::default(),
         }
     }
@@ -170,6 +180,12 @@ impl<'s> Executor<'s> {
     /// An attempt of this executor's own.
     pub fn new_attempt(&self, task: OwnTask) -> Attempt {
         own_attempt(task, self.me)
+    }
+
+    /// The access of this I/O thread to the hot lock.
+    pub(crate) fn hot_place(&self) -> HotPlace<'s> {
+        let wake = Arc::new(WakeByMessage(self.server.clients.mailboxes[self.me].clone()));
+        HotPlace::new(&self.server.engine.hot, Ticket { id: own_ticket(OwnTask::Hot, self.me), wake })
     }
 
     /// The control value in force.

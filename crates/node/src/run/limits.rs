@@ -201,7 +201,8 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
 pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Client, now: UnixMillis) {
     let timeout = i64::from(control.config.network.timeout);
     let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
-    let waits_for_server = !client.replies.is_empty() || matches!(client.waiting, Waiting::Parked(_));
+    let waits_for_server =
+        !client.replies.is_empty() || matches!(client.waiting, Waiting::Parked(_) | Waiting::HotLock);
     if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.info.is(*flag)) {
         return;
     }

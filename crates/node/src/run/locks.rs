@@ -77,6 +77,7 @@ impl Executor<'_> {
             // DBSIZE reads the keyspace without naming a key.
             Class::Keys if row.has(Flags::READONLY) && !row.has_keys() => return self.every_shard(),
             Class::Keys | Class::Patterns | Class::Cursor => match &row.keys_of(&args) {
+                Ok(keys) if keys.len() == 1 => shards.push(map.of_key(args.at(keys[0].index as usize))),
                 Ok(keys) => return ascending(keys.iter().map(|at| map.of_key(args.at(at.index as usize)))),
                 // A script takes what it touches.
                 Err(_) if row.is(Traits::RUNS_SCRIPT) => {}

@@ -4,6 +4,7 @@
 //! [`Worker::received`], and after the turn it sends the clients' output.
 
 mod certificate;
+mod hot;
 mod pipeline;
 mod release;
 pub mod waiting;
@@ -18,6 +19,7 @@ use session::{Client, ClientInfo, Flag, Message, Waiting};
 use structures::hash::{Map, Set};
 use structures::trim::Trim;
 
+use self::hot::Hot;
 use self::release::{Held, awaits_acks};
 use crate::expiry::Sweep;
 use crate::run::ahead::Ahead;
@@ -66,6 +68,7 @@ pub struct Worker<'s> {
     paused: VecDeque<u64>,
     /// Clients that wait for the global lock, in order.
     wants_global_lock: VecDeque<u64>,
+    hot: Hot<'s>,
     held: Held,
     care_due: Option<UnixMillis>,
     /// Clients that have read enough for their further requests to run.
@@ -79,8 +82,10 @@ pub struct Worker<'s> {
 impl<'s> Worker<'s> {
     /// The worker of I/O thread `index`.
     pub fn new(server: &'s Server, controls: ControlTable, index: usize) -> Self {
+        let executor = Box::new(Executor::new(server, controls, index));
         Worker {
-            executor: Box::new(Executor::new(server, controls, index)),
+            hot: Hot::new(executor.hot_place()),
+            executor,
             spares: [None, None],
             lent: 0,
             at_work: Vec::new(),
@@ -162,7 +167,7 @@ impl<'s> Worker<'s> {
                 let control = worker.executor.control();
                 limits::check_input(&mut worker.executor, &control, client);
             } else {
-                worker.process(client, Some(turn));
+                worker.process_in_turn(client, turn);
             }
         });
     }
@@ -261,7 +266,7 @@ impl<'s> Worker<'s> {
             return Some(UnixMillis(0));
         }
         let timer = self.timers.peek().map(|Reverse((at, _))| *at);
-        timer.into_iter().chain(self.care_due).min()
+        timer.into_iter().chain(self.care_due).chain(self.hot.deadline()).min()
     }
 
     /// Ends the waits whose time has come, and lets those go on who have read enough.
@@ -277,6 +282,7 @@ impl<'s> Worker<'s> {
         if self.care_due.is_some_and(|due| due <= now) {
             self.care(now);
         }
+        self.hot_timeout(now, turn);
         while let Some(Reverse((at, id))) = self.timers.peek().copied() {
             if at > now {
                 break;
@@ -403,6 +409,7 @@ impl<'s> Worker<'s> {
                     worker.process(c, Some(turn));
                 }
             }),
+            Message::Wake { client } if client == self.hot.ticket() => self.run_hot(turn),
             Message::Wake { client } => self.wake(client, turn),
             Message::Unblock { client, error } => self.with_id(client, |worker, c| {
                 let is_replica_now = error == Some(resp::error::client::UNBLOCKED_ROLE_CHANGE);
@@ -512,6 +519,7 @@ impl<'s> Worker<'s> {
         client.info.set(Flag::Blocked, false);
         client.info.set(Flag::Paused, false);
         self.run(client, Some(args), Some(turn));
+        self.note_retry(client);
     }
 
     /// Takes the executor out, so that nothing that runs borrows the worker; a spare one takes its place.

@@ -46,6 +46,7 @@ impl Meanwhile for Others<'_, '_> {
         let server = self.worker.executor.server;
         let _growth = server.engine.ledger.declare_growth();
         if !std::mem::replace(&mut self.begun, true) {
+            self.worker.give_up_hot_lock();
             self.worker.answer_parked(None);
         }
         self.turn.serve(self.worker);
@@ -56,6 +57,7 @@ impl Meanwhile for Others<'_, '_> {
         let _growth = server.engine.ledger.declare_growth();
         let own = std::mem::replace(&mut self.worker.executor.pending, pending);
         self.worker.executor.scripts.beside = client;
+        self.worker.give_up_hot_lock();
         self.turn.serve(self.worker);
         self.worker.executor.scripts.beside = 0;
         std::mem::replace(&mut self.worker.executor.pending, own)

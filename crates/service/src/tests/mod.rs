@@ -14,6 +14,7 @@ mod expiry;
 mod failover;
 mod fast_path;
 mod functions;
+mod hot;
 mod import;
 mod keeping;
 mod limits;

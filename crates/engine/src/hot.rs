@@ -1,0 +1,148 @@
+//! How do clients that share a few keys run as fast on many threads as on one?
+//!
+//! Their operations cannot run in parallel anyway. Left alone, they form a convoy: every few operations one parks at a shard, which
+//! costs a wakeup, a partial reply and a second parse, and the keys' memory moves between cores all the time. So such clients are
+//! *hot*, and a thread runs their pipelines only while it holds the server's one [`HotLock`]. Threads then take turns of many
+//! pipelines, and read and write sockets in parallel.
+//!
+//! ```text
+//!   cold ── parks at a shard ─► its next 128 shards are sampled ─┬─ often the same one ─► hot, for 1,024 shards per park
+//!     ▲                                                          └─ spread out ─┐                  │
+//!     └─────────────────────────────────────────────────────────────────────────┴──────────────────┘
+//! ```
+//!
+//! Invariants:
+//!
+//! 1. The lock protects no data. Operations take their shards as always, so a thread may give up waiting for it at any time.
+//! 2. Only parking makes a client hot. Where parking is rare, so is the lock, however few keys the clients use.
+//! 3. A thread has at most one place in the lock's queue ([`HotPlace`]), with the fairness and the wakeups of a shard.
+
+use crate::id::ShardId;
+use crate::shard::{Held, Shards, Turn};
+use crate::ticket::{Parking, Ticket};
+
+/// A sample has this many shards, of which a hot one makes up at least [`HOT_HITS`]. Evenly spread keys give one hit or none.
+const SAMPLE: u16 = 128;
+const HOT_HITS: u16 = 8;
+
+/// Each park keeps a hot client hot while it takes this many shards, up to [`MOST_CREDIT`].
+const CREDIT_PER_PARK: u16 = 1024;
+const MOST_CREDIT: u16 = 16 * CREDIT_PER_PARK;
+
+/// The only slot of the lock.
+const ONLY: ShardId = ShardId(0);
+
+/// Whether one client keeps contending for the same shard.
+#[derive(Default)]
+pub(crate) struct Heat {
+    /// How many more shards the client takes before it is cold.
+    credit: u16,
+    /// The verdict of the latest sample.
+    is_concentrated: bool,
+    /// The sample in progress: the shard where it began, how many shards are missing, and how many were that one.
+    shard: ShardId,
+    missing: u16,
+    hits: u16,
+}
+
+impl Heat {
+    #[inline]
+    pub(crate) fn is_hot(&self) -> bool {
+        self.credit > 0 && self.is_concentrated
+    }
+
+    /// An operation has parked at a shard.
+    pub(crate) fn note_park(&mut self, shard: ShardId) {
+        self.credit = (self.credit + CREDIT_PER_PARK).min(MOST_CREDIT);
+        if self.missing == 0 {
+            (self.shard, self.missing, self.hits) = (shard, SAMPLE, 0);
+        }
+    }
+
+    /// An operation asks for these shards.
+    #[inline(always)]
+    pub(crate) fn note_use(&mut self, ids: &[ShardId]) {
+        if self.credit > 0 {
+            self.count(ids);
+        }
+    }
+
+    #[inline(never)]
+    fn count(&mut self, ids: &[ShardId]) {
+        let used = ids.len().min(SAMPLE.into()) as u16;
+        self.credit = self.credit.saturating_sub(used);
+        if self.missing == 0 {
+            return;
+        }
+        self.hits += u16::from(ids.contains(&self.shard));
+        self.missing = self.missing.saturating_sub(used);
+        if self.hits >= HOT_HITS {
+            (self.is_concentrated, self.missing) = (true, 0);
+        } else if self.missing == 0 {
+            *self = Heat::default();
+        }
+    }
+}
+
+/// The lock under which the pipelines of hot clients run.
+pub struct HotLock(Shards<()>);
+
+impl Default for HotLock {
+    fn default() -> Self {
+        HotLock(Shards::new(1, |_| ()))
+    }
+}
+
+/// One thread's access to the [`HotLock`]. Dropping it releases the lock and gives up the place in its queue.
+pub struct HotPlace<'e> {
+    lock: &'e HotLock,
+    ticket: Ticket,
+    held: Option<Held<'e, ()>>,
+    turn: Option<Turn>,
+}
+
+impl<'e> HotPlace<'e> {
+    /// `ticket` is woken when the thread should try again.
+    pub fn new(lock: &'e HotLock, ticket: Ticket) -> Self {
+        HotPlace { lock, ticket, held: None, turn: None }
+    }
+
+    /// The number with which the thread is woken.
+    pub fn ticket(&self) -> u64 {
+        self.ticket.id
+    }
+
+    /// Whether the thread waits in the lock's queue.
+    pub fn is_queued(&self) -> bool {
+        self.turn.is_some()
+    }
+
+    /// Takes the lock, or queues for it and returns false.
+    #[must_use]
+    pub fn try_lock(&mut self) -> bool {
+        while self.held.is_none() {
+            self.held = self.lock.0.try_acquire(&[ONLY], self.turn.take()).ok();
+            if self.held.is_none() {
+                self.turn = Some(Turn { shard: ONLY, ticket: self.ticket.id });
+                if self.lock.0.park(ONLY, self.ticket.clone()) == Parking::Parked {
+                    return false;
+                }
+            }
+        }
+        true
+    }
+
+    /// Releases the lock, or leaves its queue.
+    pub fn release(&mut self) {
+        self.held = None;
+        if let Some(turn) = self.turn.take() {
+            self.lock.0.cancel(turn);
+        }
+    }
+}
+
+impl Drop for HotPlace<'_> {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
