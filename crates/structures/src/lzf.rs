@@ -219,6 +219,9 @@ fn decompress_to(out: &mut [u8], input: &[u8]) -> Result<(), Corrupt> {
             behind[..16].copy_from_slice(&before[from..from + 16]);
         } else if offset >= count {
             out.copy_within(from..from + count, at);
+        } else if offset == 1 {
+            let byte = out[from];
+            out[at..at + count].fill(byte);
         } else {
             // The copy runs into what it has just written: a period of `offset` bytes, which doubles with each copy.
             let (mut done, mut period) = (0, offset);
