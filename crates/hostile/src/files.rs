@@ -11,23 +11,54 @@ use structures::entry::Entry;
 use value::Limits;
 
 /// A snapshot in chunks of any size. The first byte chooses the chunks and the options.
+/// Reading it in slices gives the same keys and the same error.
 pub fn rdb(bytes: &[u8]) {
     let Some((&choice, file)) = bytes.split_first() else { return };
     let acceptance = if choice & 1 == 0 { Acceptance::Strict } else { Acceptance::Relaxed };
     let options = Options { acceptance, skip: choice & 2 != 0, checksum: choice & 4 != 0, ..Options::default() };
-    let mut decoder = Decoder::new(options);
-    let mut chunks = file.chunks(1 + usize::from(choice >> 3) * 13);
+    let chunk = 1 + usize::from(choice >> 3) * 13;
+    assert_eq!(rdb_keys(file, options, chunk, true), rdb_keys(file, options, chunk, false));
+}
+
+/// The keys of a file with their deadlines, and its error. `in_slices` reads it as a load on several threads does.
+fn rdb_keys(file: &[u8], options: Options, chunk: usize, in_slices: bool) -> (Vec<String>, Option<rdb::Error>) {
+    let shown = |record: rdb::Record<'_>| match record.content {
+        Content::Value(value) => format!("{:?} {:?} {}", record.key, record.expire, value.len()),
+        content => format!("{:?} {:?} {content:?}", record.key, record.expire),
+    };
+    let (mut decoder, mut chunks, mut keys) = (Decoder::new(options), file.chunks(chunk), Vec::new());
     loop {
-        let Ok(next) = decoder.next().map(|event| event.is_some()) else { return };
-        if next {
-            continue;
+        let run = if in_slices { decoder.take_run(32, usize::MAX) } else { None };
+        for slice in run.map_or(Vec::new(), |run| run.slices) {
+            let mut part = slice.decoder();
+            while part.offset() < slice.end() {
+                if let Some(record) = part.next_short_string() {
+                    keys.push(shown(record));
+                    continue;
+                }
+                match part.next() {
+                    Ok(Some(rdb::Event::Key(record))) => keys.push(shown(record)),
+                    Ok(event) => assert!(matches!(event, Some(rdb::Event::SelectDb(_)))),
+                    Err(error) => return (keys, Some(error)),
+                }
+            }
         }
+        let has_event = match decoder.next() {
+            Ok(Some(rdb::Event::Key(record))) => {
+                keys.push(shown(record));
+                true
+            }
+            Ok(event) => event.is_some(),
+            Err(error) => return (keys, Some(error)),
+        };
         if decoder.is_done() {
-            return;
+            return (keys, None);
         }
-        match chunks.next() {
-            Some(chunk) => decoder.feed(chunk),
-            None => decoder.finish(),
+        if !has_event {
+            match chunks.next() {
+                Some(chunk) => decoder.feed(chunk),
+                None => decoder.finish(),
+            }
         }
     }
 }

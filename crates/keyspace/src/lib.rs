@@ -25,6 +25,7 @@
 //! The crate does no I/O, reads no clock and knows no client: the caller passes `now` and the policy.
 #![forbid(unsafe_code)]
 
+mod bulk;
 mod counts;
 mod databases;
 mod db;
@@ -51,6 +52,7 @@ mod undo;
 mod waiting;
 mod watched;
 
+pub use bulk::{Groups, NewEntry, NewValue};
 pub use counts::{Counts, Tally};
 pub use db::Db;
 pub use defrag::{DefragCounts, DefragCursor};

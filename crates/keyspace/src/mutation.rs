@@ -23,7 +23,7 @@ use crate::watched::After;
 use crate::{AccessClock, Among, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Space, Typed, UnixMillis};
 
 /// Strings up to this many bytes live inside their entry's allocation.
-const EMBED_MAX: usize = 512;
+pub(crate) const EMBED_MAX: usize = 512;
 
 /// How often RANDOMKEY draws before it answers a key that has expired.
 const RANDOM_ATTEMPTS: u32 = 100;
@@ -49,6 +49,11 @@ pub struct Removed {
 }
 
 impl Removed {
+    /// An entry that has not been in the keyspace.
+    pub(crate) fn new(entry: Entry<Value>) -> Self {
+        Removed { entry, notes: false }
+    }
+
     /// When it would have expired.
     pub fn expire(&self) -> Option<UnixMillis> {
         self.entry.expire().map(UnixMillis)

@@ -16,6 +16,8 @@
 //! Costs: one copy of the input (in [`Decoder::feed`]), one pass of CRC64, the building of the values.
 
 mod build;
+mod run;
+mod short;
 mod step;
 
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use crate::read::{Halt, Reader};
 use crate::{Acceptance, Content, Damage, Error, Event, Header, Kind, Record, Refusal, Summed, producers};
 
 pub(crate) use build::{Begun, Build, Done, array};
+pub use run::{Run, Slice};
 use step::{State, Token};
 
 /// What is done while a file is read; the checking program tells it.
@@ -115,6 +118,8 @@ pub struct Decoder {
     /// Bytes that are known to come, beyond what was fed.
     expected: usize,
     finished: bool,
+    /// Up to this offset, the records are known to be too few for a [`Run`].
+    short_run_end: u64,
     header: Option<Header>,
     state: State,
     doing: Doing,
@@ -144,6 +149,7 @@ impl Decoder {
             needed: Header::LEN,
             expected: 0,
             finished: false,
+            short_run_end: 0,
             header: None,
             state: State::Start,
             doing: Doing::Start,
@@ -270,6 +276,14 @@ impl Decoder {
         };
         self.needed = 0;
         Ok(Some(self.event(token)))
+    }
+
+    /// Whether a record comes next, and nothing that belongs to it has been read.
+    #[inline]
+    fn is_between_records(&self) -> bool {
+        matches!(self.state, State::Body)
+            && matches!(self.attributes, Attributes { expire: None, idle: None, freq: None })
+            && self.note.is_none()
     }
 
     /// Lends what a token names.

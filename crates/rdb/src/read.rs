@@ -90,6 +90,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The bytes read so far.
+    #[inline]
     pub(crate) fn at(&self) -> usize {
         self.at
     }

@@ -15,7 +15,7 @@
 //! Invariants
 //! 1. This crate knows no command, key or directive. Variation comes in as a value or a trait.
 //! 2. A reactor blocks only in its poll, which another thread can always interrupt.
-//! 3. `unsafe` appears only in calls to the system or the allocator.
+//! 3. `unsafe` appears only in calls to the system or the allocator, and where [`crew`] lends a job to its threads.
 
 pub mod accept;
 pub mod again;
@@ -26,6 +26,7 @@ pub mod cgroup;
 pub mod clock;
 pub mod cores;
 pub mod crash;
+pub mod crew;
 pub mod daemon;
 pub mod dial;
 pub mod entropy;

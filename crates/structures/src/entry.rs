@@ -177,6 +177,13 @@ impl<V> Entry<V> {
         }
     }
 
+    /// Brings the start of the entry towards the cache.
+    #[inline]
+    pub fn prefetch(&self) {
+        crate::table::prefetch(self.raw.as_ptr());
+        crate::table::prefetch(self.raw.as_ptr().wrapping_add(32));
+    }
+
     /// Bytes of the allocation; what a `V` owns elsewhere is not included.
     pub fn allocation_size(&self) -> usize {
         size_class(self.end())

@@ -50,6 +50,7 @@ mod defrag;
 mod directory;
 mod find;
 mod flagged;
+mod reserve;
 mod resize;
 mod scan;
 mod segment;

@@ -32,6 +32,7 @@ mod memory;
 mod memory_owners;
 mod migrate;
 mod page;
+mod parallel;
 mod partial_resync;
 mod proxy;
 mod records;

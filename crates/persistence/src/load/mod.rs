@@ -3,6 +3,8 @@
 //! | Topic | Location |
 //! |---|---|
 //! | RDB bytes become keys | `snapshot.rs` |
+//! | Decoding and inserting keys on several threads | `keys.rs` |
+//! | Sizing the tables | `sizing.rs` |
 //! | Reading a snapshot file, or the files of a manifest | `files.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
 //!
@@ -10,9 +12,11 @@
 
 mod error;
 mod files;
+mod keys;
 pub mod peek;
 mod progress;
 mod recover;
+mod sizing;
 mod snapshot;
 
 use std::sync::Arc;

@@ -7,17 +7,23 @@
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
 use journal::{History, ReplId, ReplOffset};
 use keyspace::shadow::{self, Note};
-use keyspace::{AccessClock, DbIndex, Expiry, Space, UnixMillis};
+use keyspace::{DbIndex, Space};
+use platform::background::Parallelism;
 use platform::{Platform, replication_id};
-use rdb::{Acceptance, Content, Decoder, Event, Header};
-use value::{Limits, Value};
+use rdb::{Acceptance, Decoder, Event, Header};
+use value::Limits;
 
+use super::keys::{Findings, Remark, Rules};
+use super::sizing::Sizing;
 use super::{Context, SnapshotError};
 use crate::origin::Writer;
 use crate::{Persistence, SlotImports, StoredCatalog, missing};
 
 /// This many empty or skipped keys are named in the log; the others are only counted.
 const NAMED: u64 = 10;
+
+/// The length of a typical small record.
+const RECORD_BYTES: usize = 128;
 
 /// How a snapshot is loaded.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -74,6 +80,7 @@ pub struct Loader {
     decoder: Decoder,
     db: DbIndex,
     summary: Summary,
+    sizing: Sizing,
     options: Options,
     /// The journal has taken the snapshot's position.
     adopted: bool,
@@ -100,7 +107,8 @@ impl Loader {
         // Another site may have extended a deadline.
         let options =
             if shadows.is_some() { Options { keep_expired: true, expire_fields: false, ..options } } else { options };
-        Loader { decoder, db: DbIndex(0), summary: Summary::default(), options, adopted: false, lazy_expire, shadows }
+        let (summary, sizing) = Default::default();
+        Loader { decoder, db: DbIndex(0), summary, sizing, options, adopted: false, lazy_expire, shadows }
     }
 
     /// Says how long the file is.
@@ -150,16 +158,25 @@ impl Loader {
     fn step(&mut self, server: &dyn Context, space: &mut Space<'_>) -> Result<(), SnapshotError> {
         let persistence = server.persistence();
         let platform = &persistence.platform;
+        let (host, databases) = (&*platform.host, space.databases());
         space.select(self.db);
-        let now = space.now;
-        space.clock = server.access_clock(now);
-        let databases = space.databases();
-        let mut ended: Option<(Vec<u8>, Vec<Vec<u8>>)> = None;
+        space.clock = server.access_clock(space.now);
+        self.sizing.reserve(host, space);
+        let rules = Rules { options: self.options, map: space.map(), databases, now: space.now, clock: space.clock };
+        let Parallelism { threads, grain } = host.parallelism();
+        // A single thread inserts the entries of a slice while they are in its cache.
+        let most_slices = if threads == 1 { 1 } else { usize::MAX };
         loop {
-            if let Some((key, fields)) = ended.take() {
-                let words: Vec<&[u8]> =
-                    [b"HDEL", &key[..]].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
-                self.propagate_expiry(server, self.db, &words);
+            let mut findings = Findings::default();
+            // Only this thread knows the offset of a key, which the error for a duplicate gives.
+            if !self.options.no_duplicates
+                && let Some(run) = self.decoder.take_run(grain * RECORD_BYTES, most_slices)
+            {
+                let result = rules.load_run(host, &run, space, &mut findings);
+                self.db = space.db;
+                self.report(server, findings);
+                result?;
+                continue;
             }
             let event = match self.decoder.next() {
                 Ok(Some(event)) => event,
@@ -180,12 +197,10 @@ impl Loader {
                     server.flush_functions();
                 }
                 Event::SelectDb(db) => {
-                    if db >= databases as u64 {
-                        return Err(SnapshotError::Databases { offset: self.decoder.offset(), configured: databases });
-                    }
-                    self.db = DbIndex(db as u16);
+                    self.db = rules.database(db, self.decoder.offset())?;
                     space.select(self.db);
                 }
+                Event::Resize { keys, .. } => self.sizing.announce(self.db, keys),
                 Event::Aux { name: shadow::AUX_FIELD, value } => match (Note::of_field(value), &self.shadows) {
                     (Ok(Some(Note::State(state))), _) => self.summary.site_state = Some(state.to_vec()),
                     (Ok(Some(note)), Some(limits)) => space.apply_note(&note, limits),
@@ -194,57 +209,16 @@ impl Loader {
                 },
                 Event::Aux { name, value } => note(persistence, &mut self.summary, name, value),
                 Event::Key(mut record) => {
-                    if !self.options.keep_expired && record.expire.is_some_and(|at| at < now.0) {
-                        self.summary.expired += 1;
-                        if self.options.resume_journal {
-                            let verb: &[u8] = if self.lazy_expire { b"UNLINK" } else { b"DEL" };
-                            let (db, key) = (self.db, record.key.to_vec());
-                            self.propagate_expiry(server, db, &[verb, &key]);
+                    if rules.survives(self.db, &mut record, &mut findings) {
+                        if self.options.no_duplicates && space.peek(&space.key(record.key)).is_some() {
+                            let key = record.key.to_vec();
+                            return Err(SnapshotError::Duplicate { offset: self.decoder.offset(), key });
                         }
-                        continue;
-                    }
-                    if self.options.expire_fields
-                        && let Content::Value(Value::Hash(hash)) = &mut record.content
-                    {
-                        let mut fields = Vec::new();
-                        hash.remove_expired(now.0, usize::MAX, |view| fields.push(view.field.to_vec()));
-                        let none_left = hash.is_empty();
-                        if !fields.is_empty() {
-                            ended = Some((record.key.to_vec(), fields));
-                        }
-                        if none_left {
-                            self.summary.expired += 1;
-                            continue;
+                        if let Some(entry) = rules.entry(self.db, record, &mut findings) {
+                            space.insert_new(entry);
                         }
                     }
-                    let key = space.key(record.key);
-                    if self.options.no_duplicates && space.peek(&key).is_some() {
-                        let key = record.key.to_vec();
-                        return Err(SnapshotError::Duplicate { offset: self.decoder.offset(), key });
-                    }
-                    if let Content::Skipped(_) = record.content {
-                        let name = record.key.escape_ascii().to_string();
-                        self.summary.leave_out(platform, &log_text::snapshot::skipped_key(&name, record.kind.name()));
-                        continue;
-                    }
-                    let expiry = record.expire.map_or(Expiry::None, |at| Expiry::At(UnixMillis(at)));
-                    match record.content {
-                        Content::Int(n) => space.set_int(&key, n, expiry),
-                        Content::Bytes(bytes) => space.set_string(&key, bytes, expiry),
-                        Content::Value(value) => space.insert_value(&key, value, expiry),
-                        Content::Empty | Content::Skipped(_) => {
-                            self.summary.empty += 1;
-                            if self.summary.empty <= NAMED {
-                                let name = record.key.escape_ascii().to_string();
-                                platform.notice(log_text::snapshot::empty_key(&name));
-                            }
-                            continue;
-                        }
-                    }
-                    if let Some(word) = accessed(&space.clock, record.idle, record.freq) {
-                        space.set_access(&key, word);
-                    }
-                    self.summary.keys += 1;
+                    self.report(server, findings);
                 }
                 Event::Function(code) if self.options.from_primary => {
                     server.check_function(code).map_err(SnapshotError::Function)?;
@@ -267,8 +241,41 @@ impl Loader {
                 Event::SlotImport { name, slots } => {
                     self.summary.slot_imports.jobs.push((name.to_vec(), slots.to_vec()));
                 }
-                Event::Header(_) | Event::Resize { .. } | Event::SlotInfo { .. } => {}
-                Event::Eof(_) => self.summary.log_totals(persistence),
+                Event::Header(_) | Event::SlotInfo { .. } => {}
+                Event::Eof(_) => {
+                    self.sizing.finish(space);
+                    self.summary.log_totals(persistence);
+                }
+            }
+        }
+    }
+
+    /// Counts, logs and journals what some records have held.
+    fn report(&mut self, server: &dyn Context, Findings { keys, expired, remarks }: Findings) {
+        self.summary.keys += keys;
+        self.summary.expired += expired;
+        for remark in remarks {
+            let platform = &server.persistence().platform;
+            match remark {
+                Remark::Expired(db, key) => {
+                    let verb: &[u8] = if self.lazy_expire { b"UNLINK" } else { b"DEL" };
+                    self.propagate_expiry(server, db, &[verb, &key]);
+                }
+                Remark::ExpiredFields(db, key, fields) => {
+                    let words: Vec<&[u8]> =
+                        [b"HDEL", &key[..]].into_iter().chain(fields.iter().map(Vec::as_slice)).collect();
+                    self.propagate_expiry(server, db, &words);
+                }
+                Remark::Skipped(key, kind) => {
+                    let name = key.escape_ascii().to_string();
+                    self.summary.leave_out(platform, &log_text::snapshot::skipped_key(&name, kind.name()));
+                }
+                Remark::Empty(key) => {
+                    self.summary.empty += 1;
+                    if self.summary.empty <= NAMED {
+                        platform.notice(log_text::snapshot::empty_key(&key.escape_ascii().to_string()));
+                    }
+                }
             }
         }
     }
@@ -317,14 +324,6 @@ impl Loader {
             operation.command(db, journal::Kind::Command, command, None);
             journal.append(&operation);
         }
-    }
-}
-
-/// The access word of a key of which the file tells how it was used, if the policy goes by that.
-fn accessed(clock: &AccessClock, idle: Option<u64>, freq: Option<u8>) -> Option<u32> {
-    match clock.lfu {
-        true => freq.map(|count| clock.counted(count)),
-        false => idle.map(|seconds| clock.idle_since(seconds)),
     }
 }
 

@@ -240,7 +240,7 @@ impl Decoder {
     }
 
     /// Whether a byte is a type in a file of this version.
-    fn check_kind(&self, byte: u8) -> Result<Kind, Damage> {
+    pub(super) fn check_kind(&self, byte: u8) -> Result<Kind, Damage> {
         let kind = Kind(byte);
         let known = match kind {
             _ if kind.is_common() => true,

@@ -9,11 +9,13 @@ use std::time::Duration;
 use config::{Config, Directive, Reason};
 use engine::Clock;
 use keyspace::{Db, Heap};
+use platform::background::Parallelism;
 use platform::process::{CpuFacts, Crash, Ended, MemoryFacts, ProcessFacts, StandIn};
 use platform::sockets::{Order, Sent};
 use platform::sockets::{PeerReply, PeerRequest};
 use platform::{Background, LogLevel, Process, Sockets};
 use runtime::background::{self, Lane};
+use runtime::crew::Crew;
 use runtime::daemon::Supervisor;
 use runtime::pool::Pool;
 use runtime::usage::{self, Whose};
@@ -25,6 +27,11 @@ use super::migrator::Migrator;
 use super::peers::Peers;
 use super::settings::Outside;
 use super::tls::keys;
+
+/// This many small commands take about as long as waking a thread.
+const PARALLEL_GRAIN: usize = 128;
+/// Stack of an I/O thread: deep enough for the deepest command, small enough for many idle threads.
+pub const STACK: usize = 1 << 20;
 
 /// The system's clocks.
 pub struct SystemClock;
@@ -57,13 +64,14 @@ pub struct ProcessHost {
     facts: ProcessFacts,
     migrator: Migrator,
     compute: Pool,
+    crew: Crew,
     peers: Peers,
     heap: Option<alloc::DefragHeap>,
 }
 
 impl ProcessHost {
-    /// A host whose background threads start when they are first needed.
-    pub fn new(control: Arc<Waker>, outside: Arc<Outside>, config_file: Option<PathBuf>) -> Self {
+    /// A host whose background threads start when they are first needed. Work that is divided gets up to `threads` threads.
+    pub fn new(control: Arc<Waker>, outside: Arc<Outside>, config_file: Option<PathBuf>, threads: usize) -> Self {
         let facts = ProcessFacts {
             version: super::start::VERSION.to_owned(),
             source: env!("RUBELLITE_SOURCE_ID").to_owned(),
@@ -89,6 +97,7 @@ impl ProcessHost {
         let compute = Pool::new("compute", 4 + std::thread::available_parallelism().map_or(1, usize::from));
         ProcessHost {
             compute,
+            crew: Crew::new(threads.min(runtime::cores::available()), STACK),
             peers: Peers::new(),
             lazy_free,
             garbage: Arc::default(),
@@ -236,6 +245,14 @@ impl Background for ProcessHost {
 
     fn compute(&self, job: Box<dyn FnOnce() + Send>) {
         self.compute.submit(job);
+    }
+
+    fn parallelism(&self) -> Parallelism {
+        Parallelism { threads: self.crew.threads(), grain: PARALLEL_GRAIN }
+    }
+
+    fn run_parts(&self, parts: usize, work: &(dyn Fn(usize) + Sync)) {
+        self.crew.run(parts, work);
     }
 
     fn for_backlog(&self, job: Box<dyn FnOnce() + Send>) {

@@ -58,7 +58,7 @@ pub fn beside_server(
         config.cluster.config_file = scratch.join("nodes.conf").as_os_str().as_bytes().to_vec();
     }
     let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
-    let host = Arc::new(ProcessHost::new(waker, Arc::default(), None));
+    let host = Arc::new(ProcessHost::new(waker, Arc::default(), None, usize::MAX));
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };
     assemble::assemble(
         Parts { config: Arc::new(config), declared: Vec::new(), registry, threads: 1, shards: 1 },

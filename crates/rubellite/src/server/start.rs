@@ -26,16 +26,13 @@ use service::drive::{disk, flush, snapshot};
 use service::info::report;
 
 use super::disk::SystemDisk;
-use super::host::{ProcessHost, SystemClock};
+use super::host::{ProcessHost, STACK, SystemClock};
 use super::settings::{self, Outside, Title};
 use super::{console, control, page, replica, sentinel, site, thread, traces};
 use crate::identity::in_use;
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-/// Stack of an I/O thread: deep enough for the deepest command, small enough for many idle threads.
-const STACK: usize = 1 << 20;
 
 const EVENT_LOOP: &str = "cannot create an event loop";
 
@@ -248,7 +245,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
     }
     let config = Arc::new(config);
     let mut control_reactor = Reactor::new().map_err(during(EVENT_LOOP))?;
-    let host = ProcessHost::new(control_reactor.inbox().waker().clone(), outside.clone(), file);
+    let host = ProcessHost::new(control_reactor.inbox().waker().clone(), outside.clone(), file, threads);
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
     let parts = Parts { config: config.clone(), declared, registry, threads, shards: assemble::shards_for(threads) };
     let mut server = match assemble::assemble(parts, platform) {

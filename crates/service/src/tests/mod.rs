@@ -17,6 +17,7 @@ mod functions;
 mod import;
 mod keeping;
 mod limits;
+mod loading;
 mod locks;
 mod migrate;
 mod nodes_file;

@@ -38,7 +38,7 @@ impl<E: Thin> Table<E> {
     }
 
     /// Makes the directory of a table that has none, of segments that cover all hashes in order.
-    fn assemble(&mut self, parts: &[(Segment, Tally)]) {
+    pub(super) fn assemble(&mut self, parts: &[(Segment, Tally)]) {
         self.depth = parts.iter().map(|(segment, _)| segment.depth()).max().unwrap_or(0);
         let (mut segments, mut tallies) = (Vec::with_capacity(1 << self.depth), Vec::with_capacity(1 << self.depth));
         for &(segment, tally) in parts {

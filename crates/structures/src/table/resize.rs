@@ -33,7 +33,7 @@ pub(super) fn limit(n: usize) -> usize {
 
 /// Below this many entries a segment of `n` buckets shrinks.
 #[inline]
-fn low(n: usize) -> usize {
+pub(super) fn low(n: usize) -> usize {
     n * SLOTS * 6 / 10
 }
 
@@ -191,7 +191,7 @@ impl<E: Thin> Table<E> {
 
     #[cold]
     #[inline(never)]
-    fn shrink<W: Watch<E>>(&mut self, mut at: usize, watch: &mut W) {
+    pub(super) fn shrink<W: Watch<E>>(&mut self, mut at: usize, watch: &mut W) {
         if self.len == 0 {
             self.vacate();
             return;
@@ -286,7 +286,7 @@ impl<E: Thin> Table<E> {
 
     /// Calls `f` with every entry of the segment at `at` and its hash, of which at least the top `needed` bits are right;
     /// stops and answers false when `f` does.
-    fn each_hash(&self, at: usize, needed: u32, mut f: impl FnMut(u64, Word) -> bool) -> bool {
+    pub(super) fn each_hash(&self, at: usize, needed: u32, mut f: impl FnMut(u64, Word) -> bool) -> bool {
         let segment = self.segments[at];
         let prefix = self.prefix(at);
         let (known, fraction) = (segment.depth() + segment.bits(), segment.fractions());

@@ -1,0 +1,171 @@
+//! Changing many shards on several threads: a [`Space`] is divided, and a load builds its entries before it has their shards.
+
+use smallvec::SmallVec;
+use structures::entry::{Entry, Payload};
+use structures::table::Probe;
+use value::{RawString, Value};
+
+use crate::mutation::EMBED_MAX;
+use crate::rdb_features::RdbFeatures;
+use crate::timed::first_due;
+use crate::{DbIndex, Key, Removed, ShardId, ShardMap, Space};
+
+/// This many entries and their buckets are prefetched together.
+const PREFETCHED: usize = 32;
+
+/// A key with its value that is not in a keyspace yet.
+pub struct NewEntry {
+    entry: Entry<Value>,
+    hash: u64,
+    db: DbIndex,
+    access: u32,
+}
+
+/// The value of a [`NewEntry`].
+pub enum NewValue<'v> {
+    /// A string that is a canonical integer.
+    Int(i64),
+    /// Any other string.
+    Bytes(&'v [u8]),
+    /// Any value that is not empty.
+    Value(Value),
+}
+
+impl NewEntry {
+    /// `expire` is in Unix milliseconds, and `access` is a word of the [`AccessClock`](crate::AccessClock).
+    #[inline(always)]
+    pub fn new(db: DbIndex, key: &Key<'_>, value: NewValue<'_>, expire: Option<i64>, access: u32) -> Self {
+        let mut entry = match value {
+            NewValue::Int(n) => Entry::new_int(key.bytes, n, expire),
+            NewValue::Bytes(bytes) if bytes.len() <= EMBED_MAX => Entry::new_bytes(key.bytes, bytes, false, expire),
+            NewValue::Bytes(bytes) => Entry::new_value(key.bytes, Value::Raw(RawString::from_bytes(bytes)), expire),
+            NewValue::Value(value) => Entry::new_value(key.bytes, value, expire),
+        };
+        entry.set_mark((access >> 16) as u8);
+        NewEntry { entry, hash: key.hash, db, access }
+    }
+
+    /// The hash of its key.
+    #[inline]
+    pub fn hash(&self) -> u64 {
+        self.hash
+    }
+}
+
+/// A division of the shards into groups of equal size.
+#[derive(Clone, Copy, Debug)]
+pub struct Groups {
+    map: ShardMap,
+    count: usize,
+}
+
+impl Groups {
+    /// At least `wanted` groups, or one for each shard if those are fewer.
+    pub fn new(map: ShardMap, wanted: usize) -> Self {
+        Groups { map, count: wanted.next_power_of_two().min(map.shards()) }
+    }
+
+    /// How many groups there are.
+    pub fn count(self) -> usize {
+        self.count
+    }
+
+    /// The group of a key with this hash.
+    #[inline]
+    pub fn of(self, hash: u64) -> usize {
+        self.of_shard(self.map.of(hash))
+    }
+
+    /// A group has every n-th shard, because a `Space` finds evenly spread shards fastest.
+    #[inline]
+    fn of_shard(self, id: ShardId) -> usize {
+        id.index() & (self.count - 1)
+    }
+}
+
+impl Space<'_> {
+    /// One view for each group, with that group's shards. Each has this view's database, time and policies.
+    pub fn divide(&mut self, groups: Groups) -> Vec<Space<'_>> {
+        let Space { map, db, now, clock, tells_all, on_expired, ends_keys, lookup, .. } = *self;
+        let each = self.shards.len() / groups.count;
+        let mut lists: Vec<_> = (0..groups.count).map(|_| SmallVec::with_capacity(each)).collect();
+        self.shards_mut().for_each(|(id, shard)| lists[groups.of_shard(id)].push((id, shard)));
+        let view = |shards| {
+            let mut space = Space::new(map, shards, db, now);
+            (space.clock, space.tells_all, space.lookup) = (clock, tells_all, lookup);
+            (space.on_expired, space.ends_keys) = (on_expired, ends_keys);
+            space
+        };
+        lists.into_iter().map(view).collect()
+    }
+
+    /// Stores entries in order, each in its own database. Whatever was under their keys is gone.
+    pub fn insert_all(&mut self, mut entries: impl Iterator<Item = NewEntry>) {
+        let mut chunk = Vec::with_capacity(PREFETCHED);
+        loop {
+            chunk.extend(entries.by_ref().take(PREFETCHED));
+            if chunk.is_empty() {
+                return;
+            }
+            // TLB misses overlap only if few instructions lie between them, so the tables are looked up first.
+            let table = |new: &NewEntry| Some(self.shard_ref(self.map.of(new.hash))?.db(new.db).tables.of(new.hash));
+            let tables: [_; PREFETCHED] = std::array::from_fn(|at| chunk.get(at).and_then(table));
+            for (new, table) in chunk.iter().zip(tables.into_iter().flatten()) {
+                table.prefetch_to_insert(new.hash);
+                new.entry.prefetch();
+            }
+            chunk.drain(..).for_each(|new| self.insert_new(new));
+        }
+    }
+
+    /// Stores one entry.
+    #[inline]
+    pub fn insert_new(&mut self, NewEntry { entry, hash, db, access }: NewEntry) {
+        let (selected, key) = (self.select(db), Key::hashed(entry.key(), hash));
+        let (expire, mut is_timed) = (entry.expire(), false);
+        if let Payload::Value(value) = entry.payload() {
+            self.note_features(&key, RdbFeatures::of(value));
+            is_timed = first_due(entry.payload()).is_some();
+        }
+        let (table, mut observers) = self.change(&key);
+        let unusual = match table.probe(hash, entry.key(), &mut observers) {
+            Probe::Vacant(vacant) if !is_timed => {
+                let mut found = vacant.insert(entry, &mut observers);
+                found.set_access(access as u16);
+                if let Some(at) = expire {
+                    found.set_flag(true);
+                    found.due(at.max(0) as u64);
+                }
+                None
+            }
+            _ => Some(entry),
+        };
+        if let Some(entry) = unusual {
+            let name = entry.key().to_vec();
+            let key = Key::hashed(&name, hash);
+            self.put(&key, Removed::new(entry));
+            self.set_access(&key, access);
+        }
+        self.select(selected);
+    }
+
+    /// How many keys a database has in these shards.
+    pub fn keys_in(&self, db: DbIndex) -> usize {
+        self.shards.iter().map(|(_, shard)| shard.db(db).len()).sum()
+    }
+
+    /// Sizes the tables of these shards for a database that will have `keys` keys in all shards together. In a cluster it does
+    /// nothing, because the slots of those keys are unknown.
+    pub fn reserve(&mut self, db: DbIndex, keys: usize) {
+        for (_, shard) in self.shards.iter_mut().filter(|_| !self.map.is_by_slot()) {
+            shard.parts(db, 0).0.reserve(keys / self.map.shards());
+        }
+    }
+
+    /// Frees the room that [`Space::reserve`] has made for keys that did not come.
+    pub fn trim(&mut self, db: DbIndex) {
+        for (_, shard) in self.shards.iter_mut().filter(|_| !self.map.is_by_slot()) {
+            shard.parts(db, 0).0.trim();
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Tests of `persistence::load`: a load that is divided between threads gives what one decoder gives.
+
+use rdb::{Checksum, Form, Version};
+use structures::random::Random;
+
+use crate::testing::{Node, Peer, START_MS};
+
+fn start(config: &str, shards: usize) -> (Node<'static>, Peer) {
+    let mut node = Node::with_threads(&format!("enable-debug-command yes\n{config}"), 1, shards);
+    let client = node.connect();
+    (node, client)
+}
+
+/// A file with random keys of all common types and encodings, and its digest.
+fn saved(random: &mut Random) -> (Vec<u8>, String) {
+    let (mut node, client) = start("hash-max-listpack-entries 2\nzset-max-listpack-entries 2", 8);
+    for _ in 0..900 {
+        let (key, n) = (random.below(40), random.below(1000));
+        let line = match random.below(12) {
+            0 => format!("SELECT {}", n % 3),
+            1 => format!("SET s{n} {}", "ab".repeat(n / 3 + 1)),
+            2 => format!("SET n{n} {} EX 100000", (n as i64 - 500).pow(1 + key as u32 % 5)),
+            3 | 4 => format!("HSET h{key} f{n} {n}"),
+            5 => format!("HSETEX timed{key} EX 100000 FIELDS 1 f{n} v"),
+            6 | 7 => format!("ZADD z{key} {n} m{n}"),
+            8 => format!("SADD t{key} {n}"),
+            9 => format!("SADD u{key} m{n}"),
+            10 => format!("RPUSH l{key} e{n}"),
+            _ => format!("XADD x{} * f {n}", key % 2),
+        };
+        assert!(!node.say(client, &line).starts_with('-'), "{line}");
+    }
+    let digest = node.say(client, "DEBUG DIGEST");
+    assert_eq!(node.say(client, "DEBUG RELOAD"), "+OK\r\n");
+    (node.disk.get("dump.rdb").expect("it was saved"), digest)
+}
+
+/// The digest, the reply, the key counts and the log after loading a file. `NOFLUSH` refuses duplicates, for which one decoder reads
+/// the whole file.
+fn loaded((node, client): &mut (Node<'static>, Peer), file: &[u8], option: &str) -> [String; 4] {
+    node.say(*client, "FLUSHALL");
+    node.disk.put("dump.rdb", file);
+    node.notes.log.lock().clear();
+    let reply = node.say(*client, format!("DEBUG RELOAD NOSAVE {option}").trim_end());
+    let log = node.notes.log.lock().join("\n");
+    [node.say(*client, "DEBUG DIGEST"), reply, node.say(*client, "INFO keyspace"), log]
+}
+
+#[test]
+fn random_data_load_alike_on_any_number_of_shards() {
+    let mut random = Random::new(1);
+    for (config, shards) in [("", 1), ("", 64), ("maxmemory-policy allkeys-lfu", 4)] {
+        let ((file, digest), mut server) = (saved(&mut random), start(config, shards));
+        let divided = loaded(&mut server, &file, "");
+        assert_eq!(divided[..2], [digest, "+OK\r\n".to_owned()]);
+        assert_eq!(divided, loaded(&mut server, &file, "NOFLUSH"));
+        assert_eq!(divided[..3], loaded(&mut server, &file, "NOFLUSH MERGE")[..3]);
+    }
+}
+
+#[test]
+fn a_damaged_file_gives_the_error_and_the_keys_of_one_decoder() {
+    let mut random = Random::new(2);
+    let ((file, _), mut server) = (saved(&mut random), start("", 8));
+    let mut errors = std::collections::BTreeSet::new();
+    for round in 0..250 {
+        let mut damaged = file.clone();
+        for _ in 0..=round % 4 {
+            damaged[random.below(file.len())] = [0, 0x80, 0xc3, 0xfe, random.draw() as u8][random.below(5)];
+        }
+        if round % 10 == 0 {
+            damaged.truncate(random.below(file.len()));
+        }
+        let serial = loaded(&mut server, &damaged, "NOFLUSH");
+        if !serial[3].to_lowercase().contains("duplicate key") {
+            assert_eq!(loaded(&mut server, &damaged, ""), serial, "round {round}");
+            errors.insert(serial[3].clone());
+        }
+    }
+    assert!(errors.len() > 150, "{}", errors.len());
+}
+
+/// A file that announces so many keys, and has these strings with their deadlines.
+fn strings(announced: u64, records: impl Iterator<Item = (String, String, Option<i64>)>) -> Vec<u8> {
+    let (form, mut file) = (Form { version: Version::COMMON, compress: false }, Vec::new());
+    form.header(&mut file);
+    form.aux(&mut file, b"repl-id", &[b'a'; 40]);
+    form.aux_int(&mut file, b"repl-offset", 0);
+    Form::select_db(&mut file, 0);
+    Form::resize_db(&mut file, announced, 0);
+    for (key, value, deadline) in records {
+        if let Some(deadline) = deadline {
+            file.push(0xfc);
+            file.extend(deadline.to_le_bytes());
+        }
+        file.push(0);
+        Form::plain(&mut file, key.as_bytes());
+        Form::plain(&mut file, value.as_bytes());
+    }
+    Form::eof(&mut file);
+    file.extend(Checksum::new(false).finish());
+    file
+}
+
+#[test]
+fn the_last_record_of_a_key_wins() {
+    let mut server = start("", 8);
+    let file =
+        strings(0, (0..500).map(|n| (format!("k{}", n % 2), format!("v{n}"), (n < 499).then_some(i64::MAX / 2))));
+    loaded(&mut server, &file, "");
+    let (node, client) = &mut server;
+    assert_eq!(node.say(*client, "MGET k0 k1"), "*2\r\n$4\r\nv498\r\n$4\r\nv499\r\n");
+    assert_eq!(node.say(*client, "TTL k1"), ":-1\r\n");
+}
+
+#[test]
+fn expired_keys_are_journaled_in_the_order_of_the_file() {
+    let (mut node, client) = start("lazyfree-lazy-expire no", 8);
+    let deadline = |n| Some(if n % 3 == 0 { START_MS - 1 } else { START_MS + 1000 });
+    node.disk.put("dump.rdb", &strings(300, (0..300).map(|n| (format!("k{n}"), "v".to_owned(), deadline(n)))));
+    crate::drive::assemble::recover(node.server, 1).expect("a good file");
+    assert_eq!(node.say(client, "DBSIZE"), ":200\r\n");
+    let mut expected = Vec::new();
+    (0..300).step_by(3).for_each(|n| resp::encode::command(&mut expected, &["DEL", &format!("k{n}")]));
+    let journal = node.server.journal.read(journal::ReplOffset(0), usize::MAX).expect("it is awake");
+    assert!(journal.pieces.concat().ends_with(&expected));
+}
+
+#[test]
+fn an_announced_number_of_keys_costs_no_memory() {
+    let memory = |announced| {
+        let mut server = start("loading-process-events-interval-bytes 1024", 2);
+        server.0.disk.put("dump.rdb", &strings(announced, (0..3000).map(|n| (format!("k{n}"), "v".to_owned(), None))));
+        crate::drive::assemble::recover(server.0.server, 1).expect("a good file");
+        server.0.server.engine.ledger.bytes(keyspace::Account::Keyspace)
+    };
+    let grown = memory(0);
+    for announced in [3000, 60_000, 1 << 40, u64::MAX] {
+        assert!(memory(announced).abs_diff(grown) < grown / 10, "{announced}");
+    }
+}
