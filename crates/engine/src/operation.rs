@@ -13,6 +13,7 @@
 mod blocked;
 mod footprint;
 mod messages;
+mod part;
 mod undo;
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use value::Value;
 
 use self::footprint::Footprint;
 pub use self::messages::Published;
+pub use self::part::{Part, RunningPart};
 
 /// What an operation gathers until it commits. An executor lends it to its operations, one after the other; between the commands of
 /// an EXEC it stays open.

@@ -31,8 +31,8 @@ use crate::{LinkStage, NEWER_DATA, Replication, Target};
 pub const PATIENCE_MS: u64 = 50;
 /// The longest time between acknowledgements, in ms.
 const ACK_MS: u64 = 1000;
-/// How many operations are parsed, and have their keys prefetched, before the first is applied.
-const BATCH: usize = 32;
+/// With this many bytes to apply at once, the replica counts as behind.
+const BEHIND_BYTES: usize = 128 * 1024;
 /// How much of the stream is buffered during a client pause. The primary keeps the rest.
 const MOST_HELD: usize = 64 << 20;
 /// The newest Valkey version whose data this server reads.
@@ -319,9 +319,12 @@ impl<'s, L: Local> Follower<'s, L> {
     /// Applies the complete operations that have arrived.
     fn apply_buffered(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         let session = self.session.as_mut().ok_or(LinkError::Lost)?;
-        let mut is_asked = false;
+        let (mut is_asked, is_behind) = (false, session.cutter.len() >= BEHIND_BYTES);
         loop {
-            let next = session.paused.take().map_or_else(|| session.cutter.next_batch(BATCH), |batch| Ok(Some(batch)));
+            let next = match session.paused.take() {
+                None => session.cutter.next_batch(self.local.batch_size(is_behind && !session.cutter.is_empty())),
+                paused => Ok(paused),
+            };
             let next = next.map_err(|e| LinkError::Protocol(String::from_utf8_lossy(e.text()).into_owned()))?;
             let Some(mut batch) = next else { break };
             let applied = self.local.apply(&mut batch);

@@ -126,6 +126,8 @@ counters! {
     repl_bytes_in,
     /// Bytes sent to replicas.
     repl_bytes_out,
+    /// Commands of our primary that were applied on several threads.
+    applied_in_parallel,
     /// Error replies.
     errors,
     /// Errors that nobody should get: of commands of a primary's stream, and of replicas.

@@ -1,6 +1,40 @@
 //! Work that one server divides between its threads.
 
-use e2e::{Server, dataset};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use e2e::workload::Workload;
+use e2e::{Reply, Server, dataset, wait};
+
+fn replica_of(primary: &Server, arguments: &[&str]) -> Server {
+    let port = primary.port().to_string();
+    let replica = Server::start(&[arguments, &["--replicaof", "127.0.0.1", &port]].concat());
+    replica.wait_for_info("master_link_status", "up");
+    replica
+}
+
+fn words(line: String) -> Vec<Vec<u8>> {
+    line.split(' ').map(Vec::from).collect()
+}
+
+/// Runs commands on the primary while the replica applies none. It has received them all when this returns.
+fn build_backlog(primary: &Server, replica: &Server, commands: &[Vec<Vec<u8>>]) {
+    replica.connect().expect("CLIENT PAUSE 600000 WRITE", "OK");
+    let mut client = primary.connect();
+    commands.chunks(1000).for_each(|chunk| drop(client.pipeline(chunk).expect("the primary answers")));
+    let number = |server: &Server, field| server.info(field).parse::<u64>().expect("a number");
+    let end = number(primary, "master_repl_offset");
+    wait::until("the replica has the stream", || number(replica, "slave_read_repl_offset") >= end);
+}
+
+/// Ends the pause, and checks that the replica catches up on several threads, if it may use several cores.
+fn catch_up(primary: &Server, replica: &Server) {
+    let end: u64 = primary.info("master_repl_offset").parse().expect("a number");
+    replica.connect().expect("CLIENT UNPAUSE", "OK");
+    wait::until("the replica catches up", || replica.info("slave_repl_offset").parse().is_ok_and(|at: u64| at >= end));
+    let has_cores = std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 1);
+    assert_eq!(replica.info("repl_parallel_commands") != "0", has_cores);
+    assert_eq!(primary.info("sync_full"), "1");
+}
 
 #[test]
 fn a_restart_and_a_full_sync_on_several_threads_give_the_same_data() {
@@ -13,10 +47,64 @@ fn a_restart_and_a_full_sync_on_several_threads_give_the_same_data() {
     primary.kill_and_restart();
     assert_eq!(dataset::digest(&primary), digest);
     for (threads, load) in [("1", "disabled"), ("4", "disabled"), ("4", "swapdb")] {
-        let port = primary.port().to_string();
-        let replica =
-            Server::start(&["--threads", threads, "--repl-diskless-load", load, "--replicaof", "127.0.0.1", &port]);
-        replica.wait_for_info("master_link_status", "up");
+        let replica = replica_of(&primary, &["--threads", threads, "--repl-diskless-load", load]);
         assert_eq!(dataset::digest(&replica), digest, "{threads} {load}");
     }
+}
+
+#[test]
+fn a_backlog_of_random_commands_reaches_the_replica_its_aof_and_its_own_replica() {
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    dataset::fill(&primary);
+    let replica = replica_of(&primary, &["--threads", "4", "--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
+    let second = replica_of(&replica, &["--threads", "1"]);
+    let mut workload = Workload::strict(7, |_| true).only(|form| {
+        !form.blocks() && !form.text.contains("BLOCK") && !["FLUSHALL", "FLUSHDB", "SWAPDB"].contains(&form.name())
+    });
+    // The workload has few keys, which commands with several keys join. Other keys give the threads enough to share.
+    let commands = (0..12_000).map(|n| match n % 3 {
+        0 => workload.any().words,
+        _ => words(format!("APPEND other:{} {n}", n % 500)),
+    });
+    build_backlog(&primary, &replica, &commands.collect::<Vec<_>>());
+    catch_up(&primary, &replica);
+    dataset::wait_until_equal(&primary, &replica);
+    dataset::wait_until_equal(&primary, &second);
+    replica.connect().expect("REPLICAOF NO ONE", "OK");
+    replica.connect().expect("DEBUG LOADAOF", "OK");
+    dataset::wait_until_equal(&primary, &replica);
+}
+
+#[test]
+fn readers_of_a_replica_that_catches_up_see_only_whole_transactions_in_order() {
+    const KEYS: i64 = 32;
+    const TRANSACTIONS: i64 = 15_000;
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    let replica = replica_of(&primary, &["--threads", "4"]);
+    let transaction = |n: i64| {
+        ["MULTI".into(), format!("INCR k{}", n % KEYS), "INCR total".into(), format!("SET x{n} 1"), "EXEC".into()]
+    };
+    build_backlog(&primary, &replica, &(0..TRANSACTIONS).flat_map(transaction).map(words).collect::<Vec<_>>());
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            let (mut reader, is_done) = (replica.connect(), &is_done);
+            scope.spawn(move || {
+                let mget = (0..KEYS).fold("MGET total".to_owned(), |line, key| format!("{line} k{key}"));
+                let number =
+                    |reply: &Reply| reply.bytes().map_or(0, |_| reply.text().parse::<i64>().expect("a number"));
+                let mut total = 0;
+                while total < TRANSACTIONS && !is_done.load(Ordering::Relaxed) {
+                    let values: Vec<_> = reader.run(&mget).items().iter().map(number).collect();
+                    assert!(values[0] >= total);
+                    total = values[0];
+                    assert_eq!(values[1..], (0..KEYS).map(|key| (total + KEYS - 1 - key) / KEYS).collect::<Vec<_>>());
+                }
+            });
+        }
+        let caught_up = scope.spawn(|| catch_up(&primary, &replica)).join();
+        is_done.store(true, Ordering::Relaxed);
+        assert!(caught_up.is_ok());
+    });
+    dataset::assert_equal(&primary, &replica);
 }

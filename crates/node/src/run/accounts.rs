@@ -25,7 +25,7 @@ use stats::commandlog;
 use stats::{Counters, add};
 
 /// After a command that ran for so long the next one reads the time.
-const LONG_NANOS: u64 = 1_000_000;
+pub(super) const LONG_NANOS: u64 = 1_000_000;
 
 /// What the commands of a turn come to. The turn's time is that from its first command to the end of the last, so that no
 /// clock is read for it.
@@ -60,6 +60,11 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
+    /// One call that has succeeded.
+    pub fn one(nanos: u64) -> Self {
+        Tally { calls: 1, nanos, failed: 0 }
+    }
+
     #[inline(always)]
     pub fn add_to(self, all: &Counters, id: RowId) {
         let Tally { calls, nanos, failed } = self;
@@ -270,6 +275,16 @@ impl Executor<'_> {
         }
         let args = args.to_owned_args();
         self.report(args.heap_bytes(), move |executor| count(executor.server, &args.as_args()));
+    }
+
+    /// Counts and logs a slow or large command that has run on another thread.
+    pub(super) fn account_notable(&mut self, client: &Client, id: RowId, args: &Args<'_>, nanos: u64, reply: usize) {
+        Tally::one(nanos).add_to(self.counters, id);
+        if nanos >= LONG_NANOS {
+            let event = if self.server.registry.row(id).has(Flags::FAST) { "fast-command" } else { "command" };
+            self.server.stats.latency.note(event, nanos, self.server.engine.now());
+        }
+        self.log_if_large(id, nanos, reply, client, args);
     }
 
     /// A client that waited for a key has its reply. How long that took was part of the operation that served it.

@@ -19,6 +19,7 @@
 //! | when it waits for a long script or for eviction | `conflicts.rs` |
 //! | what others get while an operation runs for long | `busy.rs` |
 //! | the commands that a control command carries, as one operation | `batch.rs` |
+//! | a primary's commands, divided between threads | `parallel.rs` |
 //! | a control command that runs in steps | `task.rs` |
 //! | SCAN and RANDOMKEY, which go from shard to shard | `scan.rs` |
 //!
@@ -67,6 +68,7 @@ pub mod limits;
 mod links;
 mod locks;
 mod lookup;
+pub mod parallel;
 mod pending;
 pub mod publication;
 mod reach;

@@ -139,6 +139,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("instantaneous_input_repl_kbps instantaneous_output_repl_kbps", "Current replication rates in kB/s."),
         ("sync_full", "Full syncs served to replicas."),
         ("sync_partial_ok sync_partial_err", "Partial resyncs accepted and denied."),
+        ("repl_parallel_commands", "Replica: commands from the primary that were applied on several threads, to catch up."),
         ("expired_keys", "Keys expired."),
         ("expired_fields expired_subkeys", "Hash fields expired."),
         ("expired_stale_perc", "Estimated percentage of keys with a TTL that have expired but are not yet deleted."),

@@ -25,6 +25,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("sync_full", totals.sync_full);
     page.field("sync_partial_ok", totals.sync_partial_ok);
     page.field("sync_partial_err", totals.sync_partial_err);
+    page.field("repl_parallel_commands", totals.applied_in_parallel);
     page.field("expired_keys", totals.expired);
     page.field("expired_fields", totals.expired_fields);
     // What Redis calls them.

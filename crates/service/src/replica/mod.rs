@@ -1,6 +1,6 @@
 //! The replica's side of the link: what [`replication::follower`] needs locks and commands for.
 //!
-//! One executor applies the stream in order, and sleeps when it has to wait for a lock.
+//! One executor applies the stream in order, and sleeps when it has to wait for a lock. It has other threads help with a backlog.
 //!
 //! Invariants
 //! 1. Nothing is applied or journaled unless, under its locks, the link's generation is still current.
@@ -9,6 +9,7 @@
 //!    old data (`Control::async_loading`).
 
 mod load;
+mod parallel;
 mod stream;
 mod verify;
 
@@ -65,6 +66,12 @@ pub struct Applier<'s> {
     incoming: Option<Incoming>,
     /// How many more operations are applied one by one.
     operations_alone: usize,
+    /// How many more operations are applied without other threads.
+    operations_serial: usize,
+    /// The last attempt to use them has succeeded.
+    has_divided: bool,
+    /// The least number of operations for which they are used.
+    grain: usize,
     /// Scratch space for prefetching.
     hashes: Vec<u64>,
     /// When the primary announced the current full sync, in monotonic ns.
@@ -89,6 +96,9 @@ impl<'s> Applier<'s> {
             has_greeted: false,
             incoming: None,
             operations_alone: 0,
+            operations_serial: 0,
+            has_divided: false,
+            grain: server.host.parallelism().grain,
             hashes: Vec::new(),
             sync_began: 0,
             complained: 0,
@@ -319,6 +329,10 @@ impl Local for Applier<'_> {
         self.end_incoming()
     }
 
+    fn batch_size(&mut self, is_behind: bool) -> usize {
+        if is_behind && self.may_divide() { parallel::BATCH } else { stream::RUN }
+    }
+
     fn apply(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         self.apply_batch(batch)
     }
@@ -361,7 +375,7 @@ mod tests {
     use super::*;
     use crate::testing::Node;
 
-    fn attached(node: &Node<'static>) -> Applier<'static> {
+    pub(super) fn attached(node: &Node<'static>) -> Applier<'static> {
         let mut applier = Applier::new(node.server, crate::commands::table(), 1);
         applier.attach(node.server.replication.generation(), ClientInfo::new(9, 1, -1, 0));
         applier

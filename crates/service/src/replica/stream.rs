@@ -31,6 +31,9 @@ use stats::add;
 
 use super::Applier;
 
+/// The most operations in a run.
+pub(super) const RUN: usize = 32;
+
 /// After a run could not be used, this many operations are applied alone.
 const UNITS_ALONE: usize = 256;
 
@@ -39,6 +42,10 @@ impl Applier<'_> {
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         let mut asks = false;
         while batch.size() > 0 {
+            if let Some(operations) = self.apply_in_parallel(batch)? {
+                batch.take(operations);
+                continue;
+            }
             let (resolved, operations) = match self.lock_run(batch) {
                 Some(run) => run,
                 None => (self.lock_first(batch)?, 1),
@@ -50,6 +57,7 @@ impl Applier<'_> {
                 operations == 1 && resolved.commands().any(|args| is(&args, 0, b"replconf") && is(&args, 1, b"getack"));
             drop(resolved);
             batch.take(operations);
+            self.operations_serial = self.operations_serial.saturating_sub(operations);
         }
         Ok(asks)
     }
@@ -60,8 +68,9 @@ impl Applier<'_> {
             self.operations_alone = self.operations_alone.saturating_sub(1);
             return None;
         }
-        let mut run = Resolved::with_capacity(Source::Primary, batch.operations().len());
-        let operations = batch.operations().take_while(|operation| run.join(self.server, operation.commands())).count();
+        let mut run = Resolved::with_capacity(Source::Primary, batch.operations().len().min(RUN));
+        let operations =
+            batch.operations().take(RUN).take_while(|operation| run.join(self.server, operation.commands())).count();
         if operations < 2 {
             return None;
         }
