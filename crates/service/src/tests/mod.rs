@@ -18,6 +18,7 @@ mod hot;
 mod import;
 mod keeping;
 mod limits;
+mod loading;
 mod locks;
 mod migrate;
 mod nodes_file;
