@@ -8,7 +8,7 @@ use crate::row::bits;
 
 bits! {
     /// See the head of this file.
-    Traits(u8) {
+    Traits(u16) {
         /// Carries out what has been queued, and is judged as all of that together.
         RUNS_QUEUE = 0, "";
         /// A client of RESP2 may say it while it is subscribed.
@@ -26,6 +26,8 @@ bits! {
         /// In a cluster it answers for all shards (`Env::gather`). With `Flags::ADMIN`, it is the command by which a node asks
         /// another for its part of such a command of the same group.
         GATHERS = 7, "";
+        /// Carries other commands, and is valid only on a link from another server. The ACL is checked for each of those instead.
+        WRAPS_COMMANDS = 8, "";
     }
 }
 

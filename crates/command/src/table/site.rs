@@ -3,6 +3,7 @@
 use crate::keyspec::{KeyFlags as K, KeySpec};
 use crate::row::arg::{integer, key, string};
 use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::traits::Traits;
 
 pub static ROWS: &[Row] = &[
     Row::new("site", Group::Server, "9.1.0", -2)
@@ -50,6 +51,7 @@ pub static ROWS: &[Row] = &[
         .summary("Apply another site's merges and messages as one atomic operation (internal)")
         .complexity("O(N), N = changed elements.")
         .flags(&[F::WRITE, F::ADMIN, F::NOSCRIPT, F::NO_MULTI])
+        .traits(Traits::WRAPS_COMMANDS)
         .categories(&[C::KEYSPACE])
         .args(&[integer("sequence"), integer("remaining"), string("part")]),
     Row::new("site|wait", Group::Server, "9.1.0", 3)

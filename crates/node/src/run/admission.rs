@@ -130,7 +130,7 @@ pub fn judge(
     }
     if !control.users.is_free(client.user)
         && let Err(denied) = control.users.check(client.user, &asked(control, client, id, row, args))
-        && !is_round_of_link(client, row)
+        && !(row.is(Traits::WRAPS_COMMANDS) && client.peer_link.is_some())
     {
         return Admission::Deny(denied);
     }
@@ -235,11 +235,6 @@ pub fn judge(
         }
         Verdict::Refuse(reason) => Refuse(error_for(reason)),
     }
-}
-
-/// `SITE ROUND` needs no permission of its own: each merge in it is checked. So the users of links keep working after an upgrade.
-fn is_round_of_link(client: &Client, row: &Row) -> bool {
-    client.peer_link.is_some() && row.fullname == "site|round"
 }
 
 #[inline(never)]
