@@ -86,7 +86,7 @@ impl Attempt {
         Attempt { place: Place { ticket, queue: None }, parked: 0, wait: None, heat: Heat::default() }
     }
 
-    /// Whether the owner's operations keep contending for the same shard ([`crate::hot`]).
+    /// Whether the owner's operations keep contending for the same few shards ([`crate::hot`]).
     #[inline]
     pub fn is_hot(&self) -> bool {
         self.heat.is_hot()

@@ -6,9 +6,9 @@
 //! pipelines, and read and write sockets in parallel.
 //!
 //! ```text
-//!   cold ── parks at a shard ─► its next 128 shards are sampled ─┬─ often the same one ─► hot, for 1,024 shards per park
-//!     ▲                                                          └─ spread out ─┐                  │
-//!     └─────────────────────────────────────────────────────────────────────────┴──────────────────┘
+//!   cold ── parks at a shard ─► its next 64 shards are sampled ─┬─ few different ones ─► hot, for 1,024 shards per park
+//!     ▲                                                         └─ spread out ─┐                  │
+//!     └────────────────────────────────────────────────────────────────────────┴──────────────────┘
 //! ```
 //!
 //! Invariants:
@@ -21,9 +21,10 @@ use crate::id::ShardId;
 use crate::shard::{Held, Shards, Turn};
 use crate::ticket::{Parking, Ticket};
 
-/// A sample has this many shards, of which a hot one makes up at least [`HOT_HITS`]. Evenly spread keys give one hit or none.
-const SAMPLE: u16 = 128;
-const HOT_HITS: u16 = 8;
+/// A sample has this many shards, of which at most [`FEW`] differ for a hot client. One that uses a hot key among many others gains
+/// more from running in parallel.
+const SAMPLE: u16 = 64;
+const FEW: u32 = 16;
 
 /// Each park keeps a hot client hot while it takes this many shards, up to [`MOST_CREDIT`].
 const CREDIT_PER_PARK: u16 = 1024;
@@ -32,17 +33,16 @@ const MOST_CREDIT: u16 = 16 * CREDIT_PER_PARK;
 /// The only slot of the lock.
 const ONLY: ShardId = ShardId(0);
 
-/// Whether one client keeps contending for the same shard.
+/// Whether one client keeps contending for the same few shards.
 #[derive(Default)]
 pub(crate) struct Heat {
     /// How many more shards the client takes before it is cold.
     credit: u16,
     /// The verdict of the latest sample.
     is_concentrated: bool,
-    /// The sample in progress: the shard where it began, how many shards are missing, and how many were that one.
-    shard: ShardId,
+    /// The sample in progress: how many shards are missing, and one bit for each that was used, modulo 64.
     missing: u16,
-    hits: u16,
+    seen: u64,
 }
 
 impl Heat {
@@ -52,10 +52,10 @@ impl Heat {
     }
 
     /// An operation has parked at a shard.
-    pub(crate) fn note_park(&mut self, shard: ShardId) {
+    pub(crate) fn note_park(&mut self) {
         self.credit = (self.credit + CREDIT_PER_PARK).min(MOST_CREDIT);
         if self.missing == 0 {
-            (self.shard, self.missing, self.hits) = (shard, SAMPLE, 0);
+            (self.missing, self.seen) = (SAMPLE, 0);
         }
     }
 
@@ -74,12 +74,12 @@ impl Heat {
         if self.missing == 0 {
             return;
         }
-        self.hits += u16::from(ids.contains(&self.shard));
+        self.seen |= ids.iter().fold(0, |seen, id| seen | 1 << (id.0 % 64));
         self.missing = self.missing.saturating_sub(used);
-        if self.hits >= HOT_HITS {
-            (self.is_concentrated, self.missing) = (true, 0);
-        } else if self.missing == 0 {
+        if self.seen.count_ones() > FEW {
             *self = Heat::default();
+        } else if self.missing == 0 {
+            self.is_concentrated = true;
         }
     }
 }

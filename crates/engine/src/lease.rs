@@ -203,7 +203,7 @@ impl<'e> Lease<'e> {
             Err(id) => {
                 self.release();
                 attempt.parked += 1;
-                attempt.heat.note_park(id);
+                attempt.heat.note_park();
                 attempt.move_to(Queue::Shard(self.engine.shards.clone(), id));
                 match self.engine.shards.park(id, self.ticket(attempt)) {
                     Parking::Parked => Taken::Parked,

@@ -19,7 +19,7 @@ use super::{Turn, Worker};
 const TURN_NANOS: u64 = 1_000_000;
 
 /// A thread waits for the lock for at most this long.
-const PATIENCE_MS: i64 = 20;
+const TIMEOUT_MS: i64 = 20;
 
 /// The hot clients of one thread that wait for the lock.
 pub(super) struct Hot<'s> {
@@ -51,7 +51,14 @@ impl<'s> Hot<'s> {
     }
 
     fn stall(&mut self, now: UnixMillis) {
-        self.due = UnixMillis(now.0 + PATIENCE_MS);
+        self.due = UnixMillis(now.0 + TIMEOUT_MS);
+    }
+
+    /// A client is no longer parked.
+    pub(super) fn forget(&mut self, id: u64) {
+        if self.parked.take_if(|parked| *parked == id).is_some() {
+            self.end_turn();
+        }
     }
 
     /// Releases the lock, unless a parked pipeline needs it. Clients that still wait ask again when the replies have been sent.
@@ -88,8 +95,8 @@ impl<'s> Worker<'s> {
 
     /// A parked client has been retried.
     pub(super) fn note_retry(&mut self, client: &Client) {
-        if self.hot.parked.take_if(|id| *id == client.id() && client.attempt.shard().is_none()).is_some() {
-            self.hot.end_turn();
+        if client.attempt.shard().is_none() {
+            self.hot.forget(client.id());
         }
     }
 

@@ -158,6 +158,7 @@ impl<'s> Worker<'s> {
             if worker.executor.scripts.beside == 0 {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
+            let has_new_input = client.input.len() > client.counted;
             worker.count_input(client);
             if client.owns_input && worker.executor.server.clients.memory.is_limited() {
                 client.note_input(client.input.len(), client.input.capacity());
@@ -166,8 +167,11 @@ impl<'s> Worker<'s> {
             if client.waits_long() {
                 let control = worker.executor.control();
                 limits::check_input(&mut worker.executor, &control, client);
-            } else {
+            } else if has_new_input {
                 worker.process_in_turn(client, turn);
+            } else {
+                // A partial request has had its turn. Waiting for another would keep the rest of it from being read.
+                worker.process(client, Some(turn));
             }
         });
     }
@@ -237,6 +241,7 @@ impl<'s> Worker<'s> {
     pub fn closed(&mut self, token: usize) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
             client.info.line.close();
+            self.hot.forget(client.id());
             self.held.forget(token, &client);
             self.tokens.remove(&client.id());
             client.note_input(0, 0);

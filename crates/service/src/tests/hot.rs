@@ -42,11 +42,11 @@ fn hold_hot_lock<'s>(node: &Node<'s>) -> HotPlace<'s> {
 fn hot_clients_wait_for_the_lock_in_order_and_others_do_not() {
     let mut node = Node::with_threads("", 2, 128);
     let (first, second, spread, calm) = (hot_client(&mut node), hot_client(&mut node), node.connect(), node.connect());
-    park_then(&mut node, spread, &String::from_iter((0..128).map(|n| format!("GET key:{n}\r\n"))));
+    park_then(&mut node, spread, &String::from_iter((0..128).map(|n| format!("GET k\r\nGET key:{n}\r\n"))));
     node.say(calm, &"GET k\r\n".repeat(128));
     let holder = hold_hot_lock(&node);
     assert_eq!([node.say(first, "INCR k\r\nINCR k"), node.say(second, "INCR k")], ["", ""]);
-    assert!(node.client(first).is_some_and(|client| !client.waits_long()), "a disconnect does not cancel its commands");
+    assert!(node.client(first).is_some_and(|client| !client.waits_long()));
     assert_eq!([node.say(spread, "INCR k"), node.say(calm, "INCR k")], [":1\r\n", ":2\r\n"]);
     drop(holder);
     node.settle();
@@ -65,6 +65,27 @@ fn a_parked_pipeline_keeps_further_hot_ones_out_of_the_queue_of_its_shard() {
     node.settle();
     node.run_timers(0);
     assert_eq!([node.heard(first), node.heard(second)], [":1\r\n", ":2\r\n"]);
+    drop(hold_hot_lock(&node));
+}
+
+#[test]
+fn the_rest_of_a_partial_request_is_read_while_the_lock_is_taken() {
+    let mut node = Node::with_threads("", 2, 128);
+    let client = hot_client(&mut node);
+    node.send(client, b"INCR k\r\n*2\r\n$4\r\nIN");
+    let _holder = hold_hot_lock(&node);
+    // The reactor shows a resumed client its old input before it reads more.
+    node.send(client, b"");
+    assert!(node.client(client).is_some_and(|client| client.is_ready()));
+}
+
+#[test]
+fn closing_a_parked_client_frees_the_hot_lock() {
+    let mut node = Node::with_threads("", 2, 128);
+    let client = hot_client(&mut node);
+    let _other = hold_shard(&node);
+    assert_eq!(node.say(client, "INCR k"), "");
+    node.close(client);
     drop(hold_hot_lock(&node));
 }
 
