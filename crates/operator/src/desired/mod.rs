@@ -118,7 +118,10 @@ impl<'a> Desired<'a> {
         };
         let trials = Trials::new(spec, &revisions, observed);
 
-        let sets = sizes(spec, observed);
+        let mut sets = sizes(spec, observed);
+        // A new shard would start with settings that have had no trial.
+        let exists = |group| observed.sets.contains_key(&group) || observed.live_claims().any(|it| it.group == group);
+        sets.retain(|group, _| trials.held.is_empty() || exists(*group));
         let hosts = |group| names.hosts(group, sets.get(&group).copied().unwrap_or(0));
         let pod = json!({
             "group": names.resource, "port": PORT, "user": SYSTEM_USER, "tls": spec.tls.is_some(),

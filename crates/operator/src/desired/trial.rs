@@ -27,9 +27,14 @@ impl Trials {
                 || pods.any(|pod| pod.has_started && pod.revision == revisions.trial(&observed.names, group))
         };
         let is_needed = spec.shard_size() == 1 && !spec.skip_trial;
-        let held: BTreeSet<Group> = observed.shards().filter(|group| is_needed && !has_passed(*group)).collect();
+        // The new settings may be the repair.
+        let is_broken = |group| observed.of(group).any(|member| member.pod.failure.is_some());
+        let held: BTreeSet<Group> =
+            observed.shards().filter(|group| is_needed && !has_passed(*group) && !is_broken(*group)).collect();
         let has_restarted = |name: &str| observed.member(name).is_some_and(|it| is_current(it) && it.pod.is_running);
         let have_restarted = observed.expected().all(|(group, name)| held.contains(&group) || has_restarted(&name));
-        Trials { current: held.first().copied().filter(|_| have_restarted), held }
+        // The trial pod names the server's volume, which Kubernetes would attach to its node once the server has left.
+        let is_running = |group: &Group| observed.of(*group).any(|it| it.pod.is_running && !it.pod.is_terminating);
+        Trials { current: held.first().copied().filter(|group| have_restarted && is_running(group)), held }
     }
 }

@@ -83,6 +83,8 @@ pub fn trial(desired: &Desired<'_>, names: &Names, group: Group, claim: Option<&
         },
         "spec": {
             "terminationGracePeriodSeconds": 1,
+            // It must not preempt the server.
+            "priorityClassName": null,
             "volumes": volumes,
             "initContainers": [{"name": "init", "command": ["rubellite", "--version"]}],
             "containers": [{"name": "server", "command": ["rubellite", "server", format!("{MOUNT}/trial.conf")]}],

@@ -88,6 +88,25 @@ fn a_single_server_is_restarted_only_after_a_trial() {
 }
 
 #[test]
+fn a_single_server_that_is_down_has_no_trial() {
+    let mut model = stored("standalone");
+    model.spec["resources"] = json!({"requests": {"cpu": 1}});
+    assert_eq!(blocked(&mut model), Cause::TrialFailed);
+    model.member("db-shard-0-0").pod.is_running = false;
+    assert_eq!(model.run().0, ["removing the trial pod"]);
+    (model.member("db-shard-0-0").pod.failure, model.room) = (Some("OOMKilled".into()), 1);
+    assert_eq!(completes(&mut model), ["restarting db-shard-0-0"]);
+}
+
+#[test]
+fn no_shard_is_added_during_a_trial() {
+    let mut model = Model::settled(json!({"topology": "cluster", "replicas": 0, "storage": {"size": "1Gi"}}));
+    (model.spec["resources"], model.spec["shards"]) = (json!({"requests": {"cpu": 1}}), json!(4));
+    assert_eq!(blocked(&mut model), Cause::TrialFailed);
+    assert_eq!(model.observed.sets.len(), 3);
+}
+
+#[test]
 fn each_shard_without_replicas_has_its_own_trial() {
     for room in [0, 2] {
         let mut model = stored("cluster");

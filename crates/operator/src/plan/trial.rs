@@ -20,7 +20,7 @@ pub fn wait(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     });
     Some(match failure {
         Some(cause) => Next::Blocked(Cause::TrialFailed.with(format!(
-            "{name} keeps its old settings, because a trial pod with the new ones does not start (skipTrial overrides this): {cause}"
+            "{name} is not restarted, because a trial pod with the new settings does not start (skipTrial overrides this): {cause}"
         ))),
         None => Next::Wait(format!("no trial pod has started with the new settings of {name}")),
     })
