@@ -32,7 +32,7 @@ pub const PATIENCE_MS: u64 = 50;
 /// The longest time between acknowledgements, in ms.
 const ACK_MS: u64 = 1000;
 /// With this many bytes to apply at once, the replica counts as behind.
-const BEHIND_BYTES: usize = 128 * 1024;
+const BEHIND_BYTES: usize = 64 * 1024;
 /// How much of the stream is buffered during a client pause. The primary keeps the rest.
 const MOST_HELD: usize = 64 << 20;
 /// The newest Valkey version whose data this server reads.

@@ -32,7 +32,7 @@ pub struct RunningPart<'p> {
 }
 
 impl Part {
-    /// Runs the commands of a part. No client may be blocked in `space`, and nobody may read `sink`.
+    /// Runs the commands of a part. No client may be blocked in `space`, and `sink` must have no reader.
     pub fn run(space: &mut Space<'_>, sink: &dyn Sink, seed: u64, commands: impl FnOnce(&mut RunningPart<'_>)) -> Part {
         debug_assert!(!sink.is_awake(), "the records of parts would be in no order");
         let (mut part, mut scratch, mut random) = (Part::default(), Scratch::default(), Random::new(seed));

@@ -1,15 +1,16 @@
 //! Runs many data commands of a primary as one atomic operation, on several threads.
 //!
 //! ```text
-//!   SET a │ INCR b │ RENAME c d │ SET e │ INCR d │ SET a      each key belongs to one list
+//!   SET a │ INCR b │ LMOVE c d │ SET e │ LPOP d │ SET a       each key belongs to one list
 //!
-//!   rest      RENAME c d, INCR d     first, on the calling thread, with all shards
+//!   rest      LMOVE c d, LPOP d      first, on the calling thread, with all shards
 //!   group 0   SET a, SET a        ─┐
 //!   group 1   INCR b, SET e       ─┴─ in parallel, each with its own shards
 //! ```
 //!
 //! A data command depends only on its keys, and each list keeps the order of its commands. So the result is that of running all
-//! in order. If any command fails, all lists are rolled back, because the others may have run commands that come after it.
+//! in order. If any command fails, all lists are rolled back, because the others may have run commands that come after it. So they
+//! are if one list is slow, because all shards are locked meanwhile.
 
 use command::binding::Class;
 use command::context::Handler;
@@ -33,6 +34,10 @@ use crate::server::Server;
 
 /// The keys of this many commands are prefetched together.
 const PREFETCHED: usize = 16;
+
+/// The time that one list may take. A command counts with at most the second figure, so a thread that loses its CPU once goes on.
+const LIST_NANOS: u64 = 50_000_000;
+const COMMAND_NANOS: u64 = 2_000_000;
 
 struct Command<'a> {
     id: RowId,
@@ -151,7 +156,7 @@ impl<'a> Plan<'a> {
         let (server, env) = (self.server, &*control.env_obeying);
         let (mut tallies, mut notable, mut has_failed) = (Vec::<(RowId, Tally)>::new(), Vec::new(), false);
         let part = Part::run(space, &server.quiet, seed, |part| {
-            let mut start = server.engine.clock().nanos();
+            let (mut start, mut spent) = (server.engine.clock().nanos(), 0);
             for chunk in list.chunks(PREFETCHED) {
                 self.prefetch(chunk, part.space());
                 for &position in chunk {
@@ -163,6 +168,11 @@ impl<'a> Plan<'a> {
                     };
                     let end = server.engine.clock().nanos();
                     let nanos = end.saturating_sub(std::mem::replace(&mut start, end));
+                    spent += nanos.min(COMMAND_NANOS);
+                    if spent > LIST_NANOS {
+                        has_failed = true;
+                        return;
+                    }
                     if nanos >= LONG_NANOS || commandlog::reaches_any(&control.config, nanos, reply, &args) {
                         notable.push((position, nanos, reply));
                         continue;
@@ -202,7 +212,7 @@ impl Division<'_> {
     }
 
     /// Starts an operation under those locks and runs the commands; [`Executor::commit`] ends it. Returns false, with no data
-    /// changed, if they must run one by one: one of them fails, a client is blocked, or a long script holds keys.
+    /// changed, if they must run one by one: one of them fails, they are slow, a client is blocked, or a long script holds keys.
     pub fn run(&self, executor: &mut Executor<'_>, client: &Client) -> bool {
         let (Division { plan, by_group, rest }, control) = (self, executor.control());
         let (control, host) = (&*control, &*plan.server.host);

@@ -44,7 +44,7 @@ impl Sizing {
         }
     }
 
-    /// The snapshot has ended. Frees the room of keys that had expired or did not exist.
+    /// The snapshot has ended or failed. Frees the room of keys that had expired or did not exist.
     pub fn finish(&mut self, space: &mut Space<'_>) {
         self.announced.clear();
         self.reserved.drain(..).for_each(|db| space.trim(db));

@@ -119,13 +119,13 @@ impl Loader {
     /// Loads the next bytes into `space`, which has every shard.
     pub fn feed(&mut self, server: &dyn Context, space: &mut Space<'_>, chunk: &[u8]) -> Result<(), SnapshotError> {
         self.decoder.feed(chunk);
-        self.step(server, space)
+        self.step(server, space).inspect_err(|_| self.sizing.finish(space))
     }
 
     /// There are no more bytes.
     pub fn finish(mut self, server: &dyn Context, space: &mut Space<'_>) -> Result<Summary, SnapshotError> {
         self.decoder.finish();
-        self.step(server, space)?;
+        self.step(server, space).inspect_err(|_| self.sizing.finish(space))?;
         self.resume_journal(server);
         Ok(self.summary)
     }

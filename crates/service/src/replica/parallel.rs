@@ -103,8 +103,13 @@ mod tests {
         lines
     }
 
-    /// Applies a stream in batches of this size. Returns all that clients can tell of it, and how many commands ran in parallel.
+    /// Applies a stream in batches of this size. Returns all that clients can observe, and how many commands ran in parallel.
     fn observed(config: &str, first: &str, stream: &[String], batch: usize) -> (Vec<String>, u64) {
+        observed_at(0, config, first, stream, batch)
+    }
+
+    /// The same if each command takes this many milliseconds.
+    fn observed_at(millis: i64, config: &str, first: &str, stream: &[String], batch: usize) -> (Vec<String>, u64) {
         let config = format!(
             "enable-debug-command yes\nnotify-keyspace-events KEAn\nhash-max-listpack-entries 2\n\
              zset-max-listpack-entries 2\ncommandlog-request-larger-than 48\n{config}"
@@ -120,12 +125,14 @@ mod tests {
         let (mut applier, mut cutter, mut bytes) = (attached(&node), Cutter::default(), Vec::new());
         stream.iter().for_each(|line| resp::encode::command(&mut bytes, &line.split(' ').collect::<Vec<_>>()));
         cutter.feed(&bytes);
+        node.looks_take(millis);
         let mut result = Ok(false);
         while result.is_ok()
             && let Some(mut batch) = cutter.next_batch(batch).expect("a good stream")
         {
             result = applier.apply(&mut batch);
         }
+        node.looks_take(0);
         applier.rest();
         node.settle();
         let (journal, totals) = (&node.server.journal, node.server.stats.totals());
@@ -145,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_divided_batch_cannot_be_told_from_operations_one_by_one() {
+    fn a_divided_batch_has_the_same_effects_as_operations_one_by_one() {
         let mut random = Random::new(1);
         for (first, is_divided) in [
             ("PING", true),
@@ -163,11 +170,20 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_batch_is_rolled_back_and_applied_one_by_one() {
+        let stream: Vec<_> = (0..400).map(|n| format!("INCR n{}", n % 50)).collect();
+        let [(fast, divided), (slow, none)] = [0, 2].map(|millis| observed_at(millis, "", "PING", &stream, 400));
+        assert_eq!((divided, none), (400, 0));
+        // Up to the digest; the statistics that follow include times.
+        assert_eq!(fast[..4], slow[..4]);
+    }
+
+    #[test]
     fn nothing_after_a_command_that_fails_is_applied_early() {
         let mut random = Random::new(2);
         for round in 0..12 {
             let mut stream = random_stream(&mut random);
-            let failing = ["SET s1 v NEWOPTION", "RENAME missing s2"][round % 2];
+            let failing = ["SET s1 v NEWOPTION", "LMOVE l1 l2 UP DOWN"][round % 2];
             stream.insert(random.below(stream.len()), failing.to_owned());
             let config = if round % 3 == 0 { "propagation-error-behavior ignore" } else { "" };
             let (divided, serial) = (observed(config, "PING", &stream, 64).0, observed(config, "PING", &stream, 1).0);
