@@ -37,6 +37,8 @@ def side_by_side(scenario: Callable[[Deployment], None], deployments: list[Deplo
         results = list(pool.map(passes, deployments))
     if not all(results):
         subprocess.run(["kubectl", *OPERATOR, "logs", "deployment/rubellite-operator", "--tail=30"])
+        # These show whether the fault is in the test cluster.
+        subprocess.run("kubectl get nodes; ip neighbour; tail -n 4 $KUBE_DIR/log/* | cut -c1-300", shell=True)
         raise SystemExit(f"FAILED {scenario.__name__}")
 
 
