@@ -18,8 +18,8 @@
 //! 3. Before authentication there is no looking ahead, because what a request may hold depends on the one before.
 //!
 //! Fetching needs the shards that hold the tables. The thread locks those of a group of keys for a glance, and goes without the hint
-//! for a shard that another thread has. A command that is not in a pipeline, or that has very many keys, fetches
-//! them under the locks that it takes anyway.
+//! for a shard that another thread has. With several shards, a command with many keys fetches them under the locks that it takes anyway:
+//! glances would lock each of its shards twice, and double its conflicts with other threads.
 
 use std::ops::Range;
 
@@ -45,11 +45,8 @@ pub const LONG: usize = 32 * 1024;
 /// So few keys stay in the cache by themselves.
 const CACHED_KEYS: usize = 1024;
 
-/// A command with fewer keys gains nothing from fetching them by itself.
+/// With several shards, a command with so many keys fetches them itself.
 const MANY_KEYS: usize = 4;
-
-/// A command with more arguments does so in a pipeline too.
-const MOST_ARGS_AHEAD: usize = 32;
 
 /// So many of its keys are fetched; more would leave the cache before they are used.
 const MOST_FETCHED: usize = 128;
@@ -207,8 +204,7 @@ impl Executor<'_> {
     /// Fetches the keys of a command that has many, once their shards are held.
     #[inline(always)]
     pub(super) fn fetch_many(&mut self, db: DbIndex, row: &Row, args: Args<'_>) {
-        let is_fetched = self.has_fetched && is_fetched_ahead(args);
-        if args.len() > MANY_KEYS && !is_fetched && row.only_key(args).is_none() {
+        if args.len() > MANY_KEYS && self.server.engine.map.shards() > 1 && row.only_key(args).is_none() {
             self.fetch_held(db, row, args);
         }
     }
@@ -224,7 +220,7 @@ impl Executor<'_> {
             let hash = map.key(args.at(at.index as usize)).hash;
             Some((lease.shard(map.of(hash))?.db(db), hash))
         });
-        fetch_places(&places.collect::<SmallVec<[_; MOST_ARGS_AHEAD]>>());
+        fetch_places(&places.collect::<SmallVec<[_; 32]>>());
     }
 
     /// Begins a run of commands: looks them up and fetches their keys, if there are several.
@@ -232,7 +228,6 @@ impl Executor<'_> {
         self.begin_run();
         let engine = &self.server.engine;
         let is_worth = ahead.requests.len() > 1 && self.is_worth_fetching(db);
-        self.has_fetched = is_worth;
         ahead.hashes.clear();
         for request in &mut ahead.requests {
             let Some(args) = request.args(input, ranges) else { continue };
@@ -318,18 +313,12 @@ fn fetch_places(places: &[(&Db, u64)]) {
     places.iter().for_each(|(keys, hash)| keys.fetch_value(*hash));
 }
 
-/// Whether the keys of a command in a pipeline are fetched together with those of the others.
-#[inline]
-fn is_fetched_ahead(args: Args<'_>) -> bool {
-    args.len() <= MOST_ARGS_AHEAD
-}
-
 /// Adds the hashes of a command's keys.
 fn add_keys(map: ShardMap, row: &Row, args: Args<'_>, hashes: &mut Vec<u64>) {
     if let Some(key) = row.only_key(args) {
         hashes.push(map.key(key).hash);
     } else if let Ok(keys) = &row.keys_of(&args)
-        && (keys.len() < MANY_KEYS || is_fetched_ahead(args))
+        && (keys.len() < MANY_KEYS || map.shards() == 1)
     {
         hashes.extend(keys.iter().map(|at| map.key(args.at(at.index as usize)).hash));
     }

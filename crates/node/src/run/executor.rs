@@ -60,8 +60,6 @@ pub struct Executor<'s> {
     /// Work for the end of the event loop iteration.
     pub pending: Pending,
     pub(super) turn: TurnAccount,
-    /// The keys of the requests that are about to run have been prefetched.
-    pub(super) has_fetched: bool,
     /// The eviction pool.
     pub(super) candidates: Candidates,
 }
@@ -167,7 +165,6 @@ impl<'s> Executor<'s> {
             scripts: ScriptState::default(),
             pending: Pending::new(own_attempt(OwnTask::Change, me), own_attempt(OwnTask::EndMigrations, me)),
             turn: TurnAccount::default(),
-            has_fetched: false,
             candidates: Candidates::default(),
         }
     }
