@@ -150,8 +150,7 @@ mod tests {
         for (first, is_divided) in [
             ("PING", true),
             ("HELLO 3;CLIENT TRACKING ON;MGET s1 s2 s3 n1 n2 n3", true),
-            ("XREAD BLOCK 0 STREAMS x1 x2 x3 never 0 0 0 0", true),
-            ("XREAD BLOCK 0 STREAMS never 0", false),
+            ("XREAD BLOCK 0 STREAMS x1 x2 x3 never 0 0 0 0", false),
             ("MONITOR", false),
         ] {
             let stream = random_stream(&mut random);

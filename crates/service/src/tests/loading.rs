@@ -129,7 +129,7 @@ fn expired_keys_are_journaled_in_the_order_of_the_file() {
 #[test]
 fn an_announced_number_of_keys_costs_no_memory() {
     let memory = |announced| {
-        let mut server = start("loading-process-events-interval-bytes 1024", 2);
+        let server = start("loading-process-events-interval-bytes 1024", 2);
         server.0.disk.put("dump.rdb", &strings(announced, (0..3000).map(|n| (format!("k{n}"), "v".to_owned(), None))));
         crate::drive::assemble::recover(server.0.server, 1).expect("a good file");
         server.0.server.engine.ledger.bytes(keyspace::Account::Keyspace)
