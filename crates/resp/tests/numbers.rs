@@ -30,7 +30,7 @@ fn headers_of_every_length() {
 
 proptest! {
     #[test]
-    fn integers_and_integral_doubles(n: i64, shift in 0..64) {
+    fn integers_and_integral_doubles(n: i64, shift in 0..64_u32) {
         check(n >> shift, |reply| reply.bulk_int(n >> shift));
         let exact = n >> shift.max(11);
         check(exact, |reply| reply.double(exact as f64));

@@ -180,8 +180,8 @@ impl<V> Entry<V> {
     /// Brings the start of the entry towards the cache.
     #[inline]
     pub fn prefetch(&self) {
-        crate::table::prefetch(self.raw.as_ptr());
-        crate::table::prefetch(self.raw.as_ptr().wrapping_add(32));
+        crate::prefetch::prefetch(self.raw.as_ptr());
+        crate::prefetch::prefetch(self.raw.as_ptr().wrapping_add(32));
     }
 
     /// Bytes of the allocation; what a `V` owns elsewhere is not included.

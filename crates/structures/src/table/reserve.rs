@@ -5,7 +5,8 @@
 
 use super::resize::{limit, low};
 use super::segment::{LARGEST, SIZES, Segment};
-use super::{Table, Tally, Thin, prefetch};
+use super::{Table, Tally, Thin};
+use crate::prefetch::prefetch;
 
 impl<E: Thin> Table<E> {
     /// Makes room for `entries` in all, if that is at least twice the present number and no snapshot walks the table. O(entries).
