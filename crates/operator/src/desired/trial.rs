@@ -28,7 +28,8 @@ impl Trials {
         };
         let is_needed = spec.shard_size() == 1 && !spec.skip_trial;
         // The new settings may be the repair.
-        let is_broken = |group| observed.of(group).any(|member| member.pod.failure.is_some());
+        let is_broken =
+            |group| observed.of(group).next().is_some() && observed.of(group).all(|it| it.pod.failure.is_some());
         let held: BTreeSet<Group> =
             observed.shards().filter(|group| is_needed && !has_passed(*group) && !is_broken(*group)).collect();
         let has_restarted = |name: &str| observed.member(name).is_some_and(|it| is_current(it) && it.pod.is_running);
