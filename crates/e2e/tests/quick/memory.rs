@@ -132,3 +132,29 @@ fn the_memory_of_a_burst_is_released() {
     (0..40_000).for_each(|_| drop(client.receive().expect("a confirmation")));
     is_released("SUBSCRIBE");
 }
+
+#[test]
+fn threads_that_evict_clients_at_once_close_no_more_than_needed() {
+    const SENT: usize = 1 << 20;
+    let server = Server::start(&["--threads", "4"]);
+    let mut admin = server.connect();
+    let sizes = |admin: &mut Connection, field: &str| -> Vec<usize> {
+        let list = admin.run("CLIENT LIST");
+        let list = list.text();
+        let values = list.split(' ').filter_map(|it| it.strip_prefix(field)?.parse().ok());
+        values.filter(|size| *size >= SENT).collect()
+    };
+    for _ in 0..10 {
+        admin.expect("CONFIG SET maxmemory-clients 0", "OK");
+        let mut clients = [(); 10].map(|()| server.connect());
+        let request = format!("*2\r\n${SENT}\r\n{}", "v".repeat(SENT));
+        clients.iter_mut().for_each(|client| client.send_bytes(request.as_bytes()).expect("it is sent"));
+        wait::until("the requests have arrived", || sizes(&mut admin, "qbuf=").len() == 10);
+        let largest = sizes(&mut admin, "tot-mem=").into_iter().max().expect("a client");
+        admin.expect(&format!("CONFIG SET maxmemory-clients {}", 5 * largest + SENT / 2), "OK");
+        wait::until("clients are evicted", || sizes(&mut admin, "qbuf=").len() < 10);
+        assert!(sizes(&mut admin, "qbuf=").len() >= 5);
+        drop(clients);
+        wait::until("the clients are gone", || sizes(&mut admin, "qbuf=").is_empty());
+    }
+}

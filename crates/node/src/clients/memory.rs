@@ -109,14 +109,9 @@ impl ClientMemory {
         ledger.resize(Account::Clients, std::mem::take(&mut client.weighed) as usize, 0);
     }
 
-    /// Evicts clients, the largest first, until the others are within the limit. `close` returns whether it has closed one.
-    /// Returns false if the limit is still exceeded.
-    pub(crate) fn make_room(
-        &self,
-        connected: &ClientRegistry,
-        now: i64,
-        mut close: impl FnMut(&ClientInfo) -> bool,
-    ) -> bool {
+    /// Evicts clients, the largest first, until the others are within the limit. Returns false if the limit is still exceeded.
+    /// Threads that do this at the same time choose the same clients, so a client that is closed already counts as evicted.
+    pub(crate) fn make_room(&self, connected: &ClientRegistry, now: i64, mut close: impl FnMut(&ClientInfo)) -> bool {
         let limit = self.limit.load(Ordering::Relaxed);
         if limit == 0 {
             return true;
@@ -128,14 +123,13 @@ impl ClientMemory {
             return true;
         }
         all.retain(|(_, info)| !info.is(Flag::NoEvict));
-        all.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        all.sort_by_key(|(bytes, info)| (std::cmp::Reverse(*bytes), info.id));
         for (bytes, info) in all {
             if info.leaving.compare_exchange(0, bytes as i64, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
                 self.leaving.fetch_add(bytes as i64, Ordering::Relaxed);
             }
-            if close(&info) {
-                total -= bytes;
-            }
+            close(&info);
+            total -= bytes;
             if total <= limit {
                 return true;
             }

@@ -71,12 +71,10 @@ impl Server {
     pub fn evict_clients(&self, by: &Counters) {
         let fits = self.clients.memory.make_room(&self.clients.connected, self.engine.now().0, |info| {
             let who = self.describe(info);
-            let is_closed = self.kill(info);
-            if is_closed {
+            if self.kill(info) {
                 self.host.log(LogLevel::Notice, &log_text::client::evicted(&who));
                 add(&by.evicted_clients, 1);
             }
-            is_closed
         });
         if !fits {
             self.complain(&self.clients.memory.complaint, log_text::client::NOBODY_TO_EVICT);
