@@ -199,7 +199,7 @@ impl<T> Shards<T> {
         Held { shards: self, guards: guards.collect() }
     }
 
-    /// Shows a shard for a moment if it is free and nobody waits for it.
+    /// Shows a shard for a moment if it is free and has no waiters.
     pub fn glance(&self, id: ShardId, f: impl FnOnce(&T)) {
         self.glance_all(&[id], |shown| shown[0].map_or((), f));
     }

@@ -514,7 +514,7 @@ fn the_end_of_a_worker_frees_its_places() {
 }
 
 /// Threads run their pipelines under the hot lock, among a thread that gives its place up and operations that need no such lock.
-/// Nobody here has a timer, so a lost turn is a deadlock.
+/// No thread has a timer, so a lost turn is a deadlock.
 #[test]
 fn every_thread_gets_the_hot_lock_alone() {
     let scenario = || {
