@@ -1,12 +1,11 @@
 //! Routine operations and failures on real deployments with several features on; see `docs/internals/operations-test.md`.
 //!
 //! Each module uses only those before it: `finding`, `connection`, `features`, `deployment`, `workload`, `checks`, `scene`, `steps`,
-//! `plan`, `expected`, `run`.
+//! `plan`, `run`.
 
 mod checks;
 mod connection;
 mod deployment;
-mod expected;
 mod features;
 mod finding;
 mod plan;

@@ -10,7 +10,6 @@ use super::checks::data::{self, Snapshot};
 use super::checks::resources::Usage;
 use super::checks::{archive, health, index, status};
 use super::deployment::Deployment;
-use super::expected;
 use super::features::Feature;
 use super::finding::{Check, Checked, eventually};
 use super::plan::{self, Plan};
@@ -22,10 +21,7 @@ use super::workload::ledger::Outcome;
 
 struct Run {
     scene: Scene,
-    /// The names of the phases that have begun.
-    phases: Vec<&'static str>,
-    expected: Vec<String>,
-    unexpected: Vec<String>,
+    failures: Vec<String>,
 }
 
 pub fn run(index: usize) {
@@ -53,14 +49,14 @@ pub fn run(index: usize) {
         findings: Vec::new(),
         restore_points: Vec::new(),
     };
-    let mut run = Run { scene, phases: Vec::new(), expected: Vec::new(), unexpected: Vec::new() };
+    let mut run = Run { scene, failures: Vec::new() };
     let end = if run.perform(&steps).is_some() { "completed" } else { "ended early" };
     run.scene.workload.stop();
 
-    // Written past the test runner's capture, so that a run that passes with expected failures shows them.
-    let summary = format!("{title}: {end} in {:.0?}; {}\n{}", start.elapsed(), run.requests(), run.expected.concat());
+    // Written past the test runner's capture, so that a run that passes shows its request counts too.
+    let summary = format!("{title}: {end} in {:.0?}; {}\n", start.elapsed(), run.requests());
     let _ = std::io::stderr().write_all(summary.as_bytes());
-    assert!(run.unexpected.is_empty(), "{title}\n{}repeat with: {repeat}", run.unexpected.concat());
+    assert!(run.failures.is_empty(), "{title}\n{}repeat with: {repeat}", run.failures.concat());
 }
 
 impl Run {
@@ -73,23 +69,19 @@ impl Run {
         self.phase("final-checks", |run| run.check_at_rest(&usage))
     }
 
-    /// Runs one phase, and sorts its findings into expected and unexpected ones.
+    /// Runs one phase, and records its findings.
     fn phase<T>(&mut self, name: &'static str, action: impl FnOnce(&mut Run) -> Checked<T>) -> Option<T> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
         println!("  {:02}:{:02}:{:02} UTC {name}", now / 3600 % 24, now / 60 % 60, now % 60);
-        self.phases.push(name);
         let result = action(self).map_err(|finding| {
             let detail = format!("{}{}", finding.detail, health::summary(&self.scene.nodes));
             self.scene.findings.push(finding.check.failed(detail));
         });
         for finding in self.scene.workload.take_findings().into_iter().chain(self.scene.findings.drain(..)) {
             println!("      {finding:?}");
-            let (list, line) = match expected::fault(&self.scene.nodes.setup, &self.phases, &finding) {
-                Some(fault) => (&mut self.expected, format!("  expected failure in {name}: {fault}\n")),
-                None => (&mut self.unexpected, format!("  {:?} failed in {name}: {}\n", finding.check, finding.detail)),
-            };
-            if !list.contains(&line) {
-                list.push(line);
+            let line = format!("  {:?} failed in {name}: {}\n", finding.check, finding.detail);
+            if !self.failures.contains(&line) {
+                self.failures.push(line);
             }
         }
         result.ok()
