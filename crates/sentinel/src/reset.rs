@@ -8,6 +8,7 @@ use crate::failover::Failover;
 use crate::instance::{Credentials, Group, GroupId, Identity, Instance, InstanceId, Kind, Ms, Role};
 use crate::machine::Sentinel;
 use crate::succession::Succession;
+use crate::witness::Part;
 use std::collections::BTreeMap;
 
 /// How many replicas a group may have.
@@ -196,14 +197,31 @@ impl Sentinel {
                     self.announce_switch(id, &promoted, out);
                     self.switch_address(id, promoted, out);
                 }
+                let successors = self.unannounced_successors(id);
                 self.reset_group(id, true, out);
                 self.group_mut(id).chain.clear();
                 let primary = self.group(id).primary;
                 self.notify(LogLevel::Warning, "+reset-master", primary, "", out);
+                for (addr, part) in successors {
+                    if let Some(replica) = self.add_replica(id, addr) {
+                        self.note_part(replica, part);
+                        self.notify(LogLevel::Notice, "+slave", replica, "", out);
+                    }
+                }
                 count += 1;
             }
         }
         count
+    }
+
+    /// Running replicas that have taken over under the durability roster, or are about to, as after an aborted failover. `RESET`
+    /// keeps them: the primary does not list them, and one of them may be the only complete copy.
+    fn unannounced_successors(&self, id: GroupId) -> Vec<(Addr, Part)> {
+        let replicas = self.group(id).replicas.values().map(|id| self.instance(*id));
+        replicas
+            .filter(|it| it.calls.part.leads() && self.is_identified(it.id) && !it.s_down && !it.foreign)
+            .map(|it| (it.addr.clone(), it.calls.part.clone()))
+            .collect()
     }
 
     /// A new `down-after` shortens a wait that is under way, which is measured against it; nothing has to be told.

@@ -333,6 +333,25 @@ fn a_durable_replica_at_the_primarys_address_keeps_its_witnesses() {
 }
 
 #[test]
+fn reset_keeps_a_running_replica_that_has_taken_over_under_the_roster() {
+    for (state, is_stopped, is_kept) in [("leading", false, true), ("leading", true, false), ("off", false, false)] {
+        let mut it = with_data(&patient(), 22);
+        it.server(2).primary = None;
+        it.server(2).extra_info =
+            format!("durability_state:{state}\r\ndurability_version:1\r\ndurability_member:1\r\n");
+        let role = |it: &mut Universe| it.replica_field(0, "mymaster", "10.0.0.2:6379", "role-reported");
+        it.run_until(12_000, |it| role(it).as_deref() == Some("master"));
+        if is_stopped {
+            it.kill(2);
+            it.run(100);
+        }
+        it.sentinel(0, "RESET mymaster");
+        it.run(1_000);
+        assert_eq!(role(&mut it).is_some(), is_kept, "{state}, stopped: {is_stopped}\n{}", it.story());
+    }
+}
+
+#[test]
 fn a_replica_that_refuses_another_server_proves_nothing_about_the_primary() {
     let mut it = Universe::new(3, FILE, 21).with_servers(2);
     it.server(1).keys = 100;
