@@ -9,6 +9,7 @@ run(async ({ page, servers, ports, click, sees, view, start, type }) => {
   const cluster = new Redis.Cluster([{ host: '127.0.0.1', port: Number(ports[0]) }])
   await Promise.all(Array.from({ length: 300 }, (_, id) => cluster.set(`item:${id}`, id))).finally(() => cluster.disconnect())
   await first.client('SETNAME', MARKUP)
+  await Promise.all(servers.map(server => server.config('SET', 'maxmemory', '999mb')))
   await start()
   await sees('#summary', '3 primaries, 3 replicas')
 

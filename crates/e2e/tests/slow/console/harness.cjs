@@ -30,11 +30,12 @@ async function eventually(read, expected, patience = PATIENCE) {
   }
 }
 
-/** Saves the page at both widths and in both themes, and checks that it never scrolls sideways. */
+/** Saves the page at both widths and in both themes, and checks that it never scrolls sideways and that no card overflows. */
 async function screenshots(page, name) {
   for (const [label, viewport] of Object.entries({ narrow: { width: 390, height: 844 }, wide: WIDE })) {
     await page.setViewportSize(viewport)
     await eventually(() => page.evaluate(() => document.documentElement.scrollWidth), viewport.width)
+    await eventually(() => page.locator('.shard').evaluateAll(cards => cards.filter(card => card.scrollWidth > card.clientWidth).length), 0)
     for (const colorScheme of ['dark', 'light']) {
       await page.emulateMedia({ colorScheme })
       const fullPage = await page.locator('dialog, #value.open:visible').count() === 0
