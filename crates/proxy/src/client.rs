@@ -264,7 +264,7 @@ impl Client {
         (self.is_dedicated, self.is_exclusive) = (true, true);
     }
 
-    /// Notes that its requests wait for a failover, until its queue is empty.
+    /// Notes that its requests wait for a failover, until those that have started are answered.
     pub fn hold(&mut self) {
         if self.outage == Outage::None {
             (self.outage, self.is_exclusive) = (Outage::Held, true);

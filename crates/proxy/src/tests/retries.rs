@@ -300,6 +300,34 @@ fn a_held_write_is_taken_off_a_link_that_is_still_connecting() {
 }
 
 #[test]
+fn a_write_that_waited_for_the_access_check_stays_held_until_it_is_answered() {
+    for leaves in [true, false] {
+        let mut rig = Rig::cluster(&[]);
+        rig.change_topology(|topology| topology.is_held = true);
+        let client = rig.connect();
+        rig.send(client, &["INCR a", "INCR a"]);
+        rig.pass(500);
+        // Server 1 answers the access check, and the link to server 3 is still connecting.
+        rig.slow = vec![3];
+        rig.change_topology(|topology| topology.is_held = false);
+        let link = rig.expect(3, &["PING", "CLUSTER MYID"]);
+        if leaves {
+            rig.close(client);
+        }
+        rig.answer(link, "+PONG|$3|id3");
+        if leaves {
+            rig.expect(3, &[]);
+        } else {
+            rig.serve(3, &["INCR a"], ":1");
+            // The hold is over, so the next write survives its client.
+            rig.close(client);
+            rig.serve(3, &["INCR a"], "-MOVED 15495 host:2");
+            rig.expect(2, &["INCR a"]);
+        }
+    }
+}
+
+#[test]
 fn writes_behind_a_hung_request_are_dropped_if_their_client_has_left() {
     for first in ["GET a", "INCR a"] {
         let mut rig = Rig::cluster(&[]);

@@ -32,6 +32,8 @@ pub struct Connection {
     pub has_left: bool,
     pub input: Input,
     pub task: Option<Task>,
+    /// The next request has waited for a preliminary task, such as the access check, and has not started yet.
+    is_deferred: bool,
     pub restore_at: u64,
     pub is_scheduled: bool,
     pub is_corked: bool,
@@ -58,6 +60,7 @@ impl Connection {
             has_left: false,
             input: Input::default(),
             task: None,
+            is_deferred: false,
             restore_at: 0,
             is_scheduled: false,
             is_corked: false,
@@ -147,7 +150,8 @@ impl Connection {
         let client = &mut self.client;
         if client.outage == Outage::Held {
             if !self.has_left {
-                if client.queue.is_empty() {
+                // The queue is also empty before each step of a task, and between a preliminary task and its request.
+                if client.queue.is_empty() && self.task.is_none() && !self.is_deferred {
                     client.outage = Outage::None;
                 }
                 return true;
@@ -224,9 +228,11 @@ impl Connection {
         let mut requests = 0;
         let mut has_changed = false;
         while self.task.is_none() && !client.is_closing && input.has_more() && client.has_room() {
-            client.is_exclusive = false;
+            // A hold ends at an empty queue, so a held client must not keep its queue filled.
+            client.is_exclusive = client.outage == Outage::Held;
             if client.access == Access::Unchecked {
                 self.task = Some(Task::new(|router, client, _| session::check_access(router, client)));
+                self.is_deferred = true;
                 break;
             }
             if !input.has_request() {
@@ -252,7 +258,9 @@ impl Connection {
                 }
             }
             let Some(args) = input.args() else { break };
-            match commands::dispatch(router, client, args) {
+            let flow = commands::dispatch(router, client, args);
+            self.is_deferred = matches!(flow, Flow::After(_));
+            match flow {
                 Flow::Done => input.consume(),
                 Flow::Wait => break,
                 Flow::Run(task) => {
