@@ -61,9 +61,13 @@ fn recovers(model: &mut Model) -> Verdict {
         return all.clone().try_for_each(|n| model.read(n));
     };
     all.clone().try_for_each(|n| model.follow(n, primary))?;
+    let rank = |model: &Model| model.servers[primary].member.roster().map(|it| (it.generation, it.version));
+    let before = rank(model);
     model.promote(primary, false)?;
     model.run(6 * TIMEOUT)?;
-    if !model.servers[primary].member.is_member() {
+    let member = &model.servers[primary].member;
+    let names_another = rank(model) > before && member.roster().is_some_and(|it| it.primary != member.stored().copy);
+    if !member.is_member() || names_another {
         // Its attempt has completed a version that an earlier proposer had left unfinished.
         return recovers(model);
     }
