@@ -58,7 +58,7 @@ pub struct Model {
     packets: Vec<Packet>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
-    /// Writes whose reply has left.
+    /// Writes whose reply has left, in the order of the stream.
     pub acknowledged: Vec<u64>,
     numbers: u64,
     decided: BTreeMap<(u64, u64), Roster>,
@@ -174,8 +174,10 @@ impl Model {
         }
         server.member.take_log();
         let committed = server.member.committed();
-        self.acknowledged
-            .extend(server.held.extract_if(.., |(_, offset)| *offset <= committed).map(|(write, _)| write));
+        for (write, _) in server.held.extract_if(.., |(_, offset)| *offset <= committed) {
+            // A replaced primary can reply after its successor has.
+            self.acknowledged.insert(self.acknowledged.partition_point(|earlier| *earlier < write), write);
+        }
         if server.member.wants_heartbeat() {
             self.numbers += 1;
             let roster =
@@ -193,7 +195,6 @@ impl Model {
     fn missing(&self, stream: &[Entry]) -> Option<u64> {
         let mut writes =
             stream.iter().filter_map(|entry| if let Entry::Write(write) = entry { Some(*write) } else { None });
-        // Replies leave in the order of the stream.
         self.acknowledged.iter().copied().find(|write| !writes.any(|other| other == *write))
     }
 
