@@ -114,6 +114,20 @@ fn two_rolled_back_copies_do_not_verify_each_other() {
 }
 
 #[test]
+fn a_replica_whose_former_id_is_a_member_does_not_sync_from_a_rolled_back_replica() -> Verdict {
+    let mut model = settled(3, 3, 1)?;
+    let images = [0, 2].map(|n| (n, model.image(n)));
+    assert!(commits(&mut model, 0, 200)?);
+    // As after a full sync, it is complete under a new copy ID.
+    model.call(1, |member, at| member.discard_copy(at.now))?;
+    model.follow(1, 2)?;
+    images.into_iter().try_for_each(|(n, image)| model.start_from(n, image))?;
+    model.run(TIMEOUT)?;
+    model.follow(1, 0)?;
+    replica_returns(&mut model, Reason::Behind)
+}
+
+#[test]
 fn a_replaced_primary_does_not_verify_a_rolled_back_replica() {
     depends_on(Rule::Confirm, || {
         let (mut model, image) = with_image(3, 2)?;

@@ -4,7 +4,8 @@
 //! |---|---|---|
 //! | leads under the newest roster known | follows | follows |
 //! | is a primary of the group that does not | refuses | refuses |
-//! | is a replica, or not in the mode | refuses | follows, as a newcomer |
+//! | is a replica in the group | refuses | refuses while its former copy ID is a member, then follows as a newcomer |
+//! | is not in the mode | refuses | follows, as a newcomer |
 //! | leads another group | follows if it was sent there, as a newcomer | follows, as a newcomer |
 
 use std::fmt;
@@ -121,6 +122,9 @@ impl Member {
             (Some(_), Some(_)) if hands_over && role == Some(Role::Replica) => return Ok(Upstream::Leader),
             (Some(_), Some(_)) if role != Some(Role::Replica) => return Err(Refusal::NotLeader),
             _ if self.is_member() => return Err(Refusal::NotLeader),
+            (Some(own), Some(_)) if self.stored.marks.former.is_some_and(|former| own.members.contains(&former)) => {
+                return Err(Refusal::NotLeader);
+            }
             (Some(_), None) if self.link.is_ordered => {
                 self.leave(at.now);
                 Upstream::Unverified
