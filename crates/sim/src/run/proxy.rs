@@ -18,9 +18,9 @@ impl World<'_> {
         };
         let is_kept = |number: &usize| self.keep.as_ref().is_none_or(|keep| keep.contains(number));
         let is_strict = (0..self.faults.len()).filter(is_kept).all(|number| self.faults[number].name == Name::Failover);
-        // Sentinels give the proxy 200 ms to stop writing, which one retransmission uses up. They then disconnect it, and the
-        // outcome of a write that is still in flight cannot be known.
-        if is_strict && self.cluster.is_none() {
+        // A retransmission takes 200 ms, and can make an error the only true reply. Sentinels disconnect a write that is still in
+        // flight by then. A cluster node can refuse a write, become the primary again, and run the next one of the pipeline.
+        if is_strict {
             self.u.net.loss = 0;
         }
         let clients = (0..self.scenario.proxy_clients)
