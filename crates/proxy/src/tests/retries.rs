@@ -328,6 +328,21 @@ fn a_write_that_waited_for_the_access_check_stays_held_until_it_is_answered() {
 }
 
 #[test]
+fn a_blank_line_during_a_failover_does_not_keep_its_client_held() {
+    let mut rig = Rig::cluster(&[("protected-mode", "no")]);
+    rig.change_topology(|topology| topology.is_held = true);
+    // The first access check of a local client would not wait.
+    let client = rig.accept(Default::default());
+    rig.feed(client, b"\r\n");
+    rig.pass(500);
+    rig.change_topology(|topology| topology.is_held = false);
+    rig.send(client, &["INCR a"]);
+    rig.close(client);
+    rig.serve(3, &["INCR a"], "-MOVED 15495 host:2");
+    rig.expect(2, &["INCR a"]);
+}
+
+#[test]
 fn writes_behind_a_hung_request_are_dropped_if_their_client_has_left() {
     for first in ["GET a", "INCR a"] {
         let mut rig = Rig::cluster(&[]);

@@ -123,10 +123,14 @@ impl Rig {
     }
 
     pub fn connect(&mut self) -> usize {
+        self.accept(Peer { is_local: true, ..Peer::default() })
+    }
+
+    pub fn accept(&mut self, peer: Peer) -> usize {
         self.last_token += 1;
         let token = self.last_token;
         self.sockets.insert(token, Socket::default());
-        self.worker.accepted(token, Peer { is_local: true, ..Peer::default() });
+        self.worker.accepted(token, peer);
         token
     }
 
@@ -145,7 +149,7 @@ impl Rig {
         self.turn();
     }
 
-    fn feed(&mut self, token: usize, bytes: &[u8]) {
+    pub fn feed(&mut self, token: usize, bytes: &[u8]) {
         self.worker.input(token).extend_from_slice(bytes);
         self.worker.received(token);
     }

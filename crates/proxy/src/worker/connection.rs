@@ -244,7 +244,11 @@ impl Connection {
                 };
                 match input.parse(&limits) {
                     Ok(true) => requests += 1,
-                    Ok(false) => break,
+                    Ok(false) => {
+                        // The input may have been only empty requests.
+                        has_changed |= input.len() == 0 && std::mem::take(&mut self.is_deferred);
+                        break;
+                    }
                     Err(error) => {
                         client.is_silent = false;
                         client.answer_error(&error);
