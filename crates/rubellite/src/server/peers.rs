@@ -3,10 +3,11 @@
 
 use std::io;
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use client::{Client, Options};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use platform::sockets::{Peer, PeerReply, PeerRequest};
 use resp::value::Value;
 use runtime::dial::Dial;
@@ -17,15 +18,27 @@ use super::tls::keys;
 /// The most requests in flight, and the most idle connections.
 const MAX_CONNECTIONS: usize = 128;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A connection that has been idle for longer is not used again, because a firewall may have dropped it.
+/// A connection that has been idle for longer is closed, because a firewall may have dropped it.
 const MAX_IDLE: Duration = Duration::from_secs(30);
 
-/// Idle connections, the oldest first.
-type Idle = Mutex<Vec<(Peer, Client, Instant)>>;
+#[derive(Default)]
+struct Idle {
+    /// With the time at which each expires, the oldest first.
+    connections: Vec<(Peer, Client, Instant)>,
+    /// A thread is running that closes them when they expire.
+    has_reaper: bool,
+}
+
+impl Idle {
+    fn close_expired(&mut self) {
+        let now = Instant::now();
+        self.connections.retain(|(.., expiry)| now < *expiry);
+    }
+}
 
 pub struct Peers {
     threads: Pool,
-    idle: Arc<Idle>,
+    idle: Arc<Mutex<Idle>>,
 }
 
 impl Peers {
@@ -42,7 +55,7 @@ impl Peers {
     }
 }
 
-fn send(idle: &Idle, request: PeerRequest) -> PeerReply {
+fn send(idle: &Arc<Mutex<Idle>>, request: PeerRequest) -> PeerReply {
     let mut reused = take(idle, &request.peer);
     loop {
         let is_reused = reused.is_some();
@@ -53,22 +66,39 @@ fn send(idle: &Idle, request: PeerRequest) -> PeerReply {
             Err(error) if is_reused && error.kind() != io::ErrorKind::TimedOut => {}
             Err(error) => return Err(error),
             Ok(reply) => {
-                let mut idle = idle.lock();
-                if idle.len() == MAX_CONNECTIONS {
-                    idle.remove(0);
-                }
-                idle.push((request.peer, client, Instant::now()));
+                keep(idle, request.peer, client, MAX_IDLE);
                 return Ok(reply);
             }
         }
     }
 }
 
-fn take(idle: &Idle, peer: &Peer) -> Option<Client> {
+fn take(idle: &Mutex<Idle>, peer: &Peer) -> Option<Client> {
     let mut idle = idle.lock();
-    idle.retain(|(.., since)| since.elapsed() < MAX_IDLE);
-    let at = idle.iter().rposition(|(to, ..)| to == peer)?;
-    Some(idle.remove(at).1)
+    idle.close_expired();
+    let at = idle.connections.iter().rposition(|(to, ..)| to == peer)?;
+    Some(idle.connections.remove(at).1)
+}
+
+fn keep(shared: &Arc<Mutex<Idle>>, peer: Peer, client: Client, span: Duration) {
+    let mut idle = shared.lock();
+    if idle.connections.len() == MAX_CONNECTIONS {
+        idle.connections.remove(0);
+    }
+    idle.connections.push((peer, client, Instant::now() + span));
+    if !idle.has_reaper {
+        let shared = shared.clone();
+        idle.has_reaper = thread::Builder::new().name("fanout-idle".to_owned()).spawn(move || reap(&shared)).is_ok();
+    }
+}
+
+fn reap(idle: &Mutex<Idle>) {
+    let mut idle = idle.lock();
+    while let Some(&(.., expiry)) = idle.connections.first() {
+        MutexGuard::unlocked(&mut idle, || thread::sleep(expiry.saturating_duration_since(Instant::now())));
+        idle.close_expired();
+    }
+    idle.has_reaper = false;
 }
 
 fn connect(peer: &Peer) -> io::Result<Client> {
@@ -89,4 +119,26 @@ fn exchange(client: &mut Client, command: &[u8]) -> PeerReply {
         client::Error::TimedOut => io::ErrorKind::TimedOut.into(),
         error => io::Error::other(error.to_string()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn an_idle_connection_is_closed_without_another_request() {
+        let (listener, idle) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::default());
+        let port = listener.local_addr().unwrap().port();
+        for _ in 0..2 {
+            let peer = Peer { host: "127.0.0.1".to_owned(), port, source: None, auth: Vec::new() };
+            let client = connect(&peer).unwrap();
+            keep(&idle, peer, client, Duration::from_millis(1));
+            let (mut accepted, _) = listener.accept().unwrap();
+            accepted.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+            assert_eq!(accepted.read(&mut [0]).unwrap(), 0);
+        }
+    }
 }
