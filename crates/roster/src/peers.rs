@@ -218,8 +218,13 @@ impl Peers {
         // The order differs from shard to shard, which spreads the work.
         spares.sort_by_cached_key(|seat| crc64(0, seat.name.as_bytes()).wrapping_mul(roster.group.0 | 1));
         // A new Sentinel probably replaces one that has disconnected. Beside it, it would only raise the majority.
-        let is_disconnected = |seat: &mut Seat| self.peers.get(&seat.name).is_some_and(|peer| peer.is_disconnected);
-        candidates.extract_if(.., is_disconnected).take(spares.len()).for_each(drop);
+        let is_disconnected = |seat: &Seat| self.peers.get(&seat.name).is_some_and(|peer| peer.is_disconnected);
+        if candidates.iter().filter(|seat| is_disconnected(seat)).count() > spares.len() {
+            // SENTINEL RESET disconnects too. Which of them is gone shows when the others return or time out.
+            spares.clear();
+        } else {
+            candidates.retain(|seat| !is_disconnected(seat));
+        }
         candidates.append(&mut spares);
         let mut seats = self.place(&candidates);
         for seat in gone {

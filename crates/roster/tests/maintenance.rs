@@ -168,6 +168,12 @@ fn a_new_sentinel_takes_the_seat_of_one_that_has_disconnected() {
         member.status(0).witnesses.into_iter().map(|(seat, _)| seat.name).collect()
     };
     assert_eq!(seats_after_calls(&mut member, ["a", "b", "c"]), "abc");
+    // "b" is only reset, and a short-lived "x" must not take its seat.
+    ["b", "c"].into_iter().for_each(|name| member.sentinel_disconnected(name));
+    seats_after_calls(&mut member, ["a", "x", "x"]);
+    member.sentinel_disconnected("x");
+    assert_eq!(seats_after_calls(&mut member, ["a", "b", "b"]), "abc");
+    assert_eq!(seats_after_calls(&mut member, ["a", "b", "c"]), "abc");
     member.sentinel_disconnected("a");
     assert_eq!(seats_after_calls(&mut member, ["b", "c", "d"]), "bcd");
     assert_eq!(seats_after_calls(&mut member, ["c", "d", "e"]), "bcde");
