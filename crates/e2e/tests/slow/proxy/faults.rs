@@ -131,6 +131,8 @@ fn survive(proxy: &Server, faults: usize, loses_writes: bool, mut fault: impl Fn
 fn kill_primary(cluster: &mut Cluster, key: &str) {
     let primary = owner(cluster, key);
     let replica = cluster.replica_of(&cluster.nodes[primary]);
+    // A replica that has just migrated to this primary cannot be elected before its first sync.
+    cluster.nodes[replica].wait_for_info("master_link_status", "up");
     cluster.nodes[primary].kill();
     cluster.nodes[replica].wait_for_info("role", "master");
     cluster.nodes[primary].boot();
