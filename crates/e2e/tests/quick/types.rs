@@ -1,6 +1,6 @@
 //! What every data type with a descriptor must pass. The commands come from its `Sample`, so a new type needs no line here.
 
-use std::io::Read;
+use std::io::{BufRead, Read};
 
 use command::family;
 use e2e::{Connection, Output, Program, Reply, Server, dataset, wait, words};
@@ -217,7 +217,7 @@ fn a_replica_without_the_type_gets_no_full_sync() {
         for other in types.iter().filter(|other| other.capability != of.capability) {
             replica.expect(&format!("REPLCONF capa {}", other.capability), "OK");
         }
-        assert!(replica.call(&["PSYNC", "?", "-1"]).is_err(), "{}", of.name);
+        assert_eq!(psync(&mut replica, "?", "-1"), None, "{}", of.name);
         server.wait_for_log(&format!("does not announce support for {}", of.plural));
     }
 }
@@ -238,8 +238,16 @@ fn position(server: &Server) -> [String; 2] {
 fn resume(server: &Server, program: &str, [id, offset]: &[String; 2]) -> Option<(Connection, String)> {
     let mut replica = server.connect();
     replica.expect(&format!("REPLCONF listening-port 1 capa eof {program}"), "OK");
-    let reply = replica.call(&["PSYNC", id, offset]).ok()?;
-    Some((replica, reply.text()))
+    psync(&mut replica, id, offset).map(|reply| (replica, reply))
+}
+
+/// The reply to `PSYNC`, or `None` if the primary closes the connection. Keepalive newlines can precede either.
+fn psync(replica: &mut Connection, id: &str, offset: &str) -> Option<String> {
+    replica.send(&["PSYNC", id, offset]).unwrap();
+    while *replica.reader().fill_buf().unwrap().first()? == b'\n' {
+        replica.reader().consume(1);
+    }
+    Some(replica.receive().unwrap().text())
 }
 
 /// A primary with a backlog, and its replica.
