@@ -4,8 +4,6 @@ use config::{Config, Effect};
 
 use super::help::{Help, Part};
 
-const HOME: &str = env!("CARGO_PKG_REPOSITORY");
-
 /// The page of one program.
 pub fn program(name: &str, what: &str, help: &Help) -> String {
     let mut page = head(&format!("rubellite-{name}"), 1, what);
@@ -34,7 +32,7 @@ pub fn program(name: &str, what: &str, help: &Help) -> String {
             }
         }
     }
-    page.push_str(&format!(".SH SEE ALSO\n.BR rubellite (1),\n.BR rubellite.conf (5)\n.PP\n{}\n", text(HOME)));
+    page.push_str(".SH SEE ALSO\n.BR rubellite (1),\n.BR rubellite.conf (5)\n");
     page
 }
 
@@ -46,8 +44,7 @@ pub fn overview<'a>(programs: impl Iterator<Item = (&'a str, &'a str)>) -> Strin
         page.push_str(&format!(".TP\n.BR rubellite-{} (1)\n{}\n", text(name), text(what)));
     }
     page.push_str(".SH DESCRIPTION\nRun each program as `rubellite NAME`. The Redis and Valkey programs also run under their usual names, ");
-    page.push_str("such as `redis\\-cli`.\n.SH SEE ALSO\n.BR rubellite.conf (5)\n.PP\n");
-    page.push_str(&format!("{}\n", text(HOME)));
+    page.push_str("such as `redis\\-cli`.\n.SH SEE ALSO\n.BR rubellite.conf (5)\n");
     page
 }
 
