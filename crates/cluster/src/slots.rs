@@ -335,17 +335,20 @@ impl Cluster {
         }
         let none_left = mine.is_none_or(|mine| self.nodes[mine].slot_count == 0);
         if lost_to_claimant && none_left {
-            if self.config.allow_replica_migration || same_shard {
+            // After a failover and a migration, the last slot can go to another shard although this shard still has slots.
+            let primary = if same_shard { claimant } else { self.promoted_in_shard().unwrap_or(claimant) };
+            let leaves_shard = !self.nodes.same_shard(primary, me);
+            if self.config.allow_replica_migration || !leaves_shard {
                 t.notice(|| {
                     format!(
                         "Configuration change detected. Reconfiguring myself as a replica of node {}",
-                        self.called(claimant)
+                        self.called(primary)
                     )
                 });
                 if !same_shard {
                     self.set_aside(t, claim.lost, claimant);
                 }
-                self.become_replica(t, claimant, !same_shard, !same_shard);
+                self.become_replica(t, primary, leaves_shard, leaves_shard);
                 self.todo.save_and_judge();
                 self.todo.fsync = true;
                 self.todo.broadcast = true;
@@ -358,6 +361,14 @@ impl Cluster {
         if self.nodes.myself().is_primary() {
             self.set_aside(t, claim.lost, claimant);
         }
+    }
+
+    /// The primary with slots that has replaced this node, or this node's primary, in a failover.
+    fn promoted_in_shard(&self) -> Option<Key> {
+        let (me, epoch) = (self.nodes.me, self.nodes.epoch_of(self.nodes.me));
+        let shard = self.nodes.iter().filter(|(key, _)| self.nodes.same_shard(*key, me));
+        let promoted = shard.filter(|(_, node)| node.is_primary() && node.slot_count > 0 && node.config_epoch > epoch);
+        promoted.max_by_key(|(_, node)| node.config_epoch).map(|(key, _)| key)
     }
 
     fn set_aside(&mut self, t: &mut Turn<'_>, slots: SlotSet, owner: Key) {
@@ -433,9 +444,11 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::action::Outbox;
     use crate::codec::Flags;
     use crate::id::NodeId;
     use crate::node::Node;
+    use crate::testing::with_another_primary;
     use structures::random::Random;
 
     fn two() -> (Nodes, Key, Key) {
@@ -445,6 +458,35 @@ mod tests {
         let other = nodes.add(node()).unwrap();
         let me = nodes.me;
         (nodes, me, other)
+    }
+
+    #[test]
+    fn a_node_that_missed_a_migration_and_a_failover_stays_in_its_shard() {
+        for case in 0..8 {
+            let [is_replica, failover_first, allow_replica_migration] = [1, 2, 4].map(|bit| case & bit != 0);
+            let (mut cluster, id) = with_another_primary();
+            cluster.config.allow_replica_migration = allow_replica_migration;
+            let (me, target) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
+            let (shard, random) = (cluster.nodes[me].shard, &mut Random::new(4));
+            let mut add = || cluster.nodes.add(Node::new(NodeId::random(random), shard, Flags::PRIMARY, 0)).unwrap();
+            let (promoted, old) = (add(), if is_replica { add() } else { me });
+            if is_replica {
+                cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
+                cluster.nodes.set_primary(me, Some(old));
+            }
+            let mut claims =
+                [(target, 1), (promoted, 2)].map(|(key, number)| (key, number, Slot::new(number).unwrap()));
+            claims.iter().for_each(|&(.., slot)| cluster.slots.give(&mut cluster.nodes, slot, old));
+            if failover_first {
+                claims.reverse();
+            }
+            let mut t = Turn { now: 100, out: &mut Outbox::new(), verbosity: LogLevel::Warning };
+            for (claimant, epoch, slot) in claims {
+                cluster.nodes[claimant].config_epoch = Epoch(epoch.into());
+                cluster.claim(&mut t, claimant, Epoch(epoch.into()), &[slot].into_iter().collect());
+            }
+            assert_eq!(cluster.nodes.myself().replica_of, Some(promoted), "case {case}");
+        }
     }
 
     #[test]
