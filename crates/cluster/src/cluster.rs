@@ -497,7 +497,7 @@ impl Cluster {
         self.turn(now, out, |cluster, t| cluster.adopt_slots(t, held));
     }
 
-    /// Open slots that a primary's snapshot told of (`cluster-slot-states`): slot, migrating (or importing), node.
+    /// A full sync has brought these open slots (`cluster-slot-states`): slot, migrating (or importing), node. No others are open.
     pub fn open_slots(&mut self, now: Now, slots: &[(Slot, bool, NodeId)], out: &mut Outbox) {
         self.turn(now, out, |cluster, t| cluster.take_open_slots(t, slots));
     }

@@ -232,7 +232,7 @@ impl Cluster {
             return;
         }
         let me = self.nodes.me;
-        let is_reopened = self.reopen_import(t, slot, claimant);
+        let is_reopened = !is_granted && self.reopen_import(t, slot, claimant);
         if let Some(owner) = owner.filter(|_| !is_reopened) {
             if !free && !self.nodes.same_shard(owner, claimant) {
                 claim.moved.push((slot, owner));
@@ -427,16 +427,17 @@ impl Cluster {
         }
     }
 
-    /// What a primary's snapshot told of slots that are being given or taken. Nodes that are not known yet are made
-    /// known by name.
+    /// Replaces the migrating and importing slots with those of a full sync. Unknown nodes are added by their ID.
     pub(crate) fn take_open_slots(&mut self, t: &mut Turn<'_>, open: &[(Slot, bool, NodeId)]) {
+        if !(open.is_empty() && self.slots.migrating.is_empty() && self.slots.importing.is_empty()) {
+            self.todo.save_and_judge();
+        }
+        self.slots.close_all();
+        self.slots.taken.clear();
         for (slot, migrating, id) in open {
             let Some(key) = self.node_by_name(t, *id) else { continue };
             let table = if *migrating { &mut self.slots.migrating } else { &mut self.slots.importing };
             table.insert(*slot, key);
-        }
-        if !open.is_empty() {
-            self.todo.save();
         }
     }
 }

@@ -19,8 +19,7 @@
 //!
 //! A replica is told of the end before its primary acts on it, and can take no epoch. Where the giver's claim wins there, the
 //! import is open again until the primary's claim comes: its shard has lost no slot, and if it is elected it keeps the keys.
-//! An atomic migration back to the giver looks the same to a replica. It closes the import when its primary, which had claimed the
-//! slot, is heard without it after all older packets.
+//! An atomic migration back to the source causes the same claim. Its grant, which replicas receive, tells the two apart.
 //!
 //! The peers lose such a slot, and delete the keys that have just arrived; and a replica whose shard had no other leaves for the giver.
 
@@ -42,10 +41,6 @@ pub(crate) struct Taken {
     pub from: Key,
     until: i64,
     bids: u8,
-    /// This replica has heard its primary claim the slot.
-    is_confirmed: bool,
-    /// This replica imports the slot again.
-    is_reopened: bool,
 }
 
 impl Cluster {
@@ -56,7 +51,7 @@ impl Cluster {
 
     pub(crate) fn remember_giver(&mut self, t: &Turn<'_>, slot: Slot, from: Key) {
         let until = self.older_packets_end(t);
-        self.slots.taken.insert(slot, Taken { from, until, bids: 0, is_confirmed: false, is_reopened: false });
+        self.slots.taken.insert(slot, Taken { from, until, bids: 0 });
     }
 
     fn is_giver(&self, taken: &Taken, node: Key) -> bool {
@@ -82,16 +77,7 @@ impl Cluster {
         let may_bid = me.is_primary() && epoch > me.config_epoch && !self.may_be_replaced(t.now);
         let mut bids = false;
         let mut taken = std::mem::take(&mut self.slots.taken);
-        let mut given_back = Vec::new();
         taken.retain(|slot, taken| {
-            let is_from_primary = claimant == primary && itself;
-            taken.is_confirmed |= is_from_primary && claimed.contains(*slot);
-            if taken.is_reopened {
-                let is_open = me.is_replica() && self.slots.importing.contains_key(slot);
-                let is_gone = is_from_primary && taken.is_confirmed && !claimed.contains(*slot) && t.now > taken.until;
-                given_back.extend((is_open && is_gone).then_some(*slot));
-                return is_open && !is_gone;
-            }
             let is_giver = self.is_giver(taken, claimant);
             if may_bid && is_giver && claimed.contains(*slot) {
                 (bids, taken.bids) = (true, taken.bids + 1);
@@ -101,11 +87,6 @@ impl Cluster {
             self.slots.owner(*slot) == Some(primary) && taken.bids < BIDS && !(has_let_go && t.now > taken.until)
         });
         self.slots.taken = taken;
-        for slot in given_back {
-            t.notice(|| format!("Slot {slot} was given back by the primary: its import is closed."));
-            self.slots.importing.remove(&slot);
-            self.todo.save_and_judge();
-        }
         if bids {
             self.bump(t);
         }
@@ -113,14 +94,21 @@ impl Cluster {
 
     /// A claim has won a slot. True if this is a replica, and the slot goes back to its giver: then it is imported again.
     pub(crate) fn reopen_import(&mut self, t: &mut Turn<'_>, slot: Slot, claimant: Key) -> bool {
-        let is_giver = self.slots.taken.get(&slot).is_some_and(|it| !it.is_reopened && self.is_giver(it, claimant));
+        let is_giver = self.slots.taken.get(&slot).is_some_and(|taken| self.is_giver(taken, claimant));
         if !is_giver || self.nodes.myself().is_primary() {
             return false;
         }
         t.notice(|| format!("Slot {slot} is still claimed by node {}: its import continues.", self.called(claimant)));
-        self.slots.taken.entry(slot).and_modify(|taken| taken.is_reopened = true);
+        self.slots.taken.remove(&slot);
         self.slots.importing.insert(slot, claimant);
         true
+    }
+
+    /// The primary exports these slots, so it does not import them. A lagging replica may have seen the target's claim first.
+    pub(crate) fn close_reopened_imports(&mut self, granted: &SlotSet) {
+        if self.slots.importing.extract_if(.., |slot, _| granted.contains(*slot)).count() > 0 {
+            self.todo.save_and_judge();
+        }
     }
 }
 
@@ -130,36 +118,53 @@ mod tests {
     use crate::action::Outbox;
     use crate::codec::Flags;
     use crate::id::NodeId;
+    use crate::migration::{Handover, Record};
     use crate::node::Node;
     use crate::testing::with_another_primary;
     use newtypes::LogLevel;
     use structures::random::Random;
 
-    #[test]
-    fn a_replica_closes_the_import_of_a_slot_that_its_primary_has_given_back() {
-        for has_claimed in [true, false] {
-            let (mut cluster, id) = with_another_primary();
-            let (me, giver) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
-            let random = &mut Random::new(4);
-            let id = NodeId::random(random);
-            cluster.nodes.add(Node::new(id, cluster.nodes.myself().shard, Flags::PRIMARY, 0)).unwrap();
-            let primary = cluster.nodes.find(&id).unwrap();
-            cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
-            cluster.nodes.set_primary(me, Some(primary));
-            let slot = Slot::new(7).unwrap();
-            let (with, without): (SlotSet, _) = ([slot].into_iter().collect(), SlotSet::new());
-            cluster.slots.give(&mut cluster.nodes, slot, primary);
-            let mut out = Outbox::new();
-            let mut t = Turn { now: crate::Now::at(100).timer(), out: &mut out, verbosity: LogLevel::Warning };
-            cluster.remember_giver(&t, slot, giver);
-            cluster.outbid_giver(&mut t, primary, Epoch(0), if has_claimed { &with } else { &without }, true);
-            cluster.claim(&mut t, giver, Epoch(9), &with);
-            // A primary that never claimed the slot is still importing it.
-            for (now, is_open) in [(200, true), (100_000, !has_claimed)] {
-                t.now = crate::Now::at(now).timer();
-                cluster.outbid_giver(&mut t, primary, Epoch(0), &without, true);
-                assert_eq!(cluster.slots.importing.contains_key(&slot), is_open, "at {now} ms, claimed: {has_claimed}");
+    #[derive(Clone, Copy, Debug)]
+    enum Event {
+        SourceClaims,
+        Grant,
+        FullSync,
+    }
+
+    /// Whether a replica imports a slot after these events, which follow the end of its key-by-key migration.
+    fn imports_after(events: &[Event]) -> bool {
+        let (mut cluster, source_id) = with_another_primary();
+        let (me, source) = (cluster.nodes.me, cluster.nodes.find(&source_id).unwrap());
+        let id = NodeId::random(&mut Random::new(4));
+        let primary = cluster.nodes.add(Node::new(id, cluster.nodes.myself().shard, Flags::PRIMARY, 0)).unwrap();
+        cluster.nodes[me].flags = Flags::MYSELF | Flags::REPLICA;
+        cluster.nodes.set_primary(me, Some(primary));
+        let [slot, other] = [7, 8].map(|number| Slot::new(number).unwrap());
+        [slot, other].into_iter().for_each(|slot| cluster.slots.give(&mut cluster.nodes, slot, primary));
+        let (now, out) = (crate::Now::at(100), &mut Outbox::new());
+        cluster.turn(now, out, |cluster, t| cluster.remember_giver(t, slot, source));
+        for event in events {
+            match event {
+                Event::SourceClaims => {
+                    cluster
+                        .turn(now, out, |cluster, t| cluster.claim(t, source, Epoch(9), &[slot].into_iter().collect()));
+                }
+                Event::Grant => {
+                    let grant = Handover::parse(&format!("{id}:{source_id}:0:7-7")).unwrap();
+                    cluster.follow_migration(now, Record::Granted(grant), out);
+                }
+                Event::FullSync => cluster.open_slots(now, &[], out),
             }
+        }
+        cluster.slots.importing.contains_key(&slot)
+    }
+
+    #[test]
+    fn a_replica_does_not_import_a_slot_that_was_migrated_back() {
+        assert!(imports_after(&[Event::SourceClaims]), "a late claim reopens the import");
+        for news in [Event::Grant, Event::FullSync] {
+            assert!(!imports_after(&[news, Event::SourceClaims]), "{news:?} before the claim");
+            assert!(!imports_after(&[Event::SourceClaims, news]), "{news:?} after the claim");
         }
     }
 

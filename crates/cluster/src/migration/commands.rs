@@ -125,7 +125,10 @@ impl Cluster {
                     _ => {}
                 });
             }
-            Record::Granted(grant) => cluster.remember_grant(grant),
+            Record::Granted(grant) => {
+                cluster.close_reopened_imports(grant.ranges.slots());
+                cluster.remember_grant(grant);
+            }
             Record::Revoked(name) => cluster.forget_grants(|grant| grant.name == name),
         });
     }

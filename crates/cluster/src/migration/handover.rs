@@ -33,7 +33,7 @@ pub struct Handover {
 }
 
 impl Handover {
-    pub(super) fn parse(text: &str) -> Option<Handover> {
+    pub(crate) fn parse(text: &str) -> Option<Handover> {
         let [name, peer, epoch, ranges] = text.splitn(4, ':').collect::<Vec<_>>()[..] else { return None };
         Some(Handover {
             name: NodeId::parse(name.as_bytes())?,

@@ -123,9 +123,8 @@ impl Applier<'_> {
         server.durability.with(|state, _| state.snapshot_installed());
         self.go_online();
         if let Some(node) = &server.cluster {
-            if let Some(open) = told.open_slots.as_deref().map(node::cluster::parse_open_slots) {
-                node.with(|machine, out| machine.open_slots(node.now(), &open, out));
-            }
+            let open = node::cluster::parse_open_slots(told.open_slots.as_deref().unwrap_or_default());
+            node.with(|machine, out| machine.open_slots(node.now(), &open, out));
             node.load_imports(&told.slot_imports);
             node.finish_loading_imports();
             node::cluster_actions::carry_out(&mut self.executor);
