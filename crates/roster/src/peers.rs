@@ -219,7 +219,8 @@ impl Peers {
         spares.sort_by_cached_key(|seat| crc64(0, seat.name.as_bytes()).wrapping_mul(roster.group.0 | 1));
         // A new Sentinel probably replaces one that has disconnected. Beside it, it would only raise the majority.
         let is_disconnected = |seat: &Seat| self.peers.get(&seat.name).is_some_and(|peer| peer.is_disconnected);
-        if candidates.iter().filter(|seat| is_disconnected(seat)).count() > spares.len() {
+        let disconnected = candidates.iter().filter(|seat| is_disconnected(seat)).count();
+        if disconnected > 0 && disconnected + gone.len() > spares.len() {
             // SENTINEL RESET disconnects too. Which of them is gone shows when the others return or time out.
             spares.clear();
         } else {

@@ -153,30 +153,47 @@ fn witnesses_that_fail_one_after_the_other_lose_their_seats() -> Verdict {
     Ok(())
 }
 
+fn primary() -> Member {
+    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    Member::new(None, &Found::default(), settings, true, 1, 0)
+}
+
+/// The names of the seated Sentinels after these have called. `records` has one record for each Sentinel.
+fn seats_after_calls(member: &mut Member, records: &mut Witnesses, now: u64, names: [&str; 3]) -> String {
+    for name in names.repeat(10) {
+        member.add_sentinel(now, name, 3);
+        let request = member.take_request(name);
+        member.hear(Moment { now, end: 0 }, name, records.answer(name, request.as_ref()));
+    }
+    member.status(now).witnesses.into_iter().map(|(seat, _)| seat.name).collect()
+}
+
 #[test]
 fn a_new_sentinel_takes_the_seat_of_one_that_has_disconnected() {
-    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
-    let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
-    // One record for each Sentinel.
-    let mut records = Witnesses::new(1);
-    let mut seats_after_calls = |member: &mut Member, names: [&str; 3]| -> String {
-        for name in names.repeat(10) {
-            member.add_sentinel(0, name, 3);
-            let request = member.take_request(name);
-            member.hear(Moment { now: 0, end: 0 }, name, records.answer(name, request.as_ref()));
-        }
-        member.status(0).witnesses.into_iter().map(|(seat, _)| seat.name).collect()
-    };
-    assert_eq!(seats_after_calls(&mut member, ["a", "b", "c"]), "abc");
+    let (mut member, mut records) = (primary(), Witnesses::new(1));
+    assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["a", "b", "c"]), "abc");
     // "b" is only reset, and a short-lived "x" must not take its seat.
     ["b", "c"].into_iter().for_each(|name| member.sentinel_disconnected(name));
-    seats_after_calls(&mut member, ["a", "x", "x"]);
+    seats_after_calls(&mut member, &mut records, 0, ["a", "x", "x"]);
     member.sentinel_disconnected("x");
-    assert_eq!(seats_after_calls(&mut member, ["a", "b", "b"]), "abc");
-    assert_eq!(seats_after_calls(&mut member, ["a", "b", "c"]), "abc");
+    assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["a", "b", "b"]), "abc");
+    assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["a", "b", "c"]), "abc");
     member.sentinel_disconnected("a");
-    assert_eq!(seats_after_calls(&mut member, ["b", "c", "d"]), "bcd");
-    assert_eq!(seats_after_calls(&mut member, ["c", "d", "e"]), "bcde");
+    assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["b", "c", "d"]), "bcd");
+    assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["c", "d", "e"]), "bcde");
+}
+
+#[test]
+fn a_sentinel_that_is_reset_while_another_times_out_keeps_its_seat() {
+    let (mut member, mut records) = (primary(), Witnesses::new(1));
+    for (now, names) in [(0, ["a", "b", "c"]), (2000, ["a", "b", "b"])] {
+        assert_eq!(seats_after_calls(&mut member, &mut records, now, names), "abc");
+    }
+    member.sentinel_disconnected("b");
+    seats_after_calls(&mut member, &mut records, 4000, ["a", "x", "x"]);
+    member.sentinel_disconnected("x");
+    assert_eq!(seats_after_calls(&mut member, &mut records, 4000, ["a", "b", "b"]), "abc");
+    assert_eq!(seats_after_calls(&mut member, &mut records, 4000, ["a", "b", "x"]), "abx");
 }
 
 #[test]
