@@ -54,11 +54,14 @@ pub struct Migration {
     pub sent: OnceLock<Sent>,
 }
 
-/// A migration whose values are not committed yet, under `durability replicated`.
-pub(crate) struct Uncommitted {
+/// A migration that waits for its values to be committed under `durability replicated`, or for `nodes.conf`.
+pub(crate) struct Unsent {
     pub(crate) migration: Arc<Migration>,
     pub(crate) order: Order,
     pub offset: u64,
     pub(crate) epoch: u64,
+    /// The pass of the disk thread that saves the slot's migrating state. Without that state, a restarted source would leave
+    /// `--cluster fix` to bring the target's outdated values back.
+    pub(crate) file_pass: u64,
     pub wait: Option<WaitId>,
 }

@@ -41,7 +41,7 @@ use session::Message;
 
 use crate::control::Pause;
 use crate::feature::Event;
-use crate::frozen::{Migration, Uncommitted};
+use crate::frozen::{Migration, Unsent};
 use crate::handlers::Bound;
 use crate::run::{Executor, Purpose, Shards};
 
@@ -67,17 +67,19 @@ pub fn begin_migration(executor: &mut Executor<'_>, client: u64, db: DbIndex, pr
     }
     let migration = Arc::new(Migration { client, db, names, copies, stays_in_site, sent: OnceLock::new() });
     executor.pending.migrations.push(migration.clone());
-    if !executor.control().authority.awaits_commits() {
+    let (awaits_commits, file_pass) = (executor.control().authority.awaits_commits(), executor.take_file_pass());
+    if !awaits_commits && file_pass.is_none() {
         return send(executor, migration, order);
     }
-    let (offset, epoch) = (executor.server.durability.needed_for(u64::MAX), executor.server.journal.epoch());
-    executor.pending.uncommitted.push(Uncommitted { migration, order, offset, epoch, wait: None });
+    let offset = if awaits_commits { executor.server.durability.needed_for(u64::MAX) } else { 0 };
+    let (epoch, file_pass) = (executor.server.journal.epoch(), file_pass.unwrap_or(0));
+    executor.pending.unsent.push(Unsent { migration, order, offset, epoch, file_pass, wait: None });
 }
 
-/// Sends the migrations whose values are committed, and fails those whose values may never be.
-fn send_committed(executor: &mut Executor<'_>) {
+/// Sends the migrations that wait for nothing more, and fails those whose values may never be committed.
+fn send_ready(executor: &mut Executor<'_>) {
     let server = executor.server;
-    for mut it in std::mem::take(&mut executor.pending.uncommitted) {
+    for mut it in std::mem::take(&mut executor.pending.unsent) {
         if let Some(wait) = it.wait {
             server.journal.committed.cancel(wait);
         }
@@ -86,10 +88,10 @@ fn send_committed(executor: &mut Executor<'_>) {
         if server.journal.epoch() != it.epoch {
             let result = Err(error::client::UNBLOCKED_ROLE_CHANGE);
             let _ = it.migration.sent.set(Sent::new(vec![false; it.order.keys], result));
-        } else if it.wait.is_none() {
+        } else if it.wait.is_none() && it.file_pass <= server.files.thread.done() {
             send(executor, it.migration, it.order);
         } else {
-            executor.pending.uncommitted.push(it);
+            executor.pending.unsent.push(it);
         }
     }
 }
@@ -108,8 +110,8 @@ fn send(executor: &Executor<'_>, migration: Arc<Migration>, order: Order) {
 
 /// Ends the migrations whose target has answered.
 pub(crate) fn end_migrations(executor: &mut Executor<'_>) {
-    if !executor.pending.uncommitted.is_empty() {
-        send_committed(executor);
+    if !executor.pending.unsent.is_empty() {
+        send_ready(executor);
     }
     if executor.pending.migrations.iter().all(|migration| migration.sent.get().is_none()) {
         return;

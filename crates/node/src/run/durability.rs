@@ -111,7 +111,7 @@ impl Executor<'_> {
     }
 
     /// The unfinished pass of the disk thread that the last request waits for.
-    fn take_file_pass(&mut self) -> Option<u64> {
+    pub(crate) fn take_file_pass(&mut self) -> Option<u64> {
         let (server, disk) = (self.server, &self.server.files.thread);
         if let (true, Some(node)) = (std::mem::take(&mut self.pending.rests_on_nodes), &server.cluster) {
             let pass = node.sync_config(disk);

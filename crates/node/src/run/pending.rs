@@ -34,7 +34,7 @@ pub struct Pending {
     /// The `MIGRATE` commands of this thread that wait for their target.
     pub migrations: Vec<Arc<Migration>>,
     /// Those of them that have not been sent yet.
-    pub(crate) uncommitted: Vec<crate::frozen::Uncommitted>,
+    pub(crate) unsent: Vec<crate::frozen::Unsent>,
     pub(crate) migrate_attempt: Attempt,
     /// The replication streams of this thread's replicas.
     pub feeds: Feeds,

@@ -132,6 +132,21 @@ fn a_waiter_whose_destination_is_on_its_way_makes_the_push_wait() {
 }
 
 #[test]
+fn no_key_is_sent_before_the_migrating_state_is_fsynced() {
+    let mut node = Node::start("cluster-enabled yes\ncluster-node-timeout 500");
+    node.restart_in_cluster("");
+    let client = node.connect();
+    assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
+    assert_eq!(node.say(client, &format!("CLUSTER SETSLOT 7629 MIGRATING {}", "b".repeat(40))), "+OK\r\n");
+    node.stall_files(true);
+    assert_eq!(node.say(client, MOVE), "");
+    assert!(node.notes.migrations.lock().is_empty());
+    node.stall_files(false);
+    answer(&mut node, &[true], Ok(()));
+    assert_eq!(node.heard(client), "+OK\r\n");
+}
+
+#[test]
 fn a_transaction_migrates_at_once() {
     both(|mut node, a, b| {
         node.send(a, format!("MULTI\r\n{MOVE}\r\nEXISTS k\r\nEXEC\r\n").as_bytes());
