@@ -119,7 +119,9 @@ impl World<'_> {
     pub(super) fn replace_sentinel(&mut self, draw: u64) {
         let all = self.servers..self.servers + self.sentinels;
         let primary = self.primary_of(Pid(0));
-        if all.is_empty() || !self.is_healthy() || self.dissent(primary, all.clone()).is_some() {
+        // A reset would forget a former primary that is still cut off.
+        let has_one_primary = (0..self.servers).all(|n| self.primary_of(self.processes[n].pid) == primary);
+        if all.is_empty() || !has_one_primary || !self.is_healthy() || self.dissent(primary, all.clone()).is_some() {
             return;
         }
         let config = self.first_paper(primary, self.sentinels);
