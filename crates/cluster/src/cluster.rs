@@ -497,9 +497,9 @@ impl Cluster {
         self.turn(now, out, |cluster, t| cluster.adopt_slots(t, held));
     }
 
-    /// A full sync has brought these open slots (`cluster-slot-states`): slot, migrating (or importing), node. No others are open.
-    pub fn open_slots(&mut self, now: Now, slots: &[(Slot, bool, NodeId)], out: &mut Outbox) {
-        self.turn(now, out, |cluster, t| cluster.take_open_slots(t, slots));
+    /// A full sync has brought these open slots (`cluster-slot-states`): slot, migrating (or importing), node. It has keys in `held`.
+    pub fn open_slots(&mut self, now: Now, slots: &[(Slot, bool, NodeId)], held: &SlotSet, out: &mut Outbox) {
+        self.turn(now, out, |cluster, t| cluster.take_open_slots(t, slots, held));
     }
 
     /// Sends a message to the subscribers of other nodes: of all, or (sharded) of this shard.

@@ -428,12 +428,14 @@ impl Cluster {
     }
 
     /// Replaces the migrating and importing slots with those of a full sync. Unknown nodes are added by their ID.
-    pub(crate) fn take_open_slots(&mut self, t: &mut Turn<'_>, open: &[(Slot, bool, NodeId)]) {
+    pub(crate) fn take_open_slots(&mut self, t: &mut Turn<'_>, open: &[(Slot, bool, NodeId)], held: &SlotSet) {
         if !(open.is_empty() && self.slots.migrating.is_empty() && self.slots.importing.is_empty()) {
             self.todo.save_and_judge();
         }
-        self.slots.close_all();
-        self.slots.taken.clear();
+        self.slots.migrating.clear();
+        // Imported keys still need protection from a late claim by their source.
+        self.slots.importing.retain(|slot, _| held.contains(*slot));
+        self.slots.taken.retain(|slot, _| held.contains(*slot));
         for (slot, migrating, id) in open {
             let Some(key) = self.node_by_name(t, *id) else { continue };
             let table = if *migrating { &mut self.slots.migrating } else { &mut self.slots.importing };

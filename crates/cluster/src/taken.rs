@@ -129,6 +129,7 @@ mod tests {
         SourceClaims,
         Grant,
         FullSync,
+        FullSyncWithKeys,
     }
 
     /// Whether a replica imports a slot after these events, which follow the end of its key-by-key migration.
@@ -153,7 +154,8 @@ mod tests {
                     let grant = Handover::parse(&format!("{id}:{source_id}:0:7-7")).unwrap();
                     cluster.follow_migration(now, Record::Granted(grant), out);
                 }
-                Event::FullSync => cluster.open_slots(now, &[], out),
+                Event::FullSync => cluster.open_slots(now, &[], &SlotSet::new(), out),
+                Event::FullSyncWithKeys => cluster.open_slots(now, &[], &SlotSet::full(), out),
             }
         }
         cluster.slots.importing.contains_key(&slot)
@@ -162,6 +164,7 @@ mod tests {
     #[test]
     fn a_replica_does_not_import_a_slot_that_was_migrated_back() {
         assert!(imports_after(&[Event::SourceClaims]), "a late claim reopens the import");
+        assert!(imports_after(&[Event::FullSyncWithKeys, Event::SourceClaims, Event::FullSyncWithKeys]));
         for news in [Event::Grant, Event::FullSync] {
             assert!(!imports_after(&[news, Event::SourceClaims]), "{news:?} before the claim");
             assert!(!imports_after(&[Event::SourceClaims, news]), "{news:?} after the claim");

@@ -124,7 +124,8 @@ impl Applier<'_> {
         self.go_online();
         if let Some(node) = &server.cluster {
             let open = node::cluster::parse_open_slots(told.open_slots.as_deref().unwrap_or_default());
-            node.with(|machine, out| machine.open_slots(node.now(), &open, out));
+            let held = self.executor.held_slots();
+            node.with(|machine, out| machine.open_slots(node.now(), &open, &held, out));
             node.load_imports(&told.slot_imports);
             node.finish_loading_imports();
             node::cluster_actions::carry_out(&mut self.executor);
