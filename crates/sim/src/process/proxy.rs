@@ -152,7 +152,9 @@ impl ProxyProgram {
         self.worker.take_touched(&mut touched);
         touched.into_iter().for_each(|token| self.write(token, u));
         for (client, &token) in self.clients.iter_mut().zip(&self.tokens) {
-            if self.worker.is_waiting(token) {
+            if self.worker.output(token).is_some_and(|output| !output.is_empty()) {
+                client.note_answered();
+            } else if self.worker.is_waiting(token) {
                 client.note_held(u.now);
             }
         }

@@ -119,6 +119,11 @@ impl ProxyClient {
         }
     }
 
+    /// The proxy has a reply for it, which may wait for the rest of the pipeline. The failover is over for this client.
+    pub fn note_answered(&mut self) {
+        self.held = None;
+    }
+
     /// Returns whether it has timed out and needs a new connection.
     pub fn give_up(&mut self, now: Micros) -> bool {
         if now < self.gives_up_at() {
