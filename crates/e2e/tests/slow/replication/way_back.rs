@@ -38,8 +38,9 @@ fn a_replica_with_the_same_renames_stays_equal_and_loads_the_aof() {
             "SET e 1",
         ];
         commands.iter().for_each(|command| assert!(!primary.run(command).to_string().contains("error"), "{command}"));
+        // The last write is checked first, because a lagging replica also has one key after the first.
         let is_right = |server: &Server| {
-            server.run("DBSIZE").to_string() == "(integer) 1" && server.run("GET e").to_string() == "\"1\""
+            server.run("GET e").to_string() == "\"1\"" && server.run("DBSIZE").to_string() == "(integer) 1"
         };
         wait::until("the same keys", || is_right(&replica));
         assert_eq!(replica.info("unexpected_error_replies"), "0");
