@@ -1,7 +1,7 @@
 const js = require("@eslint/js");
 const globals = require("globals");
 
-const page = "crates/console/src/**";
+const page = "crates/tools/console/src/**";
 
 module.exports = [
   js.configs.recommended,

@@ -31,7 +31,7 @@ AOF = "--appendonly yes --auto-aof-rewrite-percentage 0"
 ALWAYS = f"{AOF} --appendfsync always"
 CLUSTER = "--cluster-enabled yes"
 LIBRARY = "#!lua name=counters\nredis.register_function('count', function(keys) return redis.call('INCR', keys[1]) end)"
-CERTIFICATES = shlex.quote(str(pathlib.Path(__file__).resolve().parent.parent / "crates/tls/certificates"))
+CERTIFICATES = shlex.quote(str(pathlib.Path(__file__).resolve().parent.parent / "crates/server/tls/certificates"))
 TLS_SERVER = (
     f"--tls-ca-cert-file {CERTIFICATES}/authority.crt --tls-cert-file {CERTIFICATES}/server.crt "
     f"--tls-key-file {CERTIFICATES}/server.key"

@@ -126,7 +126,7 @@ def fuzz(target: str) -> Slice:
 
 def sow_pages() -> None:
     """The examples beside the commands show every option in a place where it means something: two targets begin with them."""
-    for target, crate in ("commands", "commands"), ("server", "node"):
+    for target, crate in ("commands", "data/commands"), ("server", "server/service"):
         (corpus := CORPUS / target).mkdir(parents=True, exist_ok=True)
         for page in (FUZZ.parent / "crates" / crate / "src").rglob("*.md"):
             for at, block in enumerate(page.read_bytes().split(b"```")[1::2]):

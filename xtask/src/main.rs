@@ -6,7 +6,7 @@
 //! cargo xtask docs              every crate's documentation, warnings denied
 //! cargo xtask bless [SPEC ...]  expected replies of the literate specs, from a real Valkey
 //! cargo xtask measure cluster   resharding and throughput beside Valkey's; `--peers DIR` names the folder
-//!                               whose `bin/` has Valkey's programs (crates/e2e/examples/measure/main.rs)
+//!                               whose `bin/` has Valkey's programs (crates/testing/e2e/examples/measure/main.rs)
 //! ```
 //!
 //! `tidy` also runs as a test of this crate, so `cargo test --workspace` cannot pass without it.

@@ -18,11 +18,11 @@ fn pages() -> [(String, String); 5] {
         (format!("docs/reference/{name}.md"), format!("{note}\n\n{text}"))
     };
     [
-        page("commands", "crates/command/src/table", commands::page()),
-        page("directives", "crates/config/src/directives", directives::page()),
-        page("files", "crates/statefile/src/registry.rs", files::page()),
-        page("info", "crates/service/src/info/fields.rs and absent.rs", info::page()),
-        page("metrics", "crates/service/src/info/metrics.rs", metrics::page()),
+        page("commands", "crates/data/command/src/table", commands::page()),
+        page("directives", "crates/data/config/src/directives", directives::page()),
+        page("files", "crates/base/statefile/src/registry.rs", files::page()),
+        page("info", "crates/server/service/src/info/fields.rs and absent.rs", info::page()),
+        page("metrics", "crates/server/service/src/info/metrics.rs", metrics::page()),
     ]
 }
 

@@ -2,10 +2,10 @@
 //!
 //! | rule | file |
 //! |---|---|
-//! | a crate uses only crates below it | `layers.rs` |
+//! | a crate uses only its own layer and earlier ones | `layers.rs` |
 //! | no core crate names a type or a command of a family | `core_names.rs` |
 //! | the modules of `node` and `service` form a strict order | `module_order.rs` |
-//! | drivers use handles, and the command path names no roster type | `features.rs` |
+//! | features use handles, only drivers use `node`, and the command path names no roster type | `features.rs` |
 //! | every dependency from outside has a reason and a user | `dependencies.rs` |
 //! | files, sockets, threads, clocks and chance only in the crates made for them | `purity.rs` |
 //! | texts of errors that go to clients have one home | `errors.rs` |
@@ -73,6 +73,13 @@ pub struct Member {
     pub tests: Vec<Source>,
 }
 
+impl Member {
+    /// Whether the crate is in this directory under `crates/`.
+    fn is_in(&self, layer: &str) -> bool {
+        self.folder.starts_with(Path::new("crates").join(layer))
+    }
+}
+
 /// Checks every rule on the workspace at `root`.
 pub fn run(root: &Path) -> Vec<Finding> {
     families::install();
@@ -96,7 +103,8 @@ pub fn run(root: &Path) -> Vec<Finding> {
 }
 
 fn members(root: &Path) -> Vec<Member> {
-    let mut folders: Vec<PathBuf> = entries(&root.join("crates")).into_iter().filter(|p| p.is_dir()).collect();
+    let layers = entries(&root.join("crates"));
+    let mut folders: Vec<PathBuf> = layers.iter().flat_map(|layer| entries(layer)).collect();
     folders.push(root.join("xtask"));
     folders.iter().filter(|folder| folder.join("Cargo.toml").is_file()).map(|folder| member(root, folder)).collect()
 }

@@ -60,21 +60,28 @@ mod tests {
             let fields: Vec<&str> = info.lines().filter_map(|line| Some(line.split_once(':')?.0)).collect();
             assert!(fields.contains(&"role"), "{info}");
             let missing: Vec<_> = fields.into_iter().filter(|field| !is_described(field)).collect();
-            assert!(missing.is_empty(), "describe {missing:?} in crates/service/src/info/fields.rs");
+            assert!(missing.is_empty(), "describe {missing:?} in crates/server/service/src/info/fields.rs");
         }
     }
 
     /// Searches the source, because many fields appear only in states that are expensive to reach.
     #[test]
     fn every_described_field_exists() {
-        let files = ["node", "service", "archive-driver", "authority", "replication", "sentinel"]
-            .iter()
-            .flat_map(|name| crate::tidy::files_under(&crate::root().join("crates").join(name).join("src"), "rs"));
+        let files = [
+            "core/node",
+            "server/service",
+            "features/archive",
+            "core/authority",
+            "core/replication",
+            "features/sentinel",
+        ]
+        .iter()
+        .flat_map(|name| crate::tidy::files_under(&crate::root().join("crates").join(name).join("src"), "rs"));
         let source: String = files
             .filter(|path| !path.ends_with("info/fields.rs"))
             .map(|path| std::fs::read_to_string(path).expect("a source file"))
             .collect();
         let stale: Vec<_> = described().filter(|name| !name.contains('<') && !source.contains(name)).collect();
-        assert!(stale.is_empty(), "remove {stale:?} from crates/service/src/info/fields.rs");
+        assert!(stale.is_empty(), "remove {stale:?} from crates/server/service/src/info/fields.rs");
     }
 }

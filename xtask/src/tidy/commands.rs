@@ -1,6 +1,6 @@
 //! Command files and their specs.
 //!
-//! `crates/commands/src/zset/add.rs` holds a handler, `add.md` beside it the spec; the spec's title names the
+//! `crates/data/commands/src/zset/zadd.rs` holds a handler, `zadd.md` beside it the spec; the spec's title names the
 //! commands that the two describe:
 //!
 //! ```text
@@ -12,11 +12,12 @@
 //! under the container's name.
 
 use super::{Finding, Member, files_under};
+use crate::manifest;
 use command::row::{Flags, Group, Row};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-const HOME: &str = "crates/commands/src";
+const HOME: &str = "crates/data/commands/src";
 
 /// The groups whose commands are not about values, even where they read or write.
 const NOT_OF_VALUES: &[Group] = &[Group::Server, Group::Scripting, Group::Cluster, Group::Family("search")];
@@ -24,7 +25,7 @@ const NOT_OF_VALUES: &[Group] = &[Group::Server, Group::Scripting, Group::Cluste
 /// Rows that read or write data and have no handler among the data commands: (name, reason).
 const ELSEWHERE: &[(&str, &str)] = &[
     ("migrate", "speaks with another server, so `service` has it"),
-    ("ts._part", "is a request of another node, so `fanout` has it"),
+    ("ts._part", "is a request of another node, so `cluster-driver` has it"),
 ];
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
@@ -55,8 +56,9 @@ pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
 fn specs(root: &Path, findings: &mut Vec<Finding>) -> BTreeMap<String, PathBuf> {
     let known: BTreeSet<String> = command::table::rows().map(|row| container(row.fullname).to_uppercase()).collect();
     let mut described: BTreeMap<String, PathBuf> = BTreeMap::new();
-    let families = super::layers::FAMILIES.iter().map(|name| root.join(format!("crates/{name}/src")));
-    for spec in families.chain([root.join(HOME)]).flat_map(|home| files_under(&home, "md")) {
+    let families = manifest::dependencies(&root.join("crates/features/families/Cargo.toml")).unwrap_or_default();
+    let homes = families.iter().map(|family| root.join("crates/features").join(&family.name).join("src"));
+    for spec in homes.chain([root.join(HOME)]).flat_map(|home| files_under(&home, "md")) {
         let path = spec.strip_prefix(root).expect("found under the root").to_path_buf();
         let text = std::fs::read_to_string(&spec).unwrap_or_default();
         let mut complain = |line, text: String| findings.push(Finding::new(&path, line, text));

@@ -10,7 +10,7 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
     let types = family::all().flat_map(|family| family.types).map(|of| of.name);
     let names: Vec<&str> =
         types.chain(family::all().flat_map(|family| family.rows()).map(|row| row.fullname)).collect();
-    for source in members.iter().filter(|member| layers::is_core(&member.name)).flat_map(|member| &member.sources) {
+    for source in members.iter().filter(|member| layers::is_core(member)).flat_map(|member| &member.sources) {
         for literal in &source.literals {
             if let Some(name) = named(&literal.text, &names) {
                 let text = format!("the core must not name `{name}`: use its descriptor or its row");

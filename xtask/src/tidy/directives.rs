@@ -12,14 +12,14 @@ use crate::source::Source;
 use config::Effect;
 use std::path::Path;
 
-const TABLE: &str = "crates/config/src/directives";
+const TABLE: &str = "crates/data/config/src/directives";
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     if !members.iter().any(|member| member.name == "config") {
         return;
     }
     // The simulator and the tests are no reason for a directive to be there.
-    let serves = |member: &&Member| !["sim", "e2e", "conformance", "xtask"].contains(&member.name.as_str());
+    let serves = |member: &&Member| !member.is_in("testing") && member.name != "xtask";
     let readers = members.iter().filter(serves).filter(|member| knows_config(root, member));
     let sources: Vec<&Source> = readers.flat_map(|member| &member.sources).collect();
     for directive in config::directives::all() {

@@ -1,9 +1,10 @@
-//! Texts of errors that go to clients stand in `resp::error`, or in the `error` module of a family, and nowhere else.
+//! Texts of errors that go to clients stand in `resp::error`, or in the `error` module of a feature, and nowhere else.
 //!
 //! Users match on these texts, and so does the peer's suite; in one file they can be read, compared and kept.
 //! Programs and tests are free to name them: they are readers of errors, not writers.
 
 use super::{Finding, Member};
+use std::path::Path;
 
 /// The words with which an error of the protocol begins.
 const CODES: &[&str] = &[
@@ -40,20 +41,18 @@ const CODES: &[&str] = &[
     "WRONGTYPE",
 ];
 
-const READERS: &[&str] = &["cli", "benchmark", "check", "sim", "e2e", "conformance", "hostile", "xtask"];
+const READERS: &[&str] = &["cli", "benchmark", "check", "xtask"];
 
 /// Exceptions: (file, reason).
 const ALLOWED: &[(&str, &str)] =
-    &[("crates/replication/src/link.rs", "a replica tells apart what primaries of any version answer")];
+    &[("crates/core/replication/src/link.rs", "a replica tells apart what primaries of any version answer")];
 
 pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
-    for member in members.iter().filter(|m| !READERS.contains(&m.name.as_str())) {
+    for member in members.iter().filter(|m| !m.is_in("testing") && !READERS.contains(&m.name.as_str())) {
         for source in &member.sources {
-            let path = source.path.to_string_lossy();
-            let is_home = |name: &&str| path.starts_with(&format!("crates/{name}/src/error"));
-            if ["resp", "fanout", "search-driver"].iter().any(is_home)
-                || super::layers::FAMILIES.iter().any(is_home)
-                || ALLOWED.iter().any(|(file, _)| path == *file)
+            let is_error_module = source.path.with_extension("").iter().any(|part| part == "error");
+            if is_error_module && (member.name == "resp" || member.is_in("features"))
+                || ALLOWED.iter().any(|(file, _)| source.path == Path::new(file))
             {
                 continue;
             }

@@ -1,106 +1,61 @@
-//! Who may use whom.
+//! Which crate may use which.
 //!
-//! The workspace is a list, and a crate may use only crates above it. That alone keeps cycles out and states most
-//! of the edges that matter: `commands` cannot know a client because `session` stands below it, `node` cannot do
-//! I/O because `runtime` does. Three machines stand beside each other and must not meet: `service` wires them.
-//!
-//! Tests may use what they like: their edges are in no program.
+//! A crate's layer is its directory under `crates/`. It may use crates of its own layer and of earlier ones; Cargo forbids cycles
+//! within a layer. Tests may use any crate.
 
 use super::{Finding, Member};
 use crate::manifest::{self, Kind};
 use std::path::Path;
 
-/// From the foundations up to the proof.
-const LAYERS: &[(&str, &[&str])] = &[
-    ("foundations", &["plaintext", "structures", "statefile", "newtypes", "log-text", "resp", "value", "rdb", "aof"]),
-    (
-        "data plane",
-        &["journal", "keyspace", "archive", "command", "acl", "config", "commands", "lua", "script", "engine"],
-    ),
-    (
-        "control",
-        &[
-            "pubsub",
-            "session",
-            "platform",
-            "stats",
-            "persistence",
-            "roster",
-            "authority",
-            "replication",
-            "cluster",
-            "sentinel",
-            "discovery",
-            "crdt",
-            "site",
-            "cluster-admin",
-            "proxy",
-            "node",
-        ],
-    ),
-    ("families", FAMILIES),
-    (
-        "features",
-        &["cluster-driver", "archive-driver", "site-driver", "sentinel-driver", "fanout", "search-driver", "service"],
-    ),
-    ("list of families", &["families"]),
-    ("effects", &["tls", "runtime", "archive-store", "client", "arguments"]),
-    ("programs", &["cli", "benchmark", "check", "topology", "inspect", "adopt", "console", "rubellite"]),
-    ("Kubernetes", &["operator"]),
-    ("proof", &["sim", "e2e", "conformance", "hostile"]),
-    ("chores", &["xtask"]),
-];
+/// The directories under `crates/`, in order.
+const LAYERS: &[&str] = &["base", "data", "core", "features", "server", "tools", "programs", "testing"];
 
-/// The crates that each add data types and their commands.
-pub const FAMILIES: &[&str] = &["json", "search-index", "search-engine", "search", "sketches", "timeseries"];
-
-/// Edges that the order allows and the design does not.
-const STRANGERS: &[&[&str]] = &[
-    &["replication", "cluster", "sentinel"],
-    &["node", "runtime"],
-    &["node", "proxy"],
-    &["node", "archive"],
-    &["node", "site"],
-    &["node", "crdt"],
-    &["node", "sentinel"],
+/// Pairs that the layers allow and the design does not: (crate, crate, reason).
+const INDEPENDENT: &[(&str, &str, &str)] = &[
+    ("commands", "engine", "a data command never sees a lock"),
+    ("replication", "cluster", "`node` connects the two state machines"),
+    ("service", "runtime", "the simulator runs a server without I/O"),
+    ("service", "archive-store", "the simulator runs a server without I/O"),
+    ("service", "families", "each program installs the families"),
 ];
 
 pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
-    for member in members {
+    for member in members.iter().filter(|member| member.name != "xtask") {
         let path = member.folder.join("Cargo.toml");
-        let Some(own) = rank(&member.name) else {
-            findings.push(Finding::new(path, 0, format!("`{}` has no place in the layers", member.name)));
+        if rank(member).is_none() {
+            findings.push(Finding::new(path, 0, format!("`{}` is not in the directory of a layer", member.name)));
             continue;
-        };
+        }
         let Ok(dependencies) = manifest::dependencies(&root.join(&path)) else {
             findings.push(Finding::new(path, 0, "cannot be read"));
             continue;
         };
         for dependency in dependencies.iter().filter(|d| d.kind != Kind::Dev) {
-            let Some(other) = rank(&dependency.name) else { continue };
-            if other >= own {
-                let text = format!("`{}` must not use `{}`, which stands above it", member.name, dependency.name);
-                findings.push(Finding::new(&path, dependency.line, text));
-            } else if are_strangers(&member.name, &dependency.name) {
-                let text = format!("`{}` and `{}` must not know each other", member.name, dependency.name);
+            let used = members.iter().find(|other| other.name == dependency.name);
+            if let Some(reason) = used.and_then(|used| objection(member, used)) {
+                let text = format!("`{}` must not use `{}`: {reason}", member.name, dependency.name);
                 findings.push(Finding::new(&path, dependency.line, text));
             }
         }
     }
 }
 
-/// Where a crate of ours stands; `None` for crates of the world.
-fn rank(name: &str) -> Option<usize> {
-    LAYERS.iter().flat_map(|(_, crates)| crates.iter()).position(|&c| c == name)
+/// Why `user` must not depend on `used`.
+fn objection(user: &Member, used: &Member) -> Option<&'static str> {
+    if rank(used) > rank(user) {
+        return Some("it is in a later layer");
+    }
+    let pair = [&*user.name, &*used.name];
+    INDEPENDENT.iter().find(|(one, other, _)| pair.contains(one) && pair.contains(other)).map(|row| row.2)
+}
+
+fn rank(member: &Member) -> Option<usize> {
+    LAYERS.iter().position(|layer| member.is_in(layer))
 }
 
 /// Whether a crate must work without knowing the families.
-pub fn is_core(name: &str) -> bool {
-    name == "service" || rank(name).is_some_and(|own| Some(own) < rank(FAMILIES[0]))
-}
-
-fn are_strangers(one: &str, other: &str) -> bool {
-    STRANGERS.iter().any(|group| group.contains(&one) && group.contains(&other))
+pub fn is_core(member: &Member) -> bool {
+    member.name == "service" || ["base", "data", "core"].iter().any(|layer| member.is_in(layer))
 }
 
 #[cfg(test)]
@@ -108,13 +63,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_edges_that_the_design_defends() {
-        assert!(rank("commands") < rank("session"));
-        assert!(rank("node") < rank("runtime"));
-        assert!(rank("engine") > rank("commands"));
-        assert!(are_strangers("sentinel", "replication"));
-        assert!(["archive", "site", "sentinel"].iter().all(|feature| are_strangers("node", feature)));
-        assert!(!are_strangers("node", "replication"));
-        assert_eq!(rank("mio"), None);
+    fn a_crate_uses_only_its_own_layer_and_earlier_ones() {
+        let members = crate::tidy::members(&crate::root());
+        let named = |name| members.iter().find(|member| member.name == name).unwrap();
+        let allows = |(user, used)| objection(named(user), named(used)).is_none();
+        assert_eq!([("node", "replication"), ("node", "engine"), ("site", "node")].map(allows), [true; 3]);
+        let forbidden = [("commands", "session"), ("node", "site"), ("node", "runtime"), ("cluster", "replication")];
+        assert_eq!(forbidden.map(allows), [false; 4]);
     }
 }

@@ -34,7 +34,7 @@ pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
 }
 
 fn check_lines(source: &Source, findings: &mut Vec<Finding>) {
-    let is_quick = source.path.starts_with("crates/e2e/tests/quick");
+    let is_quick = source.path.starts_with("crates/testing/e2e/tests/quick");
     for (number, line) in (1..).zip(source.raw.lines().map(str::trim_start)) {
         if line.starts_with("#[ignore") && !IGNORED.iter().any(|start| line.starts_with(start)) {
             findings.push(Finding::new(
@@ -47,7 +47,7 @@ fn check_lines(source: &Source, findings: &mut Vec<Finding>) {
             findings.push(Finding::new(
                 &source.path,
                 number,
-                format!("`{call}` is for tests in crates/e2e/tests/slow"),
+                format!("`{call}` is for tests in crates/testing/e2e/tests/slow"),
             ));
         }
     }

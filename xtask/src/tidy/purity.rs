@@ -5,27 +5,11 @@
 
 use super::{Finding, Member};
 
-/// Crates that touch the world.
-const EFFECTS: &[&str] = &[
-    "tls",
-    "runtime",
-    "archive-store",
-    "client",
-    "cli",
-    "benchmark",
-    "check",
-    "topology",
-    "inspect",
-    "adopt",
-    "console",
-    "rubellite",
-    "operator",
-    "sim",
-    "e2e",
-    "conformance",
-    "hostile",
-    "xtask",
-];
+/// Whether a crate may do I/O. `cluster-admin` is the one tool that the simulator runs.
+fn has_effects(member: &Member) -> bool {
+    let is_late = ["server", "tools", "programs", "testing"].iter().any(|layer| member.is_in(layer));
+    member.name == "xtask" || is_late && !matches!(&*member.name, "service" | "cluster-admin")
+}
 
 /// Paths that must not be named, with everything under them.
 const FORBIDDEN: &[&str] = &[
@@ -67,7 +51,7 @@ const FORBIDDEN_MACROS: &[&str] = &["print!", "println!", "eprint!", "eprintln!"
 const ALLOWED: &[(&str, &str, &str)] = &[];
 
 pub fn check(members: &[Member], findings: &mut Vec<Finding>) {
-    for member in members.iter().filter(|m| !EFFECTS.contains(&m.name.as_str())) {
+    for member in members.iter().filter(|m| !has_effects(m)) {
         for source in &member.sources {
             for (line, path) in source.paths() {
                 let excused =

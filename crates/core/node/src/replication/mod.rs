@@ -1,0 +1,18 @@
+//! Drives the state machine of the `replication` crate where that needs the global lock, clients or the journal.
+//!
+//! | topic | location |
+//! |---|---|
+//! | role changes | `role.rs` |
+//! | snapshots for replicas, pings, timers | `primary.rs` |
+//! | `FAILOVER` | `failover.rs` |
+//! | a primary under `durability replicated` | `gate.rs` |
+//! | holding writes until the Sentinels confirm the role | `watched.rs` |
+//! | `WAIT` and `WAITAOF` | `wait.rs` |
+//! | the link to a primary | `server/service/src/replica/` |
+
+pub mod failover;
+pub mod gate;
+pub mod primary;
+pub mod role;
+pub mod wait;
+pub mod watched;

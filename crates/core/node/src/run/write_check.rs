@@ -1,0 +1,98 @@
+//! Whether the server accepts a write from a client now.
+//!
+//! [`check_write`] combines the role, the disk, `min-replicas-to-write` and the authority's verdict on writes. Plain and pipelined
+//! commands and `EXEC` ask it at admission, a script with a shebang before it starts, and any script before its first write. The callers
+//! differ only in how they report a [`Refusal`]. Writes from the primary's stream and from the AOF are never refused.
+//!
+//! What is not about writes as such is in `admission.rs`: `maxmemory`, `CLIENT PAUSE`, and the authority's verdicts on keys and on all
+//! commands on data. `service/src/tests/authority.rs` crosses all of them with every way to write.
+
+use std::sync::Arc;
+
+use authority::{Reason, Verdict};
+use resp::error::{self, Error};
+
+use crate::control::{Control, PRODUCT};
+use crate::server::Server;
+
+/// Why a write is not accepted.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Refusal {
+    /// `replica-read-only`.
+    ReadOnlyReplica,
+    /// The last snapshot failed, under `stop-writes-on-bgsave-error`.
+    SnapshotFailed,
+    /// The AOF cannot be written or synced, with the system's reason.
+    AofFailed(Arc<str>),
+    /// `min-replicas-to-write`.
+    TooFewReplicas,
+    /// The authority refuses it.
+    Refused(Reason),
+    /// The authority holds it. A command that has not started waits, but a script cannot.
+    Held(Reason),
+}
+
+/// Decides whether a client may write. The answer holds until the executor leaves the gate, except for the lag of replicas.
+#[inline]
+pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refusal> {
+    if control.is_replica() {
+        let read_only = control.config.replication.replica_read_only;
+        return if read_only { Err(Refusal::ReadOnlyReplica) } else { check_disk(control) };
+    }
+    check_disk(control)?;
+    if server.too_few_replicas(control) {
+        return Err(Refusal::TooFewReplicas);
+    }
+    match control.authority.on_writes() {
+        Verdict::Open => Ok(()),
+        Verdict::Hold(reason) => Err(Refusal::Held(reason)),
+        Verdict::Refuse(reason) => Err(Refusal::Refused(reason)),
+    }
+}
+
+/// The error for a command that the authority stops.
+#[cold]
+pub(crate) fn error_for(reason: Reason) -> Error {
+    match reason {
+        Reason::Loading => error::common::loading(PRODUCT),
+        Reason::SiteRefilling => error::site::REFILLING,
+        Reason::RestartGuard | Reason::AwaitingSentinels | Reason::StaleData => error::replication::GUARDED,
+        Reason::ClusterRecovering | Reason::ClusterDown | Reason::LeaseExpired => error::cluster::DOWN,
+        Reason::CannotCommit(_) => error::replication::cannot_commit(reason.text()),
+        Reason::AwaitingWitnesses | Reason::CannotLead(_) => error::replication::cannot_lead(reason.text()),
+    }
+}
+
+/// The part of the decision that `PING` reports too, so that health checks see a failing disk.
+#[inline]
+pub(crate) fn check_disk(control: &Control) -> Result<(), Refusal> {
+    if control.refuses_unsaved() {
+        return Err(Refusal::SnapshotFailed);
+    }
+    control.aof_fault().map_or(Ok(()), |reason| Err(Refusal::AofFailed(reason.clone())))
+}
+
+impl Refusal {
+    /// The error for a command, sent by a client or called by a script.
+    #[cold]
+    pub(crate) fn for_command(&self) -> Error {
+        match self {
+            Refusal::ReadOnlyReplica => error::common::READONLY,
+            Refusal::SnapshotFailed => error::common::misconf_rdb(PRODUCT),
+            Refusal::AofFailed(reason) => error::common::misconf_aof(reason),
+            Refusal::TooFewReplicas => error::common::NOREPLICAS,
+            Refusal::Refused(reason) | Refusal::Held(reason) => error_for(*reason),
+        }
+    }
+
+    /// The error for a script or function that declares that it may write.
+    #[cold]
+    pub(crate) fn for_script(&self) -> Error {
+        match self {
+            Refusal::ReadOnlyReplica => error::script::READONLY,
+            Refusal::SnapshotFailed => error::script::misconf_rdb(PRODUCT),
+            Refusal::AofFailed(reason) => error::script::misconf_aof(PRODUCT, reason),
+            _ => self.for_command(),
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Releases held replies and pushes when the watermarks reach them, and ends `WAIT` and `WAITAOF`.
+//!
+//! The work is proportional to the clients that wait. A thread registers once per level, for the lowest offset that it needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use journal::{Level, Progress, ReplOffset};
+use session::pubsub::Subscriber;
+use session::{Client, Message, Waiting};
+use structures::trim::Trim;
+
+use super::{Turn, Worker};
+
+use crate::run::limits;
+use stats::add;
+
+/// What waits for the journal on one thread.
+#[derive(Default)]
+pub(super) struct Held {
+    /// Tokens of clients that have had held output after running in this event loop iteration.
+    fresh: Vec<usize>,
+    /// Tokens of clients whose output is held from earlier iterations.
+    clients: BTreeSet<usize>,
+    /// How many of them the server's total includes.
+    counted: usize,
+    /// Clients of any thread, by id, for which this thread has pushes that are not durable yet.
+    deferred: BTreeMap<u64, Subscriber>,
+    /// The levels and the journal epoch at the last check.
+    progress: Progress,
+    epoch: u64,
+    /// The last finished pass of the disk thread then.
+    file_pass: u64,
+    /// How often the committed watermark had been lowered then.
+    resets: u64,
+    /// For each level, the lowest offset at which the thread will be woken.
+    armed: [Option<u64>; Level::ALL.len()],
+    /// Ids of clients that wait for acknowledgements.
+    ack_waiters: BTreeSet<u64>,
+}
+
+impl Held {
+    /// The client has run, and may have new holds.
+    #[inline]
+    pub(super) fn note(&mut self, token: usize, client: &Client) {
+        if !client.replies.is_empty() && self.fresh.last() != Some(&token) {
+            self.fresh.push(token);
+        }
+    }
+
+    /// The connection is closed.
+    pub(super) fn forget(&mut self, token: usize, client: &Client) {
+        self.clients.remove(&token);
+        self.ack_waiters.remove(&client.id());
+    }
+
+    fn is_idle(&self) -> bool {
+        self.fresh.is_empty() && self.counted == 0 && self.deferred.is_empty()
+    }
+}
+
+/// Whether the client waits in `WAIT`, `WAITAOF` or a command that is replicated before it runs.
+pub(super) fn awaits_acks(client: &Client) -> bool {
+    matches!(
+        client.waiting,
+        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. }
+    )
+}
+
+impl<'s> Worker<'s> {
+    /// Starts the flush that this iteration needs, and releases what is durable.
+    pub(super) fn flush_and_release(&mut self) {
+        let (server, counters) = (self.executor.server, self.executor.counters);
+        if server.clients.owed(counters).has_any() && server.engine.tells_all() {
+            server.tracker(counters).broadcast();
+        }
+        let owed = server.clients.owed(counters).take();
+        owed.iter().for_each(|who| self.executor.flush_up_to(who.line.newest()));
+        if !self.held.is_idle() && server.is_over() {
+            // This thread flushes by itself then, for the last replies.
+            self.executor.flush_up_to(server.journal.end().0);
+        }
+        self.executor.start_flush(self.held.fresh.len());
+        self.release(owed);
+        self.executor.follow_aof_fault();
+    }
+
+    /// Delivers pushes and releases replies as far as they are durable. Pushes go first, so that a subscriber has a message before
+    /// its publisher has the reply. `owed` are the clients that have new pushes.
+    pub(super) fn release(&mut self, owed: Vec<Subscriber>) {
+        let server = self.executor.server;
+        if owed.is_empty() && self.held.is_idle() || server.is_mute() {
+            return;
+        }
+        // In this order, so that the levels of a new epoch are never applied to an old one.
+        let (progress, epoch) = (self.executor.progress(), server.journal.epoch());
+        let resets = server.journal.committed.resets();
+        let is_abandoned = std::mem::replace(&mut self.held.epoch, epoch) != epoch;
+        if is_abandoned {
+            self.held.armed = Default::default();
+            for who in std::mem::take(&mut self.held.deferred).into_values() {
+                server.clients.mailboxes[who.thread].post(Message::Kill { client: who.client });
+            }
+        }
+        let was_lowered = std::mem::replace(&mut self.held.resets, resets) != resets;
+        if was_lowered {
+            self.held.armed[Level::Committed as usize] = None;
+        }
+        let has_moved = std::mem::replace(&mut self.held.progress, progress) != progress || is_abandoned || was_lowered;
+        let pass = server.files.thread.done();
+        let has_moved = std::mem::replace(&mut self.held.file_pass, pass) != pass || has_moved;
+        let deferred = if has_moved { std::mem::take(&mut self.held.deferred) } else { BTreeMap::new() };
+        deferred.into_values().chain(owed).for_each(|who| self.deliver(who));
+        if has_moved {
+            for token in std::mem::take(&mut self.held.clients) {
+                self.release_client(token);
+                self.touched.push(token);
+            }
+        }
+        while let Some(token) = self.held.fresh.pop() {
+            self.release_client(token);
+        }
+        self.held.fresh.trim();
+        let count = self.held.clients.len();
+        let before = std::mem::replace(&mut self.held.counted, count);
+        if count != before {
+            server.clients.count_held(before, count);
+        }
+    }
+
+    /// Sends a client the pushes that are durable, or leaves them to its own thread.
+    fn deliver(&mut self, who: Subscriber) {
+        let (server, counters) = (self.executor.server, self.executor.counters);
+        let progress = self.held.progress;
+        let is_ours = who.line.deliver(progress.of_all(), |socket, pieces| {
+            let sent = server.host.send_now(socket, pieces);
+            add(&counters.writes, 1);
+            add(&counters.bytes_out, sent.unwrap_or(0) as u64);
+            sent
+        });
+        if !is_ours {
+            return server.clients.mailboxes[who.thread].post(Message::Post { client: who.client });
+        }
+        // A durable push that has arrived since is delivered by the thread that put it there.
+        if let Some(offset) = who.line.first_after(progress.of_all()) {
+            Level::ALL
+                .into_iter()
+                .filter(|level| progress.of(*level) < offset)
+                .for_each(|level| self.arm(level, offset));
+            self.held.deferred.insert(who.client, who);
+        }
+    }
+
+    fn release_client(&mut self, token: usize) {
+        // A client that is running now is noted again afterwards.
+        let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
+        if client.replies.epoch != self.held.epoch && client.replies.awaits_journal() {
+            // Its commands have run, so an error would be wrong too.
+            client.close_asap = true;
+            return;
+        }
+        let executor = &self.executor;
+        client.replies.release_files(self.held.file_pass, &mut client.out, |error| executor.note_error(error.code()));
+        let next = client.replies.release(&self.held.progress);
+        let has_room = || client.is_heedless || !limits::has_enough(client);
+        if matches!(client.waiting, Waiting::Reader(_)) && !limits::holds_too_much(client) && has_room() {
+            client.waiting = Waiting::No;
+            self.resumed.push_back(token);
+        }
+        match next {
+            Some((level, offset)) => {
+                self.held.clients.insert(token);
+                self.arm(level, offset);
+            }
+            None if client.replies.is_empty() => _ = self.held.clients.remove(&token),
+            // Every pass of the disk thread ends with a wakeup.
+            None => _ = self.held.clients.insert(token),
+        }
+    }
+
+    /// Makes sure that the thread is woken no later than when `level` reaches `offset`.
+    fn arm(&mut self, level: Level, offset: u64) {
+        let armed = &mut self.held.armed[level as usize];
+        if armed.is_some_and(|at| at > self.held.progress.of(level) && at <= offset) {
+            return;
+        }
+        *armed = Some(offset);
+        let server = self.executor.server;
+        let mailbox = &server.clients.mailboxes[self.executor.me];
+        let wait = server.journal.watermark(level).wait(ReplOffset(offset), mailbox.clone(), 0);
+        let is_outdated =
+            (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
+        if wait.is_none() || is_outdated {
+            mailbox.post(Message::Progress);
+        }
+    }
+
+    /// Registers a client that waits for acknowledgements.
+    pub(super) fn await_acks(&mut self, client: &Client) {
+        self.held.ack_waiters.insert(client.id());
+        let mailbox = &self.executor.server.clients.mailboxes[self.executor.me];
+        if !mailbox.expect_ack() {
+            // One may have arrived since the command looked.
+            mailbox.post(Message::Acknowledged);
+        }
+    }
+
+    /// Answers the clients that have the acknowledgements they wait for.
+    pub(super) fn check_acks(&mut self, turn: &mut dyn Turn<'s>) {
+        if self.held.ack_waiters.is_empty() {
+            return;
+        }
+        self.executor.server.clients.mailboxes[self.executor.me].expect_ack();
+        for id in self.held.ack_waiters.clone() {
+            self.held.ack_waiters.remove(&id);
+            self.with_id(id, |worker, client| {
+                if crate::replication::wait::is_over(&worker.executor, client, false) {
+                    match client.waiting {
+                        Waiting::Parked(_) => worker.retry(client, turn),
+                        _ => worker.process(client, Some(turn)),
+                    }
+                } else if awaits_acks(client) {
+                    worker.held.ack_waiters.insert(id);
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! One client's protocol state.
+//!
+//! ```text
+//!   socket ──► input ──► parser ──► command ──► output ──► socket        (the socket itself is the runtime's)
+//!                                      │           └─ held until its writes are durable
+//!                                      ├─ MULTI queue, WATCH flag
+//!                                      ├─ subscriptions, client-side caching
+//!                                      └─ waiting (blocked, parked, paused)
+//! ```
+//!
+//! A [`Client`] belongs to one I/O thread. What other threads need to read (for CLIENT LIST, CLIENT KILL and INFO) is in
+//! its [`ClientInfo`], a small shared record of atomics. Other threads reach it through its thread's [`Mailbox`] or its
+//! Pub/Sub queue (`crate::pubsub::Line`).
+#![forbid(unsafe_code)]
+
+mod client;
+mod info;
+mod mailbox;
+mod multi;
+pub mod pubsub;
+mod registry;
+mod replies;
+mod tracks;
+
+pub use client::{Client, Fieldsets, FileInput, FileRead, ReplyMode, Rerun, Throttled, Waiting};
+pub use info::{ClientInfo, ClientKind, Flag};
+pub use mailbox::{Mailbox, Message, Notify};
+pub use multi::{Multi, Queued, WatchSet};
+pub use registry::ClientRegistry;
+pub use replies::{ReplyQueue, SaveFailure};
+pub use tracks::{Choice, Tracks};

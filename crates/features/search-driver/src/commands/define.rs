@@ -1,0 +1,134 @@
+//! FT.CREATE, FT.ALTER, FT.DROPINDEX and the alias commands.
+
+use std::sync::Arc;
+
+use keyspace::DbIndex;
+use node::run::task::Lock;
+use resp::{Error, Reply};
+use search::engine::Definition;
+
+use super::caller::{Answered, Caller, search};
+use super::parts::{self, Operation};
+use super::sync;
+use crate::catalog::Catalog;
+use crate::error;
+
+#[derive(Clone, Copy)]
+pub enum Change {
+    Create,
+    Alter,
+    Drop,
+    AddAlias,
+    UpdateAlias,
+    DeleteAlias,
+}
+
+/// The forms that are replicated succeed if there is nothing to do.
+fn is_idempotent(caller: &Caller) -> bool {
+    caller.name.starts_with("ft._")
+}
+
+impl Change {
+    /// The command for replicas and the AOF, as Redis writes it. Deleted documents have been journaled one by one.
+    fn journaled(self, caller: &Caller) -> Vec<&[u8]> {
+        let name: &[u8] = match self {
+            Change::Create => b"FT._CREATEIFNX",
+            Change::Alter => b"FT._ALTERIFNX",
+            Change::Drop => return vec![b"FT._DROPINDEXIFX", caller.arg(1)],
+            Change::AddAlias => b"FT._ALIASADDIFNX",
+            Change::UpdateAlias => b"FT.ALIASUPDATE",
+            Change::DeleteAlias => b"FT._ALIASDELIFX",
+        };
+        [vec![name], caller.args_from(1)].concat()
+    }
+
+    /// The changed catalog, and whether the existing keys are to be scanned.
+    fn apply(self, caller: &Caller, old: &Catalog) -> Result<(Catalog, bool), Error> {
+        let (name, mut new, mut scans) = (caller.arg(1), old.clone(), true);
+        let unchanged = |error| if is_idempotent(caller) { Ok((old.clone(), false)) } else { Err(error) };
+        let permitted = |name| old.resolve(name).and_then(|index| caller.check_access(index, false).map(|()| index));
+        let (exists, is_alias) = (old.resolve(name).is_ok(), old.aliases.contains_key(name));
+        match self {
+            Change::Create if exists => return unchanged(error::EXISTS),
+            Change::Create => {
+                let definition = Definition::parse(name, &caller.args_from(2))?;
+                caller.check_access(&definition, false)?;
+                scans = !definition.skips_initial_scan();
+                new.insert(Arc::new(definition));
+            }
+            Change::Alter => {
+                let altered = permitted(name)?.alter(&caller.args_from(2), is_idempotent(caller))?;
+                scans = !altered.skips_scan;
+                new.insert(Arc::new(altered.definition));
+            }
+            Change::Drop if !exists => return unchanged(error::no_index(name)),
+            Change::Drop => {
+                let index = permitted(name)?.name();
+                new.indexes.remove(index);
+                new.aliases.retain(|_, of| of != index);
+            }
+            Change::AddAlias if is_alias => return unchanged(error::ALIAS_EXISTS),
+            Change::AddAlias | Change::UpdateAlias => {
+                let index = old.indexes.get(caller.arg(2)).ok_or_else(|| error::no_index(caller.arg(2)))?;
+                caller.check_access(index, false)?;
+                if is_alias {
+                    permitted(name)?;
+                } else if exists {
+                    return Err(error::ALIAS_IS_INDEX);
+                }
+                new.aliases.insert(name.to_vec(), index.name().to_vec());
+            }
+            Change::DeleteAlias if !is_alias => return unchanged(error::NO_ALIAS),
+            Change::DeleteAlias => {
+                permitted(name)?;
+                new.aliases.remove(name);
+            }
+        }
+        Ok((new, scans))
+    }
+}
+
+pub async fn change(caller: Arc<Caller>, change: Change) -> Answered {
+    if caller.is_cluster_wide() {
+        let mut deadline = None;
+        loop {
+            let old = sync::newest_writable(&caller).await?;
+            let (new, _) = change.apply(&caller, &old.catalog)?;
+            if new == old.catalog || sync::publish(&caller, new, &old.stamp).await? {
+                return caller.reply(Reply::ok);
+            }
+            caller.pause(&mut deadline).await?;
+        }
+    }
+    let task = caller.task.clone();
+    let step = task.locked(Lock::Global, move |call| {
+        let old = search(call).installed();
+        let (new, scans) = change.apply(&caller, &old.catalog)?;
+        if new != old.catalog {
+            search(call).install(&mut call.lease().space(DbIndex(0)), new, scans);
+            call.propagate(DbIndex(0), &change.journaled(&caller));
+        }
+        caller.reply(Reply::ok)
+    });
+    step.await
+}
+
+/// The documents are deleted first, so that the command can be repeated if it fails.
+pub async fn drop_index(caller: Arc<Caller>, deletes_by_default: bool) -> Answered {
+    let deletes = match caller.args_from(2).join(&b' ').to_ascii_uppercase().as_slice() {
+        // Some clients send an empty argument in place of no option.
+        b"" => deletes_by_default,
+        b"DD" => true,
+        b"KEEPDOCS" | b"_FORCEKEEPDOCS" => false,
+        _ => return Err(resp::error::common::SYNTAX),
+    };
+    if deletes && (!is_idempotent(&caller) || caller.installed.catalog.resolve(caller.arg(1)).is_ok()) {
+        if caller.control.config.site.name.is_some() {
+            return Err(resp::error::site::unsupported("ft.dropindex dd"));
+        }
+        // Nothing is deleted unless all shards accept writes.
+        sync::newest_writable(&caller).await?;
+        sync::on_index(&caller, 1, |target| parts::collect(caller.clone(), target, Operation::Delete)).await?;
+    }
+    change(caller, Change::Drop).await
+}

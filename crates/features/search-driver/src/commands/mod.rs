@@ -1,0 +1,54 @@
+//! The `FT.*` handlers. All but `FT.CONFIG` run in steps (`node::run::task`).
+//!
+//! ```text
+//!   define, query, cursor, settings     the commands of clients
+//!   parts                               an operation on this server's documents, or on those of all shards
+//!   read       versions, and loading the documents of a result        sync     the catalog of a cluster
+//!   caller     the arguments, settings and permissions of one command
+//! ```
+
+mod caller;
+mod cursor;
+mod define;
+mod parts;
+mod query;
+mod read;
+mod settings;
+mod sync;
+
+use node::run::call::ControlBinding;
+use node::run::feature_call::{global, stepwise};
+
+use self::caller::run;
+use self::define::{Change, change};
+
+/// The handlers, by name.
+pub const TABLE: &[ControlBinding] = &[
+    stepwise("ft._aliasaddifnx", |call| run(call, |caller| change(caller, Change::AddAlias))),
+    stepwise("ft._aliasdelifx", |call| run(call, |caller| change(caller, Change::DeleteAlias))),
+    stepwise("ft._alterifnx", |call| run(call, |caller| change(caller, Change::Alter))),
+    stepwise("ft._catalog", |call| run(call, sync::serve_catalog)),
+    stepwise("ft._createifnx", |call| run(call, |caller| change(caller, Change::Create))),
+    stepwise("ft._cursor", |call| run(call, cursor::serve)),
+    stepwise("ft._delpart", |call| run(call, parts::serve)),
+    stepwise("ft._dropifx", |call| run(call, |caller| define::drop_index(caller, true))),
+    stepwise("ft._dropindexifx", |call| run(call, |caller| define::drop_index(caller, false))),
+    stepwise("ft._list", |call| run(call, query::list)),
+    stepwise("ft._part", |call| run(call, parts::serve)),
+    stepwise("ft._sync", |call| run(call, sync::serve_sync)),
+    stepwise("ft.aggregate", |call| run(call, query::aggregate)),
+    stepwise("ft.aliasadd", |call| run(call, |caller| change(caller, Change::AddAlias))),
+    stepwise("ft.aliasdel", |call| run(call, |caller| change(caller, Change::DeleteAlias))),
+    stepwise("ft.aliasupdate", |call| run(call, |caller| change(caller, Change::UpdateAlias))),
+    stepwise("ft.alter", |call| run(call, |caller| change(caller, Change::Alter))),
+    global("ft.config", settings::config),
+    stepwise("ft.create", |call| run(call, |caller| change(caller, Change::Create))),
+    stepwise("ft.cursor", |call| run(call, cursor::cursor)),
+    stepwise("ft.drop", |call| run(call, |caller| define::drop_index(caller, true))),
+    stepwise("ft.dropindex", |call| run(call, |caller| define::drop_index(caller, false))),
+    stepwise("ft.explain", |call| run(call, query::explain)),
+    stepwise("ft.explaincli", |call| run(call, query::explain)),
+    stepwise("ft.info", |call| run(call, query::info)),
+    stepwise("ft.search", |call| run(call, query::search)),
+    stepwise("ft.tagvals", |call| run(call, query::tagvals)),
+];

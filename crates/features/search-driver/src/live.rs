@@ -1,0 +1,257 @@
+//! The contents of one index, and the keys that it has yet to read.
+//!
+//! Invariants
+//! 1. A key is applied while its shard is locked, so the index gets its states in order.
+//! 2. All keys of an atomic operation are applied under one hold of the mutex, so no version has a part of them.
+//! 3. Nothing slow happens under the mutex: extraction comes before it, and queries and graph searches use a version.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+
+use keyspace::{Account, Db, DbIndex, Ledger, Shard, ShardId, ShardMap, View};
+use parking_lot::Mutex;
+use platform::Platform;
+use search::engine::{Definition, Index, Source};
+use structures::entry::Payload;
+
+/// A step of a build ends after about so many documents, or so many buckets.
+const STEP_DOCUMENTS: usize = 8;
+const STEP_BUCKETS: usize = 64;
+
+/// Writers wait while they are further ahead of the linker than so many vectors.
+const MAX_LEAD: usize = 256;
+/// A larger lead is not counted, so that no writer waits for long after a bulk change.
+const COUNTED_LEAD: usize = 4 * MAX_LEAD;
+
+/// What an index needs of its server.
+#[derive(Clone)]
+pub struct Resources {
+    pub platform: Platform,
+    pub ledger: Arc<Ledger>,
+    pub map: ShardMap,
+    /// The number of indexes whose writers wait.
+    pub lagging: Arc<AtomicUsize>,
+}
+
+pub struct Live {
+    resources: Resources,
+    state: Mutex<State>,
+    /// The queries that it has served.
+    pub uses: AtomicU64,
+    /// The last query that moved to another thread was too long for an I/O thread.
+    pub has_long_queries: AtomicBool,
+}
+
+struct State {
+    index: Index,
+    /// Counts the updates. Each document has the number of its last one.
+    stamp: u64,
+    /// Its bytes in the ledger.
+    declared: usize,
+    /// The work for the linker that writes have added, less what it has done since. A build adds none.
+    lead: usize,
+    scan: Option<Scan>,
+    /// The keys of slots that were added or removed as a whole.
+    moved: VecDeque<(u16, Vec<Box<[u8]>>)>,
+    build_nanos: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Scan {
+    shard: u16,
+    position: u64,
+}
+
+/// The figures of one index on this server.
+pub struct Status {
+    /// Indexed keys.
+    pub documents: usize,
+    /// Bytes.
+    pub memory: usize,
+    /// Writes that could not be indexed.
+    pub failures: u64,
+    /// Vectors that wait to be linked into a graph, or unlinked.
+    pub pending_vectors: usize,
+    /// From 0 to 1 while the keys are scanned.
+    pub progress: Option<f64>,
+    pub(crate) build_nanos: u64,
+}
+
+/// The hash or JSON document in an entry.
+pub fn source<'v>(view: &View<'v>) -> Option<Source<'v>> {
+    if let Payload::Value(value) = view.payload() { Source::of(value) } else { None }
+}
+
+impl Live {
+    pub fn new(resources: Resources, definition: Arc<Definition>, scans: bool) -> Live {
+        let (index, scan) = (Index::new(definition), scans.then(Scan::default));
+        let state = State { index, stamp: 0, declared: 0, lead: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
+        Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0), has_long_queries: AtomicBool::new(false) }
+    }
+
+    fn update<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
+        let mut state = self.state.lock();
+        let was_lagging = state.lead > MAX_LEAD;
+        let result = change(&mut state);
+        state.lead = state.lead.min(state.index.backlog()).min(COUNTED_LEAD);
+        match (was_lagging, state.lead > MAX_LEAD) {
+            (false, true) => _ = self.resources.lagging.fetch_add(1, Relaxed),
+            (true, false) => _ = self.resources.lagging.fetch_sub(1, Relaxed),
+            _ => {}
+        }
+        let memory = state.index.memory();
+        self.resources.ledger.resize(Account::Keyspace, std::mem::replace(&mut state.declared, memory), memory);
+        result
+    }
+
+    /// Takes a definition with more fields.
+    pub fn alter(&self, definition: Arc<Definition>, scans: bool) {
+        self.update(|state| {
+            state.index.alter(definition);
+            state.scan = scans.then(Scan::default).or(state.scan);
+        });
+    }
+
+    /// Forgets all documents.
+    pub fn clear(&self, scans: bool) {
+        let old = self.update(|state| {
+            (state.scan, state.moved) = (scans.then(Scan::default), VecDeque::new());
+            let empty = Index::new(state.index.definition().clone());
+            std::mem::replace(&mut state.index, empty)
+        });
+        if !old.is_empty() {
+            self.resources.platform.host.elsewhere(Box::new(move || drop(old)));
+        }
+    }
+
+    /// Whether its writers wait for the linker.
+    pub fn is_lagging(&self) -> bool {
+        self.state.lock().lead > MAX_LEAD
+    }
+
+    /// Indexes the present state of keys that were written, or that a build has found.
+    pub fn apply(&self, definition: &Definition, changes: &[(&[u8], Option<View<'_>>)], is_write: bool) {
+        let mut covered: Vec<_> = changes.iter().filter(|(key, _)| definition.covers(key)).collect();
+        if covered.is_empty() {
+            return;
+        }
+        covered.sort_unstable_by_key(|(key, _)| *key);
+        covered.dedup_by_key(|(key, _)| *key);
+        let extract = |view: &View<'_>| definition.extract(view.key(), source(view)?, view.expire().map(|at| at.0));
+        let documents: Vec<_> =
+            covered.into_iter().map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
+        self.update(|state| {
+            state.stamp += 1;
+            let backlog = state.index.backlog();
+            documents.into_iter().for_each(|(key, document)| state.index.apply(key, document, state.stamp));
+            if is_write {
+                state.lead += state.index.backlog().saturating_sub(backlog);
+            }
+        });
+    }
+
+    /// Has the builder read the keys of a slot again.
+    pub fn note_slot(&self, definition: &Definition, slot: u16, content: &Db) {
+        let keys: Vec<_> = content
+            .slot_views(slot)
+            .map(|view| view.key())
+            .filter(|key| definition.covers(key))
+            .map(Box::from)
+            .collect();
+        if !keys.is_empty() {
+            self.state.lock().moved.push_back((slot, keys));
+        }
+    }
+
+    /// The shard that the next [`Live::build`] needs, if there is anything to do.
+    pub fn next_shard(&self) -> Option<ShardId> {
+        let state = self.state.lock();
+        let moved = state.moved.front().map(|(slot, _)| self.resources.map.of_slot(*slot));
+        state.scan.map(|scan| ShardId(scan.shard)).or(moved)
+    }
+
+    /// Reads a few keys of a shard, and returns how many it has seen.
+    pub fn build(&self, id: ShardId, shard: &Shard) -> usize {
+        if self.next_shard() != Some(id) {
+            return 0;
+        }
+        let (Resources { platform, map, .. }, db) = (&self.resources, shard.db(DbIndex(0)));
+        let state = self.state.lock();
+        let (definition, began) = (state.index.definition().clone(), platform.clock.nanos());
+        let Some(mut scan) = state.scan else {
+            let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
+            drop(state);
+            self.apply(&definition, &keys.iter().map(|key| (&**key, db.get(&map.key(key)))).collect::<Vec<_>>(), false);
+            let moved = &mut self.state.lock().moved;
+            match moved[0].1.len() - keys.len() {
+                0 => drop(moved.pop_front()),
+                left => moved[0].1.truncate(left),
+            }
+            return keys.len();
+        };
+        drop(state);
+        let (mut found, mut seen) = (Vec::new(), 0);
+        for _ in 0..STEP_BUCKETS {
+            scan.position = db.scan_all(scan.position, |view| {
+                seen += 1;
+                if definition.covers(view.key()) {
+                    found.push((view.key(), Some(view)));
+                }
+            });
+            if scan.position == 0 || found.len() >= STEP_DOCUMENTS {
+                break;
+            }
+        }
+        self.apply(&definition, &found, false);
+        scan.shard += u16::from(scan.position == 0);
+        let mut state = self.state.lock();
+        state.scan = (usize::from(scan.shard) < map.shards()).then_some(scan);
+        state.build_nanos += platform.clock.nanos() - began;
+        seen
+    }
+
+    /// The contents as they are now, complete or not.
+    pub fn version(&self) -> Index {
+        self.state.lock().index.clone()
+    }
+
+    /// The same if the index has read all keys of the wanted slots.
+    pub fn complete_version(&self, is_wanted: impl Fn(u16) -> bool) -> Option<Index> {
+        let state = self.state.lock();
+        (state.scan.is_none() && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
+    }
+
+    /// Whether a document is as it was in the version that gave it this stamp.
+    pub fn is_unchanged(&self, key: &[u8], stamp: u64) -> bool {
+        self.state.lock().index.stamp(key) == Some(stamp)
+    }
+
+    /// Links or unlinks one vector. False if there was none.
+    pub fn link(&self) -> bool {
+        let Some(plan) = self.version().plan_link() else { return false };
+        self.update(|state| {
+            state.lead = state.lead.saturating_sub(1);
+            state.index.apply_link(plan);
+        });
+        true
+    }
+
+    pub fn status(&self) -> Status {
+        let state = self.state.lock();
+        Status {
+            documents: state.index.len(),
+            memory: state.declared,
+            failures: state.index.failures(),
+            pending_vectors: state.index.backlog(),
+            progress: state.scan.map(|scan| f64::from(scan.shard) / self.resources.map.shards() as f64),
+            build_nanos: state.build_nanos,
+        }
+    }
+}
+
+impl Drop for Live {
+    fn drop(&mut self) {
+        self.resources.ledger.resize(Account::Keyspace, self.state.get_mut().declared, 0);
+    }
+}

@@ -1,0 +1,214 @@
+//! The indexes of a server. The set changes only under the global lock, and follows the keys as the change feed's observer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use cluster::{Slot, View as ClusterView};
+use engine::Engine;
+use keyspace::feed::Observer;
+use keyspace::{Db, Space, View};
+use node::feature::{CatalogOwner, Event, Feature, Features};
+use node::handle::Handle;
+use parking_lot::RwLock;
+use persistence::StoredCatalog;
+use platform::Platform;
+use resp::Error;
+use search::engine::Definition;
+use value::extension::AuxRecord;
+
+use crate::announcer::Announcer;
+use crate::catalog::{Catalog, Stamp};
+use crate::cursors::Cursors;
+use crate::linker::Linker;
+use crate::live::{Live, Resources, Status};
+
+/// So many keys are scanned at once under the global lock, so that an index on little data never has to be waited for.
+const KEYS_AT_ONCE: usize = 256;
+
+/// A catalog with the contents of its indexes.
+pub(crate) struct Installed {
+    pub catalog: Catalog,
+    pub stamp: Stamp,
+    pub indexes: BTreeMap<Vec<u8>, (Arc<Definition>, Arc<Live>)>,
+}
+
+impl Installed {
+    /// A catalog without contents.
+    pub fn bare(catalog: Catalog) -> Installed {
+        Installed { stamp: catalog.stamp(), catalog, indexes: BTreeMap::new() }
+    }
+
+    pub fn contents(&self) -> impl Iterator<Item = &Arc<Live>> {
+        self.indexes.values().map(|(_, live)| live)
+    }
+
+    /// Advances the builds a little. The operation holds the global lock.
+    pub fn build_briefly(&self, space: &Space<'_>) {
+        let mut seen = 0;
+        for live in self.contents() {
+            while let Some(id) = live.next_shard().filter(|_| seen <= KEYS_AT_ONCE) {
+                seen += live.build(id, space.shard_ref(id).expect("the global lock holds every shard"));
+            }
+        }
+    }
+}
+
+impl Observer for Installed {
+    fn committed(&self, changes: &[(&[u8], Option<View<'_>>)]) {
+        self.indexes.values().for_each(|(definition, live)| live.apply(definition, changes, true));
+    }
+
+    fn replaced(&self) {
+        self.contents().for_each(|live| live.clear(true));
+    }
+
+    fn slot_moved(&self, slot: u16, content: &Db) {
+        self.indexes.values().for_each(|(definition, live)| live.note_slot(definition, slot, content));
+    }
+}
+
+/// The search feature of one server.
+pub struct Search {
+    resources: Resources,
+    installed: RwLock<Arc<Installed>>,
+    /// The builds that followed the last load may not have ended.
+    has_loaded: AtomicBool,
+    pub(crate) cursors: Arc<Cursors>,
+    linker: Linker,
+    announcer: Announcer,
+}
+
+/// Whether this node's shard owns slots. Only the catalogs of such nodes count in a cluster.
+pub(crate) fn has_slots(view: &ClusterView) -> bool {
+    Slot::all().any(|slot| view.is_my_shards(slot))
+}
+
+impl Search {
+    /// Adds it to a server.
+    pub fn attach(features: &mut Features, engine: &Engine, platform: &Platform) {
+        let search = Arc::new(Search {
+            resources: Resources {
+                platform: platform.clone(),
+                ledger: engine.ledger.clone(),
+                map: engine.map,
+                lagging: features.lagging_indexes.clone(),
+            },
+            installed: RwLock::new(Arc::new(Installed::bare(Catalog::default()))),
+            has_loaded: AtomicBool::new(false),
+            cursors: Arc::default(),
+            linker: Linker::default(),
+            announcer: Announcer::default(),
+        });
+        features.catalog = Some(search.clone());
+        features.attach(search);
+    }
+
+    /// The one that every server has.
+    pub fn of(features: &Features) -> &Search {
+        features.get().expect("search is always attached")
+    }
+
+    /// The names and figures of the indexes.
+    pub fn statuses(&self) -> Vec<(Vec<u8>, Status)> {
+        self.installed().indexes.iter().map(|(name, (_, live))| (name.clone(), live.status())).collect()
+    }
+
+    /// The number of open cursors.
+    pub fn open_cursors(&self) -> usize {
+        self.cursors.count(None)
+    }
+
+    pub(crate) fn installed(&self) -> Arc<Installed> {
+        self.installed.read().clone()
+    }
+
+    /// Replaces the catalog under the global lock. New and altered indexes read the existing keys if `scans`.
+    pub(crate) fn install(&self, space: &mut Space<'_>, catalog: Catalog, scans: bool) {
+        space.publish_changes();
+        let (mut old, mut new) = (self.installed().indexes.clone(), Installed::bare(catalog));
+        for (name, definition) in &new.catalog.indexes {
+            let is_kept = old.get(name).is_some_and(|(was, _)| was == definition || definition.extends(was));
+            let live = match is_kept.then(|| old.remove(name)).flatten() {
+                Some((was, live)) if was == *definition => live,
+                Some((_, live)) => {
+                    live.alter(definition.clone(), scans);
+                    live
+                }
+                None => Arc::new(Live::new(self.resources.clone(), definition.clone(), scans)),
+            };
+            new.indexes.insert(name.clone(), (definition.clone(), live));
+        }
+        for (name, (_, live)) in old {
+            live.clear(false);
+            self.cursors.close_all(&name);
+        }
+        new.build_briefly(space);
+        let new = Arc::new(new);
+        let observer: Arc<dyn Observer> = new.clone();
+        space.set_observer((!new.indexes.is_empty()).then_some(&observer));
+        *self.installed.write() = new;
+    }
+}
+
+impl Feature for Search {
+    fn on_event(&self, server: &Handle<'_>, event: Event<'_>) {
+        if let Event::Tick = event {
+            let installed = self.installed();
+            self.cursors.close_idle(server.monotonic_ms());
+            self.linker.start(&self.resources.platform, installed.contents());
+            self.announcer.tick(server, &installed.catalog, &installed.stamp);
+            // It notes the end of a rebuild.
+            self.unready();
+        }
+    }
+
+    fn unready(&self) -> Option<&'static str> {
+        let installed = self.installed.read();
+        if self.has_loaded.load(Relaxed) && installed.contents().all(|live| live.status().progress.is_none()) {
+            self.has_loaded.store(false, Relaxed);
+        }
+        self.has_loaded.load(Relaxed).then_some("indexes are being rebuilt")
+    }
+}
+
+impl CatalogOwner for Search {
+    fn save(&self) -> StoredCatalog {
+        self.installed().catalog.save()
+    }
+
+    fn check(&self, record: &AuxRecord) -> Result<(), Error> {
+        Catalog::load(0, Some(record)).map(drop)
+    }
+
+    fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog) {
+        self.install(space, Catalog::default(), false);
+        self.install(
+            space,
+            Catalog::load(stored.epoch, stored.record.as_ref()).expect("the loader has checked it"),
+            true,
+        );
+        let _exclusive = self.installed.write();
+        self.has_loaded.store(true, Relaxed);
+    }
+
+    fn delays_write(&self, key: &[u8]) -> bool {
+        let installed = self.installed();
+        let waits = installed.indexes.values().any(|(definition, live)| definition.covers(key) && live.is_lagging());
+        if waits {
+            self.linker.start(&self.resources.platform, installed.contents());
+        }
+        waits
+    }
+
+    fn flush(&self, space: &mut Space<'_>, cluster: Option<&ClusterView>) {
+        // The empty catalog must outrank the one that nodes have which are flushed later.
+        let old = &self.installed().catalog;
+        let epoch = if cluster.is_some_and(has_slots) {
+            old.epoch.saturating_add(u64::from(!old.indexes.is_empty()))
+        } else {
+            0
+        };
+        self.install(space, Catalog { epoch, ..Catalog::default() }, false);
+    }
+}

@@ -1,0 +1,101 @@
+//! The fuzz targets of this crate. Each takes any bytes, and reads one argument per line.
+
+use std::cell::Cell;
+use std::sync::{Arc, LazyLock};
+
+use resp::{Proto, Reply};
+use value::Value;
+use value::extension::Field;
+
+use crate::engine::stored::{self, Stored};
+use crate::engine::{Command, Context, Definition, Failure, Index, Part, Request, Settings, Source, Statistics};
+
+const SCHEMA: &str = "ON JSON SCHEMA $.a AS a TEXT INDEXEMPTY $.b AS b TEXT NOSTEM SORTABLE $.t AS t TAG INDEXMISSING \
+    $.n AS n NUMERIC $.g AS g GEO $.v AS v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC COSINE";
+const TEXTS: [&str; 3] = [
+    r#"{"a":"Red foxes run","b":"café au lait","t":["x","y z"],"n":[1,2.5],"g":"10,50","v":[1,2]}"#,
+    r#"{"a":["","red fox"],"t":true,"n":-7,"v":[0,0]}"#,
+    "{}",
+];
+
+/// The key of each is its position.
+static DOCUMENTS: LazyLock<[Value; 3]> =
+    LazyLock::new(|| TEXTS.map(|it| json::read::document(it.as_bytes()).expect("valid")));
+
+/// A query and its options, as `FT.SEARCH` and as `FT.AGGREGATE`. A result survives its encoding.
+pub fn query(bytes: &[u8]) {
+    let index = sample();
+    for command in [Command::Search, Command::Aggregate] {
+        let _ = answer(&index, command, &lines(bytes), |own| Some(Part::decode(&own.encode()).expect("just encoded")));
+    }
+}
+
+/// The arguments of `FT.CREATE`; a definition survives its RDB record. And such a record, with numbers as text.
+pub fn definition(bytes: &[u8]) {
+    let field = |line: &[u8]| {
+        let number = crate::engine::arguments::parse(line).map(Field::Unsigned);
+        number
+            .or_else(|| crate::engine::arguments::parse(line).map(Field::Double))
+            .unwrap_or(Field::String([line, b"\0"].concat()))
+    };
+    let mut all = stored::load(lines(bytes).into_iter().map(field).collect()).unwrap_or_default();
+    all.extend(Definition::parse(b"i", &lines(bytes)).map(|it| Stored { definition: it.into(), aliases: Vec::new() }));
+    if let Ok(parsed) = Definition::parse(b"i", &lines(bytes)) {
+        let arguments = parsed.arguments();
+        assert_eq!(Definition::parse(b"i", &Vec::from_iter(arguments.iter().map(Vec::as_slice))), Ok(parsed));
+    }
+    assert_eq!(stored::load(stored::save(&all)).as_ref(), Ok(&all));
+    all.into_iter().for_each(|stored| drop(filled(stored.definition)));
+}
+
+/// What another shard sends.
+pub fn part(bytes: &[u8]) {
+    let index = sample();
+    Statistics::decode(bytes).inspect(|other| index.statistics().add(other));
+    let groups = b"* GROUPBY 0 REDUCE STDDEV 1 n REDUCE QUANTILE 2 n 1 REDUCE FIRST_VALUE 1 a";
+    for (command, text) in [(Command::Search, &b"* WITHSCORES"[..]), (Command::Aggregate, groups)] {
+        let _ = answer(&index, command, &Vec::from_iter(text.split(u8::is_ascii_whitespace)), |_| Part::decode(bytes));
+    }
+}
+
+fn answer(
+    index: &Index,
+    command: Command,
+    args: &[&[u8]],
+    other: impl Fn(&Part) -> Option<Part>,
+) -> Result<(), Failure> {
+    let request =
+        Request::parse(command, index.definition(), args, &Settings { max_bytes: 1 << 20, ..Settings::default() })?;
+    request.explain();
+    let polls = Cell::new(0);
+    let context = Context { now_ms: 0, visible: None, should_stop: &|| polls.replace(polls.get() + 1) > 100 };
+    let mut matches = request.run(index, &context, false)?;
+    for at in 0..matches.wanted() {
+        let source = Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])]);
+        matches.fill(at, source.map(|source| request.load(source, 0)));
+    }
+    let own = matches.finish(&context)?;
+    let mut answer = request.merge(other(&own).into_iter().chain([own]).collect(), &context)?;
+    answer.write(1, &mut Reply::new(Proto::Resp2));
+    answer.write(usize::MAX, &mut Reply::new(Proto::Resp3));
+    Ok(())
+}
+
+fn lines(bytes: &[u8]) -> Vec<&[u8]> {
+    bytes.split(|byte| *byte == b'\n').collect()
+}
+
+fn sample() -> Index {
+    filled(Definition::parse(b"i", &Vec::from_iter(SCHEMA.split(' ').map(str::as_bytes))).expect("valid").into())
+}
+
+fn filled(definition: Arc<Definition>) -> Index {
+    let mut index = Index::new(definition.clone());
+    for (key, value) in (0..).zip(&*DOCUMENTS) {
+        index.apply(&[key], Source::of(value).and_then(|source| definition.extract(&[key], source, None)), 0);
+    }
+    while let Some(plan) = index.plan_link() {
+        index.apply_link(plan);
+    }
+    index
+}

@@ -1,0 +1,371 @@
+//! The contents of one index. A clone is an immutable version.
+//!
+//! A key keeps its document number while it is indexed, so a write changes only the fields that differ.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use crate::index::sequence::Token;
+use crate::index::terms::{Frequency, Terms};
+use crate::index::vectors::{Plan, Vectors};
+use crate::index::{DocId, Ids, Pages, Sorted};
+use structures::footprint::arc_size;
+use structures::{crc16, hash};
+
+use crate::engine::column::Column;
+use crate::engine::datum::{Datum, ordered_bits};
+use crate::engine::definition::{Definition, Field, FieldId, Flag, Kind};
+use crate::engine::document::{Content, Document, FieldContent};
+
+#[derive(Clone)]
+pub struct Index(pub(crate) Arc<Contents>);
+
+#[derive(Clone, Default)]
+pub struct Contents {
+    pub definition: Arc<Definition>,
+    pub ids: Ids,
+    /// By the hash of the key.
+    pub by_key: Sorted<(u32, DocId)>,
+    entries: Pages<Option<Entry>>,
+    ranks: Pages<Rank>,
+    deadlines_by_doc: Pages<Option<Arc<Deadlines>>>,
+    /// The earliest deadline of each document that has one.
+    pub deadlines: Sorted<(i64, DocId)>,
+    pub text: Terms,
+    pub fields: Vec<FieldIndex>,
+    /// The sum of [`Rank::length`].
+    pub total_length: u64,
+    /// The documents ever added.
+    pub arrivals: u64,
+    pub failures: Failures,
+    entry_bytes: usize,
+}
+
+#[derive(Clone)]
+pub struct Entry {
+    pub key: Arc<[u8]>,
+    pub stamp: u64,
+}
+
+/// Of a key and its fields.
+type Deadlines = [(FieldId, i64)];
+
+/// What ranking reads of every match. It is apart from [`Entry`] to keep it dense.
+#[derive(Clone, Copy, Default)]
+pub struct Rank {
+    /// Orders documents that tie, from 1 on. It is 0 for an unused number.
+    pub arrival: u64,
+    pub score: f32,
+    /// The number of terms, weighted by field.
+    pub length: u32,
+    pub top_frequency: f32,
+    pub slot: u16,
+}
+
+#[derive(Clone)]
+pub struct FieldIndex {
+    column: Column,
+    cell_bytes: usize,
+    pub lookup: Lookup,
+    pub failures: Failures,
+}
+
+#[derive(Clone)]
+pub enum Lookup {
+    /// A text field, whose terms are in [`Contents::text`], or one with `NOINDEX`.
+    None,
+    Tags(Arc<Terms>),
+    /// Every `stride`-th item of a cell: numbers, or the latitudes of points.
+    Range {
+        entries: Sorted<(u64, DocId)>,
+        stride: usize,
+    },
+    Vectors(Arc<Vectors>),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Failures {
+    pub count: u64,
+    pub last_reason: Datum,
+    pub last_key: Datum,
+}
+
+/// One step of the backlog of an HNSW graph.
+pub struct LinkPlan {
+    field: usize,
+    plan: Plan,
+}
+
+impl Index {
+    pub fn new(definition: Arc<Definition>) -> Index {
+        let mut index = Index(Arc::default());
+        index.alter(definition);
+        index
+    }
+
+    pub fn definition(&self) -> &Arc<Definition> {
+        &self.0.definition
+    }
+
+    /// Takes a definition with more fields. They are missing from each document until it is applied again.
+    pub fn alter(&mut self, definition: Arc<Definition>) {
+        let contents = Arc::make_mut(&mut self.0);
+        contents.fields.extend(definition.fields.iter().skip(contents.fields.len()).map(FieldIndex::new));
+        contents.definition = definition;
+    }
+
+    /// Adds, replaces or removes a document. One that could not be extracted is removed, and counted as a failure.
+    pub fn apply(&mut self, key: &[u8], document: Option<Document>, stamp: u64) {
+        let known = self.0.find(key);
+        match document.map(|document| document.0) {
+            Some(Ok(content)) => return Arc::make_mut(&mut self.0).put(known, key, content, stamp),
+            Some(Err((field, reason))) => Arc::make_mut(&mut self.0).count_failure(key, field, reason),
+            None => {}
+        }
+        if let Some(doc) = known {
+            Arc::make_mut(&mut self.0).remove(doc, key);
+        }
+    }
+
+    /// What the latest [`Index::apply`] of an indexed key passed.
+    pub fn stamp(&self, key: &[u8]) -> Option<u64> {
+        self.0.find(key).map(|doc| self.0.entry(doc).stamp)
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.docs().map(|doc| &*self.0.entry(doc).key)
+    }
+
+    /// The vectors that wait to be linked into a graph, or unlinked. They slow queries down, and do not make them wrong.
+    pub fn backlog(&self) -> usize {
+        self.0.vector_fields().map(|(_, vectors)| vectors.backlog()).sum()
+    }
+
+    /// The slow half of a step of the backlog. Drop this version before [`Index::apply_link`], which then copies no pages.
+    pub fn plan_link(&self) -> Option<LinkPlan> {
+        let (field, vectors) = self.0.vector_fields().max_by_key(|(_, vectors)| vectors.backlog())?;
+        Some(LinkPlan { field, plan: vectors.plan()? })
+    }
+
+    /// Ignores a plan that is out of date.
+    pub fn apply_link(&mut self, LinkPlan { field, plan }: LinkPlan) {
+        if let Some(Lookup::Vectors(vectors)) =
+            Arc::make_mut(&mut self.0).fields.get_mut(field).map(|it| &mut it.lookup)
+        {
+            Arc::make_mut(vectors).apply(plan);
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.ids.count()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    pub fn failures(&self) -> u64 {
+        self.0.failures.count
+    }
+
+    /// Takes time in proportion to the number of fields.
+    pub fn memory(&self) -> usize {
+        let fields = self.0.fields.iter().map(|it| size_of_val(it) + it.column_bytes() + it.lookup.memory());
+        self.0.table_bytes() + self.0.by_key.memory() + self.0.text.memory() + fields.sum::<usize>()
+    }
+}
+
+impl Contents {
+    pub fn find(&self, key: &[u8]) -> Option<DocId> {
+        let hash = hash::hash(key) as u32;
+        let candidates = self.by_key.iter_from(|it| it.0 < hash).take_while(|it| it.0 == hash);
+        candidates.map(|it| it.1).find(|doc| *self.entry(*doc).key == *key)
+    }
+
+    pub fn docs(&self) -> impl Iterator<Item = DocId> {
+        (0..self.ids.end()).filter(|doc| self.rank(*doc).arrival != 0)
+    }
+
+    #[inline]
+    pub fn entry(&self, doc: DocId) -> &Entry {
+        self.entries.get(doc).and_then(Option::as_ref).expect("the document exists")
+    }
+
+    #[inline]
+    pub fn rank(&self, doc: DocId) -> Rank {
+        self.ranks.get(doc).copied().unwrap_or_default()
+    }
+
+    /// See [`FieldContent::cell`].
+    #[inline]
+    pub fn cell(&self, doc: DocId, field: FieldId) -> Cow<'_, Datum> {
+        self.fields.get(usize::from(field)).map_or(Cow::Borrowed(&Datum::Null), |field| field.column.get(doc))
+    }
+
+    pub fn deadlines_of(&self, doc: DocId) -> &Deadlines {
+        self.deadlines_by_doc.get(doc).and_then(Option::as_deref).unwrap_or_default()
+    }
+
+    pub fn lookup(&self, field: FieldId) -> &Lookup {
+        self.fields.get(usize::from(field)).map_or(&Lookup::None, |field| &field.lookup)
+    }
+
+    pub fn table_bytes(&self) -> usize {
+        let deadlines = self.deadlines.memory() + self.deadlines_by_doc.memory();
+        self.ids.memory() + self.entries.memory() + self.ranks.memory() + deadlines + self.entry_bytes
+    }
+
+    fn vector_fields(&self) -> impl Iterator<Item = (usize, &Vectors)> {
+        self.fields.iter().enumerate().filter_map(|(at, field)| match &field.lookup {
+            Lookup::Vectors(vectors) => Some((at, &**vectors)),
+            _ => None,
+        })
+    }
+
+    fn put(&mut self, known: Option<DocId>, key: &[u8], content: Content, stamp: u64) {
+        let (doc, key) = match known {
+            Some(doc) => (doc, self.entry(doc).key.clone()),
+            None => {
+                let doc = self.ids.allocate();
+                self.by_key.insert((hash::hash(key) as u32, doc));
+                self.arrivals += 1;
+                self.entry_bytes += arc_size(key.len());
+                *self.ranks.get_mut(doc) = Rank { arrival: self.arrivals, slot: crc16::slot(key), ..Rank::default() };
+                (doc, key.into())
+            }
+        };
+        *self.entries.get_mut(doc) = Some(Entry { key, stamp });
+        self.set_content(doc, content);
+    }
+
+    fn remove(&mut self, doc: DocId, key: &[u8]) {
+        self.set_content(doc, Content::default());
+        self.entry_bytes -= arc_size(key.len());
+        *self.entries.get_mut(doc) = None;
+        *self.ranks.get_mut(doc) = Rank::default();
+        self.by_key.remove(&(hash::hash(key) as u32, doc));
+        self.ids.release(doc);
+        let end = self.ids.end();
+        if end <= doc {
+            self.entries.truncate(end);
+            self.ranks.truncate(end);
+            self.deadlines_by_doc.truncate(end);
+            self.text.truncate(end);
+            self.fields.iter_mut().for_each(|field| field.truncate(end));
+        }
+    }
+
+    fn set_deadlines(&mut self, doc: DocId, new: &Deadlines) {
+        if self.deadlines_of(doc) == new {
+            return;
+        }
+        let earliest = |all: &Deadlines| all.iter().fold(i64::MAX, |earliest, it| earliest.min(it.1));
+        let place = self.deadlines_by_doc.get_mut(doc);
+        if let Some(old) = place.take() {
+            self.deadlines.remove(&(earliest(&old), doc));
+            self.entry_bytes -= arc_size(size_of_val(&*old));
+        }
+        if !new.is_empty() {
+            self.deadlines.insert((earliest(new), doc));
+            self.entry_bytes += arc_size(size_of_val(new));
+            *place = Some(new.into());
+        }
+    }
+
+    fn set_content(&mut self, doc: DocId, content: Content) {
+        self.set_deadlines(doc, &content.deadlines);
+        let rank = self.ranks.get_mut(doc);
+        rank.score = content.score;
+        if let Some(counts) = self.text.set(doc, &content.text, Some(content.language)) {
+            let weighted = |it: &Frequency| {
+                it.count as f32 * self.definition.fields.get(usize::from(it.field)).map_or(0.0, Field::weight)
+            };
+            let frequencies =
+                counts.chunk_by(|a, b| a.term == b.term).map(|term| term.iter().map(weighted).sum::<f32>());
+            let (length, top) = frequencies.fold((0.0, 0.0), |(sum, top), next| (sum + next, next.max(top)));
+            self.total_length -= u64::from(rank.length);
+            (rank.length, rank.top_frequency) = (f32::ceil(length) as u32, top);
+            self.total_length += u64::from(rank.length);
+        }
+        let mut values = content.fields.into_iter();
+        for field in &mut self.fields {
+            field.set(doc, values.next().unwrap_or_default());
+        }
+    }
+
+    fn count_failure(&mut self, key: &[u8], field: FieldId, reason: &str) {
+        let of_field = self.fields.get_mut(usize::from(field)).map(|field| &mut field.failures);
+        for failures in of_field.into_iter().chain([&mut self.failures]) {
+            failures.count += 1;
+            (failures.last_reason, failures.last_key) = (Datum::text(reason.as_bytes()), Datum::text(key));
+        }
+    }
+}
+
+impl FieldIndex {
+    fn new(field: &Field) -> FieldIndex {
+        let lookup = match field.kind {
+            _ if field.has(Flag::NoIndex) => Lookup::None,
+            Kind::Text { .. } => Lookup::None,
+            Kind::Tag { .. } => Lookup::Tags(Arc::default()),
+            Kind::Numeric => Lookup::Range { entries: Sorted::default(), stride: 1 },
+            Kind::Geo => Lookup::Range { entries: Sorted::default(), stride: 2 },
+            Kind::Vector { space, hnsw } => Lookup::Vectors(Vectors::new(space, hnsw).into()),
+        };
+        FieldIndex { column: Column::default(), cell_bytes: 0, lookup, failures: Failures::default() }
+    }
+
+    pub fn column_bytes(&self) -> usize {
+        self.column.memory() + self.cell_bytes
+    }
+
+    fn set(&mut self, doc: DocId, FieldContent { cell, tags, vectors }: FieldContent) {
+        let old = self.column.get(doc);
+        if self.lookup.shared(doc, &old).is_none() {
+            self.cell_bytes -= old.heap_bytes();
+        }
+        match &mut self.lookup {
+            Lookup::Tags(terms) => _ = Arc::make_mut(terms).set(doc, &tags, None),
+            Lookup::Vectors(stored) => Arc::make_mut(stored).set(doc, vectors),
+            Lookup::Range { entries, stride } if *old != cell => {
+                for number in old.items().iter().step_by(*stride).filter_map(Datum::to_number) {
+                    entries.remove(&(ordered_bits(number), doc));
+                }
+                for number in cell.items().iter().step_by(*stride).filter_map(Datum::to_number) {
+                    entries.insert((ordered_bits(number), doc));
+                }
+            }
+            Lookup::Range { .. } | Lookup::None => {}
+        }
+        let shared = self.lookup.shared(doc, &cell);
+        self.cell_bytes += if shared.is_some() { 0 } else { cell.heap_bytes() };
+        self.column.set(doc, shared.unwrap_or(cell));
+    }
+
+    fn truncate(&mut self, end: DocId) {
+        self.column.truncate(end);
+        match &mut self.lookup {
+            Lookup::Tags(terms) => Arc::make_mut(terms).truncate(end),
+            Lookup::Vectors(vectors) => Arc::make_mut(vectors).truncate(end),
+            Lookup::Range { .. } | Lookup::None => {}
+        }
+    }
+}
+
+impl Lookup {
+    /// The dictionary's copy of a cell that is exactly the document's tag.
+    fn shared(&self, doc: DocId, cell: &Datum) -> Option<Datum> {
+        let (Lookup::Tags(tags), Datum::Text(text)) = (self, cell) else { return None };
+        let Token::Term(first) = tags.sequence(doc).tokens().next()? else { return None };
+        Some(&tags.term(first).text).filter(|tag| *tag == text).cloned().map(Datum::Text)
+    }
+
+    pub fn memory(&self) -> usize {
+        match self {
+            Lookup::None => 0,
+            Lookup::Tags(terms) => terms.memory(),
+            Lookup::Range { entries, .. } => entries.memory(),
+            Lookup::Vectors(vectors) => vectors.memory(),
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Finds and scores the documents that match a query.
+//!
+//! Each clause yields a sorted list. An intersection starts with its most selective clause, and hands the result to the next as
+//! `among`, which then checks only those documents: by seeking in a posting list, or by reading a column.
+
+mod hits;
+mod proximity;
+mod scorer;
+mod terms;
+mod view;
+
+use crate::index::vectors::{Neighbour, Probe};
+use crate::index::{Budget, DocId, Stopped};
+
+pub use self::hits::Hit;
+use self::hits::{Union, join};
+pub use self::scorer::Scorer;
+pub use self::view::View;
+use crate::engine::datum::{Datum, ordered_bits};
+use crate::engine::definition::FieldId;
+use crate::engine::geo::Point;
+use crate::engine::index::Lookup;
+use crate::engine::query::{Node, Proximity, Query};
+
+/// A range with more entries counts as unselective.
+const MAX_COUNTED_ENTRIES: usize = 8192;
+
+/// The only documents that a clause needs to consider, if an earlier one has narrowed them down.
+type Among<'a> = Option<&'a [Hit]>;
+
+pub struct Found {
+    pub hits: Vec<Hit>,
+    /// For each vector clause, by document.
+    distances: Vec<Vec<Neighbour>>,
+    pub hit_expansion_limit: bool,
+}
+
+impl Found {
+    pub fn distance(&self, clause: usize, doc: DocId) -> Datum {
+        let all = &self.distances[clause];
+        all.binary_search_by_key(&doc, |it| it.0).map_or(Datum::Null, |at| Datum::Number(all[at].1))
+    }
+}
+
+pub fn find(
+    view: View<'_>,
+    query: &Query,
+    scorer: Scorer,
+    max_expansions: usize,
+    budget: &Budget<'_>,
+) -> Result<Found, Stopped> {
+    let found =
+        Found { hits: Vec::new(), distances: vec![Vec::new(); query.vectors.len()], hit_expansion_limit: false };
+    let mut matcher = Matcher { view, query, scorer, max_expansions, budget, found };
+    let mut hits = match (query.knn(), &query.root) {
+        (Some((at, _)), Node::All) => matcher.near(at, None)?,
+        (Some((at, _)), filter) => {
+            let candidates = matcher.evaluate(filter, None)?;
+            add_scores(matcher.near(at, Some(&candidates))?, &candidates)
+        }
+        (None, root) => matcher.evaluate(root, None)?,
+    };
+    if !view.shows_all() {
+        budget.spend(hits.len())?;
+        hits.retain(|hit| view.shows(hit.doc));
+    }
+    scorer.finish(view.contents, &mut hits);
+    Ok(Found { hits, ..matcher.found })
+}
+
+struct Matcher<'a> {
+    view: View<'a>,
+    query: &'a Query,
+    scorer: Scorer,
+    max_expansions: usize,
+    budget: &'a Budget<'a>,
+    found: Found,
+}
+
+impl Matcher<'_> {
+    /// The matches of a clause, with its own share of their scores.
+    fn evaluate(&mut self, node: &Node, among: Among<'_>) -> Result<Vec<Hit>, Stopped> {
+        let view = self.view;
+        self.budget.spend(8)?;
+        Ok(match node {
+            Node::Nothing | Node::StopWord => Vec::new(),
+            Node::All => self.filter(among, 1.0, |_| true)?,
+            Node::Text(scope, pattern) => self.text(scope, pattern, among)?,
+            Node::Tags(field, patterns) => self.tags(*field, patterns, among)?,
+            &Node::Range(field, low, high) => self.range(field, (low, high), among, |numbers| {
+                numbers.iter().filter_map(Datum::to_number).any(|number| low <= number && number <= high)
+            })?,
+            &Node::Geo(field, circle) => self.range(field, circle.latitudes(), among, |numbers| {
+                let mut points =
+                    numbers.chunks_exact(2).filter_map(|it| Point::new(it[1].to_number()?, it[0].to_number()?));
+                points.any(|point| point.distance_m(circle.centre) <= circle.radius_m)
+            })?,
+            Node::VectorRange(at) => self.near(*at, among)?,
+            Node::Missing(field) => self.filter(among, 0.0, |doc| !view.has_field(doc, *field))?,
+            Node::Keys(keys) => {
+                self.budget.spend(20 * keys.len())?;
+                let mut hits = sorted_hits(keys.iter().filter_map(|key| view.contents.find(key)).collect());
+                among.inspect(|among| join(&mut hits, among, |_, score| score.is_some()));
+                hits
+            }
+            Node::And(nodes, proximity) => self.intersect(nodes, *proximity, among)?,
+            Node::Or(nodes) => {
+                let mut union = Union::new(self.scorer.union());
+                for node in nodes {
+                    union.add(self.evaluate(node, among)?);
+                }
+                union.finish()
+            }
+            Node::Not(inner) => {
+                let (excluded, mut hits) = (self.evaluate(inner, among)?, self.filter(among, 0.0, |_| true)?);
+                join(&mut hits, &excluded, |_, score| score.is_none());
+                hits
+            }
+            Node::Optional(inner) => {
+                let preferred = self.evaluate(inner, among)?;
+                add_scores(self.filter(among, 0.0, |_| true)?, &preferred)
+            }
+            Node::Weighted(inner, weight) => {
+                let mut hits = self.evaluate(inner, among)?;
+                hits.iter_mut().for_each(|hit| hit.score *= weight);
+                hits
+            }
+        })
+    }
+
+    fn intersect(&mut self, nodes: &[Node], proximity: Proximity, among: Among<'_>) -> Result<Vec<Hit>, Stopped> {
+        let mut order = nodes.iter().map(|node| Ok((self.estimate(node)?, node))).collect::<Result<Vec<_>, _>>()?;
+        order.sort_by_key(|entry| entry.0);
+        let mut hits = self.evaluate(order[0].1, among)?;
+        for (_, node) in &order[1..] {
+            if hits.is_empty() {
+                break;
+            }
+            hits = add_scores(self.evaluate(node, Some(&hits))?, &hits);
+        }
+        if proximity == Proximity::default() || hits.is_empty() {
+            Ok(hits)
+        } else {
+            self.keep_close(nodes, proximity, hits)
+        }
+    }
+
+    /// The cost of starting an intersection with a clause, in postings read.
+    fn estimate(&self, node: &Node) -> Result<usize, Stopped> {
+        let contents = self.view.contents;
+        let all = contents.ids.count();
+        self.budget.spend(30)?;
+        Ok(match node {
+            Node::Nothing | Node::StopWord => 0,
+            Node::Keys(keys) => keys.len(),
+            Node::Text(_, pattern) => terms::frequency(&contents.text, pattern).unwrap_or(all / 4),
+            Node::Tags(field, patterns) => {
+                let Lookup::Tags(tags) = contents.lookup(*field) else { return Ok(0) };
+                self.budget.spend(30 * patterns.len())?;
+                patterns.iter().map(|pattern| terms::frequency(tags, pattern).unwrap_or(all / 4)).sum()
+            }
+            // The entries of a range must also be sorted by document.
+            &Node::Range(field, low, high) => 4 * self.count_entries(field, (low, high)).unwrap_or(all / 4),
+            &Node::Geo(field, circle) => 4 * self.count_entries(field, circle.latitudes()).unwrap_or(all / 4),
+            Node::And(nodes, _) => nodes.iter().try_fold(usize::MAX, |least, it| Ok(least.min(self.estimate(it)?)))?,
+            Node::Or(nodes) => nodes.iter().map(|node| self.estimate(node)).sum::<Result<_, _>>()?,
+            Node::Weighted(inner, _) => self.estimate(inner)?,
+            Node::VectorRange(_) => all + 1,
+            Node::All | Node::Missing(_) | Node::Not(_) | Node::Optional(_) => all + 2,
+        })
+    }
+
+    /// The entries of a range index between two inclusive bounds, leaf by leaf.
+    fn entries(&self, field: FieldId, bounds: (f64, f64)) -> Option<impl Iterator<Item = &[(u64, DocId)]>> {
+        let Lookup::Range { entries, .. } = self.view.contents.lookup(field) else { return None };
+        let (low, high) = (ordered_bits(bounds.0), ordered_bits(bounds.1));
+        let leaves = entries.leaves_from(move |entry| entry.0 < low);
+        Some(leaves.map(move |leaf| &leaf[..leaf.partition_point(|it| it.0 <= high)]).take_while(|it| !it.is_empty()))
+    }
+
+    fn count_entries(&self, field: FieldId, bounds: (f64, f64)) -> Option<usize> {
+        self.entries(field, bounds)?
+            .try_fold(0, |sum, leaf| Some(sum + leaf.len()).filter(|it| *it < MAX_COUNTED_ENTRIES))
+    }
+
+    fn range(
+        &self,
+        field: FieldId,
+        bounds: (f64, f64),
+        among: Among<'_>,
+        test: impl Fn(&[Datum]) -> bool,
+    ) -> Result<Vec<Hit>, Stopped> {
+        let Some(leaves) = self.entries(field, bounds) else { return Ok(Vec::new()) };
+        let test = |doc| test(self.view.cell(doc, field).items());
+        if among.is_some() {
+            return self.filter(among, 0.0, test);
+        }
+        let mut docs = Vec::new();
+        for leaf in leaves {
+            self.budget.spend(2 * leaf.len())?;
+            docs.extend(leaf.iter().map(|entry| entry.1));
+            if docs.len() > self.view.contents.ids.count() / 3 {
+                return self.filter(None, 0.0, test);
+            }
+        }
+        self.filter(Some(&sorted_hits(docs)), 0.0, test)
+    }
+
+    fn filter(&self, among: Among<'_>, score: f32, test: impl Fn(DocId) -> bool) -> Result<Vec<Hit>, Stopped> {
+        let mut hits = Vec::new();
+        let visit = |doc| {
+            if test(doc) {
+                hits.push(Hit { doc, score });
+            }
+            self.budget.spend(1)
+        };
+        match among {
+            Some(among) => among.iter().map(|hit| hit.doc).try_for_each(visit)?,
+            None => self.view.contents.docs().try_for_each(visit)?,
+        }
+        Ok(hits)
+    }
+
+    fn near(&mut self, at: usize, among: Among<'_>) -> Result<Vec<Hit>, Stopped> {
+        let (view, clause) = (self.view, &self.query.vectors[at]);
+        let Lookup::Vectors(vectors) = view.contents.lookup(clause.field) else { return Ok(Vec::new()) };
+        let among = among.map(|hits| Vec::from_iter(hits.iter().map(|hit| hit.doc)));
+        let accepts = &|doc| view.shows(doc) && view.is_alive(doc, clause.field);
+        let probe = Probe {
+            vector: &clause.vector,
+            goal: clause.goal,
+            is_exact: clause.is_exact,
+            among: among.as_deref(),
+            accepts,
+        };
+        self.found.distances[at] = vectors.search(&probe, self.budget)?;
+        Ok(self.found.distances[at].iter().map(|&(doc, _)| Hit { doc, score: 0.0 }).collect())
+    }
+}
+
+fn add_scores(mut hits: Vec<Hit>, others: &[Hit]) -> Vec<Hit> {
+    join(&mut hits, others, |hit, score| {
+        hit.score += score.unwrap_or(0.0);
+        true
+    });
+    hits
+}
+
+fn sorted_hits(mut docs: Vec<DocId>) -> Vec<Hit> {
+    docs.sort_unstable();
+    docs.dedup();
+    docs.into_iter().map(|doc| Hit { doc, score: 0.0 }).collect()
+}

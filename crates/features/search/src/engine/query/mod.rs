@@ -1,0 +1,110 @@
+//! The query language: its syntax tree, with fields and parameters resolved.
+
+mod explain;
+mod fields;
+mod parse;
+mod pattern;
+mod scanner;
+mod vector;
+
+use std::sync::Arc;
+
+use crate::index::Language;
+use crate::index::vectors::{Goal, Vector};
+use structures::hash::Map;
+
+pub use self::fields::range;
+pub use self::pattern::Pattern;
+use crate::engine::definition::FieldId;
+use crate::engine::geo::Circle;
+
+#[derive(Debug)]
+pub struct Query {
+    pub root: Node,
+    /// The range clauses, and the KNN clause last.
+    pub vectors: Vec<VectorClause>,
+}
+
+/// The options of a command that affect how its query is read.
+#[derive(Default)]
+pub struct Syntax<'a> {
+    pub dialect: u8,
+    pub parameters: Map<&'a [u8], &'a [u8]>,
+    pub language: Language,
+    pub is_verbatim: bool,
+    pub keeps_stop_words: bool,
+    pub scope: Scope,
+    pub proximity: Proximity,
+    pub min_prefix: usize,
+}
+
+#[derive(Debug)]
+pub enum Node {
+    All,
+    Nothing,
+    /// Left out of an intersection or a union. Alone, it matches nothing.
+    StopWord,
+    Text(Scope, Pattern),
+    Tags(FieldId, Vec<Pattern>),
+    /// Both bounds are inclusive.
+    Range(FieldId, f64, f64),
+    Geo(FieldId, Circle),
+    /// A position in [`Query::vectors`].
+    VectorRange(usize),
+    Missing(FieldId),
+    Keys(Vec<Vec<u8>>),
+    And(Vec<Node>, Proximity),
+    Or(Vec<Node>),
+    Not(Box<Node>),
+    /// Matches every document, and adds to the score of some.
+    Optional(Box<Node>),
+    Weighted(Box<Node>, f32),
+}
+
+/// Text fields, sorted. The default is all of them.
+#[derive(Clone, Debug, Default)]
+pub struct Scope(Option<Arc<[FieldId]>>);
+
+/// How close the terms of an intersection must be. The default is anywhere in the document.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Proximity {
+    /// The most other terms between them, in all.
+    pub slop: Option<usize>,
+    pub is_ordered: bool,
+}
+
+#[derive(Debug)]
+pub struct VectorClause {
+    pub field: FieldId,
+    pub vector: Vector,
+    pub goal: Goal,
+    pub is_exact: bool,
+    /// The property that receives the distance.
+    pub alias: Option<Vec<u8>>,
+}
+
+impl Query {
+    /// The position of the KNN clause, and its `k`.
+    pub fn knn(&self) -> Option<(usize, usize)> {
+        let Goal::Nearest { k, .. } = self.vectors.last()?.goal else { return None };
+        Some((self.vectors.len() - 1, k))
+    }
+}
+
+impl Scope {
+    pub fn of(fields: impl Iterator<Item = FieldId>) -> Scope {
+        let mut fields = Vec::from_iter(fields);
+        fields.sort_unstable();
+        fields.dedup();
+        Scope(Some(fields.into()))
+    }
+
+    #[inline]
+    pub fn contains(&self, field: FieldId) -> bool {
+        self.0.as_ref().is_none_or(|fields| fields.binary_search(&field).is_ok())
+    }
+}
+
+impl Proximity {
+    pub const PHRASE: Proximity = Proximity { slop: Some(0), is_ordered: true };
+}

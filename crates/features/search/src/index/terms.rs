@@ -1,0 +1,324 @@
+//! An inverted index: of all `TEXT` fields of a schema, or of one `TAG` field.
+//!
+//! ```text
+//!   dictionary   "foxes" ─► term 7 ─► postings (document, field, count), by document
+//!   stems        "fox"   ─► term 7
+//!   sequences    document ─► [start of field 0, term 3, term 7, start of field 1, …]
+//! ```
+//!
+//! A document's sequence names the postings to delete when it changes, and gives the positions for phrases, so postings hold none.
+//! A word is stemmed once, when it enters the dictionary; a query finds the other forms of a word through `stems`.
+
+use std::sync::Arc;
+
+use structures::footprint::arc_size;
+
+pub use crate::index::sequence::TermId;
+use crate::index::sequence::{Sequence, Token};
+use crate::index::{DocId, Ids, Language, Pages, Sorted};
+
+/// Redis' default for `MINSTEMLEN`.
+const MIN_STEMMED_BYTES: usize = 4;
+
+/// The terms of one document, in order.
+#[derive(Clone, Default)]
+pub struct Tokens {
+    bytes: Vec<u8>,
+    /// With the length of each term.
+    entries: Vec<Token<u32>>,
+}
+
+impl Tokens {
+    /// Starts a value. A phrase never spans two.
+    pub fn start_value(&mut self, field: u16) {
+        self.entries.push(Token::Start(field));
+    }
+
+    pub fn push(&mut self, term: &[u8]) {
+        let term = &term[..term.len().min(u32::MAX as usize)];
+        self.bytes.extend_from_slice(term);
+        self.entries.push(Token::Term(term.len() as u32));
+    }
+
+    fn iter(&self) -> impl Iterator<Item = Token<&[u8]>> {
+        let mut rest = &self.bytes[..];
+        self.entries.iter().map(move |entry| match *entry {
+            Token::Start(field) => Token::Start(field),
+            Token::Term(len) => Token::Term(rest.split_off(..len as usize).unwrap_or_default()),
+        })
+    }
+}
+
+/// How often a term occurs in one field of a document.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Frequency {
+    pub term: TermId,
+    pub field: u16,
+    pub count: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(C, packed(2))]
+pub struct Posting {
+    pub doc: DocId,
+    /// Ten bits for the field, and six for the count as a small float: exact up to 16, and then within an eighth, up to 960.
+    detail: u16,
+}
+
+impl Posting {
+    pub const MAX_FIELDS: usize = 1 << 10;
+
+    fn new(doc: DocId, frequency: &Frequency) -> Posting {
+        let shift = frequency.count.ilog2().saturating_sub(3);
+        Posting { doc, detail: frequency.field << 6 | (8 * shift + (frequency.count >> shift)).min(63) as u16 }
+    }
+
+    #[inline]
+    pub fn field(self) -> u16 {
+        self.detail >> 6
+    }
+
+    #[inline]
+    pub fn count(self) -> u16 {
+        let code = self.detail & 63;
+        if code < 16 { code } else { (8 + code % 8) << (code / 8 - 1) }
+    }
+}
+
+#[derive(Clone)]
+pub struct Term {
+    pub text: Arc<[u8]>,
+    pub postings: Sorted<Posting>,
+    /// The document frequency.
+    pub docs: u32,
+    /// A bit for each language in which the term was stemmed.
+    languages: u32,
+}
+
+/// An entry of a dictionary. Its first bytes decide most comparisons without following the pointer.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Word {
+    head: u64,
+    text: Arc<[u8]>,
+    term: TermId,
+}
+
+impl Word {
+    fn new(text: Arc<[u8]>, term: TermId) -> Word {
+        Word { head: head(&text), text, term }
+    }
+}
+
+/// The first eight bytes as a number that sorts as they do.
+pub fn head(text: &[u8]) -> u64 {
+    text.iter().zip((0..8).rev()).fold(0, |head, (byte, place)| head | u64::from(*byte) << (8 * place))
+}
+
+fn words_from<'a>(words: &'a Sorted<Word>, text: &[u8]) -> impl Iterator<Item = &'a Word> + use<'a> {
+    let head = head(text);
+    words.iter_from(|word| if word.head == head { *word.text < *text } else { word.head < head })
+}
+
+#[derive(Clone, Default)]
+pub struct Terms {
+    dictionary: Sorted<Word>,
+    stems: Sorted<Word>,
+    ids: Ids,
+    terms: Pages<Option<Term>>,
+    sequences: Pages<Sequence>,
+    records: usize,
+    positions: usize,
+    sequence_bytes: usize,
+    /// Of texts and postings.
+    heap_bytes: usize,
+}
+
+impl Terms {
+    pub fn find(&self, text: &[u8]) -> Option<TermId> {
+        words_from(&self.dictionary, text).next().filter(|word| *word.text == *text).map(|word| word.term)
+    }
+
+    #[inline]
+    pub fn term(&self, id: TermId) -> &Term {
+        self.terms.get(id).and_then(Option::as_ref).expect("the term is in use")
+    }
+
+    /// In byte order.
+    pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a [u8], TermId)> {
+        let words = words_from(&self.dictionary, prefix).take_while(|word| word.text.starts_with(prefix));
+        words.map(|word| (&*word.text, word.term))
+    }
+
+    /// The terms with this stem, including the stem itself.
+    pub fn with_stem<'a>(&'a self, stem: &'a [u8]) -> impl Iterator<Item = TermId> {
+        let forms = words_from(&self.stems, stem).take_while(move |word| *word.text == *stem);
+        forms.map(|word| word.term).chain(self.find(stem))
+    }
+
+    #[inline]
+    pub fn sequence(&self, doc: DocId) -> &Sequence {
+        self.sequences.get(doc).unwrap_or(const { &Sequence::EMPTY })
+    }
+
+    /// Replaces the terms of a document. Returns their frequencies by term, unless they are unchanged.
+    pub fn set(&mut self, doc: DocId, tokens: &Tokens, language: Option<Language>) -> Option<Vec<Frequency>> {
+        if self.is_unchanged(doc, tokens, language) {
+            return None;
+        }
+        let old_tokens = Vec::from_iter(self.sequence(doc).tokens());
+        let new_tokens = Vec::from_iter(tokens.iter().map(|token| match token {
+            Token::Start(field) => Token::Start(field),
+            Token::Term(text) => Token::Term(self.intern(text, language)),
+        }));
+        let (old, new) = (frequencies(&old_tokens), frequencies(&new_tokens));
+        let (mut old_rest, mut new_rest) = (&old[..], &new[..]);
+        while let Some(id) = old_rest.first().into_iter().chain(new_rest.first()).map(|entry| entry.term).min() {
+            self.replace_postings(id, doc, take_term(&mut old_rest, id), take_term(&mut new_rest, id));
+        }
+        let sequence = Sequence::new(&new_tokens);
+        self.sequence_bytes = self.sequence_bytes + sequence.heap_bytes() - self.sequence(doc).heap_bytes();
+        self.positions = self.positions + new_tokens.len() - old_tokens.len();
+        self.records = self.records + new.len() - old.len();
+        *self.sequences.get_mut(doc) = sequence;
+        Some(new)
+    }
+
+    /// Frees the room of documents from `end` on, which have no terms.
+    pub fn truncate(&mut self, end: DocId) {
+        self.sequences.truncate(end);
+    }
+
+    pub fn distinct(&self) -> usize {
+        self.dictionary.len()
+    }
+
+    pub fn records(&self) -> usize {
+        self.records
+    }
+
+    pub fn positions(&self) -> usize {
+        self.positions
+    }
+
+    pub fn memory(&self) -> usize {
+        let words = self.dictionary.memory() + self.stems.memory();
+        words + self.ids.memory() + self.terms.memory() + self.position_bytes() + self.heap_bytes
+    }
+
+    pub fn position_bytes(&self) -> usize {
+        self.sequences.memory() + self.sequence_bytes
+    }
+
+    fn is_unchanged(&self, doc: DocId, tokens: &Tokens, language: Option<Language>) -> bool {
+        let stored = self.sequence(doc).tokens().map(|token| match token {
+            Token::Start(field) => Some(Token::Start(field)),
+            Token::Term(id) => {
+                let term = self.term(id);
+                language.is_none_or(|language| term.is_stemmed_in(language)).then_some(Token::Term(&*term.text))
+            }
+        });
+        stored.eq(tokens.iter().map(Some))
+    }
+
+    fn term_mut(&mut self, id: TermId) -> &mut Term {
+        self.terms.get_mut(id).as_mut().expect("the term is in use")
+    }
+
+    fn intern(&mut self, text: &[u8], language: Option<Language>) -> TermId {
+        let id = self.find(text).unwrap_or_else(|| {
+            let (id, text) = (self.ids.allocate(), Arc::<[u8]>::from(text));
+            self.heap_bytes += arc_size(text.len());
+            self.dictionary.insert(Word::new(text.clone(), id));
+            *self.terms.get_mut(id) = Some(Term { text, postings: Sorted::default(), docs: 0, languages: 0 });
+            id
+        });
+        if let Some(language) = language.filter(|language| !self.term(id).is_stemmed_in(*language)) {
+            self.term_mut(id).languages |= 1 << language.number();
+            if let Some(stem) = stem_entry(text, id, language)
+                && self.stems.insert(stem.clone())
+            {
+                self.heap_bytes += arc_size(stem.text.len());
+            }
+        }
+        id
+    }
+
+    fn replace_postings(&mut self, id: TermId, doc: DocId, old: &[Frequency], new: &[Frequency]) {
+        if old == new {
+            return;
+        }
+        let term = self.term_mut(id);
+        let before = term.postings.memory();
+        for frequency in old {
+            term.postings.remove(&Posting::new(doc, frequency));
+        }
+        for frequency in new {
+            term.postings.insert(Posting::new(doc, frequency));
+        }
+        term.docs = term.docs + u32::from(old.is_empty()) - u32::from(new.is_empty());
+        let (after, is_unused) = (term.postings.memory(), term.docs == 0);
+        self.heap_bytes = self.heap_bytes + after - before;
+        if is_unused {
+            self.forget(id);
+        }
+    }
+
+    fn forget(&mut self, id: TermId) {
+        let term = self.terms.get_mut(id).take().expect("the term is in use");
+        for language in Language::all().filter(|language| term.is_stemmed_in(*language)) {
+            if let Some(stem) = stem_entry(&term.text, id, language)
+                && self.stems.remove(&stem)
+            {
+                self.heap_bytes -= arc_size(stem.text.len());
+            }
+        }
+        self.heap_bytes -= arc_size(term.text.len());
+        self.dictionary.remove(&Word::new(term.text, id));
+        self.ids.release(id);
+        self.terms.truncate(self.ids.end());
+    }
+}
+
+impl Term {
+    fn is_stemmed_in(&self, language: Language) -> bool {
+        self.languages >> language.number() & 1 == 1
+    }
+}
+
+fn stem_entry(text: &[u8], id: TermId, language: Language) -> Option<Word> {
+    (text.len() >= MIN_STEMMED_BYTES).then(|| language.stem(text))?.map(|stem| Word::new(stem.into(), id))
+}
+
+fn frequencies(tokens: &[Token<TermId>]) -> Vec<Frequency> {
+    let (mut field, mut occurrences) = (0, Vec::with_capacity(tokens.len()));
+    for token in tokens {
+        match *token {
+            Token::Start(next) => field = next,
+            Token::Term(term) => occurrences.push(u64::from(term) << 16 | u64::from(field)),
+        }
+    }
+    occurrences.sort_unstable();
+    let mut frequencies = Vec::with_capacity(occurrences.len());
+    for run in occurrences.chunk_by(u64::eq) {
+        frequencies.push(Frequency { term: (run[0] >> 16) as TermId, field: run[0] as u16, count: run.len() as u32 });
+    }
+    frequencies
+}
+
+fn take_term<'a>(frequencies: &mut &'a [Frequency], id: TermId) -> &'a [Frequency] {
+    let len = frequencies.iter().take_while(|entry| entry.term == id).count();
+    frequencies.split_off(..len).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_posting_rounds_only_large_counts() {
+        for (count, stored) in [(1, 1), (15, 15), (16, 16), (19, 18), (100, 96), (u32::MAX, 960)] {
+            let posting = Posting::new(7, &Frequency { term: 0, field: 1023, count });
+            assert_eq!((posting.field(), posting.count()), (1023, stored));
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Bad input, limits and memory.
+
+use search::engine::{Command, Definition, Failure};
+use search::index::Language;
+use structures::random::Random;
+
+use crate::store::{Store, hash, words};
+
+fn numbered(count: usize) -> Store {
+    let mut store = Store::new("SCHEMA a TEXT t TAG n NUMERIC g GEO", &[]);
+    (0..count).for_each(|key| add(&mut store, key));
+    store
+}
+
+fn add(store: &mut Store, key: usize) {
+    let fields = format!("a `common word{key}ing` t tag{key} n {key} g 1,{}", key % 80);
+    store.set(key, hash(&fields).into(), Some(key as i64));
+}
+
+#[test]
+fn churn_adds_no_memory_and_removal_frees_all() {
+    const LIVE: usize = 2000;
+    let (mut store, mut sizes) = (numbered(LIVE), Vec::new());
+    for key in LIVE..9 * LIVE {
+        store.remove(key - LIVE);
+        add(&mut store, key);
+        sizes.extend((key % LIVE == 0).then(|| store.index.memory()));
+    }
+    assert!(sizes[7] < sizes[2] * 105 / 100, "{sizes:?}");
+    (8 * LIVE..9 * LIVE).for_each(|key| store.remove(key));
+    assert_eq!(store.index.memory(), numbered(0).index.memory());
+}
+
+#[test]
+fn errors_name_their_position() {
+    let store = numbered(1);
+    assert_eq!(store.keys("`red fox) hen`"), "Syntax error at offset 7 near )");
+    assert_eq!(store.keys("`(red fox`"), "Syntax error at offset 8 near fox");
+    assert_eq!(store.keys("`@n:[1 x]`"), "Syntax error at offset 6 near x]");
+    assert_eq!(store.keys("`red @b:fox`"), "Unknown field at offset 4 near @b:fox");
+    assert_eq!(store.keys("@n:{1}"), "Expected a TAG field at offset 0 near @n:{1}");
+    assert_eq!(store.aggregate("* APPLY `1 + * 2`"), "Syntax error at offset 4 near *");
+}
+
+#[test]
+fn nesting_is_limited_and_length_is_not_nesting() {
+    let store = numbered(1);
+    let nested = |depth: usize| format!("{}common{}", "(".repeat(depth), ")".repeat(depth));
+    assert_eq!(store.keys(&nested(128)), "0");
+    for query in [nested(129), "-".repeat(50_000), "@a:".repeat(50_000)] {
+        assert!(store.keys(&query).contains("nesting is too deep"));
+    }
+    for opener in ["(", "!", "abs(", "2^"] {
+        assert!(store.aggregate(&format!("* APPLY {}1", opener.repeat(50_000))).contains("nesting is too deep"));
+    }
+    assert_eq!(store.aggregate(&format!("* APPLY {}1 AS r", "1+".repeat(50_000))), "[1 [r 50001]]");
+}
+
+#[test]
+fn expansions_rows_and_time_are_limited() {
+    let mut store = numbered(3000);
+    assert_eq!(store.search("word* LIMIT 0 0"), "[200]");
+    for query in ["%%%other%%%", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]`"] {
+        let outcome = store.run(Command::Search, &format!("{query} LIMIT 0 0"), 1, &|| true);
+        assert!(matches!(outcome, Err(Failure::Stopped)), "{query}");
+    }
+    store.settings.max_bytes = 100_000;
+    assert_eq!(store.aggregate("* LOAD 1 t GROUPBY 0 REDUCE MAX 1 n AS r"), "[1 [r 2999]]");
+    let doubling = "APPLY format('%s%s',@t,@t) AS t ".repeat(100);
+    for line in ["* LOAD *".into(), format!("@t:{{tag1}} {doubling}")] {
+        assert!(store.aggregate(&line).starts_with("Query needs too much memory"));
+    }
+}
+
+#[test]
+fn what_is_left_out_is_refused_by_name() {
+    for (schema, name) in [
+        ("SCHEMA s GEOSHAPE", "GEOSHAPE"),
+        ("SCHEMA a TEXT PHONETIC dm:en", "PHONETIC"),
+        ("SCHEMA v VECTOR SVS-VAMANA 0", "SVS-VAMANA"),
+        ("TEMPORARY 5 SCHEMA a TEXT", "TEMPORARY"),
+        ("LANGUAGE chinese SCHEMA a TEXT", "LANGUAGE chinese"),
+    ] {
+        let error = Definition::parse(b"i", &words(schema)).unwrap_err();
+        assert_eq!(error.to_string(), format!("Unsupported search feature: {name}"));
+    }
+    assert_eq!(numbered(0).search("* HIGHLIGHT"), "Unsupported search feature: HIGHLIGHT");
+}
+
+#[test]
+fn a_word_of_any_script_is_found_in_every_language() {
+    let mut random = Random::new(1);
+    let alphabets = ["aeinrstyéıü", "αεηιοσςτνμκάώ", "аеиостья", "الونيةهت", "கள்ினதும", "aé東😀σаا்"];
+    for language in Language::all().filter(|language| language.has_stemmer()) {
+        let mut store = Store::new(&format!("LANGUAGE {} STOPWORDS 0 SCHEMA a TEXT", language.name()), &[]);
+        for alphabet in alphabets.repeat(30) {
+            let letters = Vec::from_iter(alphabet.chars());
+            let word = String::from_iter((0..=random.below(8)).map(|_| letters[random.below(letters.len())]));
+            store.set(1, hash(&format!("a {word}")).into(), None);
+            assert_eq!(store.keys(&word), "1");
+        }
+    }
+}
+
+#[test]
+fn a_document_in_a_language_without_a_stemmer_is_indexed() {
+    assert_eq!(Store::new("LANGUAGE_FIELD l SCHEMA a TEXT", &["l greek a αντιθετε"]).keys("ΑΝΤΙΘΕΤΕ"), "1");
+}

@@ -1,0 +1,148 @@
+//! The documented behaviour that a comparison with a scan does not cover: syntax, ranking, JSON and expressions.
+
+use search::engine::Command;
+
+use crate::store::{Store, hash};
+
+#[test]
+fn the_dialects_differ_in_precedence() {
+    let store = Store::new("SCHEMA a TEXT b TEXT", &["a `red fox`", "a red b fox", "a `grey wolf`", "a fox"]);
+    for (query, first, second) in [("@a:red fox", 1, 2), ("-red fox", 2, 1), ("red fox | \"grey\" wolf", 1, 3)] {
+        assert_eq!(store.search(&format!("`{query}` LIMIT 0 0")), format!("[{first}]"), "{query}");
+        assert_eq!(store.search(&format!("`{query}` LIMIT 0 0 DIALECT 2")), format!("[{second}]"), "{query}");
+    }
+}
+
+#[test]
+fn escapes_case_and_patterns() {
+    let store = Store::new("SCHEMA a TEXT t TAG", &[r"a users\.u1 t `Dark Red, a@b.c`", "a `users.u1 the ÉTÉ` t x-1"]);
+    for (query, keys) in [
+        (r#"@a:("users\.u1")"#, "1"),
+        (r"users\.*", "1"),
+        ("\"u1 été\"", "2"),
+        ("the users", "2"),
+        ("\"the\" users", ""),
+        ("w'?t?'", "2"),
+        ("%eté%", "2"),
+        ("%ete%", ""),
+        ("@t:{ dark red }", "1"),
+        (r#"@t:{"a@b.c" | x\-1}"#, "1 2"),
+        ("@t:{*ark*}", "1"),
+    ] {
+        assert_eq!(store.keys(&format!("`{query}`")), keys, "{query}");
+    }
+}
+
+#[test]
+fn parameters_stay_values() {
+    let store = Store::new("SCHEMA a TEXT t TAG n NUMERIC", &["a red t red n 1", "t `x} | *`"]);
+    for value in ["*", "re*", "x|red", "-x", "%rad%", "$p", "w'*'"] {
+        assert_eq!(store.keys(&format!("`$p | @t:{{$p}}` PARAMS 2 p {value}")), "", "{value}");
+    }
+    assert_eq!(store.keys("`red @a:$p` PARAMS 2 p the"), "");
+    assert_eq!(store.keys("@t:{$p} PARAMS 2 p `x} | *`"), "2");
+    assert_eq!(store.keys("@n:[$p] PARAMS 2 p `0 5`"), "Invalid numeric value: 0 5");
+}
+
+#[test]
+fn scores_follow_their_formulas() {
+    let store =
+        Store::new("SCORE_FIELD s SCHEMA a TEXT b TEXT WEIGHT 2", &["a `fox hen` b fox s 0.5", "a hen", "a owl"]);
+    // The frequency is 3, the length 4 and the mean length 2.
+    let bm25 = 0.5 * (1.0 + 2.5 / 1.5f64).ln() * 3.0 * 2.2 / (3.0 + 1.2 * (0.25 + 0.75 * 2.0));
+    for (scorer, expected) in
+        [("BM25STD", bm25), ("TFIDF", 1.0), ("TFIDF.DOCNORM", 0.75), ("DISMAX", 3.0), ("DOCSCORE", 0.5)]
+    {
+        let reply = store.search(&format!("fox NOCONTENT WITHSCORES SCORER {scorer}"));
+        let score: f64 = reply["[1 1 ".len()..reply.len() - 1].parse().unwrap();
+        assert!((score - expected).abs() < 1e-6, "{scorer}: {score}");
+    }
+    assert_eq!(store.search("hen|owl NOCONTENT"), "[3 3 2 1]");
+    assert_eq!(store.search("hen|owl=>{$weight:0.01} NOCONTENT"), "[3 2 1 3]");
+}
+
+#[test]
+fn pages_of_equal_scores_cover_every_document_once() {
+    let store = Store::new("SCHEMA a TEXT", &["a fox"; 40]);
+    for shards in [1, 3] {
+        let page =
+            |offset| store.run(Command::Search, &format!("fox NOCONTENT LIMIT {offset} 7"), shards, &|| false).unwrap();
+        let pages = String::from_iter((0..40).step_by(7).map(page)).replace("[40", "").replace(']', "");
+        let mut keys = Vec::from_iter(pages.split_whitespace().map(|key| key.parse::<usize>().unwrap()));
+        keys.sort_unstable();
+        assert_eq!(keys, Vec::from_iter(1..=40));
+    }
+}
+
+#[test]
+fn json_fields_have_several_values() {
+    let schema = "ON JSON SCHEMA $.a AS a TEXT $.t AS t TAG $.n AS n NUMERIC \
+        $.v[*] AS v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2";
+    let first = r#"{"a":["red fox","grey hen"],"t":["x","y"],"n":[1,9],"v":[[1],[50],[49]]}"#;
+    let store =
+        Store::new(schema, &[first, r#"{"a":"owl","t":true,"n":5,"v":[[45]]}"#, r#"{"n":"5"}"#, r#"{"v":[[1,2]]}"#]);
+    assert_eq!((store.index.len(), store.index.failures()), (2, 2));
+    for (query, keys) in [("fox grey", "1"), ("\"fox grey\"", ""), ("@n:[2 8]", "2"), ("@t:{y|true}", "1 2")] {
+        assert_eq!(store.keys(&format!("`{query}`")), keys, "{query}");
+    }
+    assert_eq!(store.search("`*=>[KNN 2 @v $q AS d]` RETURN 1 d PARAMS 2 q 0 DIALECT 2"), "[2 1 [d 1] 2 [d 9]]");
+    assert_eq!(store.search("* SORTBY a RETURN 3 $.n[*] AS n"), "[2 2 [] 1 [n 1]]");
+    assert_eq!(store.search("fox RETURN 3 $.n[*] AS n DIALECT 3"), "[1 1 [n [1,9]]]");
+    assert_eq!(store.aggregate("fox LOAD 1 @t"), r#"[1 [t ["x","y"]]]"#);
+}
+
+#[test]
+fn a_hash_expires_with_its_last_field() {
+    let (mut store, mut fields) = (Store::new("SCHEMA t TAG", &[]), hash("t x other y"));
+    fields.set_expire(b"t", Some(10));
+    fields.set_expire(b"other", Some(20));
+    store.set(1, fields.into(), None);
+    for (now_ms, reply) in [(11, "[1 1 [other y]]"), (21, "[0]")] {
+        store.now_ms = now_ms;
+        assert_eq!(store.search("*"), reply);
+    }
+}
+
+#[test]
+fn reducers_merge_across_shards() {
+    let store = Store::new("SCHEMA n NUMERIC t TAG", &["n 1 t a", "n 4 t b", "n 10 t a,b", "t b"]);
+    for (reducer, result) in [
+        ("COUNT 0", "4"),
+        ("AVG 1 @n", "5"),
+        ("MIN 1 @n", "1"),
+        ("MAX 1 @n", "10"),
+        ("STDDEV 1 @n", "4.58257569496"),
+        ("QUANTILE 2 @n 0.5", "4"),
+        ("COUNT_DISTINCT 1 @t", "3"),
+        ("TOLIST 1 @t", "[a a,b b]"),
+        ("FIRST_VALUE 4 @t BY @n DESC", "a,b"),
+    ] {
+        assert_eq!(store.aggregate(&format!("* GROUPBY 0 REDUCE {reducer} AS r")), format!("[1 [r {result}]]"));
+    }
+    let steps = "* APPLY split(@t) AS t GROUPBY 1 @t REDUCE COUNT 0 AS c APPLY @c*2 AS d SORTBY 2 @d DESC";
+    assert_eq!(store.aggregate(steps), "[2 [t b c 3 d 6] [t a c 2 d 4]]");
+}
+
+#[test]
+fn expressions() {
+    let store = Store::new("SCHEMA n NUMERIC", &["other 1"]);
+    for (expression, result) in [
+        ("10 - 2 - 3 * 2", "2"),
+        ("2^3^2", "512"),
+        ("1/3e7", "3.33333333333e-08"),
+        ("1 || 0 && 0", "1"),
+        ("'10' > 9", "1"),
+        ("@n + 1", "nil"),
+        ("case(exists(@n), 'x' + 1, upper('é'))", "É"),
+        ("substr('hello', -3, -1)", "llo"),
+        ("timefmt(month(parsetime('2024-02-29', '%Y-%m-%d')))", "2024-02-01T00:00:00Z"),
+        ("timefmt(0, '%!')", "nil"),
+        ("geodistance('10.1,50', 10, 50)", "7149.49"),
+    ] {
+        assert_eq!(
+            store.aggregate(&format!("* APPLY `{expression}` AS r")),
+            format!("[1 [r {result}]]"),
+            "{expression}"
+        );
+    }
+}

@@ -1,0 +1,281 @@
+//! The change list of one shard: the cells that have changed and not settled yet, oldest first.
+//!
+//! ```text
+//!   settled ◄── a:f   (k)   b   (a:g)   k   a:g ◄── new changes          (…): replaced by a later change of the same cell
+//!                           ▲
+//!                           a link's cursor
+//! ```
+//!
+//! It holds names, not values, so an outage costs memory in proportion to the cells that change, however often they do. A shadow
+//! stores each cell's stamp in the list, by which a binary search finds the change to replace.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::crdt::{Stamp, Writer};
+use newtypes::{DbIndex, Slot};
+
+/// So many replaced changes are never worth a compaction.
+const FEW: usize = 32;
+
+/// Changes for each entry of the sparse index.
+const BLOCK: usize = 4;
+
+/// About what a tombstone takes in its shadow, beside its name.
+const TOMBSTONE_BYTES: usize = 64;
+
+/// What a cell holds that must be collected when it settles.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Garbage {
+    None,
+    /// Cancelled entries beside live ones.
+    Entries,
+    Tombstone,
+}
+
+/// One changed cell.
+#[derive(Clone, Debug)]
+pub(crate) struct Change {
+    pub stamp: Stamp,
+    pub db: DbIndex,
+    pub slot: Slot,
+    /// The node from which this very state came, and which therefore does not need it.
+    pub origin: Writer,
+    /// `origin` sends it to the other sites itself. See `link/relay.rs`.
+    pub is_direct: bool,
+    pub garbage: Garbage,
+    is_replaced: bool,
+    /// The bytes that it adds to the list's estimate.
+    bytes: u32,
+    /// Shared by the changes of one operation.
+    key: Arc<[u8]>,
+    name: Box<[u8]>,
+}
+
+impl Change {
+    /// A change that gets `stamp` or a later one.
+    pub fn new(stamp: Stamp, db: DbIndex, key: Arc<[u8]>, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
+        Change {
+            stamp,
+            db,
+            slot: Slot::of(&key),
+            origin,
+            is_direct: false,
+            garbage,
+            is_replaced: false,
+            bytes: 0,
+            key,
+            name: name.into(),
+        }
+    }
+
+    pub fn key(&self) -> &[u8] {
+        &self.key
+    }
+
+    /// Empty for the root.
+    pub fn name(&self) -> &[u8] {
+        &self.name
+    }
+
+    /// Whether one command has made both changes to one key.
+    pub fn continues(&self, other: &Change) -> bool {
+        Arc::ptr_eq(&self.key, &other.key)
+    }
+
+    /// Its estimated memory, with its tombstone.
+    pub fn memory(&self) -> usize {
+        size_of::<Change>() + self.bytes as usize + self.tombstone_bytes()
+    }
+
+    fn tombstone_bytes(&self) -> usize {
+        let name = if self.name.is_empty() { self.key.len() } else { self.name.len() };
+        if self.garbage == Garbage::Tombstone { TOMBSTONE_BYTES + name } else { 0 }
+    }
+}
+
+#[derive(Default, Debug)]
+pub(crate) struct ChangeList {
+    changes: VecDeque<Change>,
+    /// The first stamp of each [`BLOCK`] of changes. A binary search of the changes themselves would miss the cache at each step.
+    index: VecDeque<Stamp>,
+    /// Changes of the first block that have been removed.
+    removed: usize,
+    /// Later changes get greater stamps.
+    latest: Stamp,
+    replaced: usize,
+    tombstones: usize,
+    tombstone_bytes: usize,
+    name_bytes: usize,
+}
+
+impl ChangeList {
+    /// Adds a change in place of the same cell's one at `previous`, and returns its stamp. All peers have the changes up to
+    /// `delivered`.
+    pub fn push(&mut self, mut change: Change, previous: Stamp, delivered: Stamp) -> Stamp {
+        self.replace(&mut change, previous, delivered);
+        self.tombstone_bytes += change.tombstone_bytes();
+        self.latest = change.stamp.max(self.latest.next());
+        change.stamp = self.latest;
+        self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
+        let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
+        change.bytes = (change.name.len() + if is_shared { 0 } else { change.key.len() }) as u32;
+        self.name_bytes += change.bytes as usize;
+        if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
+            self.index.push_back(change.stamp);
+        }
+        self.changes.push_back(change);
+        self.latest
+    }
+
+    fn replace(&mut self, new: &mut Change, previous: Stamp, delivered: Stamp) {
+        let Some(block) = self.index.partition_point(|first| *first <= previous).checked_sub(1) else { return };
+        let mut block = self.changes.range_mut((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK);
+        let Some(old) = block.find(|change| change.stamp == previous) else { return };
+        if old.is_replaced || (old.db, &old.key, &old.name) != (new.db, &new.key, &new.name) {
+            return;
+        }
+        // A change that this node must deliver is not left to another.
+        new.is_direct &= old.is_direct || old.stamp <= delivered;
+        old.is_replaced = true;
+        self.tombstone_bytes -= old.tombstone_bytes();
+        self.tombstones -= usize::from(old.garbage == Garbage::Tombstone);
+        self.name_bytes -= old.bytes as usize;
+        self.replaced += 1;
+        if self.replaced > FEW.max(self.len()) {
+            self.changes.retain(|change| !change.is_replaced);
+            self.index = self.changes.iter().step_by(BLOCK).map(|change| change.stamp).collect();
+            (self.replaced, self.removed) = (0, 0);
+        }
+    }
+
+    /// All later changes will have stamps after this one.
+    pub fn fence(&mut self, stamp: Stamp) {
+        self.latest = self.latest.max(stamp);
+    }
+
+    fn start_after(&self, stamp: Stamp) -> usize {
+        // Most stamps are near the end, where the changes are still in the cache.
+        let mut recent = self.changes.iter().rev().take(BLOCK);
+        if let Some(newer) = recent.position(|change| change.stamp <= stamp) {
+            return self.changes.len() - newer;
+        }
+        let block = self.index.partition_point(|first| *first <= stamp).saturating_sub(1);
+        let start = (block * BLOCK).saturating_sub(self.removed);
+        start + self.changes.range(start..).take_while(|change| change.stamp <= stamp).count()
+    }
+
+    /// The changes after a stamp.
+    pub fn after(&self, stamp: Stamp) -> impl Iterator<Item = &Change> {
+        self.changes.range(self.start_after(stamp)..).filter(|change| !change.is_replaced)
+    }
+
+    /// About how many there are; exact if none was replaced.
+    pub fn count_after(&self, stamp: Stamp) -> usize {
+        (self.changes.len() - self.start_after(stamp)).min(self.len())
+    }
+
+    /// The stamp of the first of them, even if it was replaced.
+    pub fn first_after(&self, stamp: Stamp) -> Option<Stamp> {
+        self.changes.get(self.start_after(stamp)).map(|change| change.stamp)
+    }
+
+    /// Their share of the memory of the list and its tombstones.
+    pub fn bytes_after(&self, stamp: Stamp) -> usize {
+        let each = size_of::<Change>() + (self.name_bytes + self.tombstone_bytes) / self.changes.len().max(1);
+        (self.changes.len() - self.start_after(stamp)) * each
+    }
+
+    /// No change has a greater stamp.
+    pub fn latest(&self) -> Stamp {
+        self.latest
+    }
+
+    pub fn tombstone_bytes(&self) -> usize {
+        self.tombstone_bytes
+    }
+
+    /// The oldest change.
+    pub fn oldest(&mut self) -> Option<&Change> {
+        while self.changes.front().is_some_and(|change| change.is_replaced) {
+            self.pop();
+            self.replaced -= 1;
+        }
+        self.changes.front()
+    }
+
+    fn pop(&mut self) -> Option<Change> {
+        let change = self.changes.pop_front()?;
+        self.removed = (self.removed + 1) % BLOCK;
+        if self.removed == 0 {
+            self.index.pop_front();
+        }
+        if self.changes.len() < self.changes.capacity() / 4 {
+            self.changes.shrink_to(2 * self.changes.len());
+            self.index.shrink_to(2 * self.index.len());
+        }
+        Some(change)
+    }
+
+    /// Removes the oldest change if it meets the condition.
+    pub fn pop_if(&mut self, condition: impl FnOnce(&Change) -> bool) -> Option<Change> {
+        self.oldest().filter(|change| condition(change))?;
+        let change = self.pop()?;
+        self.tombstones -= usize::from(change.garbage == Garbage::Tombstone);
+        self.tombstone_bytes -= change.tombstone_bytes();
+        self.name_bytes -= change.bytes as usize;
+        Some(change)
+    }
+
+    pub fn len(&self) -> usize {
+        self.changes.len() - self.replaced
+    }
+
+    pub fn tombstones(&self) -> usize {
+        self.tombstones
+    }
+
+    pub fn memory(&self) -> usize {
+        self.changes.capacity() * size_of::<Change>() + self.name_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cell_is_listed_once_however_often_it_changes() {
+        let change = |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), key.into(), b"", Writer::NONE, garbage);
+        let mut list = ChangeList::default();
+        let mut hot = list.push(change(b"hot", Garbage::Tombstone), Stamp::NEVER, Stamp::NEVER);
+        let cold = list.push(change(b"cold", Garbage::Tombstone), hot, Stamp::NEVER);
+        for _ in 0..1000 {
+            hot = list.push(change(b"hot", Garbage::None), hot, Stamp::NEVER);
+        }
+        assert_eq!((list.len(), list.tombstones()), (2, 1));
+        assert!(list.changes.len() <= 2 + FEW);
+        assert_eq!(list.after(cold).map(Change::key).collect::<Vec<_>>(), [b"hot"]);
+        assert_eq!(list.pop_if(|_| true).map(|change| change.stamp), Some(cold));
+        assert_eq!(list.oldest().map(|change| change.stamp), Some(hot));
+    }
+
+    #[test]
+    fn a_change_is_replaced_wherever_its_block_begins() {
+        let change =
+            |key: usize| Change::new(Stamp(1), DbIndex(0), key.to_be_bytes().into(), b"", Writer::NONE, Garbage::None);
+        for settled in 0..=3 * BLOCK {
+            let mut list = ChangeList::default();
+            let mut stamps: Vec<_> =
+                (0..3 * BLOCK).map(|key| list.push(change(key), Stamp::NEVER, Stamp::NEVER)).collect();
+            (0..settled).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
+            for _ in 0..4 {
+                for (key, stamp) in stamps.iter_mut().enumerate().rev() {
+                    *stamp = list.push(change(key), *stamp, Stamp::NEVER);
+                }
+                assert_eq!(list.len(), 3 * BLOCK, "after {settled} have settled");
+                assert!(stamps.iter().enumerate().all(|(later, stamp)| list.after(*stamp).count() == later));
+            }
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! A cell: one string, hash field, set member, sorted set member, list element or part of a stream.
+//!
+//! | Kind | A write holds | Increments |
+//! |---|---|---|
+//! | string, hash, list | the bytes | except in lists |
+//! | set | nothing | no |
+//! | whole value | its `DUMP` payload | no |
+//! | stream | see [`crate::crdt::stream`] | no |
+//! | sorted set | the score ([`score_bytes`]) | yes |
+
+use std::borrow::Cow;
+
+use structures::{hyperloglog, varint};
+
+use crate::crdt::attributes::Attributes;
+use crate::crdt::codec::{self, Codec, Malformed, require};
+use crate::crdt::counter::Counter;
+use crate::crdt::register::{Content, Register, Write};
+use crate::crdt::{Amount, Cancelled, Dot, Kind, Stamp};
+
+/// The size up to which a union of HyperLogLogs stays sparse. It is fixed, because all sites must get the same bytes.
+const SPARSE_UNION: usize = 3000;
+
+/// Begins a cell that has attributes. Any other begins with its number of writes, and as a number this exceeds that of all writers.
+const WITH_ATTRIBUTES: &[u8] = b"\x80\x80\x80\x80\x20";
+
+impl Content for Vec<u8> {
+    fn discard(&mut self) {
+        *self = Vec::new();
+    }
+}
+
+/// A score as the value of a cell. A sorted set does not tell the two zeros apart.
+pub fn score_bytes(score: f64) -> [u8; 8] {
+    (score + 0.0).to_le_bytes()
+}
+
+/// The inverse of [`score_bytes`].
+pub fn score_of(value: &[u8]) -> Option<f64> {
+    let score = f64::from_le_bytes(value.try_into().ok()?);
+    (!score.is_nan() && score_bytes(score) == value).then_some(score)
+}
+
+/// The writes and increments of one place. One without a live entry is a tombstone.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Cell {
+    pub(crate) writes: Register<Vec<u8>>,
+    pub(crate) counter: Counter,
+    /// Never empty.
+    pub(crate) attributes: Option<Box<Attributes>>,
+}
+
+impl Cell {
+    /// Whether it has no entry at all.
+    pub fn is_empty(&self) -> bool {
+        self.writes.all().is_empty() && self.counter.is_empty()
+    }
+
+    /// Whether it shows a value.
+    pub fn is_live(&self) -> bool {
+        self.writes.live().next().is_some() || self.counter.is_live()
+    }
+
+    /// Whether [`Cell::collect`] would change it.
+    pub fn has_cancelled(&self) -> bool {
+        self.writes.all().iter().any(|write| write.is_cancelled)
+            || self.counter.has_cancelled()
+            || self.attributes.as_ref().is_some_and(|it| it.has_cancelled(&self.writes))
+    }
+
+    /// Whether all that is live is one write. Its value is the one shown, so a shadow does not store it again.
+    pub fn is_plain(&self) -> bool {
+        self.writes.live().count() == 1 && !self.counter.is_live()
+    }
+
+    /// Gives a plain cell that was read from a shadow its value back.
+    pub fn fill(&mut self, value: Vec<u8>) {
+        debug_assert!(self.is_plain());
+        if let Some(content) = self.writes.live_mut().next() {
+            *content = value;
+        }
+    }
+
+    /// Cancels all entries, and adds a write.
+    pub fn write(&mut self, dot: Dot, value: Vec<u8>) {
+        self.cancel();
+        self.writes.write(dot, value);
+    }
+
+    /// Adds an increment.
+    pub fn increment(&mut self, dot: Dot, amount: Amount) {
+        self.keep_deadline(dot);
+        self.counter.increment(dot, amount);
+    }
+
+    /// Cancels all entries.
+    pub fn cancel(&mut self) {
+        self.writes.cancel_if(|_| true);
+        self.counter.cancel();
+        self.attributes.iter_mut().for_each(|attributes| attributes.cancel());
+    }
+
+    /// Cancels the entries that `known` lacks although its node has `seen` them: they were deleted and collected.
+    pub fn cancel_unknown(&mut self, known: &Cell, seen: &dyn Fn(Dot) -> bool) {
+        self.writes.cancel_unknown(&known.writes, seen);
+        self.counter.cancel_unknown(&known.counter, seen);
+        if let Some(attributes) = &mut self.attributes {
+            let none = Attributes::default();
+            let known = known.attributes.as_deref().unwrap_or(&none);
+            attributes.stated.cancel_unknown(&known.stated, seen);
+            attributes.kept.cancel_unknown(&known.kept, seen);
+        }
+    }
+
+    /// Its cancelled writes and runs of increments.
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.writes.cancelled().chain(self.counter.cancelled())
+    }
+
+    /// The live write of a plain cell.
+    pub fn plain_dot(&self) -> Option<Dot> {
+        self.writes.live().next().filter(|_| self.is_plain()).map(|write| write.dot)
+    }
+
+    /// Adds what the other cell knows.
+    pub fn merge(&mut self, other: &Cell) {
+        self.writes.merge(&other.writes);
+        self.counter.merge(&other.counter);
+        if let Some(theirs) = &other.attributes {
+            self.attributes.get_or_insert_default().merge(theirs);
+        }
+    }
+
+    /// Drops the cancelled entries. All sites must have them by then.
+    pub fn collect(&mut self) {
+        self.writes.retain(|write| !write.is_cancelled);
+        self.counter.collect();
+        self.attributes.iter_mut().for_each(|attributes| attributes.collect(&self.writes));
+        self.attributes.take_if(|attributes| attributes.is_empty());
+    }
+
+    /// The stamp of its latest write.
+    pub fn latest(&self) -> Stamp {
+        self.writes.all().iter().map(|write| write.dot.born).max().unwrap_or_default()
+    }
+
+    /// Its live writes, and the first increment of each live run.
+    pub fn live_dots(&self) -> impl Iterator<Item = Dot> {
+        self.writes.live().map(|write| write.dot).chain(self.counter.live_dots())
+    }
+
+    /// The values of its live writes.
+    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
+        self.writes.live().map(|write| &write.content[..])
+    }
+
+    /// Whether the value that it shows includes increments.
+    pub fn is_counter(&self) -> bool {
+        self.counter.is_live()
+    }
+
+    /// The value that clients see; `None` for a tombstone.
+    pub fn shown(&self, kind: Kind) -> Option<Cow<'_, [u8]>> {
+        let latest = self.writes.live().max_by_key(|write| write.dot).map(|write| &write.content[..]);
+        let base = || latest.map_or(Some(Amount::default()), |value| Amount::of_value(kind, value));
+        if let Some(base) = self.counter.is_live().then(base).flatten() {
+            let sum = self.counter.add_to(base);
+            return Some(Cow::Owned(match kind {
+                Kind::SortedSet => score_bytes(sum.sum().to_f64()).to_vec(),
+                _ => sum.to_text(),
+            }));
+        }
+        let latest = latest?;
+        let may_unite = kind == Kind::String && self.writes.live().count() > 1 && hyperloglog::is_one(latest);
+        Some(may_unite.then(|| self.union(latest)).flatten().map_or(Cow::Borrowed(latest), Cow::Owned))
+    }
+
+    /// The union of the live writes that are HyperLogLogs; `None` if one is corrupt.
+    fn union(&self, latest: &[u8]) -> Option<Vec<u8>> {
+        let mut registers = Box::new([0; hyperloglog::REGISTERS]);
+        for write in self.writes.live().filter(|write| hyperloglog::is_one(&write.content)) {
+            hyperloglog::merge(&write.content, &mut registers).ok()?;
+        }
+        let mut union = latest.to_vec();
+        hyperloglog::store(&mut union, &registers, SPARSE_UNION).ok().map(|()| union)
+    }
+
+    /// Fails if a key of this kind cannot have this cell.
+    pub(crate) fn check(&self, kind: Kind) -> Result<(), Malformed> {
+        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List | Kind::Whole | Kind::Stream))?;
+        require(self.attributes.as_ref().is_none_or(|attributes| attributes.fits(kind)))?;
+        require(self.writes.live().all(|write| match kind {
+            Kind::Set => write.content.is_empty(),
+            Kind::SortedSet => score_of(&write.content).is_some(),
+            Kind::String | Kind::Hash | Kind::List | Kind::Whole | Kind::Stream => true,
+        }))
+    }
+
+    /// Appends the cell, with or without the values of its live writes.
+    pub(crate) fn encode_with(&self, out: &mut Vec<u8>, has_values: bool) {
+        if let Some(attributes) = &self.attributes {
+            out.extend_from_slice(WITH_ATTRIBUTES);
+            attributes.encode(out);
+        }
+        self.writes.encode(out, |Write { is_cancelled, content, .. }, out| {
+            if !is_cancelled {
+                varint::write_bytes(out, if has_values { content } else { &[] });
+            }
+        });
+        self.counter.encode(out);
+    }
+}
+
+impl Codec for Cell {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_with(out, true);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let mut attributes = None;
+        if let Some(rest) = input.strip_prefix(WITH_ATTRIBUTES) {
+            *input = rest;
+            attributes = Some(Box::new(Attributes::decode(input)?));
+        }
+        let writes = Register::decode(input, |is_cancelled, input| match is_cancelled {
+            true => Ok(Vec::new()),
+            false => codec::bytes(input).map(<[u8]>::to_vec),
+        })?;
+        Ok(Cell { writes, counter: Counter::decode(input)?, attributes })
+    }
+}

@@ -1,0 +1,215 @@
+//! The increments of one cell: the newest run of each writer.
+//!
+//! ```text
+//!   run of writer A    total      5 increments, +12     what A has added
+//!                      cancelled  3 increments, +9      what a delete had seen of it
+//!                      remains                  +3
+//! ```
+//!
+//! Both tallies only grow in their count, and merge by it. A delete that arrives twice therefore subtracts once.
+
+use structures::extended::Extended;
+use structures::number;
+
+use crate::crdt::codec::{Codec, Malformed, require};
+use crate::crdt::{Cancelled, Dot, Kind, Writer, codec, score_of};
+
+/// A sum of increments. The integers are kept apart, so that their sum is exact.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Amount {
+    int: i128,
+    /// The bits of a finite [`Extended`].
+    float: u128,
+}
+
+impl From<i64> for Amount {
+    fn from(int: i64) -> Self {
+        Amount { int: int.into(), float: 0 }
+    }
+}
+
+impl Amount {
+    /// The number that a value of this kind is, if it is a finite one.
+    pub(crate) fn of_value(kind: Kind, value: &[u8]) -> Option<Amount> {
+        let float = match kind {
+            Kind::SortedSet => score_of(value).map(Extended::from),
+            _ => match number::parse_i64(value) {
+                Some(int) => return Some(int.into()),
+                None => Extended::parse(value),
+            },
+        };
+        float.filter(Extended::is_finite).map(|float| Amount { int: 0, float: float.to_bits() })
+    }
+
+    /// What was added to `old`, or to an absent value, to get `new`. `None` if one of them is no finite number.
+    pub fn between(kind: Kind, old: Option<&[u8]>, new: &[u8]) -> Option<Amount> {
+        let old = old.map_or(Some(Amount::default()), |old| Amount::of_value(kind, old))?;
+        let difference = Amount::of_value(kind, new)?.plus(old.negated());
+        Some(if difference.float == 0 { difference } else { Amount { int: 0, float: difference.sum().to_bits() } })
+    }
+
+    pub(crate) fn plus(self, other: Amount) -> Amount {
+        let float = match (self.float, other.float) {
+            (float, 0) | (0, float) => float,
+            (one, other) => saturating_sum(Extended::from_bits(one), Extended::from_bits(other)).to_bits(),
+        };
+        Amount { int: self.int.wrapping_add(other.int), float }
+    }
+
+    fn negated(self) -> Amount {
+        Amount { int: self.int.wrapping_neg(), float: Extended::from_bits(self.float).negated().to_bits() }
+    }
+
+    /// Both parts as one number.
+    pub(crate) fn sum(self) -> Extended {
+        let int = match i64::try_from(self.int) {
+            Ok(int) => Extended::of_integer(int),
+            Err(_) => Extended::from(self.int as f64),
+        };
+        saturating_sum(int, Extended::from_bits(self.float))
+    }
+
+    /// The sum as `INCRBY` or `INCRBYFLOAT` stores it.
+    pub(crate) fn to_text(self) -> Vec<u8> {
+        if self.float == 0 { self.int.to_string().into_bytes() } else { self.sum().to_text() }
+    }
+}
+
+fn saturating_sum(one: Extended, other: Extended) -> Extended {
+    let limit = if one.exceeds(Extended::from(0.0)) { Extended::MAX } else { Extended::MAX.negated() };
+    one.plus(other).filter(Extended::is_finite).unwrap_or(limit)
+}
+
+impl Codec for Amount {
+    fn encode(&self, out: &mut Vec<u8>) {
+        (self.int, self.float).encode(out);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let (int, float) = Codec::decode(input)?;
+        require(Extended::from_bits(float).to_bits() == float).map(|()| Amount { int, float })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+struct Tally {
+    count: u64,
+    amount: Amount,
+}
+
+codec!(Tally { count, amount });
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Run {
+    /// Its first increment.
+    dot: Dot,
+    total: Tally,
+    cancelled: Tally,
+}
+
+codec!(Run { dot, total, cancelled });
+
+impl Run {
+    fn is_live(&self) -> bool {
+        self.total.count > self.cancelled.count
+    }
+
+    fn cancel(&mut self) {
+        self.cancelled = self.cancelled.max(self.total);
+    }
+}
+
+/// Sorted by writer.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Counter(Vec<Run>);
+
+impl Counter {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.0.iter().any(Run::is_live)
+    }
+
+    /// The first increment of each live run.
+    pub fn live_dots(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().filter(|run| run.is_live()).map(|run| run.dot)
+    }
+
+    pub fn has_cancelled(&self) -> bool {
+        !self.0.iter().all(Run::is_live)
+    }
+
+    /// Adds what remains of the runs to `base`, in the order of their writers.
+    pub fn add_to(&self, base: Amount) -> Amount {
+        let remains = self.0.iter().filter(|run| run.is_live());
+        remains.fold(base, |sum, run| sum.plus(run.total.amount.plus(run.cancelled.amount.negated())))
+    }
+
+    fn find(&self, writer: Writer) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&writer, |run| run.dot.writer)
+    }
+
+    /// Extends the writer's live run, or begins one.
+    pub fn increment(&mut self, dot: Dot, amount: Amount) {
+        let new = Run { dot, total: Tally { count: 1, amount }, cancelled: Tally::default() };
+        match self.find(dot.writer) {
+            Ok(at) if self.0[at].is_live() => {
+                let total = &mut self.0[at].total;
+                *total = Tally { count: total.count.saturating_add(1), amount: total.amount.plus(amount) };
+            }
+            Ok(at) => self.0[at] = new,
+            Err(at) => self.0.insert(at, new),
+        }
+    }
+
+    pub fn cancel(&mut self) {
+        self.0.iter_mut().for_each(Run::cancel);
+    }
+
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.0.iter().filter(|run| !run.is_live()).map(|run| Cancelled::Increments(run.dot))
+    }
+
+    /// Cancels the runs whose first increments were `seen`, and that `known` lacks.
+    pub fn cancel_unknown(&mut self, known: &Counter, seen: &dyn Fn(Dot) -> bool) {
+        let is_unknown =
+            |run: &&mut Run| !known.find(run.dot.writer).is_ok_and(|at| known.0[at].dot >= run.dot) && seen(run.dot);
+        self.0.iter_mut().filter(is_unknown).for_each(Run::cancel);
+    }
+
+    pub fn merge(&mut self, other: &Counter) {
+        for theirs in &other.0 {
+            match self.find(theirs.dot.writer) {
+                Ok(at) => {
+                    let mine = &mut self.0[at];
+                    if theirs.dot > mine.dot {
+                        *mine = *theirs;
+                    } else if theirs.dot == mine.dot {
+                        mine.total = mine.total.max(theirs.total);
+                        mine.cancelled = mine.cancelled.max(theirs.cancelled);
+                    }
+                }
+                Err(at) => self.0.insert(at, *theirs),
+            }
+        }
+    }
+
+    pub fn collect(&mut self) {
+        self.0.retain(Run::is_live);
+    }
+}
+
+impl Codec for Counter {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.0.encode(out);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let runs = Vec::<Run>::decode(input)?;
+        require(runs.is_sorted_by(|one, next| one.dot.writer < next.dot.writer))?;
+        require(runs.iter().all(|run| run.total.count >= run.cancelled.count.max(1)))?;
+        Ok(Counter(runs))
+    }
+}

@@ -1,0 +1,225 @@
+//! The type and the deadline of a key.
+//!
+//! The head is written when a key is created or overwritten and when its deadline changes, and is cancelled when the key is
+//! deleted. Of its live writes, the latest creation gives the type and the longest deadline applies. With none live, the latest
+//! cancelled write gives both: elements and increments that survive a delete keep them.
+//!
+//! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
+//! among the deadlines.
+
+use crate::crdt::codec::{Codec, Malformed};
+use crate::crdt::register::{Content, Register, Write};
+use crate::crdt::{Cancelled, Cell, Dot, Stamp, codec};
+
+/// The types that can be merged. The number is the first byte of an element's name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Kind {
+    /// A string, counter, bitmap or HyperLogLog.
+    String = 0,
+    /// A hash.
+    Hash = 1,
+    /// A set.
+    Set = 2,
+    /// A sorted set or geospatial index.
+    SortedSet = 3,
+    /// A list.
+    List = 4,
+    /// A value that is merged as a whole. It has one element, with an empty name, whose value is its `DUMP` payload.
+    Whole = 5,
+    /// A stream. See [`crate::crdt::stream`].
+    Stream = 6,
+}
+
+impl Kind {
+    fn of_byte(byte: u8) -> Option<Kind> {
+        [Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet, Kind::List, Kind::Whole, Kind::Stream]
+            .get(usize::from(byte))
+            .copied()
+    }
+
+    /// The name of the cell of a field, a member or a list position.
+    pub fn cell_name(self, element: &[u8]) -> Vec<u8> {
+        [&[self as u8], element].concat()
+    }
+
+    /// The inverse of [`Kind::cell_name`].
+    pub fn split_name(name: &[u8]) -> Option<(Kind, &[u8])> {
+        let (kind, element) = name.split_first()?;
+        Kind::of_byte(*kind).filter(|kind| *kind != Kind::String).map(|kind| (kind, element))
+    }
+}
+
+impl Codec for Kind {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.push(*self as u8);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        Kind::of_byte(u8::decode(input)?).ok_or(Malformed)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct KeyInfo {
+    pub kind: Kind,
+    /// When the key was created, if that was before this write. The stamp of the write itself means that it states no deadline.
+    pub created: Option<Stamp>,
+    /// In milliseconds of Unix time.
+    pub deadline: Option<i64>,
+}
+
+codec!(KeyInfo { kind, created, deadline });
+
+impl Content for KeyInfo {
+    fn discard(&mut self) {}
+}
+
+impl Write<KeyInfo> {
+    fn created(&self) -> Stamp {
+        self.content.created.unwrap_or(self.dot.born)
+    }
+
+    fn states_deadline(&self) -> bool {
+        self.content.deadline.is_some() || self.content.created != Some(self.dot.born)
+    }
+}
+
+/// The type and the deadline of a key.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Head(pub(crate) Register<KeyInfo>);
+
+impl Head {
+    /// The write that gives the type.
+    fn leader(&self) -> Option<&Write<KeyInfo>> {
+        let latest = || self.0.all().iter().max_by_key(|write| write.dot);
+        self.0.live().max_by_key(|write| (write.created(), write.dot)).or_else(latest)
+    }
+
+    /// The type; `None` if the head was never written.
+    pub fn kind(&self) -> Option<Kind> {
+        self.leader().map(|write| write.content.kind)
+    }
+
+    /// When the key expires, in milliseconds of Unix time.
+    pub fn deadline(&self) -> Option<i64> {
+        let leader = self.leader()?.content;
+        let rivals = self.0.live().filter(|write| write.content.kind == leader.kind && write.states_deadline());
+        rivals.map(|write| write.content.deadline).max_by_key(|at| (at.is_none(), *at)).unwrap_or(leader.deadline)
+    }
+
+    /// When the oldest part of the key was created.
+    pub fn created(&self) -> Stamp {
+        self.0.live().chain(self.leader()).map(Write::created).min().unwrap_or_default()
+    }
+
+    /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was created after
+    /// the deadline, or without any. The expiry then counts as a delete that came first.
+    pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
+        let Some(deadline) = self.deadline().filter(|deadline| *deadline < now_ms) else { return false };
+        let is_separate = |write: &Write<KeyInfo>| write.created().millis() > deadline || !write.states_deadline();
+        rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
+    }
+
+    /// Whether it has a live write.
+    pub fn is_live(&self) -> bool {
+        self.0.live().next().is_some()
+    }
+
+    /// The key is created or overwritten.
+    pub fn create(&mut self, dot: Dot, kind: Kind, deadline: Option<i64>) {
+        self.0.write(dot, KeyInfo { kind, created: None, deadline });
+    }
+
+    /// The key is created by a command that states no deadline.
+    pub fn create_implicitly(&mut self, dot: Dot, kind: Kind) {
+        self.0.write(dot, KeyInfo { kind, created: Some(dot.born), deadline: None });
+    }
+
+    /// The deadline of an existing key is set or removed.
+    pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
+        if let Some(leader) = self.leader() {
+            let created = Some(leader.created()).filter(|created| *created != dot.born);
+            self.0.write(dot, KeyInfo { kind: leader.content.kind, created, deadline });
+        }
+    }
+
+    /// Makes deleted streams look like deleted strings, which protocol 1 can carry.
+    pub fn hide_deleted_streams(&mut self) {
+        self.0.cancelled_mut().filter(|info| info.kind == Kind::Stream).for_each(|info| info.kind = Kind::String);
+    }
+
+    /// The key is deleted.
+    pub fn cancel(&mut self) {
+        self.0.cancel_if(|_| true);
+    }
+}
+
+/// What every key has, and what travels with every change of it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Root {
+    /// Its type and deadline.
+    pub head: Head,
+    /// Its value, as long as it is a string.
+    pub string: Cell,
+}
+
+impl Root {
+    /// Adds what the other root knows.
+    pub fn merge(&mut self, other: &Root) {
+        self.head.0.merge(&other.head.0);
+        self.string.merge(&other.string);
+    }
+
+    /// Cancels what belongs to a type that has lost, as a delete would.
+    pub fn cancel_other_kinds(&mut self) {
+        let kind = self.head.kind();
+        self.head.0.cancel_if(|write| Some(write.content.kind) != kind);
+        if kind != Some(Kind::String) {
+            self.string.cancel();
+        }
+    }
+
+    /// See [`Cell::cancel_unknown`].
+    pub fn cancel_unknown(&mut self, known: &Root, seen: &dyn Fn(Dot) -> bool) {
+        self.head.0.cancel_unknown(&known.head.0, seen);
+        self.string.cancel_unknown(&known.string, seen);
+    }
+
+    /// Its cancelled entries.
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.head.0.cancelled().chain(self.string.cancelled())
+    }
+
+    /// Whether it has cancelled entries.
+    pub fn has_cancelled(&self) -> bool {
+        self.head.0.all().iter().any(|write| write.is_cancelled) || self.string.has_cancelled()
+    }
+
+    /// Drops the cancelled entries, except one that gives the type and the deadline.
+    pub fn collect(&mut self) {
+        let leader = self.head.leader().map(|write| write.dot);
+        self.head.0.retain(|write| !write.is_cancelled || Some(write.dot) == leader);
+        self.string.collect();
+    }
+
+    /// The stamp of its latest write.
+    pub fn latest(&self) -> Stamp {
+        self.head.0.all().iter().map(|write| write.dot.born).fold(self.string.latest(), Stamp::max)
+    }
+
+    pub(crate) fn encode_with(&self, out: &mut Vec<u8>, has_values: bool) {
+        self.head.0.encode(out, |write, out| write.content.encode(out));
+        self.string.encode_with(out, has_values);
+    }
+}
+
+impl Codec for Root {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_with(out, true);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let head = Head(Register::decode(input, |_, input| KeyInfo::decode(input))?);
+        Ok(Root { head, string: Cell::decode(input)? })
+    }
+}

@@ -1,0 +1,50 @@
+//! The conflict rules of active-active replication, as a delta-state CRDT.
+//!
+//! **A delete or overwrite cancels exactly what its site had seen. Of the writes that remain the latest is shown, and the
+//! increments that remain are added to it.**
+//!
+//! ```text
+//!   key ─┬─ Root ─┬─ Head    type and deadline
+//!        │        └─ Cell    the value of a string
+//!        └─ Cell for each field, member or list element, by its name
+//!
+//!   Cell: for each writer, at most one write and one run of increments; each is live or cancelled
+//! ```
+//!
+//! Invariants
+//! 1. Merging is commutative, associative and idempotent, so messages may be repeated, reordered and relayed.
+//! 2. What is shown depends only on the state, never on the order in which it came about.
+//! 3. Decoding accepts only states that [`Cell::shown`] can show, and allocates in proportion to its input.
+//!
+//! | Topic | Location |
+//! |---|---|
+//! | Stamps, writers | `stamp.rs` |
+//! | Writes; increments | `register.rs`; `counter.rs` |
+//! | Values; types and deadlines | `cell.rs`; `head.rs` |
+//! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
+//! | The order of list elements | `position.rs` |
+//! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
+//!
+//! This module knows no keyspace, clock or connection.
+
+mod attributes;
+mod cell;
+pub mod codec;
+mod counter;
+mod delta;
+mod head;
+pub mod patch;
+pub mod position;
+mod register;
+mod stamp;
+mod stored;
+pub mod stream;
+
+pub use cell::{Cell, score_bytes, score_of};
+pub use codec::Malformed;
+pub(crate) use codec::codec_of as codec;
+pub use counter::Amount;
+pub use delta::{Delta, DeltaWriter, Header};
+pub use head::{Head, Kind, Root};
+pub use stamp::{Cancelled, Dot, Stamp, Writer};
+pub use stored::Stored;

@@ -1,0 +1,129 @@
+//! The writes to one place: the newest of each writer.
+//!
+//! A writer has seen its own earlier write, so its next one replaces that without a trace.
+
+use smallvec::SmallVec;
+
+use crate::crdt::codec::{Codec, Malformed, require};
+use crate::crdt::{Cancelled, Dot, Writer};
+
+/// What can be written.
+pub(crate) trait Content: Clone + Ord {
+    /// Drops what a cancelled write does not need.
+    fn discard(&mut self);
+}
+
+/// The order of the fields is the order of the merge: the greater write of a writer wins. The content decides only between
+/// copies of one write that were altered outside of a site.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Write<C> {
+    pub dot: Dot,
+    pub is_cancelled: bool,
+    pub content: C,
+}
+
+impl<C: Content> Write<C> {
+    fn cancel(&mut self) {
+        self.is_cancelled = true;
+        self.content.discard();
+    }
+}
+
+/// Sorted by writer.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Register<C>(SmallVec<[Write<C>; 1]>);
+
+impl<C> Default for Register<C> {
+    fn default() -> Self {
+        Register(SmallVec::new())
+    }
+}
+
+impl<C: Content> Register<C> {
+    pub fn all(&self) -> &[Write<C>] {
+        &self.0
+    }
+
+    pub fn live(&self) -> impl Iterator<Item = &Write<C>> + Clone {
+        self.0.iter().filter(|write| !write.is_cancelled)
+    }
+
+    pub fn live_mut(&mut self) -> impl Iterator<Item = &mut C> {
+        self.0.iter_mut().filter(|write| !write.is_cancelled).map(|write| &mut write.content)
+    }
+
+    pub fn cancelled_mut(&mut self) -> impl Iterator<Item = &mut C> {
+        self.0.iter_mut().filter(|write| write.is_cancelled).map(|write| &mut write.content)
+    }
+
+    fn find(&self, writer: Writer) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&writer, |write| write.dot.writer)
+    }
+
+    /// Cancels all writes, and adds one.
+    pub fn write(&mut self, dot: Dot, content: C) {
+        self.cancel_if(|_| true);
+        let write = Write { dot, is_cancelled: false, content };
+        match self.find(dot.writer) {
+            Ok(at) => self.0[at] = write,
+            Err(at) => self.0.insert(at, write),
+        }
+    }
+
+    pub fn cancel_if(&mut self, condition: impl Fn(&Write<C>) -> bool) {
+        self.0.iter_mut().filter(|write| condition(write)).for_each(Write::cancel);
+    }
+
+    /// Cancels the writes that were `seen`, and that `known` lacks.
+    pub fn cancel_unknown(&mut self, known: &Self, seen: &dyn Fn(Dot) -> bool) {
+        self.cancel_if(|write| !write.is_cancelled && !known.knows(write.dot) && seen(write.dot));
+    }
+
+    /// Whether it has this write, or one that has replaced it.
+    pub fn knows(&self, dot: Dot) -> bool {
+        self.find(dot.writer).is_ok_and(|at| self.0[at].dot >= dot)
+    }
+
+    pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
+        self.0.iter().filter(|write| write.is_cancelled).map(|write| Cancelled::Write(write.dot))
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        other.0.iter().for_each(|write| self.merge_write(write));
+    }
+
+    pub fn merge_write(&mut self, write: &Write<C>) {
+        match self.find(write.dot.writer) {
+            Ok(at) if *write > self.0[at] => self.0[at] = write.clone(),
+            Ok(_) => {}
+            Err(at) => self.0.insert(at, write.clone()),
+        }
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&Write<C>) -> bool) {
+        self.0.retain(|write| keep(write));
+    }
+
+    pub fn encode(&self, out: &mut Vec<u8>, content: impl Fn(&Write<C>, &mut Vec<u8>)) {
+        self.0.len().encode(out);
+        for write in &self.0 {
+            write.dot.encode(out);
+            write.is_cancelled.encode(out);
+            content(write, out);
+        }
+    }
+
+    /// `content` is told whether the write is cancelled.
+    pub fn decode(
+        input: &mut &[u8],
+        content: impl Fn(bool, &mut &[u8]) -> Result<C, Malformed>,
+    ) -> Result<Self, Malformed> {
+        let mut writes = SmallVec::<[Write<C>; 1]>::new();
+        for _ in 0..usize::decode(input)? {
+            let (dot, is_cancelled) = (Dot::decode(input)?, bool::decode(input)?);
+            require(writes.last().is_none_or(|last| last.dot.writer < dot.writer))?;
+            writes.push(Write { dot, is_cancelled, content: content(is_cancelled, input)? });
+        }
+        Ok(Register(writes))
+    }
+}

@@ -1,0 +1,144 @@
+//! Runs the links of an active-active site on a server. The thread that owns the sockets drives [`SiteLinks`].
+
+use std::sync::Arc;
+
+use crate::{Action, Address, Keyspace, LinkId, Links, Notes};
+use engine::Engine;
+use engine::background::{Background, Sleeper};
+use engine::id::ExecutorId;
+use engine::lease::{Attempt, Lease, Taken};
+use keyspace::shadow::Note;
+use keyspace::{DbIndex, OnExpired, Shard, ShardId, Space};
+use node::feature::Features;
+use node::handle::{EXECUTOR_TICKETS, Handle};
+use platform::LogLevel;
+use smallvec::smallvec;
+use value::Limits;
+
+/// The connections to the other sites.
+pub trait Network {
+    /// Begins to connect. The result goes to [`Links::connected`] or [`Links::closed`].
+    fn connect(&mut self, link: LinkId, address: Address);
+    /// Sends bytes.
+    fn send(&mut self, link: LinkId, bytes: Vec<u8>);
+    /// Closes a connection, which may be gone already.
+    fn close(&mut self, link: LinkId);
+}
+
+/// The links, and their access to the data.
+pub struct SiteLinks<'s> {
+    /// The state machine, to which the driver reports.
+    pub links: Links,
+    shards: Shards<'s>,
+}
+
+impl<'s> SiteLinks<'s> {
+    /// `None` unless the server is a site. No other thread is executor `me`. `wake` asks for a turn.
+    pub fn new(
+        server: Handle<'s>,
+        features: &Features,
+        me: usize,
+        wake: impl Fn() + Send + Sync + 'static,
+    ) -> Option<Self> {
+        let (links, background) = (Links::new(crate::driver::site(features)?.clone(), wake), server.background(me));
+        let sleeper = Sleeper::new();
+        let lease = Lease::new(server.engine, ExecutorId(me as u16), sleeper.clone());
+        Some(SiteLinks { links, shards: Shards { server, me, background, lease, sleeper } })
+    }
+
+    /// Does what is due. It sleeps for locks.
+    pub fn turn(&mut self, network: &mut dyn Network) {
+        let server = self.shards.server;
+        for action in self.links.turn(&mut self.shards) {
+            match action {
+                Action::Connect(link, address) => network.connect(link, address),
+                Action::Send(link, bytes) => network.send(link, bytes),
+                Action::Close(link) => network.close(link),
+                Action::Log(line) => server.host.log(LogLevel::Notice, &line),
+                Action::Warn(line) => server.host.log(LogLevel::Warning, &line),
+                Action::Acknowledged => server.clients.acknowledged(),
+                Action::Recheck => server.recheck(),
+            }
+        }
+    }
+}
+
+struct Shards<'s> {
+    server: Handle<'s>,
+    me: usize,
+    background: Background<'s, Shard>,
+    /// Takes all shards.
+    lease: Lease<'s>,
+    sleeper: Arc<Sleeper>,
+}
+
+/// The keys in all databases.
+pub fn key_count(engine: &Engine) -> u64 {
+    engine.counts().values().map(|tally| tally.keys as u64).sum()
+}
+
+impl Keyspace for Shards<'_> {
+    fn read(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>)) {
+        let (engine, mut shard) = (self.server.engine, self.background.lock(id));
+        let mut space = Space::new(engine.map, smallvec![(id, &mut *shard)], DbIndex(0), engine.now());
+        space.on_expired = OnExpired::Obey;
+        work(&mut space);
+        if !space.garbage.is_empty() {
+            self.server.host.free(std::mem::take(&mut space.garbage));
+        }
+    }
+
+    fn read_all(&mut self, work: &mut dyn FnMut(&mut Space<'_>)) {
+        let all: Vec<_> = (0..self.server.engine.map.shards() as u16).map(ShardId).collect();
+        let mut attempt = Attempt::new(EXECUTOR_TICKETS + self.me as u64);
+        loop {
+            let entered = self.lease.enter(&mut attempt);
+            match if entered == Taken::Yes { self.lease.take(&all, &mut attempt) } else { entered } {
+                Taken::Yes => break,
+                Taken::Parked => self.sleeper.sleep(),
+                Taken::Again => {}
+            }
+        }
+        let mut space = self.lease.space(DbIndex(0));
+        space.on_expired = OnExpired::Obey;
+        work(&mut space);
+        drop(space);
+        self.lease.release();
+    }
+
+    fn keys(&self) -> u64 {
+        key_count(self.server.engine)
+    }
+
+    fn write(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>, &mut Notes)) -> bool {
+        let (server, me, mut may_write) = (self.server, self.me, false);
+        self.read(id, &mut |space| {
+            // The control value cannot change while the shard is held.
+            let control = server.control.load();
+            let is_recovering = control.authority.applies(authority::Reason::ClusterRecovering);
+            may_write = !(control.is_replica()
+                || control.loading
+                || control.keeps_still()
+                || is_recovering
+                || server.life.is_over());
+            if !may_write {
+                return;
+            }
+            let (mut notes, mut operation) = (Notes::new(), journal::Operation::new());
+            work(space, &mut notes);
+            let changes = notes.iter().filter(|(_, note)| Note::parse(note).is_some_and(|it| it.key().is_some()));
+            server.count_changes(me, changes.count() as u64);
+            if !notes.is_empty() && server.journal.is_awake() {
+                notes.iter().for_each(|(db, note)| {
+                    operation.command(*db, journal::Kind::Command, &journal::Record::command(note), None)
+                });
+                server.journal.append(&operation);
+            }
+        });
+        may_write
+    }
+
+    fn limits(&self) -> Limits {
+        self.server.control.load().env.limits
+    }
+}

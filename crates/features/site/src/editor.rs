@@ -1,0 +1,244 @@
+//! Changes the shadow of one key. Each change goes to three places: the shadow, the change list, and a note for the journal.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+use crate::crdt::codec::Codec;
+use crate::crdt::{Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
+use keyspace::shadow::{NoteWriter, ROOT};
+use keyspace::{DbIndex, Key, Space};
+use value::Limits;
+
+use crate::changes::{Change, Garbage};
+use crate::{Site, live, shadow, visible};
+
+/// Notes for the journal, each with its database.
+pub type Notes = Vec<(DbIndex, Vec<u8>)>;
+
+/// What is to happen to the root when the editor finishes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RootState {
+    Unchanged,
+    /// It is stored, but the peers need not know.
+    Collected,
+    /// It is listed, with this origin.
+    Changed(Writer),
+}
+
+/// One operation on the shadow of a key in the selected database. It ends with [`Editor::finish`].
+pub(crate) struct Editor<'e> {
+    pub site: &'e Site,
+    pub key: Key<'e>,
+    /// Its name, for the change list.
+    listed_key: OnceCell<Arc<[u8]>>,
+    pub limits: &'e Limits,
+    /// The operation.
+    pub dot: Dot,
+    /// See [`Change::is_direct`].
+    pub is_direct: bool,
+    root: Stored<Root>,
+    root_state: RootState,
+    note: NoteWriter,
+    buffer: Vec<u8>,
+}
+
+impl<'e> Editor<'e> {
+    pub fn open(site: &'e Site, space: &Space<'_>, key: Key<'e>, limits: &'e Limits) -> Self {
+        Editor {
+            site,
+            key,
+            listed_key: OnceCell::new(),
+            limits,
+            dot: Dot { born: site.clock.tick(), writer: site.writer() },
+            is_direct: false,
+            root: shadow::read(space, &key, ROOT),
+            root_state: RootState::Unchanged,
+            note: NoteWriter::new(key.bytes),
+            buffer: Vec::new(),
+        }
+    }
+
+    pub fn root(&self) -> &Stored<Root> {
+        &self.root
+    }
+
+    /// The root, for a change that the peers must get.
+    pub fn edit_root(&mut self) -> &mut Root {
+        self.edit_root_from(Writer::NONE)
+    }
+
+    /// The same for a state that `origin` has sent.
+    pub fn edit_root_from(&mut self, origin: Writer) -> &mut Root {
+        self.root_state = RootState::Changed(origin);
+        &mut self.root.state
+    }
+
+    /// The root, for dropping what has settled. One that is left without a head is removed.
+    pub fn collect_root(&mut self) -> &mut Root {
+        if self.root_state == RootState::Unchanged {
+            self.root_state = RootState::Collected;
+        }
+        &mut self.root.state
+    }
+
+    /// Stores the cell of an element, and lists it in place of its last change.
+    pub fn change_cell(&mut self, space: &mut Space<'_>, name: &[u8], mut cell: Stored<Cell>, origin: Writer) {
+        cell.listed = self.list(space, name, cell.listed, origin, garbage_of_cell(&cell.state));
+        self.store_cell(space, name, &cell);
+    }
+
+    /// Stores the cell of an element without listing it. An empty one is removed.
+    pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
+        self.buffer.clear();
+        cell.encode_as(name, &mut self.buffer);
+        self.store_buffer(space, name, !cell.state.is_empty());
+        live::follow(space, &self.key, name, &cell.state, self.limits);
+    }
+
+    fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
+        let value = exists.then_some(&self.buffer[..]);
+        space.set_shadow_field(&self.key, name, value, self.limits);
+        self.note.add(name, value);
+    }
+
+    fn list(&self, space: &Space<'_>, name: &[u8], previous: Stamp, origin: Writer, garbage: Garbage) -> Stamp {
+        // A rollback restores the shadow but not the list, so the garbage may come back.
+        let garbage = if space.undo.is_some() { garbage.max(Garbage::Entries) } else { garbage };
+        let key = self.listed_key.get_or_init(|| self.key.bytes.into()).clone();
+        let mut change = Change::new(self.dot.born, space.db, key, name, origin, garbage);
+        change.is_direct = self.is_direct && origin != Writer::NONE;
+        self.site.list(space.map().of(self.key.hash), change, previous)
+    }
+
+    /// An element was written. The key has its value.
+    pub fn write_element(&mut self, space: &mut Space<'_>, name: &[u8]) {
+        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+        cell.state.write(self.dot, Vec::new());
+        self.change_cell(space, name, cell, Writer::NONE);
+    }
+
+    /// A hash field was written, with the deadline that it has now.
+    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8]) {
+        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+        cell.state.write(self.dot, Vec::new());
+        if let Some(at) = visible::field_deadline(space, &self.key, &name[1..]) {
+            cell.state.set_deadline(self.dot, Some(at));
+        }
+        self.change_cell(space, name, cell, Writer::NONE);
+    }
+
+    /// Gives the writes that follow an identity of their own.
+    pub fn renew_dot(&mut self) {
+        self.dot.born = self.site.clock.tick();
+    }
+
+    /// An element was removed.
+    pub fn cancel_element(&mut self, space: &mut Space<'_>, name: &[u8]) {
+        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+        if cell.state.is_live() {
+            cell.state.cancel();
+            self.change_cell(space, name, cell, Writer::NONE);
+        }
+    }
+
+    /// All elements were removed. `O(elements)`, amortized.
+    pub fn cancel_elements(&mut self, space: &mut Space<'_>) {
+        let mut names = live::take_names(space, &self.key);
+        // A peer removes the elements of a list fastest from one end.
+        names.sort_unstable();
+        names.iter().for_each(|name| self.cancel_element(space, name));
+        space.remove_index(&self.key);
+        live::begin(space, &self.key, self.limits);
+    }
+
+    /// The key was deleted. Its elements are cancelled separately.
+    pub fn cancel_root(&mut self) {
+        let Root { head, string } = &self.root.state;
+        if head.is_live() || string.is_live() {
+            let root = self.edit_root();
+            root.head.cancel();
+            root.string.cancel();
+        }
+    }
+
+    /// The key was created or overwritten with all that it holds now. Its former elements are cancelled already.
+    pub fn write_key(&mut self, space: &mut Space<'_>) {
+        let Some((kind, view)) = space.stored(&self.key).and_then(|view| Some((visible::kind(&view)?, view))) else {
+            return self.cancel_root();
+        };
+        let (dot, names) = (self.dot, visible::cell_names(&view));
+        let root = self.edit_root();
+        root.head.create(dot, kind, view.expire().map(|at| at.0));
+        match kind {
+            Kind::String => root.string.write(dot, Vec::new()),
+            _ => root.string.cancel(),
+        }
+        let write = if kind == Kind::Hash { Self::write_field } else { Self::write_element };
+        names.iter().for_each(|name| write(self, space, name));
+        if kind == Kind::Stream {
+            crate::stream::record::write_metadata(self, space);
+        }
+        if kind == Kind::List {
+            let len = visible::list(space, &self.key).map_or(0, |list| list.len());
+            (0..len).for_each(|at| self.insert_position(space, at, false));
+        }
+    }
+
+    /// An element was inserted into a list at this index; by `LPUSH` if `is_lpush`.
+    pub fn insert_position(&mut self, space: &mut Space<'_>, at: usize, is_lpush: bool) {
+        let (dot, limits) = (self.dot, self.limits);
+        let name = space.edit_index(&self.key, |index| {
+            let position = |at: usize| (at < index.len()).then(|| index.range(at..at + 1).next()).flatten();
+            let position = |at| position(at).map(|(name, _)| name.text()[1..].to_vec());
+            let name = Kind::List.cell_name(&match (at.checked_sub(1).and_then(position), position(at)) {
+                (None, None) if is_lpush => position::first(dot),
+                (left, right) => position::between(left.as_deref(), right.as_deref(), dot),
+            });
+            index.insert(&name, 0.0, limits);
+            name
+        });
+        self.write_element(space, &name);
+    }
+
+    /// Gives a key a shadow if it has none, or one that does not fit. Its value counts as written now.
+    pub fn adopt(&mut self, space: &mut Space<'_>) {
+        let Some(kind) = space.stored(&self.key).and_then(|view| visible::kind(&view)) else { return };
+        let len = visible::list(space, &self.key).map(|list| list.len());
+        let fits = shadow::describes(&self.root.state, kind)
+            && len.is_none_or(|len| len == shadow::ensure_index(space, &self.key, self.limits));
+        if !fits {
+            self.cancel_elements(space);
+            self.write_key(space);
+        }
+    }
+
+    /// Stores the root, and adds the notes of all changes.
+    pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) {
+        if let RootState::Changed(origin) = self.root_state {
+            let garbage = garbage_of_root(&self.root.state, space.stored(&self.key).is_some());
+            self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
+        }
+        if self.root_state != RootState::Unchanged {
+            self.buffer.clear();
+            self.root.encode(&mut self.buffer);
+            self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
+        }
+        notes.extend(self.note.finish().map(|note| (space.db, note)));
+    }
+}
+
+pub(crate) fn garbage_of_cell(cell: &Cell) -> Garbage {
+    garbage(cell.is_live(), cell.has_cancelled())
+}
+
+pub(crate) fn garbage_of_root(root: &Root, key_exists: bool) -> Garbage {
+    garbage(key_exists, root.has_cancelled())
+}
+
+fn garbage(is_live: bool, has_cancelled: bool) -> Garbage {
+    match (is_live, has_cancelled) {
+        (false, _) => Garbage::Tombstone,
+        (true, true) => Garbage::Entries,
+        (true, false) => Garbage::None,
+    }
+}

@@ -1,0 +1,173 @@
+//! The receiving end of a link: the answers to `SITE HELLO` and `SITE BEAT`, and the assembly of rounds.
+
+use crate::crdt::codec::{Codec, Tail};
+use crate::crdt::{Delta, Header};
+use discovery::Refusal;
+use keyspace::{DbIndex, Space};
+use resp::args::{Args, OwnedArgs};
+use resp::error::site::{MALFORMED, OUT_OF_SEQUENCE, PATCH_MISSED};
+use resp::error::{self, Error};
+use structures::number;
+
+use crate::Site;
+use crate::ledger::Ledger;
+use crate::merge::patch;
+use crate::message::{Beat, PROTOCOL, Status, StatusExtension};
+use crate::round::{self, Cut, Item, Redirected};
+
+/// No sender exceeds these. One cell can hold the longest string of several sites.
+const MAX_BYTES: usize = u32::MAX as usize - (1 << 20);
+const MAX_ITEMS: usize = 1 << 20;
+
+/// The state of a connection on which a peer has said `SITE HELLO`.
+pub struct Inbound {
+    peer: String,
+    sequence: u64,
+    body: Vec<u8>,
+    /// A complete round that has had to wait for its keys.
+    postponed: Option<Round>,
+}
+
+/// A complete round.
+pub struct Round {
+    /// `SITE MERGE`, `PUBLISH` and `SPUBLISH`, each with its database.
+    pub commands: Vec<(DbIndex, OwnedArgs)>,
+    cut: Option<Cut>,
+}
+
+impl Inbound {
+    /// Takes the arguments of `SITE ROUND`. After the last part, [`Inbound::postpone`] or [`Inbound::finish`] follows, unless the
+    /// round fails.
+    pub fn receive(&mut self, site: &Site, args: &Args<'_>) -> Result<Option<Round>, Error> {
+        let (mut body, postponed) = (std::mem::take(&mut self.body), self.postponed.take());
+        site.accept(&site.ledger.lock(), self.peer.as_bytes())?;
+        let (sequence, remaining) =
+            number::parse_u64(args.at(2)).zip(number::parse_u64(args.at(3))).ok_or(MALFORMED)?;
+        if sequence != self.sequence {
+            return Err(OUT_OF_SEQUENCE);
+        }
+        if postponed.is_some() {
+            return Ok(postponed);
+        }
+        body.extend(round::decompress(args.at(4)).map_err(|_| MALFORMED)?);
+        if body.len() > MAX_BYTES {
+            return Err(MALFORMED);
+        }
+        if remaining > 0 {
+            (self.body, self.sequence) = (body, sequence + 1);
+            return Ok(None);
+        }
+        Round::parse(&body, site.databases).map(Some).ok_or(MALFORMED)
+    }
+
+    /// The last part will be received again.
+    pub fn postpone(&mut self, round: Round) {
+        self.postponed = Some(round);
+    }
+
+    /// The round is committed, except for the commands with these indexes. Returns the reply, unless that is `OK`.
+    pub fn finish(
+        &mut self,
+        site: &Site,
+        round: &Round,
+        failures: Vec<(usize, Error)>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let mut redirected = Redirected::new();
+        for (at, error) in failures {
+            match Refusal::parse(error.text()) {
+                Some(Refusal::Ask(_) | Refusal::Moved(_) | Refusal::TryAgain) => {
+                    redirected.push((at, error.to_string()))
+                }
+                // The sender would repeat the messages that have been published.
+                _ if error == PATCH_MISSED => return Err(OUT_OF_SEQUENCE),
+                _ => return Err(error),
+            }
+        }
+        self.sequence += 1;
+        round.cut.iter().for_each(|cut| site.ledger.lock().note_cut(&self.peer, cut));
+        Ok((!redirected.is_empty()).then(|| redirected.to_bytes()))
+    }
+}
+
+impl Round {
+    fn parse(body: &[u8], databases: u16) -> Option<Round> {
+        let mut round = Round { commands: Vec::new(), cut: None };
+        for item in round::items(body) {
+            match item.ok().filter(|_| round.cut.is_none() && round.commands.len() < MAX_ITEMS)? {
+                Item::Merge { db, .. } if db.0 >= databases => return None,
+                Item::Merge { db, key, delta } => {
+                    let words = [b"SITE", &b"MERGE"[..], key, &number::int(db.0.into()), delta];
+                    round.commands.push((db, OwnedArgs::from_slices(&words)));
+                }
+                Item::Message { is_sharded, channel, payload } => {
+                    let verb: &[u8] = if is_sharded { b"SPUBLISH" } else { b"PUBLISH" };
+                    round.commands.push((DbIndex(0), OwnedArgs::from_slices(&[verb, channel, payload])));
+                }
+                Item::Cut(cut) => round.cut = Some(cut),
+            }
+        }
+        Some(round)
+    }
+
+    /// Fails if one of its commands has a patch for a value that is not here. Then none of them may run.
+    pub fn check(space: &Space<'_>, command: &Args<'_>) -> Result<(), Error> {
+        let has_patch = |bytes: &&[u8]| Header::decode(&mut { *bytes }).is_ok_and(|header| header.patch.is_some());
+        let Some(bytes) = command.get(4).filter(has_patch) else { return Ok(()) };
+        let (delta, key) = (Delta::parse(bytes).map_err(|_| MALFORMED)?, space.key(command.at(2)));
+        let fits = delta.header.patch.is_some_and(|it| patch::fits(space, &key, &delta.root, &it));
+        if fits { Ok(()) } else { Err(PATCH_MISSED) }
+    }
+}
+
+impl Site {
+    /// Answers `SITE HELLO`. This node has so many `keys`.
+    pub fn hello(&self, args: &Args<'_>, keys: u64) -> Result<(Vec<u8>, Inbound), Error> {
+        let protocol = args.get(4).map_or(Some(1), number::parse_u64).filter(|_| args.len() <= 5).ok_or(MALFORMED)?;
+        if args.at(3) != self.name.as_bytes() {
+            return Err(error::site::wrong_name(&self.name, args.at(3)));
+        }
+        let ledger = self.ledger.lock();
+        let peer = self.accept(&ledger, args.at(2))?;
+        let status = self.status(&ledger, peer, u64::MAX, (protocol >= PROTOCOL.into()).then_some(keys));
+        Ok((status.to_bytes(), Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None }))
+    }
+
+    /// Answers `SITE BEAT`.
+    pub fn beat(&self, from: &[u8], message: &[u8], keys: u64) -> Result<Vec<u8>, Error> {
+        let beat = Beat::from_bytes(message).map_err(|_| MALFORMED)?;
+        let mut ledger = self.ledger.lock();
+        let peer = self.accept(&ledger, from)?;
+        self.clock.observe(beat.dot.born);
+        ledger.hear(peer, &beat);
+        self.publish_state(&ledger);
+        let mut status = self.status(&ledger, peer, beat.basis, beat.extension.0.as_ref().map(|_| keys));
+        drop(ledger);
+        if let Some((extension, reply)) = beat.extension.0.as_ref().zip(status.extension.0.as_mut()) {
+            self.note_receipts(beat.dot.writer, extension);
+            reply.digests = extension.check.and_then(|check| self.digests_for(beat.dot.writer, check));
+        }
+        Ok(status.to_bytes())
+    }
+
+    /// The name of a peer whose messages this node takes.
+    fn accept<'n>(&self, ledger: &Ledger, name: &'n [u8]) -> Result<&'n str, Error> {
+        let peer = self.peer(ledger, name)?;
+        self.obstacle(ledger).map_or(Ok(peer), Err)
+    }
+
+    /// With `keys`, the status has an extension.
+    fn status(&self, ledger: &Ledger, peer: &str, basis: u64, keys: Option<u64>) -> Status {
+        let keys = keys.map(|keys| if ledger.refill.is_missing() { 0 } else { keys });
+        Status {
+            name: self.name.clone(),
+            unix_ms: self.clock.unix_millis(),
+            databases: self.databases,
+            writer: ledger.writer,
+            generation: ledger.generation,
+            slots: ledger.standing(peer, basis),
+            primaries: ledger.primaries.clone(),
+            terms: ledger.terms.clone(),
+            extension: Tail(keys.map(|keys| StatusExtension { protocol: PROTOCOL, keys, digests: None })),
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Encodes cells into the body of a round.
+
+use crate::crdt::{Header, Stamp, Writer};
+use keyspace::{DbIndex, ShardId, Space};
+use value::Limits;
+
+use super::flow::{Flow, Phase};
+use crate::patches::Patcher;
+use crate::round::Item;
+use crate::shadow::Exporter;
+use crate::{BySlot, Site};
+
+/// The size at which the cells of one key are continued in another message.
+const MESSAGE_BYTES: usize = 256 * 1024;
+
+/// What a cell and a message add to the weight of a round, for the work of merging them.
+const CELL_WEIGHT: usize = 64;
+const MESSAGE_WEIGHT: usize = 256;
+
+/// The weight of a round that need not be atomic.
+pub(super) const STEP_WEIGHT: usize = 512 << 10;
+
+/// A round that is being filled.
+#[derive(Default)]
+pub(super) struct Body {
+    pub bytes: Vec<u8>,
+    /// Its bytes, plus an allowance for each cell.
+    pub weight: usize,
+}
+
+impl Body {
+    pub fn add(&mut self, item: &Item<'_>, cells: usize) {
+        let start = self.bytes.len();
+        item.encode(&mut self.bytes);
+        self.weight += self.bytes.len() - start + MESSAGE_WEIGHT + cells * CELL_WEIGHT;
+    }
+}
+
+/// Where the cells of a message come from.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    /// A change that this node has made.
+    Own,
+    /// A change that it passes on to all peers.
+    Passed,
+    /// Anything else.
+    Other,
+}
+
+/// How cells are encoded for one receiver.
+pub(super) struct Outlet<'o> {
+    pub site: &'o Site,
+    pub flows: &'o BySlot<Flow>,
+    pub sender: Writer,
+    pub receiver: Writer,
+    /// It speaks protocol 1.
+    pub is_old: bool,
+    /// Whether the receiver has a use for [`Header::direct`].
+    pub marks_direct: bool,
+    /// If patches may be sent: the stamp of the last cut.
+    pub patches_from: Option<Stamp>,
+    pub limits: Limits,
+    pub buffer: Vec<u8>,
+}
+
+impl Outlet<'_> {
+    /// Adds one message with the root of a key and the first of the ascending `names`. Returns how many need not be sent again.
+    pub fn add(
+        &mut self,
+        body: &mut Body,
+        space: &mut Space<'_>,
+        (db, key): (DbIndex, &[u8]),
+        names: &[impl AsRef<[u8]>],
+        source: Source,
+    ) -> usize {
+        let (site, flow) = (self.site, self.flows.of_key(key));
+        let direct = (self.marks_direct && source != Source::Other).then(|| site.clock.latest());
+        let sent = self.patches_from.filter(|_| source == Source::Own && flow.phase == Phase::Current);
+        let exporter = Exporter {
+            header: Header { sender: self.sender, horizon: flow.horizon, direct, patch: None },
+            patcher: sent.map(|sent| Patcher { site, receiver: self.receiver, sent }),
+            is_old: self.is_old,
+            max_bytes: MESSAGE_BYTES,
+            limits: &self.limits,
+        };
+        space.select(db);
+        let Some(cells) = exporter.encode(space, &space.key(key), names, &mut self.buffer) else { return names.len() };
+        body.add(&Item::Merge { db, key, delta: &self.buffer }, cells);
+        cells
+    }
+}
+
+/// Whether a long script has changed the key, and may still be rolled back.
+pub(super) fn is_uncommitted(space: &Space<'_>, shard: ShardId, key: &[u8]) -> bool {
+    space.shard_ref(shard).is_some_and(|it| !it.kept.is_empty() && it.kept.keeper(space.key(key).hash).is_some())
+}

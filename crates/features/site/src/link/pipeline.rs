@@ -1,0 +1,285 @@
+//! The requests of one connection that await their replies, and the markers between them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::crdt::Stamp;
+use newtypes::{DbIndex, Slot};
+use resp::encode;
+use resp::value::{Decoder, Limits, Value};
+use structures::number;
+
+use super::Down;
+use super::exchange::Exchange;
+use super::outlet::Body;
+use crate::message::Beat;
+use crate::outbox::Message;
+use crate::round::{self, Item, PART_BYTES};
+use crate::vector::VersionVector;
+
+/// The weight of the requests in flight. It bounds the throughput to this much for each round trip.
+const WINDOW: usize = 8 << 20;
+
+/// How long a reply may take, and how many bytes of its request add a millisecond to that.
+const TIMEOUT_MS: u64 = 5_000;
+const BYTES_PER_MS: u64 = 100;
+
+/// Of the time between two turns, no more than this counts against a reply. The rest was ours.
+const MAX_GAP_MS: u64 = 1_000;
+
+/// A status has at most 16384 runs, and a round a redirection for each item.
+const REPLY_LIMITS: Limits = Limits { depth: 1, text: 64 << 20, elements: 1 };
+
+const OK: &[u8] = b"+OK\r\n";
+
+/// A `SITE MERGE` that may have to be sent to another node.
+pub(super) struct Request {
+    pub db: DbIndex,
+    pub slot: Slot,
+    pub bytes: Vec<u8>,
+}
+
+impl Request {
+    pub fn of(item: &Item<'_>) -> Option<Request> {
+        let (Item::Merge { db, key, delta }, mut bytes) = (item, Vec::new()) else { return None };
+        crate::encode_merge(&mut bytes, *db, key, delta);
+        Some(Request { db: *db, slot: Slot::of(key), bytes })
+    }
+}
+
+/// The point at which the change lists had been read to their ends.
+pub(super) struct Fence {
+    pub stamp: Stamp,
+    /// The lists lacked nothing.
+    pub is_scanned: bool,
+    /// Changes were listed since the fence before it.
+    pub follows_changes: bool,
+    /// Set if a heartbeat follows when it is reached.
+    pub moment: Option<Box<Moment>>,
+}
+
+/// What a heartbeat says about the time of its fence.
+pub(super) struct Moment {
+    pub unix_ms: i64,
+    pub vector: VersionVector,
+    pub generation: u64,
+    /// The newest change that was left to a third site, and how often the session had gone back for such changes.
+    pub last_skipped: Stamp,
+    pub rewinds: u64,
+}
+
+/// The last part of a round.
+pub(super) struct Sent {
+    sequence: u64,
+    /// It is kept if the peer is a cluster.
+    pub body: Vec<u8>,
+    messages: Vec<Arc<Message>>,
+}
+
+pub(super) enum Pending {
+    /// `AUTH`, `SELECT`, or a part of a round that is not the last.
+    Preamble,
+    Hello,
+    Round(Sent),
+    /// A request that fails because an earlier one has.
+    Void,
+    /// In protocol 1. The request is kept if the peer is a cluster.
+    Merge(Option<Request>),
+    /// A merge that another node has answered with `ASK`.
+    Forwarded(Slot),
+    /// `is_complete`: nothing was owed, in any slot.
+    Beat {
+        beat: Box<Beat>,
+        is_complete: bool,
+    },
+    /// A marker, which has no reply.
+    Fence(Fence),
+    /// A marker: the changes before this stamp have been sent.
+    Reached(Stamp),
+    /// A marker: a walk has come this far.
+    Walked(Box<Exchange>),
+}
+
+impl Pending {
+    fn is_marker(&self) -> bool {
+        matches!(self, Pending::Fence(_) | Pending::Reached(_) | Pending::Walked(_))
+    }
+}
+
+pub(super) struct Pipeline {
+    output: Vec<u8>,
+    input: Vec<u8>,
+    /// How much of the input is decoded.
+    used: usize,
+    decoder: Decoder,
+    is_within_reply: bool,
+    /// With the weight of each request.
+    pending: VecDeque<(Pending, usize)>,
+    in_flight: usize,
+    db: DbIndex,
+    /// The number of the next part of a round.
+    sequence: u64,
+    /// For how long the next reply had been awaited at `polled_ms`.
+    waited_ms: u64,
+    polled_ms: u64,
+    /// The receiver speaks protocol 1.
+    pub is_old: bool,
+    /// Whether merges may be redirected.
+    pub keeps_requests: bool,
+}
+
+impl Pipeline {
+    pub fn new(now_ms: u64) -> Self {
+        Pipeline {
+            output: Vec::new(),
+            input: Vec::new(),
+            used: 0,
+            decoder: Decoder::new(REPLY_LIMITS),
+            is_within_reply: false,
+            pending: VecDeque::new(),
+            in_flight: 0,
+            db: DbIndex(0),
+            sequence: 0,
+            waited_ms: 0,
+            polled_ms: now_ms,
+            is_old: false,
+            keeps_requests: false,
+        }
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.in_flight < WINDOW
+    }
+
+    /// Whether [`Pipeline::next`] has something without waiting for a reply.
+    pub fn is_at_marker(&self) -> bool {
+        self.pending.front().is_some_and(|(pending, _)| pending.is_marker())
+    }
+
+    /// The oldest fence whose changes are not acknowledged.
+    pub fn oldest_fence(&self) -> Option<Stamp> {
+        self.pending.iter().find_map(|(pending, _)| match pending {
+            Pending::Fence(fence) if fence.follows_changes => Some(fence.stamp),
+            _ => None,
+        })
+    }
+
+    /// Whether a heartbeat is unanswered.
+    pub fn has_beat(&self) -> bool {
+        self.pending.iter().any(|(pending, _)| matches!(pending, Pending::Beat { .. }))
+    }
+
+    fn expect(&mut self, pending: Pending, size: usize) {
+        self.in_flight += size;
+        self.pending.push_back((pending, size));
+    }
+
+    pub fn mark(&mut self, marker: Pending) {
+        self.expect(marker, 0);
+    }
+
+    pub fn send(&mut self, words: &[&[u8]], pending: Pending) {
+        let start = self.output.len();
+        encode::command(&mut self.output, words);
+        self.expect(pending, self.output.len() - start);
+    }
+
+    fn select(&mut self, db: DbIndex) {
+        if std::mem::replace(&mut self.db, db) != db {
+            self.send(&[b"SELECT", &number::int(db.0.into())], Pending::Preamble);
+        }
+    }
+
+    /// Sends a round, in which these messages are.
+    pub fn round(&mut self, body: Body, messages: Vec<Arc<Message>>) {
+        if self.is_old {
+            for request in round::items(&body.bytes).map_while(Result::ok).filter_map(|item| Request::of(&item)) {
+                self.select(request.db);
+                self.output.extend_from_slice(&request.bytes);
+                let size = request.bytes.len();
+                self.expect(Pending::Merge(self.keeps_requests.then_some(request)), size);
+            }
+            return;
+        }
+        let Some(last) = body.bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
+        for (piece, remaining) in body.bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
+            let numbers = [self.sequence, remaining].map(number::unsigned);
+            encode::command(
+                &mut self.output,
+                &[&b"SITE"[..], b"ROUND", &numbers[0], &numbers[1], &round::compress(piece)],
+            );
+            self.sequence += 1;
+        }
+        (0..last).for_each(|_| self.expect(Pending::Preamble, 0));
+        let kept = if self.keeps_requests { body.bytes } else { Vec::new() };
+        self.expect(Pending::Round(Sent { sequence: self.sequence - 1, body: kept, messages }), body.weight);
+    }
+
+    /// A round was refused as a whole, and so will all that are in flight. Drops their markers, and returns their messages.
+    pub fn void(&mut self, refused: Sent) -> Vec<Arc<Message>> {
+        let mut messages = refused.messages;
+        self.sequence = refused.sequence;
+        self.pending.retain_mut(|(pending, _)| {
+            if let Pending::Round(sent) = pending {
+                messages.append(&mut sent.messages);
+            }
+            if matches!(pending, Pending::Round(_) | Pending::Preamble) {
+                *pending = Pending::Void;
+            }
+            !pending.is_marker()
+        });
+        messages
+    }
+
+    pub fn forward(&mut self, request: &Request) {
+        self.select(request.db);
+        self.output.extend_from_slice(&request.bytes);
+        self.expect(Pending::Forwarded(request.slot), request.bytes.len());
+    }
+
+    pub fn take_output(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.output)
+    }
+
+    pub fn received(&mut self, bytes: &[u8]) {
+        self.input.drain(..std::mem::take(&mut self.used));
+        self.input.extend_from_slice(bytes);
+    }
+
+    /// The next request that is answered, or marker that is reached. `OK` and markers come with [`Value::Null`].
+    pub fn next(&mut self, now_ms: u64) -> Result<Option<(Pending, Value)>, Down> {
+        self.waited_ms += (now_ms - std::mem::replace(&mut self.polled_ms, now_ms)).min(MAX_GAP_MS);
+        let input = &self.input[self.used..];
+        let reply = match self.pending.front() {
+            None if input.is_empty() => {
+                self.waited_ms = 0;
+                return Ok(None);
+            }
+            None => return Err(Down::Protocol),
+            Some((pending, _)) if pending.is_marker() => Value::Null,
+            Some(_) if !self.is_within_reply && input.starts_with(OK) => {
+                self.used += OK.len();
+                Value::Null
+            }
+            Some((_, size)) => {
+                let (used, reply) = self.decoder.decode(input).map_err(|_| Down::Protocol)?;
+                self.used += used;
+                self.is_within_reply = reply.is_none() && (self.is_within_reply || !input.is_empty());
+                match reply {
+                    Some(reply) if reply.is_ok() => Value::Null,
+                    Some(reply) if reply.is_null() => return Err(Down::Protocol),
+                    Some(reply) => reply,
+                    None if self.waited_ms > TIMEOUT_MS + *size as u64 / BYTES_PER_MS => {
+                        return Err(Down::Timeout);
+                    }
+                    None => return Ok(None),
+                }
+            }
+        };
+        self.waited_ms = 0;
+        Ok(self.pending.pop_front().map(|(pending, size)| {
+            self.in_flight -= size;
+            (pending, reply)
+        }))
+    }
+}

@@ -1,0 +1,47 @@
+//! Finds the live cells of a key without visiting its tombstones.
+//!
+//! Deleting a collection scans its shadow. If that leaves many tombstones, the key gets a set of the cells that become live from
+//! then on, until most tombstones are collected. So a key that is filled and deleted again and again visits each tombstone once.
+
+use crate::crdt::Cell;
+use keyspace::shadow::{ROOT, Shadow};
+use keyspace::{Key, Space};
+use value::Limits;
+
+use crate::shadow;
+
+/// So many tombstones are cheaper to scan than to avoid.
+const FEW: usize = 64;
+
+fn cell_count(space: &Space<'_>, key: &Key<'_>) -> usize {
+    space.shadow(key).map_or(0, Shadow::element_count)
+}
+
+/// The names of the live cells, which the caller is about to cancel.
+pub(crate) fn take_names(space: &mut Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
+    let names = match space.live_set(key) {
+        Some(set) => set.iter().map(|name| name.to_vec()).filter(|name| name != ROOT).collect(),
+        None => shadow::cells(space, key).filter(|it| it.1.state.is_live()).map(|it| it.0.to_vec()).collect(),
+    };
+    space.remove_live_set(key);
+    names
+}
+
+/// No cell of the key is live.
+pub(crate) fn begin(space: &mut Space<'_>, key: &Key<'_>, limits: &Limits) {
+    if cell_count(space, key) > FEW {
+        // An empty set cannot be stored.
+        space.edit_live_set(key, |set| set.add(ROOT, limits));
+    }
+}
+
+/// A cell has been stored or removed.
+pub(crate) fn follow(space: &mut Space<'_>, key: &Key<'_>, name: &[u8], cell: &Cell, limits: &Limits) {
+    match space.live_set(key).map(|set| set.len()) {
+        None => {}
+        Some(live) if cell_count(space, key) < 2 * live + FEW / 2 => space.remove_live_set(key),
+        Some(_) => {
+            _ = space.edit_live_set(key, |set| if cell.is_live() { set.add(name, limits) } else { set.remove(name) })
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! `SITE MERGE key db delta…`: merges a peer's cells into a shadow, and changes the key to what the shadow then shows.
+//!
+//! A cell is listed if the result differs from what was here, or from what came. The first passes changes on around a broken
+//! link, and returns writes that their site has lost. The second corrects a sender that is behind. An equal merge lists nothing,
+//! so no change circulates for ever.
+
+pub(crate) mod apply;
+pub(crate) mod hash;
+mod list;
+pub(crate) mod patch;
+
+use std::borrow::Cow;
+
+use crate::crdt::{Cell, Delta, Dot, Header, Kind, Root, Stored, Writer};
+use command::binding::{self, Binding};
+use command::context::{Context, Done};
+use command::effects::Propagate;
+use keyspace::shadow::ROOT;
+use keyspace::{DbIndex, OnExpired};
+use resp::{encode, error};
+use smallvec::SmallVec;
+use structures::number;
+
+use self::apply::Difference;
+use crate::editor::{Editor, Notes};
+use crate::{Site, record, shadow, visible, whole};
+
+/// The binding of the command. A site intercepts it, so the handler runs only on other servers.
+pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
+
+/// A longer delta is split over several arguments. No server's `proto-max-bulk-len` is below this.
+const PIECE_BYTES: usize = 1 << 20;
+
+/// Appends the request that merges a delta into a key.
+pub fn encode_merge(out: &mut Vec<u8>, db: DbIndex, key: &[u8], delta: &[u8]) {
+    let db = number::int(db.0.into());
+    let head = [&b"SITE"[..], b"MERGE", key, &db];
+    encode::command(out, &head.into_iter().chain(delta.chunks(PIECE_BYTES)).collect::<SmallVec<[_; 5]>>());
+}
+
+pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
+    // The sender does not wait for the reply to its SELECT, which may have failed.
+    let is_selected = number::parse_u64(ctx.args.at(3)) == Some(ctx.space.db.0.into());
+    let bytes = match ctx.args.len() {
+        5 => Cow::Borrowed(ctx.args.at(4)),
+        len => Cow::Owned((4..len).map(|at| ctx.args.at(at)).collect::<Vec<_>>().concat()),
+    };
+    let is_valid = |delta: &Delta<'_>| is_selected && whole::are_valid(delta, &ctx.env.limits);
+    let delta = Delta::parse(&bytes).ok().filter(is_valid).ok_or(error::site::MALFORMED)?;
+    if delta.header.patch.as_ref().is_some_and(|it| !patch::fits(ctx.space, &ctx.key(2), &delta.root, it)) {
+        return Err(error::site::PATCH_MISSED.into());
+    }
+    // Stamps far ahead are accepted. Links check the wall clocks, and a site whose clock was corrected still has such stamps:
+    // refusing them would cut it off until the time has caught up.
+    site.clock.observe(delta.elements.iter().map(|(_, cell)| cell.latest()).fold(delta.root.latest(), Ord::max));
+    delta.header.direct.into_iter().for_each(|sent| site.clock.observe(sent));
+    ctx.effects.propagate = Propagate::Rewritten;
+    // An expired key is merged like any other: the message may extend its deadline.
+    let policy = std::mem::replace(&mut ctx.space.on_expired, OnExpired::Obey);
+    let mut editor = Editor::open(site, ctx.space, ctx.key(2), &ctx.env.limits);
+    // Receipts say nothing about a message that was delayed on an earlier connection.
+    let is_late = |born| site.ledger.lock().vector.covers(ctx.args.at(2), Dot { born, writer: delta.header.sender });
+    editor.is_direct = delta.header.direct.is_some_and(|sent| sent < editor.dot.born && !is_late(sent));
+    editor.adopt(ctx.space);
+    merge_key(&mut editor, ctx, &delta);
+    let mut notes = Notes::new();
+    editor.finish(ctx.space, &mut notes);
+    ctx.effects.dirty = ctx.effects.dirty.max(u64::from(!notes.is_empty()));
+    record::journal(ctx, &notes);
+    ctx.space.on_expired = policy;
+    ctx.reply.ok();
+    Ok(())
+}
+
+fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'_>) {
+    let (site, key, now_ms) = (editor.site, editor.key, ctx.now().0);
+    let Header { sender, horizon, ref patch, .. } = delta.header;
+    let has_expired = patch.is_none() && delta.root.head.expires_before(&editor.root().state.head, now_ms);
+    let is_gone = |dot: Dot| {
+        has_expired
+            || horizon.is_some_and(|horizon| dot.born < horizon)
+            || site.ledger.lock().vector.covers(key.bytes, dot)
+    };
+    let mut root = delta.root.clone();
+    root.cancel_unknown(&editor.root().state, &is_gone);
+    if patch.is_none()
+        && editor.root().state.head.expires_before(&root.head, now_ms)
+        && ctx.space.stored(&key).is_some()
+    {
+        apply::delete(ctx, &key);
+        editor.cancel_elements(ctx.space);
+        editor.cancel_root();
+    }
+    let mut mine = editor.root().state.clone();
+    if patch.is_none() {
+        shadow::fill(ctx.space, &key, ROOT, &mut mine.string);
+    }
+    root.merge(&mine);
+    root.cancel_other_kinds();
+    let Some(kind) = root.head.kind() else { return };
+    if ctx.space.stored(&key).is_some_and(|view| visible::kind(&view) != Some(kind)) {
+        apply::delete(ctx, &key);
+        editor.cancel_elements(ctx.space);
+    }
+    let deadline = root.head.deadline();
+    match patch.as_ref().zip(root.string.plain_dot()) {
+        Some((patch, dot)) if Some(dot) != mine.string.plain_dot() => patch::apply(ctx, &key, patch),
+        _ => apply_string(ctx, editor, &mine, &root),
+    }
+    if let Some(origin) = origin(&root, &mine, &delta.root, sender) {
+        *editor.edit_root_from(origin) = root;
+    }
+    let mut difference = Difference::default();
+    for (name, theirs) in &delta.elements {
+        let Stored { state: mut mine, listed } = shadow::read::<Cell>(ctx.space, &key, name);
+        shadow::fill(ctx.space, &key, name, &mut mine);
+        let mut cell = theirs.clone();
+        cell.cancel_unknown(&mine, &is_gone);
+        cell.reconcile(&mine);
+        match Kind::split_name(name) {
+            Some((its_kind, element)) if its_kind == kind => difference.add(kind, element, &mine, &cell),
+            _ => cell.cancel(),
+        }
+        if let Some(origin) = origin(&cell, &mine, theirs, sender) {
+            editor.change_cell(ctx.space, name, Stored { state: cell, listed }, origin);
+        }
+    }
+    difference.apply(ctx, &key, kind);
+    apply::set_deadline(ctx, &key, deadline);
+}
+
+fn apply_string(ctx: &mut Context<'_, '_>, editor: &Editor<'_>, mine: &Root, merged: &Root) {
+    if merged.head.kind() != Some(Kind::String) || merged.string == mine.string {
+        return;
+    }
+    match merged.string.shown(Kind::String) {
+        None => apply::delete(ctx, &editor.key),
+        shown if shown == mine.string.shown(Kind::String) => {}
+        Some(value) => apply::set_string(ctx, &editor.key, Cow::into_owned(value), merged.string.is_counter()),
+    }
+}
+
+/// If a merged state must be listed: the node that has it already, if any.
+fn origin<T: PartialEq>(merged: &T, mine: &T, theirs: &T, sender: Writer) -> Option<Writer> {
+    if merged != theirs { Some(Writer::NONE) } else { (merged != mine).then_some(sender) }
+}

@@ -1,0 +1,147 @@
+//! The deadline of a hash field, against an oracle that keeps every operation.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+use proptest::sample::Index;
+use site::crdt::codec::Codec;
+use site::crdt::{Cell, Dot, Kind, Stamp, Stored, Writer};
+
+#[derive(Clone, Copy, Debug)]
+enum Op {
+    Set(Option<i64>),
+    Increment,
+    Expire(Option<i64>),
+    Delete,
+    Receive(Index),
+}
+
+fn op() -> impl Strategy<Value = Op> {
+    let deadline = || prop::option::of(1000..1005i64);
+    prop_oneof![
+        2 => deadline().prop_map(Op::Set),
+        3 => Just(Op::Increment),
+        3 => deadline().prop_map(Op::Expire),
+        1 => Just(Op::Delete),
+        6 => any::<Index>().prop_map(Op::Receive),
+    ]
+}
+
+pub fn dot(site: usize, millis: usize) -> Dot {
+    Dot { born: Stamp::from_micros(1000 * millis as i64), writer: Writer(site as u32 + 1) }
+}
+
+/// The laws of the merge, and the encodings.
+pub fn check_laws([a, b, c]: [&Cell; 3]) {
+    let merged = |one: &Cell, other: &Cell| {
+        let mut result = one.clone();
+        result.merge(other);
+        result
+    };
+    assert_eq!(merged(a, b), merged(b, a));
+    assert_eq!(merged(&merged(a, b), c), merged(a, &merged(b, c)));
+    assert_eq!(&merged(a, a), a);
+    assert_eq!(Cell::from_bytes(&a.to_bytes()).as_ref(), Ok(a));
+    let stored = Stored::<Cell>::from_bytes(&Stored { state: a.clone(), listed: Stamp(1 << 40) }.to_bytes()).unwrap();
+    let mut collected = a.clone();
+    collected.collect();
+    assert_eq!((a.has_cancelled(), collected.has_cancelled()), (collected != *a, false));
+    assert!([stored.state, collected].iter().all(|it| it.deadline() == a.deadline() && it.acks().eq(a.acks())));
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fact {
+    Value,
+    Stated,
+    Kept,
+}
+
+/// Facts with the time of their operation and their deadline.
+#[derive(Clone, Default)]
+struct Oracle {
+    known: BTreeSet<(Fact, usize, Option<i64>)>,
+    cancelled: BTreeSet<(Fact, usize, Option<i64>)>,
+}
+
+impl Oracle {
+    fn longest(&self, fact: Fact) -> Option<Option<i64>> {
+        let live = self.known.difference(&self.cancelled).filter(|it| it.0 == fact);
+        live.map(|it| it.2).max_by_key(|at| at.unwrap_or(i64::MAX))
+    }
+
+    fn exists(&self) -> bool {
+        self.longest(Fact::Value).is_some()
+    }
+
+    fn deadline(&self) -> Option<i64> {
+        self.longest(Fact::Stated).or(self.longest(Fact::Kept))?
+    }
+
+    /// Cancels the facts of this sort and of the later ones.
+    fn cancel(&mut self, from: Fact) {
+        self.cancelled.extend(self.known.iter().filter(|it| it.0 >= from));
+    }
+}
+
+proptest! {
+    #[test]
+    fn field_deadlines_agree_with_the_oracle(ops in prop::collection::vec((0..3usize, op()), 1..60), picks: [Index; 3]) {
+        let mut sites = <[(Cell, Oracle); 3]>::default();
+        let mut states = sites.to_vec();
+        for (time, (site, op)) in ops.into_iter().enumerate() {
+            let ((cell, oracle), dot) = (&mut sites[site], dot(site, time));
+            match op {
+                Op::Set(at) => {
+                    cell.write(dot, b"7".to_vec());
+                    at.into_iter().for_each(|at| cell.set_deadline(dot, Some(at)));
+                    oracle.cancel(Fact::Value);
+                    oracle.known.extend([(Fact::Value, time, None), (Fact::Stated, time, at)]);
+                }
+                Op::Increment => {
+                    cell.increment(dot, 1.into());
+                    if let Some(at) = oracle.deadline() {
+                        oracle.cancel(Fact::Kept);
+                        oracle.known.insert((Fact::Kept, time, Some(at)));
+                    }
+                    oracle.known.insert((Fact::Value, time, None));
+                }
+                Op::Expire(at) if oracle.exists() => {
+                    cell.set_deadline(dot, at);
+                    oracle.cancel(Fact::Stated);
+                    oracle.known.insert((Fact::Stated, time, at));
+                }
+                Op::Expire(_) => {}
+                Op::Delete => {
+                    cell.cancel();
+                    oracle.cancel(Fact::Value);
+                }
+                Op::Receive(index) => {
+                    let (theirs, other) = index.get(&states);
+                    cell.reconcile(theirs);
+                    oracle.known.extend(&other.known);
+                    oracle.cancelled.extend(&other.cancelled);
+                    if !oracle.exists() {
+                        oracle.cancel(Fact::Value);
+                    }
+                }
+            }
+            prop_assert_eq!((cell.is_live(), cell.deadline()), (oracle.exists(), oracle.deadline()));
+            states.push(sites[site].clone());
+        }
+        check_laws(picks.map(|pick| &pick.get(&states).0));
+    }
+}
+
+#[test]
+fn a_field_that_expired_before_another_was_created_does_not_count() {
+    for (created, value, deadline) in [(10, b"6", Some(10)), (11, b"1", None)] {
+        let (mut old, mut new) = (Cell::default(), Cell::default());
+        old.increment(dot(0, 1), 5.into());
+        old.set_deadline(dot(0, 2), Some(10));
+        new.increment(dot(1, created), 1.into());
+        for (mut cell, other) in [(old.clone(), &new), (new.clone(), &old)] {
+            cell.reconcile(other);
+            assert_eq!((cell.shown(Kind::Hash).as_deref(), cell.deadline()), (Some(&value[..]), deadline));
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The rules for sites that meet after an outage, each against what a simpler system would show.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+use proptest::sample::Index;
+use site::crdt::{Cell, Dot, Kind, Root, Stamp, Writer};
+
+/// A site that collects its tombstones at will, beside one that keeps them all.
+#[derive(Clone, Default)]
+struct Site {
+    cell: Cell,
+    vector: BTreeMap<Writer, Stamp>,
+    oracle: Cell,
+}
+
+impl Site {
+    /// What `other` sends, as this site merges it.
+    fn receive(&mut self, other: &Site) {
+        let mut cell = other.cell.clone();
+        cell.cancel_unknown(&self.cell, &|dot| self.vector.get(&dot.writer).is_some_and(|seen| dot.born <= *seen));
+        self.cell.merge(&cell);
+    }
+
+    /// A full exchange: each side sends its cell, and gets the corrections back.
+    fn exchange(&mut self, mut other: Site) {
+        self.receive(&other);
+        other.receive(self);
+        self.receive(&other);
+        self.oracle.merge(&other.oracle);
+        for (writer, theirs) in other.vector {
+            let mine = self.vector.entry(writer).or_default();
+            *mine = theirs.max(*mine);
+        }
+    }
+}
+
+/// `INCRBY` of a missing key at a time in milliseconds, and perhaps `PEXPIREAT`.
+fn counter(writer: u32, at_ms: i64, by: i64, deadline: Option<i64>) -> Root {
+    let (mut root, dot) = (Root::default(), Dot { born: Stamp::from_micros(at_ms * 1000), writer: Writer(writer) });
+    root.head.create_implicitly(dot, Kind::String);
+    root.string.increment(dot, by.into());
+    deadline.into_iter().for_each(|at| root.head.set_deadline(Dot { born: dot.born.next(), ..dot }, Some(at)));
+    root
+}
+
+fn meet(one: &Root, other: &Root, now_ms: i64) -> Root {
+    let [mut merged, theirs] = [(one, other), (other, one)].map(|(root, rival)| {
+        let mut root = root.clone();
+        if root.head.expires_before(&rival.head, now_ms) {
+            root.cancel_unknown(rival, &|_| true);
+        }
+        root
+    });
+    merged.merge(&theirs);
+    merged
+}
+
+proptest! {
+    #[test]
+    fn a_version_vector_stands_in_for_collected_tombstones(steps in prop::collection::vec((0..3usize, 0..6, any::<Index>()), 1..60)) {
+        let (mut sites, mut snapshots, mut writers) = (<[Site; 3]>::default(), vec![Site::default()], [1, 2, 3].map(Writer));
+        for (time, (at, op, pick)) in steps.into_iter().enumerate() {
+            let (site, dot) = (&mut sites[at], Dot { born: Stamp(1 + time as u64), writer: writers[at] });
+            match op {
+                0 => {
+                    [&mut site.cell, &mut site.oracle].into_iter().for_each(|cell| cell.write(dot, vec![time as u8]));
+                    site.vector.insert(dot.writer, dot.born);
+                }
+                1 => [&mut site.cell, &mut site.oracle].into_iter().for_each(Cell::cancel),
+                2 => site.cell.collect(),
+                3 => (*site, writers[at]) = (pick.get(&snapshots).clone(), Writer(10 + time as u32)),
+                _ => site.exchange(pick.get(&snapshots).clone()),
+            }
+            prop_assert!(site.cell.values().eq(site.oracle.values()), "{:?}, not {:?}", site.cell, site.oracle);
+            snapshots.push(site.clone());
+        }
+    }
+
+    #[test]
+    fn a_key_that_is_created_twice_ends_as_on_one_server(deadline in 2..20i64, second in 2..20i64, expires: bool) {
+        let later = expires.then_some(100);
+        let (first, other) = (counter(1, 1, 100, Some(deadline)), counter(2, second, 1, later));
+        let expected = if second > deadline { ("1", later) } else { ("101", later.or(Some(deadline))) };
+        let merged = meet(&first, &other, second);
+        prop_assert_eq!(&merged, &meet(&other, &first, second));
+        prop_assert_eq!(&merged, &meet(&merged, &first, second));
+        let shown = merged.string.shown(Kind::String).unwrap();
+        prop_assert_eq!((&*shown, merged.head.deadline()), (expected.0.as_bytes(), expected.1));
+    }
+}
+
+#[test]
+fn a_deadline_that_has_passed_elsewhere_spares_a_key_that_never_had_it() {
+    let merged = meet(&counter(1, 1, 100, Some(5)), &counter(2, 2, 1, None), 50);
+    assert_eq!((merged.string.shown(Kind::String).as_deref(), merged.head.deadline()), (Some(&b"1"[..]), None));
+}
+
+#[test]
+fn an_older_tombstone_does_not_let_a_deleted_entry_of_its_writer_return() {
+    let (mut known, mut late) = (counter(1, 1, 1, None), counter(1, 2, 1, None));
+    known.head.cancel();
+    known.string.cancel();
+    late.cancel_unknown(&known, &|_| true);
+    assert!(!late.head.is_live() && !late.string.is_live());
+}

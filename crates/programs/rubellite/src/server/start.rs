@@ -1,0 +1,520 @@
+//! From arguments to a running server.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::{Arc, OnceLock};
+
+use ::sentinel::driver::{SentinelHost, state_file};
+use acl::Declared;
+use cluster::Cluster;
+use command::registry::{Mode as CommandMode, Registry};
+use config::directives::process::Supervised;
+use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
+use node::server::Server;
+use node::users;
+use persistence::load::LoadError;
+use platform::Platform;
+use platform::disk::{Disk, NOT_THERE};
+use runtime::accept::Acceptor;
+use runtime::daemon::{PidFile, Supervisor};
+use runtime::{Reactor, again, alloc, cores, crash, daemon, entropy, errno, files, log, signals, source, title};
+use service::drive::assemble::{self, Parts};
+use service::drive::{disk, flush, snapshot};
+use service::info::report;
+
+use super::disk::SystemDisk;
+use super::host::{ProcessHost, STACK, SystemClock};
+use super::settings::{self, Outside, Title};
+use super::{console, control, page, replica, sentinel, site, thread, traces};
+use crate::identity::in_use;
+
+/// Our version.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+const EVENT_LOOP: &str = "cannot create an event loop";
+
+/// Runs the server with these arguments, its name first.
+pub fn main(args: &[OsString]) -> ExitCode {
+    let is_sentinel = args.iter().skip(1).any(|word| word.as_bytes() == b"--sentinel");
+    start(args, if is_sentinel { CommandMode::Sentinel } else { CommandMode::Server })
+}
+
+/// Runs a Sentinel with these arguments, its name first.
+pub fn sentinel_main(args: &[OsString]) -> ExitCode {
+    start(args, CommandMode::Sentinel)
+}
+
+fn start(args: &[OsString], mode: CommandMode) -> ExitCode {
+    let name = args.first().map(|a| a.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = name.as_str();
+    let arguments: Vec<Vec<u8>> = args.iter().skip(1).map(|a| a.as_bytes().to_vec()).collect();
+    let arguments = &arguments[..];
+    alloc::begin();
+    title::init();
+    again::remember();
+    let line = CommandLine::parse(arguments);
+    let texts = match load(name, &line, mode) {
+        Ok(texts) => texts,
+        Err(message) => {
+            eprintln!("{message}");
+            return ExitCode::FAILURE;
+        }
+    };
+    let result = run(name, texts);
+    log::finish();
+    match result {
+        Ok(code) => ExitCode::from(code),
+        Err(e) => {
+            log::warning(e);
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Files and folders for the configuration's reader.
+pub struct Files;
+
+impl Surroundings for Files {
+    fn include(&mut self, path: &[u8]) -> Result<Vec<Included>, Reason> {
+        let files = source::glob(Path::new(OsStr::from_bytes(path))).map_err(|e| Reason::new(e.to_string()))?;
+        let read = |path: PathBuf| match source::read(&path) {
+            Ok(text) => Ok(Included { path: path.into_os_string().into_vec(), text }),
+            Err(e) => Err(Reason::new(errno::text(&e))),
+        };
+        files.into_iter().map(read).collect()
+    }
+
+    fn enter(&mut self, path: &[u8]) -> Result<Vec<u8>, Reason> {
+        settings::enter(path)
+    }
+}
+
+/// What the texts of a configuration say.
+struct Texts {
+    loaded: Loaded,
+    registry: Registry,
+    users: Vec<Declared>,
+    file: Option<PathBuf>,
+    /// In a Sentinel, what its lines say.
+    machine: Option<::sentinel::Sentinel>,
+    /// What there is to say about the file.
+    warning: Option<String>,
+}
+
+fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, String> {
+    let is_sentinel = mode == CommandMode::Sentinel;
+    let mut file = None;
+    let mut text = Vec::new();
+    let mut warning = None;
+    if let Some(path) = &line.file {
+        let path = Path::new(OsStr::from_bytes(path));
+        let found = if is_sentinel {
+            state_file::read(&SystemDisk, path).map(|found| found.map(|found| (found.text, found.warning)))
+        } else {
+            SystemDisk.read(path).map(|text| text.map(|text| (text, None)))
+        };
+        let found = found.map_err(String::from).and_then(|found| found.ok_or_else(|| NOT_THERE.to_owned()));
+        (text, warning) =
+            found.map_err(|why| format!("Fatal error, can't open config file '{}': {why}", path.display()))?;
+        file = Some(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
+    }
+    let stdin = if line.stdin { source::read_stdin().map_err(|e| e.to_string())? } else { Vec::new() };
+    let refused = |e: config::LineError| e.message(VERSION);
+    let read_as = if is_sentinel { Mode::Sentinel } else { Mode::Server };
+    let mut loaded = config::load_all(&line.texts(&text, &stdin), read_as, &mut Files).map_err(refused)?;
+    loaded.started_as(name);
+    let whole = |reason| refused(LineError::whole(reason));
+    // A file without the directive is rewritten with it, and may be used from elsewhere then.
+    loaded.config.general.dir = settings::enter(&loaded.config.general.dir).map_err(whole)?;
+    settings::check_log(&loaded.config).map_err(whole)?;
+    if loaded.config.proxy != Default::default() {
+        return Err(whole(Reason::new(
+            "upstream and the other proxy directives are for `rubellite proxy` only".to_owned(),
+        )));
+    }
+    let registry = settings::registry(&loaded.renames, mode).map_err(refused)?;
+    let users = users::declared(&loaded.users, &loaded.config, &registry).map_err(refused)?;
+    let machine = is_sentinel.then(|| sentinel::machine(&loaded)).transpose().map_err(refused)?;
+    // A Sentinel rewrites its file anyway.
+    if let Some(path) = file.as_deref().filter(|_| !is_sentinel && !loaded.superseded.is_empty())
+        && let Err(why) = SystemDisk.replace(path, &config::without_superseded(&text, &loaded.superseded))
+    {
+        warning = Some(format!("Cannot remove a superseded password from {}: {}", path.display(), why.text));
+    }
+    Ok(Texts { loaded, registry, users, file, machine, warning })
+}
+
+/// A Sentinel must be able to keep what it learns.
+fn check_state_file(file: Option<&Path>) -> Result<(), String> {
+    let Some(file) = file else { return Err(log_text::start::SENTINEL_WITHOUT_FILE.to_owned()) };
+    files::check_writable(file)
+        .map_err(|e| log_text::start::sentinel_file(&file.display().to_string(), &errno::text(&e)))
+}
+
+/// What was being done when the system did not let us.
+pub fn during(step: &'static str) -> impl Fn(io::Error) -> String {
+    move |e| format!("Fatal: {step}: {}", errno::text(&e))
+}
+
+fn run(name: &str, texts: Texts) -> Result<u8, String> {
+    let Texts { loaded, registry, users: declared, file, machine, warning } = texts;
+    let mut config = loaded.config;
+    if machine.is_some() {
+        log::set_role(log::Role::Sentinel);
+    } else if config.replication.replicaof.is_some() {
+        log::set_role(log::Role::Replica);
+    }
+    log::set(settings::log_settings(&config));
+    if machine.is_some()
+        && let Err(why) = check_state_file(file.as_deref())
+    {
+        log::warning(why);
+        return Ok(1);
+    }
+    if let Some(directory) = file.as_deref().and_then(Path::parent).filter(|_| machine.is_some()) {
+        in_use::SENTINEL.take(directory);
+    }
+    match config.process.hash_seed.as_deref() {
+        None | Some(b"") => structures::hash::seed(entropy::seed(), entropy::seed()),
+        Some(text) => structures::hash::seed_by(text),
+    }
+    let supervisor = supervisor(&config);
+    if config.process.daemonize && supervisor.is_none() {
+        daemon::daemonize().map_err(during("cannot daemonize"))?;
+    }
+    log::notice(log_text::start::starting("Rubellite"));
+    log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
+    match &file {
+        Some(_) => log::notice(log_text::start::CONFIGURATION_LOADED),
+        None => log::warning(log_text::start::default_config(&arguments::invocation(&[name.into()], "server"))),
+    }
+    if let Some(warning) = warning {
+        log::warning(warning);
+    }
+    let in_vain = config::in_vain(&config);
+    if !in_vain.is_empty() {
+        log::notice(log_text::config::in_vain(&in_vain));
+    }
+    let threads = if machine.is_some() { 1 } else { config.threads.count(cores::available() as u32) as usize };
+    let title = Title {
+        name: name.to_owned(),
+        mode: match () {
+            () if machine.is_some() => "[sentinel]",
+            () if config.cluster.enabled => "[cluster]",
+            () => "",
+        },
+        file: file.as_ref().map_or_else(|| "-".to_owned(), |file| file.display().to_string()),
+    };
+    let outside = Arc::new(Outside { title, supervisor, ..Outside::default() });
+    let reported: Arc<OnceLock<&'static Server>> = Arc::default();
+    let hook = reported.clone();
+    crash::install(
+        VERSION,
+        Box::new(move |out| {
+            if let Some(server) = hook.get() {
+                report::write(server, out);
+            }
+        }),
+    )
+    .map_err(during("cannot install the crash handler"))?;
+    if let Err((directive, why)) = outside.begin(&mut config) {
+        // All TLS directives take effect together, and the line before has named the one at fault.
+        let is_tls = directive.effect == config::Effect::Tls;
+        log::warning(if is_tls {
+            log_text::start::TLS_FAILED.to_owned()
+        } else {
+            format!("{}: {why}", directive.name)
+        });
+        return Ok(1);
+    }
+    if machine.is_none() {
+        in_use::warn_of_shared_files(&config);
+    }
+    let own = PathBuf::from(OsStr::from_bytes(&config.aof.appenddirname));
+    for folder in [PathBuf::from("."), own] {
+        let (files, bytes) = files::remove_leftovers(&folder);
+        if files > 0 {
+            log::notice(format!(
+                "Removed {files} incomplete temporary files ({bytes} bytes) left by killed processes in {}",
+                folder.display()
+            ));
+        }
+    }
+    let config = Arc::new(config);
+    let mut control_reactor = Reactor::new().map_err(during(EVENT_LOOP))?;
+    let host = ProcessHost::new(control_reactor.inbox().waker().clone(), outside.clone(), file, threads);
+    let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host: Arc::new(host) };
+    let parts = Parts { config: config.clone(), declared, registry, threads, shards: assemble::shards_for(threads) };
+    let mut server = match assemble::assemble(parts, platform) {
+        Ok(server) => server,
+        Err(why) => {
+            log::warning(why);
+            return Ok(1);
+        }
+    };
+    let watcher = Reactor::new().map_err(during(EVENT_LOOP))?;
+    if let Some(machine) = machine {
+        let watch = SentinelHost::new(
+            &*server.disk,
+            &*server.host,
+            machine,
+            (*config).clone(),
+            sentinel::process(&config, &watcher),
+        );
+        server.features.attach(Arc::new(watch));
+    }
+    // It lives as long as the process: a crash report may need it at any time, and freeing the data at the end helps nobody.
+    let server: &'static Server = Box::leak(Box::new(server));
+    let _ = reported.set(server);
+    if let Err(why) = page::begin(server, &config)
+        .and_then(|()| console::begin(server, &config))
+        .and_then(|()| traces::begin(server, &config))
+        .and_then(|()| super::watchdog::begin(server, outside.watchdog.clone()))
+    {
+        log::warning(why);
+        return Ok(1);
+    }
+    let archive = super::archive::begin(server, &config, threads)?;
+    let served = serve(server, &config, &outside, threads, &mut control_reactor, watcher)
+        .map_err(during("cannot start the server's threads"))?;
+    // The last line says where it cannot listen.
+    let Some(connections) = served else { return Ok(1) };
+    if server.persistence.is_unrecovered() {
+        // The last line says why there are no data.
+        return Ok(1);
+    }
+    outside.tell_supervisor("STOPPING=1\n");
+    server.write_files();
+    server.persistence.aof.catch_up();
+    if server.persistence.aof.is_on() {
+        log::notice(log_text::shutdown::FSYNC);
+        if let Err(why) =
+            server.persistence.aof.flush(server.journal.end().0, &config).and_then(|()| server.persistence.aof.sync())
+        {
+            log::warning(log_text::aof::write_failed(&why.to_string()));
+        }
+    }
+    if let Some(node) = &server.cluster {
+        log::notice(log_text::cluster_node::SAVING);
+        if let Err(reason) = node.save(&node.ask(Cluster::saved_config), true) {
+            log::warning(reason);
+        }
+    }
+    archive.finish();
+    log::warning(log_text::shutdown::bye(if server.is_sentinel() { "Sentinel" } else { "Rubellite" }));
+    // Clients see the end when everything is given back, ports and locks too: whoever has asked for it may start the next
+    // server at once.
+    if let Some(node) = &server.cluster {
+        node.file.release();
+    }
+    in_use::WORKING.release();
+    log::finish();
+    drop(connections);
+    if let Some(delay) = service::shutdown::again(server) {
+        again::begin(delay);
+    }
+    Ok(server.life.exit_code() as u8)
+}
+
+/// Who supervises this process, if anybody is to.
+pub fn supervisor(config: &Config) -> Option<Supervisor> {
+    let wanted = match config.process.supervised {
+        Supervised::No => return None,
+        Supervised::Auto => daemon::detect_supervisor()?,
+        Supervised::Systemd => Supervisor::Systemd,
+        Supervised::Upstart => Supervisor::Upstart,
+    };
+    let (there, missing) = match wanted {
+        Supervisor::Systemd => (log_text::start::BY_SYSTEMD, log_text::start::NO_SYSTEMD),
+        Supervisor::Upstart => (log_text::start::BY_UPSTART, log_text::start::NO_UPSTART),
+    };
+    if !daemon::is_there(wanted) {
+        log::warning(missing);
+        return None;
+    }
+    log::notice(there);
+    if wanted == Supervisor::Upstart {
+        daemon::stop_for_upstart();
+    }
+    Some(wanted)
+}
+
+/// Says what kind of server this is: before anything can go wrong with its ports.
+fn introduce(server: &Server, config: &Config) {
+    let mode = match server {
+        server if server.is_sentinel() => "sentinel",
+        server if server.cluster.is_some() => "cluster",
+        _ => "standalone",
+    };
+    if config.general.always_show_logo {
+        let logo = log_text::start::logo(VERSION, mode, config.main_port(), std::process::id());
+        log::raw(newtypes::LogLevel::Notice, &logo);
+    } else {
+        log::notice(log_text::start::mode(mode, config.main_port()));
+    }
+}
+
+/// Runs the threads until the end. `None`: the server cannot listen where it should.
+fn serve(
+    server: &Server,
+    config: &Config,
+    outside: &Outside,
+    threads: usize,
+    control_reactor: &mut Reactor,
+    mut watcher: Reactor,
+) -> io::Result<Option<Vec<Reactor>>> {
+    let mut reactors = (0..threads).map(|_| Reactor::new()).collect::<io::Result<Vec<_>>>()?;
+    for (index, reactor) in reactors.iter().enumerate() {
+        thread::attach(server, index, reactor);
+    }
+    let inboxes: Vec<_> = reactors.iter().map(|r| r.inbox().clone()).collect();
+    let io_inboxes = inboxes.clone();
+    signals::install(control_reactor.inbox().waker().clone())?;
+    let acceptor = {
+        let started = Acceptor::start(inboxes, config.network.tcp_keepalive)?;
+        outside.acceptor.get_or_init(|| started)
+    };
+    introduce(server, config);
+    let bus_acceptor;
+    let mut listening = settings::listen_all(config, acceptor)?;
+    if server.cluster.is_some() && listening {
+        bus_acceptor = Acceptor::start(vec![control_reactor.inbox().clone()], 0)?;
+        listening = settings::listen_bus(config, &bus_acceptor);
+    }
+    if !listening {
+        return Ok(None);
+    }
+    // Who cannot listen here leaves the file of the server that does.
+    let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
+    log::write_in_background();
+    std::thread::scope(|scope| -> io::Result<()> {
+        let mut handles = Vec::new();
+        for (index, reactor) in reactors.iter_mut().enumerate() {
+            let name = format!("io-{index}");
+            handles.push(std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {
+                arm();
+                if let Err(e) = thread::run(server, index, reactor) {
+                    log::warning(format!("I/O thread {index} has failed: {e}"));
+                    server.stop(1);
+                }
+            })?);
+        }
+        std::thread::Builder::new().name("state-files".to_owned()).stack_size(STACK).spawn_scoped(
+            scope,
+            move || {
+                arm();
+                disk::run_files(server);
+            },
+        )?;
+        if let Some(watch) = server.features.get::<SentinelHost>() {
+            outside.tell_supervisor("READY=1\n");
+            daemon::report_started();
+            std::thread::Builder::new().name("sentinel".to_owned()).stack_size(STACK).spawn_scoped(
+                scope,
+                move || {
+                    arm();
+                    let _event_loop = platform::event_loop::enter();
+                    if let Err(e) = sentinel::run(server, watch, &mut watcher, config) {
+                        log::warning(format!("The Sentinel thread has failed: {e}"));
+                        server.stop(1);
+                    }
+                },
+            )?;
+            let ended = control::run(server, threads, control_reactor, io_inboxes);
+            disk::stop(server);
+            return ended;
+        }
+        log::notice(log_text::start::INITIALIZED);
+        runtime::text::map_now();
+        std::thread::Builder::new().name("link".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+            arm();
+            replica::run(server, threads + assemble::LINK);
+        })?;
+        std::thread::Builder::new().name("snapshot".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+            arm();
+            let executor = threads + assemble::SNAPSHOTS;
+            if recover_data(server, config, executor, outside) {
+                snapshot::run(server, executor);
+            }
+        })?;
+        if ::site::driver::site(&server.features).is_some() {
+            std::thread::Builder::new().name("site".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+                arm();
+                if let Err(e) = site::run(server, threads + assemble::SITE, &mut watcher) {
+                    log::warning(format!("The thread of the site's links has failed: {e}"));
+                    server.stop(1);
+                }
+            })?;
+        }
+        std::thread::Builder::new().name("aof-flush".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+            arm();
+            flush::run(server);
+        })?;
+        std::thread::Builder::new().name("aof-fsync".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
+            arm();
+            disk::run_aof_sync(server);
+        })?;
+        let ended = control::run(server, threads, control_reactor, io_inboxes).inspect_err(|_| server.stop(1));
+        flush::stop(server);
+        disk::stop(server);
+        ended
+    })?;
+    // Before the port is free: the next server, which may start at once, has a file of its own.
+    drop(pid_file);
+    acceptor.close_all();
+    Ok(Some(reactors))
+}
+
+/// Without it a crash report of this thread has the addresses only, which is better than no thread.
+fn arm() {
+    let _ = crash::arm_thread();
+}
+
+/// Loads what there is, and says that clients are welcome. False when the server is to end.
+fn recover_data(server: &Server, config: &Config, executor: usize, outside: &Outside) -> bool {
+    match assemble::recover(server, executor) {
+        Ok(()) => {}
+        Err(LoadError::Aborted) => return false,
+        Err(error) => {
+            log::warning(error.to_string());
+            server.persistence.set_unrecovered();
+            server.stop(1);
+            return false;
+        }
+    }
+    if config.network.port != 0 && !config.network.bind.is_empty() {
+        log::notice(log_text::start::ready("tcp"));
+    }
+    if config.network.unixsocket.is_some() {
+        log::notice(log_text::start::ready("unix"));
+    }
+    if config.tls.port != 0 && !config.network.bind.is_empty() {
+        log::notice(log_text::start::ready("tls"));
+    }
+    outside.tell_supervisor("STATUS=Ready to accept connections\nREADY=1\n");
+    daemon::report_started();
+    true
+}
+
+/// A server without its pid file is a server.
+pub fn write_pid_file(path: &Path) -> Option<PidFile> {
+    let shown = path.display().to_string();
+    let written = PidFile::write(path);
+    match &written {
+        Ok(Some(_)) => {}
+        Ok(None) => log::warning(log_text::process::pid_file_in_use(&shown)),
+        Err(e) => log::warning(log_text::process::no_pid_file(&shown, &errno::text(e))),
+    }
+    written.ok().flatten()
+}
+
+pub fn pid_path(config: &Config) -> Option<PathBuf> {
+    match &config.general.pidfile {
+        Some(path) => Some(PathBuf::from(OsStr::from_bytes(path))),
+        None if config.process.daemonize => Some(PathBuf::from("/var/run/redis.pid")),
+        None => None,
+    }
+}

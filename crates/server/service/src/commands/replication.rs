@@ -1,0 +1,666 @@
+//! REPLICAOF, FAILOVER, PSYNC, REPLCONF, ROLE, WAIT.
+
+use std::sync::Arc;
+
+use journal::watermark::Reached;
+use journal::{ReplId, ReplOffset};
+use keyspace::UnixMillis;
+use node::control::Role;
+use node::replication::role::change_role;
+use node::replication::{failover, primary, wait, watched};
+use node::run::Executor;
+use node::server::{LogLevel, Server};
+use persistence::export::{Position, Tail};
+use platform::replication_id;
+use replication::{LinkStage, NEWER_DATA, Version, Wants};
+use resp::error::{self, Error};
+use session::{Flag, Mailbox, Message, Waiting};
+use stats::add;
+use structures::number;
+
+use super::{Call, ControlBinding, Done, free, global};
+use crate::takeover;
+
+pub(super) const TABLE: &[ControlBinding] = &[
+    free("wait", wait),
+    free("waitaof", waitaof),
+    free("replconf", replconf),
+    free("role", role),
+    global("failover", failover),
+    global("psync", psync),
+    global("replicaof", replicaof),
+    global("slaveof", replicaof),
+    global("sync", sync),
+];
+
+fn replconf(call: &mut Call<'_, '_>) -> Done {
+    let args = call.args;
+    let server = call.executor.server;
+    if args.len().is_multiple_of(2) {
+        return Err(error::common::SYNTAX);
+    }
+    let client = call.client.id();
+    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability") {
+        return super::durability::greet(call);
+    }
+    let mut announced = server.replication.with(|state| state.announced(client));
+    for i in (1..args.len()).step_by(2) {
+        let (option, value) = (args.at(i).to_ascii_lowercase(), args.at(i + 1));
+        let number = number::parse_i64(value);
+        match option.as_slice() {
+            b"listening-port" => {
+                let port = number.ok_or(error::common::NOT_INTEGER)?;
+                announced.port = u16::try_from(port).map_err(|_| error::common::NOT_INTEGER)?;
+            }
+            b"ip-address" => {
+                if value.len() >= MAX_ADDRESS {
+                    return Err(error::replication::address_too_long(value.len()));
+                }
+                announced.ip = Some(String::from_utf8_lossy(value).into_owned());
+            }
+            b"capa" => match value.to_ascii_lowercase().as_slice() {
+                b"eof" => announced.eof = true,
+                b"psync2" => announced.psync2 = true,
+                b"rdb-channel-repl" => announced.rdb_channel = true,
+                b"dual-channel" => {
+                    let config = &call.executor.control().config.replication;
+                    announced.dual_channel = config.dual_channel_replication_enabled && config.repl_diskless_sync;
+                }
+                b"verifies-primary" => announced.verifies_primary = true,
+                NEWER_DATA => watched::claim(server),
+                // Who knows more than we do finds out by what it is answered.
+                other => announced.declare(other),
+            },
+            b"version" => match version(value) {
+                Some(version) => announced.version = Some(version),
+                None => return Err(error::replication::version_format(value)),
+            },
+            b"set-cluster-node-id" => {
+                let node = server.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
+                let id = node.ask(|machine| machine.node_named(value));
+                if id.is_none() {
+                    // A node that is still joining does not repeat its ID, which a later handover needs.
+                    server.replication.with(|state| {
+                        state.announce(client).is_unknown_node = true;
+                        state.announce(client).node_id = <[u8; 40]>::try_from(value).ok();
+                    });
+                }
+                announced.node_id = Some(*id.ok_or_else(|| error::cluster::unknown_node(value))?.as_bytes());
+            }
+            b"rdb-filter-only" => announced.wants = filter(value)?,
+            b"rdb-only" => announced.rdb_only = number.ok_or(error::common::NOT_INTEGER)? == 1,
+            b"rdb-channel" => match number.ok_or(error::common::NOT_INTEGER)? {
+                flag @ 0..=1 => announced.is_channel = flag == 1,
+                _ => return Err(error::common::out_of_range_between(0, 1)),
+            },
+            b"set-rdb-client-id" => {
+                let id = number.ok_or(error::common::NOT_INTEGER)?;
+                let is_known = |id: &u64| server.replication.with(|state| state.has_channel(*id));
+                let channel = u64::try_from(id).ok().filter(is_known);
+                announced.channel_id = Some(channel.ok_or_else(|| error::replication::unknown_rdb_client(id))?);
+            }
+            // An acknowledgement is not answered: its sender reads nothing but the stream.
+            b"ack" => {
+                let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
+                let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
+                // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
+                let is_stopping = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
+                let counts = server.replication.with(|state| {
+                    state.set_stopping(client, is_stopping);
+                    state.replica(client).is_some_and(|it| !it.is_ending())
+                });
+                if let (true, Some(offset)) = (counts, number) {
+                    if args.at(args.len() - 2).eq_ignore_ascii_case(b"durability")
+                        && let Ok(ack) = super::durability::parse(args.at(args.len() - 1))
+                    {
+                        server.durability.with(|state, at| state.acknowledged(at, client, ack));
+                    }
+                    primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
+                }
+                return Ok(());
+            }
+            b"fack" | b"getack" => return Ok(()),
+            _ => return Err(error::replication::unknown_replconf(args.at(i))),
+        }
+    }
+    server.replication.with(|state| *state.announce(client) = announced);
+    call.client.out.ok();
+    Ok(())
+}
+
+/// A version as a replica tells it: three numbers.
+fn version(text: &[u8]) -> Option<Version> {
+    let mut parts = text.split(|byte| *byte == b'.').map(|part| {
+        let number = number::parse_i64(part).and_then(|n| u32::try_from(n).ok());
+        number.filter(|n| *n < 256)
+    });
+    let version = (parts.next()??, parts.next()??, parts.next()??);
+    parts.next().is_none().then_some(version)
+}
+
+/// What `rdb-filter-only` leaves of a snapshot: words name what is wanted, and nobody has asked for more than functions yet.
+fn filter(value: &[u8]) -> Result<Wants, Error> {
+    let words = resp::inline::split_owned(value).map_err(|_| error::replication::FILTER_VALUES)?;
+    match words.iter().find(|word| !word.eq_ignore_ascii_case(b"functions")) {
+        Some(unknown) => Err(error::replication::unknown_filter(unknown)),
+        None => Ok(if words.is_empty() { Wants::Nothing } else { Wants::Functions }),
+    }
+}
+
+/// The longest address that a replica may announce.
+const MAX_ADDRESS: usize = 255;
+
+fn sync(call: &mut Call<'_, '_>) -> Done {
+    call.executor.server.replication.with(|state| state.announce(call.client.id()).old_sync = true);
+    begin(call, None)
+}
+
+fn psync(call: &mut Call<'_, '_>) -> Done {
+    let Some(number) = number::parse_i64(call.args.at(2)) else {
+        let server = call.executor.server;
+        let port = server.replication.with(|state| state.announced(call.client.id()).port);
+        let ip = call.client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
+        server.host.log(LogLevel::Notice, &log_text::primary::wrong_offset(&format!("{ip}:{port}")));
+        return Err(error::common::NOT_INTEGER);
+    };
+    if call.client.info.is(Flag::Replica) {
+        return Ok(());
+    }
+    let wish = ReplId::parse(call.args.at(1)).zip(ReplOffset::before_byte(number));
+    if call.args.get(3).is_some_and(|word| word.eq_ignore_ascii_case(b"failover")) {
+        take_over(call, wish)?;
+        if matches!(call.client.waiting, Waiting::Replicated { .. }) {
+            return Ok(());
+        }
+    }
+    begin(call, wish)
+}
+
+/// Brings back who waits for the end of what our primary has sent.
+struct CaughtUp(Arc<Mailbox>);
+
+impl Reached for CaughtUp {
+    fn reached(&self, _: u64) {
+        self.0.post(Message::Recheck);
+    }
+}
+
+/// How long a primary that hands over is kept waiting for what it has sent and we have not applied.
+const CATCHES_UP_MS: i64 = 500;
+
+/// Our primary asks us to take its place: it will go on as a replica of ours.
+fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
+    let server = call.executor.server;
+    let id = call.args.at(1);
+    let text = log_text::failover::received(&String::from_utf8_lossy(id));
+    server.host.log(LogLevel::Notice, &text);
+    let history = server.journal.history();
+    if !call.executor.control().is_replica() {
+        // Who asks again has not heard that we have: were it refused, there would be two primaries.
+        let has_taken_over = wish.is_some_and(|(id, from)| {
+            history.second.is_some_and(|(second, _)| second == id) && server.journal.can_continue(&id, from)
+        });
+        let has_taken_over = has_taken_over || std::mem::take(&mut call.client.replicated) && server.durability.is_on();
+        return if has_taken_over { Ok(()) } else { Err(error::replication::PSYNC_FAILOVER_PRIMARY) };
+    }
+    if ReplId::parse(id) != Some(history.id) {
+        return Err(error::replication::PSYNC_FAILOVER_REPLID);
+    }
+    // Until the one that we were told to follow has been reached, what is here shows the id of the one before.
+    let link = server.replication.with(|state| state.link());
+    if !link.was_up {
+        return Err(error::replication::PSYNC_FAILOVER_ELSEWHERE);
+    }
+    // A primary that hands over keeps its replicas, and lets them go when it takes the order back. This one may have been on
+    // its way for longer.
+    if link.stage != LinkStage::Connected {
+        return Err(error::replication::PSYNC_FAILOVER_ALONE);
+    }
+    let has_waited = std::mem::take(&mut call.client.replicated);
+    if let Some((_, from)) = wish.filter(|(_, from)| !has_waited && server.journal.end() < *from) {
+        // It was not kept waiting for our acknowledgement (FORCE), and what we lack may be on its way, or stand in the link's socket.
+        let mailbox = server.clients.mailboxes[call.client.info.thread].clone();
+        server.journal.applied.wait(from, Arc::new(CaughtUp(mailbox)), 0);
+        let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
+        call.client.waiting =
+            Waiting::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline };
+        call.client.info.set(Flag::Blocked, true);
+        return Ok(());
+    }
+    if !takeover::request(server, true)? {
+        // No number of replicas ends this wait: the role change does.
+        let timeout = i64::from(call.executor.control().config.replication.durability_timeout);
+        let deadline = Some(UnixMillis(server.engine.now().0 + 5 * timeout));
+        call.client.waiting =
+            Waiting::Replicated { args: call.args.to_owned_args(), wanted: i64::MAX, offset: 0, deadline };
+        call.client.info.set(Flag::Blocked, true);
+        return Ok(());
+    }
+    change_role(call.executor, Role::Primary);
+    let who = call.executor.server.describe(&call.client.info);
+    server.host.log(LogLevel::Notice, &log_text::failover::promoted(&who));
+    Ok(())
+}
+
+fn failover(call: &mut Call<'_, '_>) -> Done {
+    if call.executor.control().cluster.is_some() {
+        return Err(error::replication::FAILOVER_IN_CLUSTER);
+    }
+    let aborts = call.args.len() == 2 && call.args.at(1).eq_ignore_ascii_case(b"abort");
+    if !aborts {
+        failover::begin(call.executor, &call.args)?;
+    } else if !failover::abort(call.executor, log_text::failover::ABORTED) {
+        return Err(error::replication::FAILOVER_NONE);
+    }
+    call.client.out.ok();
+    Ok(())
+}
+
+/// The client becomes a replica, from where it asks for or from a snapshot on.
+fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
+    let server = call.executor.server;
+    let client = &mut *call.client;
+    if client.info.is(Flag::Replica) {
+        return Ok(());
+    }
+    if server.replication.with(|state| state.is_failing_over()) {
+        return Err(error::replication::SYNC_WHILE_FAILING_OVER);
+    }
+    if let Role::Replica { online: false, .. } = call.executor.control().role {
+        return Err(error::replication::SYNC_WITHOUT_LINK);
+    }
+    let announced = server.replication.with(|state| state.announced(client.id()));
+    if !call.executor.control().authority.leads()
+        && !watched::admits_sync(server, wish.filter(|_| !announced.verifies_primary))
+    {
+        return Err(error::replication::SYNC_WHILE_STALE);
+    }
+    crate::sync_checks::may_serve_replica(server, &client.info, &announced)?;
+    if !client.out.is_empty() {
+        return Err(error::replication::SYNC_PENDING_OUTPUT);
+    }
+    if call.executor.control().config.replication.repl_disable_tcp_nodelay {
+        server.host.gather_packets(client.info.fd);
+    }
+    if announced.wants != Wants::All && !announced.eof {
+        return Err(error::replication::FILTER_NEEDS_EOF);
+    }
+    let (config, history) = (call.executor.control().config.clone(), server.journal.history().id);
+    let wish = server.replication.with(|state| {
+        state.announce(client.id()).assume_modules(&config);
+        wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
+    });
+    let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
+    let (resumes_at, mailbox) =
+        (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.info.thread].clone());
+    if tail.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
+        let ip = client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
+        let name = format!("{}:{}", announced.ip.unwrap_or(ip), announced.port);
+        server.host.log(LogLevel::Notice, &log_text::primary::asks(&name));
+        refuse_partial(call.executor, &name, wish);
+        server.host.log(LogLevel::Notice, &log_text::dual_channel::offered(&name));
+        server.replication.with(|state| state.announce(client.id()).awaits_channel = true);
+        client.out.raw(b"+DUALCHANNELSYNC\r\n");
+        return Ok(());
+    }
+    client.info.set(Flag::Replica, true);
+    let replica = server.replication.with(|it| it.add_replica(client.info.clone(), resumes_at, server.engine.now().0));
+    let name = replica.name();
+    let notice = |text: &str| server.host.log(LogLevel::Notice, text);
+    notice(&log_text::primary::asks(&name));
+    if !announced.rdb_only {
+        node::replication::gate::replica_attached(server, client.id(), &name);
+    }
+    if !server.journal.is_awake() {
+        let id = replication_id(&*server.host);
+        server.journal.wake(id);
+        notice(&log_text::primary::backlog_created(&id.to_string(), &ReplId::NONE.to_string()));
+    }
+    if !announced.is_backup() {
+        server.persistence.aof.record_position();
+    }
+    if let Some(from) = resumes_at.map(ReplOffset) {
+        match announced.psync2 {
+            true => client.out.raw(format!("+CONTINUE {}\r\n", server.journal.history().id).as_bytes()),
+            false => client.out.raw(b"+CONTINUE\r\n"),
+        }
+        notice(&log_text::primary::partial_accepted(&name, server.journal.end().0 - from.0, from.next_byte()));
+        add(&call.executor.counters.sync_partial_ok, 1);
+        call.executor.pending.feeds.add(replica, tail, mailbox);
+        server.host.wake_control();
+        return Ok(());
+    }
+    refuse_partial(call.executor, &name, wish);
+    if server.persistence.running_transfer().is_some_and(|(transfer, is_open)| transfer.is_streamed() && !is_open) {
+        notice(log_text::primary::WAITS_FOR_NEXT);
+    }
+    add(&call.executor.counters.sync_full, 1);
+    if announced.wants != Wants::All {
+        primary::send_part(call.executor, &replica);
+    }
+    call.executor.pending.feeds.add(replica, None, mailbox);
+    primary::begin_sync(call.executor);
+    Ok(())
+}
+
+/// Logs why a replica needs a full sync.
+fn refuse_partial(executor: &Executor<'_>, name: &str, wish: Option<(ReplId, ReplOffset)>) {
+    let history = executor.server.journal.history();
+    let text = match wish {
+        None => log_text::primary::full_resync(name),
+        Some((id, from)) if history.covers(&id, from) => {
+            log_text::primary::unable_to_partial(name, &id.to_string(), from.next_byte())
+        }
+        Some((id, _)) => {
+            let second = history.second.map_or(ReplId::NONE, |(id, _)| id).to_string();
+            log_text::primary::id_mismatch(&id.to_string(), &history.id.to_string(), &second)
+        }
+    };
+    add(&executor.counters.sync_partial_err, u64::from(wish.is_some()));
+    executor.server.host.log(LogLevel::Notice, &text);
+}
+
+fn replicaof(call: &mut Call<'_, '_>) -> Done {
+    let (host, port) = (call.args.at(1), call.args.at(2));
+    let control = call.executor.control();
+    let server = call.executor.server;
+    if control.cluster.is_some() {
+        return Err(error::replication::REPLICAOF_IN_CLUSTER);
+    }
+    if server.replication.with(|state| state.is_failing_over()) {
+        return Err(error::replication::REPLICAOF_FAILING_OVER);
+    }
+    let who = call.executor.server.describe(&call.client.info);
+    if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
+        // Its primary may have been a plain server.
+        if site::driver::site(&server.features).is_some()
+            && control.is_replica()
+            && let Some(key) = call.executor.lease.all_shards().find_map(site::Unmergeable::find)
+        {
+            return Err(key.error());
+        }
+        let is_decided = takeover::request(server, false)?;
+        if control.is_replica() && is_decided {
+            change_role(call.executor, Role::Primary);
+            server.host.log(LogLevel::Notice, &log_text::replica::promoted(&who));
+        } else if !control.is_replica() {
+            server.watched.with(|monitored| monitored.role_confirmed(server.sentinel_time()));
+            server.watched.stop_heartbeat();
+            call.executor.observe(authority::Evidence::RoleConfirmed);
+        }
+        call.client.out.ok();
+        return Ok(());
+    }
+    if call.client.info.is(Flag::Replica) {
+        return Err(error::replication::REPLICAOF_FROM_REPLICA);
+    }
+    let port = number::parse_i64(port).and_then(|n| u16::try_from(n).ok()).ok_or(error::replication::PRIMARY_PORT)?;
+    let host = String::from_utf8_lossy(host).into_owned();
+    if let Role::Replica { host: present, port: same, .. } = &control.role
+        && present.eq_ignore_ascii_case(&host)
+        && *same == port
+    {
+        // It may be waiting after a copy that it has refused, and whoever says this has mended the cause.
+        let is_up = matches!(&control.role, Role::Replica { online: true, .. });
+        server.replication.with(|state| state.set_retry_now(!is_up));
+        if !is_up {
+            server.watched.with(|monitored| monitored.order_repeated(server.sentinel_time()));
+            watched::note_order(server, &call.client.info);
+        }
+        call.client.out.status("OK Already connected to specified master");
+        return Ok(());
+    }
+    let text = log_text::replica::following(&format!("{host}:{port}"), &who);
+    change_role(call.executor, Role::Replica { host, port, online: false });
+    watched::note_order(server, &call.client.info);
+    server.host.log(LogLevel::Notice, &text);
+    call.client.out.ok();
+    Ok(())
+}
+
+fn role(call: &mut Call<'_, '_>) -> Done {
+    let control = call.executor.control();
+    let server: &Server = call.executor.server;
+    let out = &mut call.client.out;
+    if let Some(watch) = server.features.get::<sentinel::driver::SentinelHost>() {
+        watch.role(out);
+        return Ok(());
+    }
+    let end = server.journal.end().0 as i64;
+    match &control.role {
+        Role::Primary => {
+            let online: Vec<_> = server.replication.with(|state| state.online().cloned().collect());
+            out.array(3);
+            out.bulk(b"master");
+            out.integer(end);
+            out.array(online.len());
+            for replica in online {
+                out.array(3);
+                out.bulk(replica.ip().as_bytes());
+                out.bulk(replica.announced().port.to_string().as_bytes());
+                out.bulk(replica.acked().to_string().as_bytes());
+            }
+        }
+        Role::Replica { host, port, .. } => {
+            out.array(5);
+            out.bulk(b"slave");
+            out.bulk(host.as_bytes());
+            out.integer(i64::from(*port));
+            out.bulk(server.replication.with(|state| state.link().stage).name().as_bytes());
+            out.integer(if server.journal.is_awake() { end } else { -1 });
+        }
+    }
+    Ok(())
+}
+
+fn wait(call: &mut Call<'_, '_>) -> Done {
+    if call.executor.control().is_replica() {
+        return Err(error::replication::WAIT_ON_REPLICA);
+    }
+    let wanted = number::parse_i64(call.args.at(1)).ok_or(error::common::NOT_INTEGER)?;
+    let deadline = deadline(call, 2)?;
+    let offset = call.client.write_offset;
+    begin_wait(call, Waiting::Replicas { wanted, offset, deadline })
+}
+
+fn waitaof(call: &mut Call<'_, '_>) -> Done {
+    let local = number::parse_i64(call.args.at(1)).ok_or(error::common::NOT_INTEGER)?;
+    if !(0..=1).contains(&local) {
+        return Err(error::common::out_of_range_between(0, 1));
+    }
+    let replicas = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
+    if replicas < 0 {
+        return Err(error::common::MUST_BE_POSITIVE);
+    }
+    let deadline = deadline(call, 3)?;
+    if call.executor.control().is_replica() {
+        return Err(error::replication::WAITAOF_ON_REPLICA);
+    }
+    if local > 0 && !call.executor.control().config.aof.appendonly {
+        return Err(error::replication::WAITAOF_WITHOUT_AOF);
+    }
+    let offset = call.client.write_offset;
+    begin_wait(call, Waiting::Durable { local, replicas, offset, deadline })
+}
+
+/// When a wait ends whose timeout in ms is argument `at`; 0 is never.
+pub(super) fn deadline(call: &Call<'_, '_>, at: usize) -> Result<Option<UnixMillis>, Error> {
+    let timeout = number::parse_i64(call.args.at(at)).ok_or(error::common::TIMEOUT_NOT_INTEGER)?;
+    if timeout < 0 {
+        return Err(error::common::TIMEOUT_NEGATIVE);
+    }
+    let end = call.executor.server.engine.now().0.checked_add(timeout).ok_or(error::common::TIMEOUT_OUT_OF_RANGE)?;
+    Ok((timeout > 0).then_some(UnixMillis(end)))
+}
+
+fn begin_wait(call: &mut Call<'_, '_>, waiting: Waiting) -> Done {
+    call.client.waiting = waiting;
+    let at_once = call.executor.in_exec();
+    if !wait::is_over(call.executor, call.client, at_once) {
+        call.executor.pending.wants_acks = true;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use journal::{ReplId, ReplOffset};
+
+    use crate::testing::{Node, Peer};
+
+    const ID: &[u8; 40] = b"0123456789012345678901234567890123456789";
+
+    /// A replica that has everything so far.
+    fn follow(node: &mut Node, from: ReplOffset) -> (Peer, String) {
+        let replica = node.connect();
+        assert_eq!(node.say(replica, "REPLCONF listening-port 7777"), "+OK\r\n");
+        assert_eq!(node.say(replica, "REPLCONF capa eof capa psync2"), "+OK\r\n");
+        let id = String::from_utf8_lossy(ID).into_owned();
+        let answer = node.say(replica, &format!("PSYNC {id} {}", from.next_byte()));
+        (replica, answer)
+    }
+
+    fn awake() -> Node<'static> {
+        let node = Node::start("");
+        node.server.journal.wake(ReplId::parse(ID).expect("an id"));
+        node
+    }
+
+    #[test]
+    fn a_replica_is_sent_what_it_lacks_and_what_follows() {
+        let mut node = awake();
+        let a = node.connect();
+        let from = node.server.journal.end();
+        node.say(a, "SET k 1");
+        let (replica, answer) = follow(&mut node, from);
+        assert_eq!(answer, format!("+CONTINUE {}\r\n", String::from_utf8_lossy(ID)));
+        let select = "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n";
+        assert_eq!(node.streamed(replica), format!("{select}*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n1\r\n"));
+        node.say(a, "SET k 2");
+        assert_eq!(node.streamed(replica), "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n2\r\n");
+        assert!(node.say(a, "CLIENT LIST ID 2").contains(" flags=S "));
+        assert!(node.say(a, "ROLE").contains("$9\r\n127.0.0.1\r\n$4\r\n7777\r\n"));
+    }
+
+    #[test]
+    fn wait_ends_with_the_acknowledgement_and_not_before() {
+        let mut node = awake();
+        let a = node.connect();
+        let end = node.server.journal.end();
+        let (replica, _) = follow(&mut node, end);
+        node.say(a, "SET k 1");
+        let written = node.server.journal.end();
+        assert_eq!(node.say(a, "WAIT 1 0"), "");
+        assert!(node.streamed(replica).ends_with("*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"));
+        assert_eq!(node.say(replica, &format!("REPLCONF ACK {}", written.0 - 1)), "");
+        assert_eq!(node.heard(a), "");
+        assert_eq!(node.say(replica, &format!("REPLCONF ACK {written}")), "");
+        assert_eq!(node.heard(a), ":1\r\n");
+        node.close(replica);
+        assert_eq!(node.say(a, "WAIT 0 0"), ":0\r\n");
+    }
+
+    #[test]
+    fn an_acknowledgement_touches_no_idle_client() {
+        let mut node = Node::with_threads("", 2, 4);
+        node.server.journal.wake(ReplId::parse(ID).expect("an id"));
+        let (writer, end) = (node.connect(), node.server.journal.end());
+        let (replica, _) = follow(&mut node, end);
+        (0..100).for_each(|n| _ = node.connect_to(n % 2, "127.0.0.1:1"));
+        node.take_touched(0);
+        assert_eq!(node.say(writer, "SET k 1\r\nWAIT 1 0"), "+OK\r\n");
+        node.feed(replica, format!("REPLCONF ACK {}\r\n", node.server.journal.end()).as_bytes());
+        assert!(node.server.clients.mailboxes[1].is_empty(), "a thread without waiters is not woken");
+        node.settle();
+        assert_eq!(node.heard(writer), ":1\r\n");
+        assert_eq!(node.take_touched(0), [writer.token, replica.token].into());
+        assert_eq!(node.next_timer(0), None, "no pass over all clients is scheduled");
+    }
+
+    #[test]
+    fn a_history_that_is_not_ours_gets_no_partial_sync() {
+        let mut node = awake();
+        let beyond = ReplOffset(node.server.journal.end().0 + 1);
+        let (replica, answer) = follow(&mut node, beyond);
+        assert!(answer.starts_with("+FULLRESYNC ") || answer.is_empty(), "{answer}");
+        assert_eq!(node.streamed(replica), "", "nothing of the stream before the snapshot");
+    }
+
+    #[test]
+    fn a_new_replica_takes_no_writes_and_a_promoted_one_does() {
+        let mut node = awake();
+        let (a, blocked) = (node.connect(), node.connect());
+        node.say(a, "SET k 1");
+        assert_eq!(node.say(blocked, "BLPOP q 0"), "");
+        assert_eq!(node.say(a, "REPLICAOF h 70000"), "-ERR Invalid master port\r\n");
+        assert_eq!(node.say(a, "REPLICAOF h 7"), "+OK\r\n");
+        assert_eq!(node.say(a, "REPLICAOF H 7"), "+OK Already connected to specified master\r\n");
+        assert!(node.heard(blocked).starts_with("-UNBLOCKED "));
+        assert!(node.say(a, "SET k 2").starts_with("-READONLY "));
+        assert!(node.say(a, "ROLE").starts_with("*5\r\n$5\r\nslave\r\n$1\r\nh\r\n:7\r\n$7\r\nconnect\r\n"));
+        let before = node.server.journal.end();
+        assert_eq!(node.say(a, "REPLICAOF NO ONE"), "+OK\r\n");
+        let history = node.server.journal.history();
+        assert_eq!(history.second, Some((ReplId::parse(ID).expect("an id"), before)));
+        let server = node.server;
+        let resume_point = || Some(server.replication.with(|state| state.resume_point(history, server.journal.end())));
+        assert_eq!(resume_point(), history.second, "the former history is here to its end");
+        assert_eq!(node.say(a, "SET k 3"), "+OK\r\n");
+        assert_eq!(resume_point(), Some((history.id, node.server.journal.end())));
+    }
+
+    #[test]
+    fn who_can_go_elsewhere_is_sent_to_the_primary() {
+        let mut node = awake();
+        let (a, b, c) = (node.connect(), node.connect(), node.connect());
+        for who in [a, b] {
+            node.say(who, "CLIENT CAPA redirect");
+        }
+        node.send(a, b"MULTI\r\nSET k v\r\n");
+        node.heard(a);
+        node.say(b, "BLPOP q 0");
+        node.say(c, "BLPOP q 0");
+        let admin = node.connect();
+        node.say(admin, "REPLICAOF h 7");
+        assert_eq!(node.say(a, "EXEC"), "-REDIRECT h:7\r\n");
+        assert_eq!(node.heard(b), "-REDIRECT h:7\r\n");
+        assert!(node.heard(c).starts_with("-UNBLOCKED ") && node.is_closing(c));
+        assert_eq!(node.say(a, "GET k"), "-REDIRECT h:7\r\n");
+        assert_eq!(node.say(a, "PING"), "+PONG\r\n");
+        assert_eq!(node.say(a, "READONLY"), "+OK\r\n");
+        assert_eq!(node.say(a, "GET k"), "$-1\r\n");
+        assert_eq!(node.say(a, "SET k v"), "-REDIRECT h:7\r\n");
+    }
+
+    #[test]
+    fn local_writes_of_a_writable_replica_are_in_no_journal() {
+        let mut node = awake();
+        let a = node.connect();
+        node.say(a, "REPLICAOF h 7");
+        node.say(a, "CONFIG SET replica-read-only no");
+        let end = node.server.journal.end();
+        assert_eq!(node.say(a, "SET k 1"), "+OK\r\n");
+        node.send(a, b"MULTI\r\nSET k 2\r\nPUBLISH c m\r\nEXEC\r\n");
+        node.say(a, "PUBLISH c m");
+        assert_eq!(node.server.journal.end(), end);
+    }
+
+    #[test]
+    fn the_append_only_file_of_a_promoted_replica_holds_what_the_replica_has() {
+        for (config, hollow, begins_anew, rewritten) in [
+            ("appendonly yes", false, false, false),
+            ("appendonly yes", true, true, true),
+            ("appendonly yes\nreplica-read-only no", false, false, true),
+        ] {
+            let mut node = Node::start(config);
+            node.open_aof(false);
+            let a = node.connect();
+            node.say(a, "REPLICAOF 127.0.0.1 7000");
+            node.server.replication.with(|state| state.set_hollow(hollow));
+            assert_eq!(node.say(a, "REPLICAOF NO ONE"), "+OK\r\n");
+            assert_eq!(node.server.persistence.aof.is_incomplete(), begins_anew, "{config}");
+            assert_eq!(node.server.persistence.status().rewrites.scheduled, rewritten, "{config}");
+            assert!(!node.server.replication.with(|state| state.is_hollow()));
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The dashboard and the rules of `utils/monitoring` ask for nothing that servers do not tell.
+
+use std::collections::BTreeSet;
+
+use e2e::{Program, Server, absent, ports};
+
+use crate::support::http::get;
+
+const DASHBOARD: &str = include_str!("../../../../../utils/monitoring/dashboard.json");
+const ALERTS: &str = include_str!("../../../../../utils/monitoring/alerts.yml");
+
+/// The metrics, and the one label, that begin with `redis_`.
+fn names(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    words.filter(|word| word.starts_with("redis_")).collect()
+}
+
+#[test]
+fn every_metric_that_is_drawn_or_judged_is_served() {
+    if !Program::ours().is_rubellite() {
+        return absent("metrics are ours");
+    }
+    let pages = [(); 6].map(|()| ports::claim());
+    let [first, second, third, fourth, fifth, sixth] = pages.map(|port| port.to_string());
+    let (primary, _) = crate::support::tls::server(&["--metrics-port", &first, "--appendonly", "yes"]);
+    let port = primary.port().to_string();
+    let archive = crate::support::archive::Archive::in_directory();
+    let replica = archive.start(&["--metrics-port", &second, "--replicaof", "127.0.0.1", &port]);
+    let node = Server::start(&["--metrics-port", &third, "--cluster-enabled", "yes"]);
+    let _durable = Server::start(&["--metrics-port", &fifth, "--durability", "replicated"]);
+    let peer = format!("us=127.0.0.1:{port}");
+    let _site = Server::start(&["--metrics-port", &sixth, "--site-name", "eu", "--site-peers", &peer]);
+    let watches = format!("bind 127.0.0.1\nport PORT\nmetrics-port {fourth}\nsentinel monitor m 127.0.0.1 {port} 1\n");
+    let _sentinel = Server::sentinel(&Program::ours(), &watches);
+    node.connect().expect("CLUSTER ADDSLOTSRANGE 0 99", "OK");
+    primary.connect().expect("SET k v", "OK");
+    assert!(primary.run("INCR k").is_error());
+    replica.wait_for_info("master_link_status", "up");
+
+    let served = pages.map(|port| get(port, "/metrics")).concat();
+    assert!(served.contains("\nredis_cluster_slots_owned 100\n") && served.contains("\nredis_cluster_state 0\n"));
+    for asked in [DASHBOARD, ALERTS].map(names) {
+        assert!(asked.len() > 10, "{asked:?}");
+        assert_eq!(&asked - &names(&served), BTreeSet::new());
+    }
+}

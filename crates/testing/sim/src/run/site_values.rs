@@ -1,0 +1,48 @@
+//! What the sites must agree on beyond a value's digest: the deadlines of hash fields, and the work left for consumer groups.
+
+use std::collections::BTreeSet;
+
+use keyspace::shadow::{Shadow, shadows_of};
+use keyspace::{DbIndex, Shard};
+use site::crdt::codec::Codec;
+use site::crdt::stream::{Element, Group};
+use site::crdt::{Cell, Stored};
+use value::{Stream, Value};
+
+/// How many cells a settled collection must have, and a text that is equal at all sites.
+pub(super) fn describe(shard: &Shard, key: &[u8], value: &Value) -> Result<(usize, String), String> {
+    match value {
+        Value::Hash(hash) => {
+            let deadlines: BTreeSet<_> = hash.iter().filter_map(|it| Some((it.field.to_vec(), it.expire?))).collect();
+            Ok((hash.len(), format!("{deadlines:?}")))
+        }
+        Value::Stream(stream) => {
+            let shadow = shard.db(shadows_of(DbIndex(0))).views().find(|view| view.key() == key);
+            describe_stream(stream, Shadow(shadow.ok_or("it has no shadow")?.payload()))
+        }
+        _ => Ok((value.len(), String::new())),
+    }
+}
+
+/// An entry after a group's start must be unread or pending exactly if no site has acknowledged it.
+fn describe_stream(stream: &Stream, shadow: Shadow<'_>) -> Result<(usize, String), String> {
+    let cell = |element: Element<'_>| {
+        let stored = shadow.get(&element.cell_name()).and_then(|bytes| Stored::<Cell>::from_bytes(bytes).ok());
+        stored.unwrap_or_default().state
+    };
+    let mut text = String::new();
+    for (name, group) in &stream.groups {
+        let merged = Group::of(&cell(Element::Group(name))).ok_or("a group has no cell")?;
+        text.push_str(&format!(" group {}:", name.escape_ascii()));
+        for id in stream.log.iter().map(|entry| entry.id).filter(|id| u128::from(*id) > merged.start) {
+            let is_open = id > group.last_id || group.pending(id).is_some();
+            match (is_open, merged.has_acknowledged(&cell(Element::Entry(id.into())))) {
+                (true, false) => text.push_str(&format!(" {id}")),
+                (true, true) => return Err(format!("group {} has {id} again", name.escape_ascii())),
+                (false, false) => return Err(format!("group {} has skipped {id}", name.escape_ascii())),
+                (false, true) => {}
+            }
+        }
+    }
+    Ok((stream.len() + stream.groups.len() + usize::from(cell(Element::LastId).is_live()), text))
+}

@@ -1,0 +1,78 @@
+//! What must hold at active-active sites throughout a run: the backlog is bounded, and nothing that was deleted returns.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use keyspace::{DbIndex, ShardId};
+use value::Set;
+
+use super::World;
+use crate::process::site_client::ONCE;
+use crate::world::{Micros, Pid};
+
+const SECOND: Micros = 1_000_000;
+
+type Names = BTreeSet<Vec<u8>>;
+
+/// For each life of a server: the keys and members with [`ONCE`] that it has now, and those that it has ever had.
+#[derive(Default)]
+pub(super) struct Watch(BTreeMap<(Pid, u32), (Names, Names)>);
+
+impl World<'_> {
+    /// Cuts or restores the network between one server and the others.
+    pub(super) fn cut_off(&mut self, who: Pid, begins: bool) {
+        for other in (0..self.servers as u16).map(Pid).filter(|other| *other != who) {
+            self.u.net.cut(who, other, begins);
+            self.u.net.cut(other, who, begins);
+        }
+    }
+
+    /// A last outage, during which the clients stop. Every backlog must then shrink to the limit.
+    pub(super) fn check_backlogs(
+        &mut self,
+        limit: usize,
+        stop_clients: impl FnOnce(),
+        watch: &mut Watch,
+    ) -> Result<(), String> {
+        self.cut_off(Pid(0), true);
+        self.pass(self.u.now + 2 * SECOND)?;
+        stop_clients();
+        for _ in 0..20 {
+            self.watch_sites(watch)?;
+            let servers = self.processes[..self.servers].iter().filter_map(|process| process.server());
+            let mut sites = servers.filter_map(|it| site::driver::site(&it.server.features));
+            if sites.all(|site| site.report().backlog_bytes <= limit) {
+                self.cut_off(Pid(0), false);
+                return Ok(());
+            }
+            self.pass(self.u.now + SECOND)?;
+        }
+        Err(format!("a backlog stays above {limit} bytes during an outage"))
+    }
+
+    pub(super) fn watch_sites(&self, watch: &mut Watch) -> Result<(), String> {
+        for process in &self.processes[..self.servers] {
+            let Some(server) = process.server().map(|it| it.server) else { continue };
+            let (mut names, mut unread) = (Names::new(), server.engine.map.shards());
+            for id in (0..unread as u16).map(ShardId).filter(|_| self.scenario.deletes_are_final) {
+                server.engine.shards.glance(id, |shard| {
+                    unread -= 1;
+                    for view in shard.db(DbIndex(0)).views().filter(|view| view.key().starts_with(ONCE.as_bytes())) {
+                        match view.collection::<Set>() {
+                            Ok(set) => names.extend(set.iter().map(|member| member.to_vec())),
+                            Err(_) => _ = names.insert(view.key().to_vec()),
+                        }
+                    }
+                });
+            }
+            if unread > 0 {
+                continue;
+            }
+            let (present, ever) = watch.0.entry((process.pid, process.life)).or_default();
+            if let Some(name) = names.difference(present).find(|name| !ever.insert((*name).clone())) {
+                return Err(format!("{} has returned at server {}", name.escape_ascii(), process.pid.0));
+            }
+            *present = names;
+        }
+        Ok(())
+    }
+}

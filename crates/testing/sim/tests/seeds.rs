@@ -1,0 +1,152 @@
+//! Fresh universes of every scenario, and the same universe twice.
+//!
+//! `SIM_SEEDS` says how many of each (20 without it), `SIM_SEED` where to begin (fixed in the cargo configuration). A failure is printed
+//! with the line that repeats it.
+
+use std::path::Path;
+
+use roster::weaken::Rule;
+use sim::process::Template;
+use sim::progress::{MIN_RUNS, Progress, Shortfall};
+use sim::run::{Orders, run};
+use sim::scenario::Scenario;
+use sim::shrink::shrink;
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
+
+/// A test for each scenario, so that they run beside each other.
+macro_rules! scenarios {
+    ($($test:ident: $file:literal,)*) => {
+        const SCENARIOS: &[&str] = &[$($file),*];
+        $(
+            #[test]
+            fn $test() {
+                nothing_is_lost_and_all_agree_in_the_end($file);
+            }
+        )*
+    };
+}
+
+scenarios! {
+    archive: "archive.txt",
+    cluster: "cluster.txt",
+    cluster_migration: "cluster-migration.txt",
+    cluster_planned: "cluster-planned.txt",
+    cluster_reshard: "cluster-reshard.txt",
+    cluster_restart: "cluster-restart.txt",
+    durable: "durable.txt",
+    files: "files.txt",
+    planned: "planned.txt",
+    replicated_cluster: "replicated-cluster.txt",
+    replicated_cluster_disks: "replicated-cluster-disks.txt",
+    replicated_cluster_members: "replicated-cluster-members.txt",
+    replicated_cluster_min_copies: "replicated-cluster-min-copies.txt",
+    replicated_disks: "replicated-disks.txt",
+    replicated_members: "replicated-members.txt",
+    replicated_memory: "replicated-memory.txt",
+    replicated_migration: "replicated-migration.txt",
+    replicated_min_copies: "replicated-min-copies.txt",
+    replicated_reshard: "replicated-reshard.txt",
+    replicated_sentinel: "replicated-sentinel.txt",
+    proxy_cluster: "proxy-cluster.txt",
+    proxy_sentinel: "proxy-sentinel.txt",
+    replication: "replication.txt",
+    replication_aof: "replication-aof.txt",
+    sentinel: "sentinel.txt",
+    sentinel_addresses: "sentinel-addresses.txt",
+    sentinel_durable: "sentinel-durable.txt",
+    sites: "sites.txt",
+    sites_cluster: "sites-cluster.txt",
+    sites_cluster_failover: "sites-cluster-failover.txt",
+    sites_durable: "sites-durable.txt",
+    sites_outage: "sites-outage.txt",
+    sites_outage_restore: "sites-outage-restore.txt",
+    sites_restore: "sites-restore.txt",
+    sites_sentinel: "sites-sentinel.txt",
+    threads: "threads.txt",
+}
+
+fn scenario(file: &str) -> Scenario {
+    let text = std::fs::read_to_string(Path::new(FOLDER).join(file)).expect("it can be read");
+    Scenario::parse(file, &text).unwrap_or_else(|e| panic!("{file}: {e}"))
+}
+
+fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
+}
+
+fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
+    let count = number("SIM_SEEDS").unwrap_or(MIN_RUNS as u64);
+    let fresh = number("SIM_SEED").unwrap_or_else(|| runtime::entropy::seed() >> 16);
+    println!("SIM_SEED={fresh} SIM_SEEDS={count}");
+    let scenario = scenario(file);
+    let template = Template::new(&scenario.server);
+    let (mut failures, mut progress) = (Vec::new(), Progress::default());
+    for seed in fresh..fresh + count {
+        let orders = Orders { seed, ..Orders::default() };
+        let outcome = run(&scenario, &template, &orders);
+        progress += outcome.progress;
+        if outcome.violation.is_none() {
+            continue;
+        }
+        let (keep, small) = shrink(&scenario, &template, &orders, outcome);
+        let keep: Vec<String> = keep.iter().map(usize::to_string).collect();
+        let what = small.violation.map(|violation| violation.what).unwrap_or_default();
+        failures.push(format!(
+            "{what}\n  cargo run -p sim -- --scenario crates/testing/sim/scenarios/{file} --seed {seed} --keep {} --loud",
+            keep.join(",")
+        ));
+    }
+    println!("{file}: {progress}");
+    failures.extend(scenario.limits.check(progress).err().map(|shortfall| shortfall.to_string()));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn a_server_that_refuses_all_writes_fails_every_scenario() {
+    for file in SCENARIOS {
+        let mut scenario = scenario(file);
+        scenario.server.push_str("min-replicas-to-write 99\n");
+        let progress = run(&scenario, &Template::new(&scenario.server), &Orders::default()).progress;
+        assert_eq!(scenario.limits.check(progress), Err(Shortfall::Writes), "{file}: {progress}");
+    }
+}
+
+/// Too few runs depend on the read lease or on consent to reseating; the model in `roster` covers those rules.
+#[test]
+fn a_weakened_durability_rule_is_caught() {
+    let failures = [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart]
+        .map(|rule| (rule, "replicated-sentinel.txt"));
+    let disks = [Rule::Compare, Rule::Unique, Rule::Await, Rule::Intent].map(|rule| (rule, "replicated-disks.txt"));
+    for (rule, file) in failures.into_iter().chain(disks) {
+        let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
+        let template = Template::new(&scenario.server);
+        let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();
+        assert!((0..500).any(fails), "{rule:?}");
+    }
+}
+
+#[test]
+fn every_scenario_has_its_test() {
+    let files = std::fs::read_dir(FOLDER).expect("the folder is there");
+    let mut there: Vec<_> = files.map(|file| file.expect("an entry").file_name()).collect();
+    there.sort();
+    let mut tested = SCENARIOS.to_vec();
+    tested.sort_unstable();
+    assert_eq!(there, tested);
+}
+
+#[test]
+fn the_same_seed_is_the_same_universe() {
+    for file in SCENARIOS {
+        let scenario = scenario(file);
+        let template = Template::new(&scenario.server);
+        for seed in 0..3 {
+            let orders = Orders { seed, ..Orders::default() };
+            let (one, two) = (run(&scenario, &template, &orders), run(&scenario, &template, &orders));
+            assert_eq!((one.hash, one.events), (two.hash, two.events), "{file} {seed}");
+            let other = run(&scenario, &template, &Orders { seed: seed + 100, ..Orders::default() });
+            assert_ne!(one.hash, other.hash, "{file} {seed}");
+        }
+    }
+}
