@@ -14,6 +14,8 @@ const LAYERS: &[&str] = &["base", "data", "core", "features", "server", "tools",
 const INDEPENDENT: &[(&str, &str, &str)] = &[
     ("commands", "engine", "a data command never sees a lock"),
     ("replication", "cluster", "`node` connects the two state machines"),
+    ("sentinel", "cluster", "a Sentinel monitors no cluster"),
+    ("service", "tls", "the simulator runs a server without I/O"),
     ("service", "runtime", "the simulator runs a server without I/O"),
     ("service", "archive-store", "the simulator runs a server without I/O"),
     ("service", "families", "each program installs the families"),
