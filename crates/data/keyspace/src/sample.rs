@@ -22,7 +22,7 @@ impl Db {
     }
 
     /// Shows `n` keys, all of them if there are fewer, that stand together somewhere in hash order.
-    pub fn sample(&self, among: Among, n: usize, coin: &mut impl FnMut() -> u64, mut f: impl FnMut(View<'_>)) {
+    pub fn sample<'d>(&'d self, among: Among, n: usize, coin: &mut impl FnMut() -> u64, mut f: impl FnMut(View<'d>)) {
         let total = self.count(among);
         let mut left = n.min(total);
         // The table in which a key is that was drawn; the next ones when it has too few.

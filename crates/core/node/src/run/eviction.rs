@@ -23,7 +23,7 @@
 //! when the policy allows no key to go. A locked shard, a key that a script has locked and a
 //! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
-use command::context::{Context, Done, Random};
+use command::context::{Context, Done};
 use command::effects::class;
 use command::row::{Flags, Row};
 use command::traits::Traits;
@@ -35,6 +35,7 @@ use keyspace::{AccessClock, Among, DbIndex, Deletion, Key, UnixMillis, View};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
 use session::Client;
+use smallvec::SmallVec;
 use value::Value;
 
 use crate::control::Control;
@@ -112,7 +113,7 @@ struct Candidate {
     score: Score,
     shard: ShardId,
     db: DbIndex,
-    name: Box<[u8]>,
+    name: SmallVec<[u8; 40]>,
 }
 
 /// The best candidates of a thread's looks, the best one last.
@@ -120,11 +121,17 @@ struct Candidate {
 pub(crate) struct Candidates {
     policy: Option<MaxmemoryPolicy>,
     best: Vec<Candidate>,
+    has_long_names: bool,
 }
 
 impl Candidates {
     fn offer(&mut self, new: Candidate) {
-        self.best.retain(|old| (old.shard, old.db, &old.name) != (new.shard, new.db, &new.name));
+        if let Some(at) =
+            self.best.iter().position(|old| old.shard == new.shard && (old.db, &old.name) == (new.db, &new.name))
+        {
+            self.best.remove(at);
+        }
+        self.has_long_names |= new.name.len() > LONG_NAME;
         let at = self.best.partition_point(|old| old.score <= new.score);
         self.best.insert(at, new);
         if self.best.len() > KEPT {
@@ -251,7 +258,9 @@ impl Executor<'_> {
                 last => break Some(last),
             }
         };
-        self.candidates.best.retain(|candidate| candidate.name.len() <= LONG_NAME);
+        if std::mem::take(&mut self.candidates.has_long_names) {
+            self.candidates.best.retain(|candidate| candidate.name.len() <= LONG_NAME);
+        }
         if self.server.stats.latency.is_on() {
             let took = self.server.engine.clock().nanos() - begin;
             self.server.stats.latency.note("eviction-cycle", took, self.server.engine.now());
@@ -339,7 +348,8 @@ impl Executor<'_> {
         let (policy, samples) = (memory.maxmemory_policy, memory.maxmemory_samples as usize);
         let among = if only_volatile(policy) { Among::Expiring } else { Among::All };
         if self.candidates.policy != Some(policy) {
-            self.candidates = Candidates { policy: Some(policy), best: Vec::with_capacity(KEPT + 1) };
+            self.candidates =
+                Candidates { policy: Some(policy), best: Vec::with_capacity(KEPT + 1), has_long_names: false };
         }
         let shards = self.server.engine.map.shards();
         let first = self.random.below(shards);
@@ -359,21 +369,23 @@ impl Executor<'_> {
             let Some(shard) = self.lease.shard_mut(id) else { continue };
             let (random, candidates, before) = (&mut self.random, &mut self.candidates, seen);
             for (db, keys) in shard.present().take_while(|(db, _)| db.index() < shard.databases()) {
-                let (mut luck, seed) = (random.draw(), random.draw());
-                let sample = |visit: &mut dyn FnMut(View<'_>)| {
-                    let mut coin = Random::new(seed);
-                    keys.sample(among, samples, &mut || coin.draw(), visit);
-                };
+                if keys.count(among) == 0 {
+                    continue;
+                }
+                let (mut luck, mut views) = (random.draw(), SmallVec::<[View<'_>; 8]>::new());
                 // Part of the access word is in the entry. Read in a pass of their own, the entries arrive from memory together.
-                sample(&mut |view| _ = std::hint::black_box(view.access()));
-                sample(&mut |view| {
-                    seen += 1;
-                    luck = luck.rotate_left(13).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-                    let score = score(policy, &clock, &view, luck);
-                    if candidates.wants(score) {
-                        candidates.offer(Candidate { score, shard: id, db, name: view.key().into() });
-                    }
+                keys.sample(among, samples, &mut || random.draw(), |view| {
+                    std::hint::black_box(view.access());
+                    views.push(view);
                 });
+                seen += views.len();
+                for view in &views {
+                    luck = luck.rotate_left(13).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+                    let score = score(policy, &clock, view, luck);
+                    if candidates.wants(score) {
+                        candidates.offer(Candidate { score, shard: id, db, name: SmallVec::from_slice(view.key()) });
+                    }
+                }
             }
             visited += usize::from(seen > before);
         }
