@@ -78,6 +78,16 @@ impl Batch {
         self.bytes.slice(self.bounds[self.taken].bytes..self.bounds[self.taken + count].bytes)
     }
 
+    /// Whether the first `count` of them may include a Pub/Sub message. A `PING` can announce one that has been renamed.
+    pub fn may_have_messages(&self, count: usize) -> bool {
+        let is_candidate =
+            |name: &[u8]| [&b"publish"[..], b"spublish", b"ping"].iter().any(|it| name.eq_ignore_ascii_case(it));
+        self.operations()
+            .take(count)
+            .flat_map(|operation| operation.commands())
+            .any(|args| args.get(0).is_some_and(is_candidate))
+    }
+
     /// Removes the first `count` of them.
     pub fn take(&mut self, count: usize) {
         self.taken += count;

@@ -66,6 +66,8 @@ struct State {
     backlog_size: u64,
     holds: Holds,
     marks: Marks,
+    /// No Pub/Sub message lies after this offset.
+    messages_end: ReplOffset,
 }
 
 /// What INFO tells of the backlog.
@@ -99,6 +101,7 @@ impl Journal {
             backlog_size,
             holds: Holds::default(),
             marks: Marks::default(),
+            messages_end: at,
         };
         Journal {
             state: Mutex::new(state),
@@ -162,6 +165,9 @@ impl Journal {
                 let mut db = if state.select { None } else { before };
                 operation.write(&mut db, &mut InDb { tail: &mut state.tail, before });
                 state.select &= db.is_none();
+                if operation.has_stream_only() {
+                    state.messages_end = state.tail.end();
+                }
             }
         })
     }
@@ -169,6 +175,16 @@ impl Journal {
     /// Appends the primary's bytes as they came. `ends` tells where each operation in them ends, ascending up to the length of
     /// `bytes`, and in which database the stream is there.
     pub fn append_verbatim(&self, bytes: &Bytes, ends: &[(usize, Option<DbIndex>)]) -> (ReplOffset, ReplOffset) {
+        self.append_parsed(bytes, ends, true)
+    }
+
+    /// The same for a caller that knows whether the bytes `may_have_messages`, so that the AOF writer need not look for any.
+    pub fn append_parsed(
+        &self,
+        bytes: &Bytes,
+        ends: &[(usize, Option<DbIndex>)],
+        may_have_messages: bool,
+    ) -> (ReplOffset, ReplOffset) {
         debug_assert_eq!(ends.last().map_or(0, |&(end, _)| end), bytes.len(), "whole units only");
         self.write(|state| {
             let mut start = 0;
@@ -180,6 +196,9 @@ impl Journal {
                 }
                 state.tail.boundary(db);
                 start = end;
+            }
+            if may_have_messages {
+                state.messages_end = state.tail.end();
             }
         })
     }
@@ -220,6 +239,11 @@ impl Journal {
             return Err(ReadError::Behind { start: state.tail.end() });
         }
         state.tail.read(from, max)
+    }
+
+    /// Whether a Pub/Sub message may lie after `offset`.
+    pub fn may_have_messages(&self, offset: ReplOffset) -> bool {
+        self.state.lock().messages_end > offset
     }
 
     /// Keeps everything from `offset` on in memory, until the hold is moved or dropped; `None` if it is not there.
@@ -417,6 +441,7 @@ impl State {
         self.awake = true;
         self.select = true;
         self.marks = Marks::default();
+        self.messages_end = at;
         std::mem::replace(&mut self.tail, Tail::new(at, db, block_size(self.backlog_size)))
     }
 }
@@ -514,6 +539,20 @@ mod tests {
         let journal = Journal::new(History::new(id(0)), ReplOffset(100), backlog_size);
         journal.wake(id(1));
         Arc::new(journal)
+    }
+
+    #[test]
+    fn only_offsets_before_the_last_message_may_have_messages() {
+        let journal = awake(1 << 20);
+        let (before, _) = raw(&journal, b"write");
+        assert!(!journal.may_have_messages(before));
+        let mut message = Operation::new();
+        message.command(DbIndex(0), Kind::StreamOnly, &[b"PUBLISH", b"news", b"hello"], None);
+        let (start, end) = journal.append(&message);
+        journal.append_parsed(&Bytes::from_static(b"write"), &[(5, None)], false);
+        assert_eq!([before, start, end].map(|at| journal.may_have_messages(at)), [true, true, false]);
+        journal.append_verbatim(&Bytes::from_static(b"unknown"), &[(7, None)]);
+        assert!(journal.may_have_messages(end));
     }
 
     fn raw(journal: &Journal, bytes: &[u8]) -> (ReplOffset, ReplOffset) {

@@ -149,6 +149,11 @@ impl Operation {
         self.records[to..].rotate_right(moved);
     }
 
+    /// Whether one of its records is [`Kind::StreamOnly`].
+    pub(crate) fn has_stream_only(&self) -> bool {
+        self.records.iter().any(|record| record.kind == Kind::StreamOnly)
+    }
+
     /// Whether MULTI and EXEC are put around it.
     pub fn is_framed(&self) -> bool {
         self.records.len() > 1 && !self.unframed

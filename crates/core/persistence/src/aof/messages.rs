@@ -6,8 +6,8 @@
 //!   backlog at restart  SET a 1 │ PING xxxxxxxx…     │ SET b 2      38 bytes, so all offsets stay the same
 //! ```
 //!
-//! Each message has its own gap, because a replica can stand between any two. The stream is parsed here, since a replica's journal
-//! holds its primary's bytes and nothing else.
+//! Each message has its own gap, because a replica can stand between any two. The journal knows only where the last message ends, so a
+//! chunk that begins before that is parsed here.
 
 use std::io::Write;
 use std::ops::Range;
@@ -37,8 +37,8 @@ pub(super) struct Stored {
 }
 
 /// Removes the messages from a chunk of whole commands. Those at or after the offset `gaps_from` leave an annotation.
-pub(super) fn omit(chunk: &Chunk, gaps_from: u64) -> Stored {
-    let messages = find(Cursor::new(chunk));
+pub(super) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> Stored {
+    let messages = if may_have_messages { find(Cursor::new(chunk)) } else { Vec::new() };
     if messages.is_empty() {
         return Stored { pieces: chunk.pieces.to_vec(), loses_offsets: false };
     }
@@ -175,8 +175,11 @@ mod tests {
 
     fn stored(stream: &str, piece: usize, gaps_from: u64) -> (String, bool) {
         let pieces = stream.as_bytes().chunks(piece).map(Bytes::copy_from_slice).collect();
-        let stored =
-            omit(&Chunk { start: ReplOffset(100), end: ReplOffset(100 + stream.len() as u64), pieces }, gaps_from);
+        let stored = omit(
+            &Chunk { start: ReplOffset(100), end: ReplOffset(100 + stream.len() as u64), pieces },
+            true,
+            gaps_from,
+        );
         (String::from_utf8(stored.pieces.concat()).unwrap(), stored.loses_offsets)
     }
 

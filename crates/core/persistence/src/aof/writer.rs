@@ -242,7 +242,7 @@ impl Writer {
         if self.position.is_wanted {
             self.gaps_from = self.gaps_from.min(self.at.0);
         }
-        let stored = messages::omit(chunk, self.gaps_from);
+        let stored = messages::omit(chunk, journal.may_have_messages(chunk.start), self.gaps_from);
         if !stored.pieces.is_empty() {
             let head = self.head(platform, journal, config);
             self.append_pieces(journal, head, &stored.pieces, chunk.end)?;
@@ -468,7 +468,7 @@ impl Writer {
         let heads = self.heads.iter().map(|(before, head)| (*before, &head[..]));
         for (until, head) in heads.chain([(self.at, &[][..])]) {
             let chunk = journal.read(at, (until.0 - at.0) as usize).map_err(|_| AofError::Trimmed)?;
-            let stored = messages::omit(&chunk, self.gaps_from);
+            let stored = messages::omit(&chunk, true, self.gaps_from);
             for piece in stored.pieces.iter().map(|piece| &piece[..]).chain([head]).filter(|piece| !piece.is_empty()) {
                 self.file.write_again(place, piece)?;
                 place += piece.len() as u64;

@@ -60,7 +60,8 @@ impl Applier<'_> {
             size += operation.size();
             (size, db)
         });
-        let (_, end) = self.server.journal.append_verbatim(&batch.bytes(operations), &ends.collect::<Vec<_>>());
+        let (bytes, ends) = (batch.bytes(operations), ends.collect::<Vec<_>>());
+        let (_, end) = self.server.journal.append_parsed(&bytes, &ends, batch.may_have_messages(operations));
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
         self.server.replication.set_keepalive_bytes(0);
     }

@@ -135,7 +135,8 @@ impl Applier<'_> {
                 break;
             }
         }
-        let (_, end) = server.journal.append_verbatim(&batch.bytes(ends.len()), &ends);
+        let (_, end) =
+            server.journal.append_parsed(&batch.bytes(ends.len()), &ends, batch.may_have_messages(ends.len()));
         self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
         let is_keepalive = resolved.commands().all(|args| changes_no_data(&args));
         let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
