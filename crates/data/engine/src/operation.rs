@@ -180,6 +180,8 @@ pub trait Hooks {
     fn dirty(&mut self, changes: u64);
     /// Whether the command of a blocked client may run now, and how. `None`: it goes on waiting.
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted>;
+    /// The environment in which the commands of blocked clients run.
+    fn env(&self) -> &Env;
     /// A blocked client could be served, but not now: its command is to be run again from the start.
     fn put_off(&mut self, _waiter: &WaitEntry) {}
     /// Whether a missing key of a blocked client may have been migrated to another node.
@@ -208,8 +210,6 @@ pub struct Admitted {
     pub row: &'static Row,
     /// Its handler.
     pub handler: Handler,
-    /// Its surroundings.
-    pub env: Arc<Env>,
 }
 
 /// How one command is to be run.

@@ -71,5 +71,5 @@ pub use timed::ExpiredFields;
 pub use tracked::{Changed, Changes, Readers, Tracked, TrackedTotals};
 pub use undo::Undo;
 pub use value::Typed;
-pub use waiting::{Lane, WaitEntry, WaitKeys, WaitState, Waiting};
+pub use waiting::{Lane, WaitEntry, WaitKeys, WaitOwner, WaitState, Waiting};
 pub use watched::{WatchFlag, Watched};

@@ -8,13 +8,15 @@
 //!
 //! Costs: blocking, leaving and finding the next client take `O(log clients)` per key.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use resp::args::OwnedArgs;
 use resp::reply::Proto;
+use smallvec::SmallVec;
 
 use structures::hash::Map;
 use structures::trim::Trim;
@@ -54,9 +56,9 @@ pub enum Lane {
 #[derive(Debug)]
 pub struct WaitKeys {
     /// The awaited keys, then the destinations.
-    names: Vec<Box<[u8]>>,
+    names: SmallVec<[Box<[u8]>; 2]>,
     awaited: usize,
-    hashes: Vec<u64>,
+    hashes: SmallVec<[u64; 2]>,
     /// Equal for commands with the same keys, in any order.
     digest: u64,
 }
@@ -68,10 +70,10 @@ impl WaitKeys {
         awaited: impl IntoIterator<Item = &'a [u8]>,
         destinations: impl IntoIterator<Item = &'a [u8]>,
     ) -> Self {
-        let mut names: Vec<Box<[u8]>> = awaited.into_iter().map(Box::from).collect();
+        let mut names: SmallVec<[Box<[u8]>; 2]> = awaited.into_iter().map(Box::from).collect();
         let awaited = names.len();
         names.extend(destinations.into_iter().map(Box::from));
-        let hashes: Vec<u64> = names.iter().map(|name| map.hash(name)).collect();
+        let hashes: SmallVec<[u64; 2]> = names.iter().map(|name| map.hash(name)).collect();
         let sum = |hashes: &[u64]| hashes.iter().copied().fold(0, u64::wrapping_add);
         let digest = sum(&hashes[..awaited]) ^ sum(&hashes[awaited..]).rotate_left(17);
         WaitKeys { names, awaited, hashes, digest }
@@ -98,6 +100,15 @@ impl WaitKeys {
     }
 }
 
+/// What the server needs to serve a blocked client without a lookup. The keyspace does not interpret it.
+#[derive(Debug)]
+pub struct WaitOwner {
+    /// The client's shared state, which in turn refers to the [`WaitEntry`].
+    pub client: Weak<dyn Any + Send + Sync>,
+    /// The command's position in the command table.
+    pub row: u16,
+}
+
 /// One blocked client.
 #[derive(Debug)]
 pub struct WaitEntry {
@@ -105,6 +116,7 @@ pub struct WaitEntry {
     pub client: u64,
     /// The client's thread, to which the reply is sent.
     pub thread: usize,
+    pub owner: WaitOwner,
     /// The database that was selected.
     pub db: DbIndex,
     /// The whole command; it is run again when a key is ready.
@@ -130,6 +142,7 @@ impl WaitEntry {
     pub fn new(
         client: u64,
         thread: usize,
+        owner: WaitOwner,
         db: DbIndex,
         args: OwnedArgs,
         keys: WaitKeys,
@@ -145,6 +158,7 @@ impl WaitEntry {
         Arc::new(WaitEntry {
             client,
             thread,
+            owner,
             db,
             args,
             keys,
@@ -199,10 +213,14 @@ struct Queue {
     key_sets: BTreeMap<u64, (Arc<WaitKeys>, usize)>,
 }
 
+/// The queues of one key name, by database.
+type Queues = SmallVec<[(DbIndex, Queue); 1]>;
+
 /// The blocked clients of one shard.
 #[derive(Default)]
 pub struct Waiting {
-    keys: Map<(DbIndex, Box<[u8]>), Queue>,
+    /// By name first, so that a lookup needs no copy of it.
+    keys: Map<Box<[u8]>, Queues>,
 }
 
 impl Waiting {
@@ -213,7 +231,14 @@ impl Waiting {
 
     /// Registers a client with one of its keys, behind those who came before.
     pub fn wait(&mut self, db: DbIndex, key: &[u8], entry: &Arc<WaitEntry>) {
-        let queue = self.keys.entry((db, key.into())).or_default();
+        let queue = match self.queue_mut(db, key) {
+            Some(queue) => queue,
+            None => {
+                let queues = self.keys.entry(key.into()).or_default();
+                queues.insert(0, (db, Queue::default()));
+                &mut queues[0].1
+            }
+        };
         if queue.clients.insert((entry.lane, entry.number), entry.clone()).is_none() && entry.keys.names.len() > 1 {
             queue.key_sets.entry(entry.keys.digest).or_insert_with(|| (entry.keys.clone(), 0)).1 += 1;
         }
@@ -250,8 +275,7 @@ impl Waiting {
 
     /// Removes a client from one of its keys.
     pub fn leave(&mut self, db: DbIndex, key: &[u8], entry: &WaitEntry) {
-        let at = (db, key.into());
-        let Some(queue) = self.keys.get_mut(&at) else { return };
+        let Some(queue) = self.queue_mut(db, key) else { return };
         if queue.clients.remove(&(entry.lane, entry.number)).is_some()
             && let Entry::Occupied(mut set) = queue.key_sets.entry(entry.keys.digest)
         {
@@ -260,19 +284,28 @@ impl Waiting {
                 set.remove();
             }
         }
-        if queue.clients.is_empty() {
-            self.keys.remove(&at);
-            self.keys.trim();
+        if queue.clients.is_empty()
+            && let Some(queues) = self.keys.get_mut(key)
+        {
+            queues.retain(|(other, _)| *other != db);
+            if queues.is_empty() {
+                self.keys.remove(key);
+                self.keys.trim();
+            }
         }
     }
 
     fn queue(&self, db: DbIndex, key: &[u8]) -> Option<&Queue> {
-        if self.is_empty() { None } else { self.keys.get(&(db, key.into())) }
+        self.keys.get(key)?.iter().find(|(other, _)| *other == db).map(|(_, queue)| queue)
+    }
+
+    fn queue_mut(&mut self, db: DbIndex, key: &[u8]) -> Option<&mut Queue> {
+        self.keys.get_mut(key)?.iter_mut().find(|(other, _)| *other == db).map(|(_, queue)| queue)
     }
 
     /// Every key that somebody waits for (FLUSHALL, SWAPDB, DEBUG).
     pub fn keys(&self) -> impl Iterator<Item = (DbIndex, &[u8])> {
-        self.keys.keys().map(|(db, key)| (*db, &**key))
+        self.keys.iter().flat_map(|(key, queues)| queues.iter().map(|(db, _)| (*db, &**key)))
     }
 }
 
@@ -285,7 +318,8 @@ mod tests {
     fn entry(client: u64, lane: Lane, awaited: &str, destination: Option<&str>) -> Arc<WaitEntry> {
         let keys =
             WaitKeys::new(ShardMap::new(1), awaited.split(' ').map(str::as_bytes), destination.map(str::as_bytes));
-        WaitEntry::new(client, 0, DB, OwnedArgs::default(), keys, lane, Proto::Resp2, UnixMillis(0), None, false)
+        let owner = WaitOwner { client: Weak::<()>::new(), row: 0 };
+        WaitEntry::new(client, 0, owner, DB, OwnedArgs::default(), keys, lane, Proto::Resp2, UnixMillis(0), None, false)
     }
 
     #[test]

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use command::context::Block;
 use command::row::{Group, Row};
 use engine::operation::{Committed, Hooks, Operation};
-use keyspace::{Lane, ShardMap, Space, WaitEntry, WaitKeys};
+use keyspace::{Lane, ShardMap, Space, WaitEntry, WaitKeys, WaitOwner};
 use resp::args::{Args, OwnedArgs};
-use session::{Client, Flag, Waiting};
+use session::{Client, ClientInfo, Flag, Waiting};
+
+use super::Ready;
 
 /// What others know of a client that begins to wait for keys.
 pub(super) fn entry(
     client: &Client,
     thread: usize,
-    args: Args<'_>,
-    row: &Row,
+    &Ready { id, row, args, .. }: &Ready<'_>,
     block: &Block,
     space: &Space<'_>,
 ) -> Arc<WaitEntry> {
@@ -29,6 +30,7 @@ pub(super) fn entry(
     WaitEntry::new(
         client.id(),
         thread,
+        WaitOwner { client: Arc::<ClientInfo>::downgrade(&client.info), row: id.0 },
         client.db,
         replaced.unwrap_or_else(|| args.to_owned_args()),
         keys,
@@ -38,6 +40,11 @@ pub(super) fn entry(
         block.deadline,
         block.begins_again,
     )
+}
+
+/// The client that waits, unless it has been closed or killed.
+pub(super) fn client_of(entry: &WaitEntry) -> Option<Arc<ClientInfo>> {
+    entry.owner.client.upgrade()?.downcast::<ClientInfo>().ok().filter(|info| !info.is(Flag::CloseAsap))
 }
 
 /// The lane of a command, unless it has a condition of its own, as `XREAD` has its ID. Consumers of a group share one if they

@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 
 use acl::Asked;
 use bytes::Bytes;
+use command::context::Env;
 use command::effects::Event;
-use command::registry::{Lookup, RowId};
+use command::registry::RowId;
 use command::row::Flags;
 use engine::operation::{Admitted, Hooks, Published};
 use keyspace::{Changes, Db, Space, SpaceStats, UnixMillis, WaitEntry, WaitState};
@@ -18,6 +19,7 @@ use value::Value;
 
 use crate::control::{Control, Pause};
 use crate::handlers::Bound;
+use crate::run::blocking::client_of;
 use crate::run::subscriptions::deliver_shard;
 use crate::server::{LogLevel, Server};
 use stats::{Counters, add};
@@ -70,8 +72,7 @@ impl Hooks for NodeHooks<'_> {
     }
 
     fn admit(&mut self, waiter: &WaitEntry) -> Option<Admitted> {
-        let info = self.server.clients.connected.get(waiter.client)?;
-        let Lookup::Found(id) = self.server.registry.lookup(&waiter.args.as_args()) else { return None };
+        let (info, id) = (client_of(waiter)?, RowId(waiter.owner.row));
         // Who waits at a replica reads. What a former client of a primary wanted to take is the new primary's to give.
         let is_read_only = self.control.is_replica() && self.control.config.replication.replica_read_only;
         if is_read_only && self.server.registry.row(id).has(Flags::WRITE) {
@@ -83,11 +84,13 @@ impl Hooks for NodeHooks<'_> {
             return None;
         }
         match self.server.handlers.bound[id.index()] {
-            Bound::Data(handler, _) => {
-                Some(Admitted { row: self.server.registry.row(id), handler, env: self.control.env.clone() })
-            }
+            Bound::Data(handler, _) => Some(Admitted { row: self.server.registry.row(id), handler }),
             _ => None,
         }
+    }
+
+    fn env(&self) -> &Env {
+        &self.control.env
     }
 
     fn put_off(&mut self, waiter: &WaitEntry) {
@@ -102,7 +105,7 @@ impl Hooks for NodeHooks<'_> {
 
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64) {
         let failed = reply.error_at(0).map(|text| self.counters.note_error(stats::code_of(text))).is_some();
-        let Some(info) = self.server.clients.connected.get(waiter.client) else { return };
+        let Some(info) = client_of(waiter) else { return };
         info.last_seen.store(self.server.engine.now().0, Ordering::Relaxed);
         // It may ask others about itself as soon as it has its reply.
         info.set(Flag::Blocked, false);
@@ -112,8 +115,7 @@ impl Hooks for NodeHooks<'_> {
     }
 
     fn has_read(&mut self, waiter: &WaitEntry, space: &mut Space<'_>) {
-        let Some(info) = self.server.clients.connected.get(waiter.client).filter(|info| info.is(Flag::Remembers))
-        else {
+        let Some(info) = client_of(waiter).filter(|info| info.is(Flag::Remembers)) else {
             return;
         };
         let max = self.control.config.clients.tracking_table_max_keys;

@@ -304,7 +304,7 @@ impl<'s> Executor<'s> {
         Some(match result {
             Ok(()) => operation.commit_in_place(&mut hooks),
             Err(block) => {
-                let entry = blocking::entry(client, self.me, args, row, &block, &operation.space);
+                let entry = blocking::entry(client, self.me, ready, &block, &operation.space);
                 blocking::begin_wait(client, entry, &mut operation, &mut hooks)
             }
         })

@@ -5,13 +5,13 @@
 //!
 //! A [`keyspace::Lane`] is abandoned at its first client that finds nothing, so the cost does not depend on how many stay blocked.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use command::row::{Flags, Group, Row};
 use keyspace::{DbIndex, Lookup, WaitEntry, WaitState, Waiting};
 use resp::reply::Reply;
+use smallvec::SmallVec;
 
 use super::{Call, Hooks, Operation};
 
@@ -22,7 +22,7 @@ impl Operation<'_> {
         let (db, lookup, now) = (self.space.db, self.space.lookup, self.space.now);
         self.space.now = now.max(hooks.now());
         let mut next = 0;
-        while let Some((db, name)) = self.scratch.ready.get(next).cloned() {
+        while let Some((db, name)) = self.scratch.ready.get_mut(next).map(|(db, name)| (*db, std::mem::take(name))) {
             next += 1;
             self.serve_key(db, &name, hooks, end);
         }
@@ -39,8 +39,10 @@ impl Operation<'_> {
 
     fn serve_key(&mut self, db: DbIndex, name: &[u8], hooks: &mut dyn Hooks, end: &mut Option<u64>) {
         let Some(waiting) = self.waiting(name) else { return };
-        let mut heads: BTreeMap<_, _> = waiting.heads(db, name).map(|head| (head.number(), head.clone())).collect();
-        while let Some((_, waiter)) = heads.pop_first() {
+        // The client that has blocked first is the last.
+        let mut heads: SmallVec<[Arc<WaitEntry>; 4]> = waiting.heads(db, name).cloned().collect();
+        heads.sort_unstable_by_key(|head| std::cmp::Reverse(head.number()));
+        while let Some(waiter) = heads.pop() {
             if waiter.is_waiting() && self.serve_client(&waiter, name, hooks, end).is_break() {
                 continue;
             }
@@ -48,7 +50,9 @@ impl Operation<'_> {
             if !waiter.is_waiting() {
                 waiting.leave(db, name, &waiter);
             }
-            heads.extend(waiting.after(name, &waiter).map(|next| (next.number(), next.clone())));
+            if let Some(next) = waiting.after(name, &waiter) {
+                heads.insert(heads.partition_point(|head| head.number() > next.number()), next.clone());
+            }
         }
     }
 
@@ -77,8 +81,7 @@ impl Operation<'_> {
         }
         self.space.lookup = Lookup::Touch;
         let mut reply = Reply::new(waiter.proto);
-        let call =
-            Call { row: admitted.row, handler: admitted.handler, args: waiter.args.as_args(), env: &admitted.env };
+        let call = Call { row: admitted.row, handler: admitted.handler, args: waiter.args.as_args(), env: hooks.env() };
         if self.call(&call, &mut reply).is_err() {
             waiter.release();
             return ControlFlow::Break(());
