@@ -19,6 +19,8 @@ pub enum Exemption {
     Debug,
     /// An administrator's command that cannot be split from its disk calls: `CONFIG SET dir`, or one that reads a file inside `EXEC`.
     Atomic,
+    /// The thread is between two iterations, and its event loops move to another thread if the call stalls.
+    BetweenIterations,
     /// A test or the simulator runs the work of another thread in place.
     Simulated,
 }

@@ -106,7 +106,7 @@ impl Event {
 }
 
 /// A reply that is worked out when the operation has given its shards back: by a command that reads, and has taken along what it needs.
-pub struct Later(Box<dyn FnOnce(&mut Reply)>);
+pub struct Later(Box<dyn FnOnce(&mut Reply) + Send>);
 
 impl Later {
     /// Works the reply out.
@@ -182,7 +182,7 @@ impl Effects {
     }
 
     /// Leaves the reply for later; the handler has written none.
-    pub fn reply_later(&mut self, answer: impl FnOnce(&mut Reply) + 'static) {
+    pub fn reply_later(&mut self, answer: impl FnOnce(&mut Reply) + Send + 'static) {
         self.later = Some(Later(Box::new(answer)));
     }
 

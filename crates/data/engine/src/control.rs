@@ -16,7 +16,6 @@
 
 use crate::gate::GlobalLock;
 use crate::sync::{AtomicU64, Mutex, Ordering};
-use std::rc::Rc;
 use std::sync::Arc;
 
 /// A value that is replaced whole and read by many.
@@ -66,22 +65,22 @@ impl<T> Reader<T> {
     }
 }
 
-/// One worker's copy of the value itself, of which references are counted within the thread.
+/// One worker's copy of the value itself, whose reference count no other worker writes.
 pub struct Copied<T> {
     epoch: u64,
-    own: Rc<T>,
+    own: Arc<T>,
 }
 
 impl<T: Clone> Copied<T> {
     /// A copy of the present value.
     pub fn new(published: &Published<T>) -> Self {
         let Reader { value, epoch } = published.reader();
-        Copied { epoch, own: Rc::new(T::clone(&value)) }
+        Copied { epoch, own: Arc::new(T::clone(&value)) }
     }
 
     /// The value that holds until the executor leaves the gate, which it has entered.
     #[inline]
-    pub fn get(&mut self, published: &Published<T>) -> &Rc<T> {
+    pub fn get(&mut self, published: &Published<T>) -> &Arc<T> {
         if published.epoch.load(Ordering::Acquire) != self.epoch {
             self.renew(published);
         }

@@ -3,7 +3,7 @@
 //! ```text
 //!   acceptor ──deals──► inbox ─┐
 //!   other threads ──► waker ───┤
-//!   sockets ───────────────────┴─► reactor (one per I/O thread) ──► Handler   (the server's logic, given from above)
+//!   sockets ───────────────────┴─► event loops, on a pool of threads ──► Handler   (the server's logic, given from above)
 //!
 //!   signals ──► waker of the control thread          background: fsync, frees, whatever takes long
 //!   crash, panic ──► report in the log               files: replaced whole, appended, or nameless

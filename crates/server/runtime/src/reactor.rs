@@ -1,4 +1,4 @@
-//! One I/O thread's loop: readiness in, turns of a handler out.
+//! An event loop: readiness in, turns of a handler out. A [`Reactor`] runs one on its own thread; a [`Pool`] shares threads among several.
 //!
 //! ```text
 //!   poll ─► mark what is ready ─► read and `received`, connection by connection ─► `woken` ─► `timeout`
@@ -29,10 +29,13 @@
 //! 3. After `closed` the token is not named to the handler again until `accepted` or [`Reenter::connect`] gives it out anew.
 //! 4. A turn reads a bounded amount from each connection; who has more waits for the others.
 
+mod balance;
 mod crowd;
 mod inbox;
 mod linger;
 mod low_water;
+mod poller;
+mod pool;
 mod transfer;
 mod waker;
 mod zero_copy;
@@ -44,17 +47,18 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mio::event::Source;
-use mio::{Events, Interest, Poll, Token};
 use tls::Caller;
 
+pub use balance::Placement;
 pub use inbox::{ConnInfo, Inbox, Incoming};
+pub use pool::{DiskWork, Pool};
 pub use waker::Waker;
 pub use zero_copy::set_zero_copy;
 
-use self::crowd::{Crowd, Idle};
+use self::crowd::Crowd;
 use self::linger::Lingering;
 use self::low_water::Mark;
+use self::poller::{Poller, Readiness, SocketId};
 use self::transfer::{fill, send};
 use self::zero_copy::ZeroCopySender;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
@@ -66,11 +70,6 @@ pub const READ_SIZE: usize = 16 * 1024;
 const TURN_LIMIT: usize = 256 * 1024;
 /// The same while it sends a big argument, which costs nothing but copying.
 const BIG_TURN_LIMIT: usize = 4 * 1024 * 1024;
-
-/// How often at most a loop looks for work before it sleeps: some thirty microseconds.
-const MOST_LOOKS: u32 = 128;
-
-const WAKER: Token = Token(usize::MAX);
 
 /// What is to become of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -138,13 +137,9 @@ pub trait Handler: Connections {
     fn deadline(&self) -> Option<i64>;
     /// The deadline has come; `now` is in Unix milliseconds.
     fn timeout(&mut self, now: i64, io: &mut dyn Reenter);
-    /// For how long the requests of a crowd may be left to gather.
+    /// How long a busy [`Reactor`] may pause to batch the requests of many clients. A [`Pool`] never pauses.
     fn gathering(&self) -> Duration {
         Duration::ZERO
-    }
-    /// Whether a busy loop polls briefly before it sleeps, which trades CPU time for latency.
-    fn polls(&self) -> bool {
-        true
     }
     /// Whether the loop is to end. Output that is there is written once before it does.
     fn is_over(&self) -> bool {
@@ -217,17 +212,18 @@ impl Conn {
     }
 }
 
-/// One thread's loop.
+/// An event loop with a thread of its own.
 #[derive(Debug)]
 pub struct Reactor {
     core: Core,
-    events: Events,
 }
 
 #[derive(Debug)]
 struct Core {
-    poll: Poll,
-    waker: Arc<Waker>,
+    /// The loop's number in its pool.
+    index: usize,
+    /// The poll of the thread that runs the loop. In a pool it is lent for each turn.
+    poller: Option<Box<Poller>>,
     inbox: Arc<Inbox>,
     conns: Vec<Option<Conn>>,
     free: Vec<usize>,
@@ -239,11 +235,7 @@ struct Core {
     running: usize,
     /// Buffers to lend. More than one only after re-entry.
     buffers: Vec<Vec<u8>>,
-    /// The latest poll has found something.
-    busy: bool,
-    /// How often the loop looks for work before it sleeps.
-    patience: u32,
-    /// A long argument or a long reply is under way. Who sleeps meanwhile finds more of it at once.
+    /// A long argument or reply is under way, which a pause for a batch would only delay.
     streams: bool,
     crowd: Crowd,
     sender: ZeroCopySender,
@@ -256,27 +248,8 @@ const NOBODY: usize = usize::MAX;
 impl Reactor {
     /// A loop without connections.
     pub fn new() -> io::Result<Self> {
-        let poll = Poll::new()?;
-        let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
-        let core = Core {
-            inbox: Arc::new(Inbox::new(waker.clone())),
-            poll,
-            waker,
-            conns: Vec::new(),
-            free: Vec::new(),
-            ready: VecDeque::new(),
-            flush: Vec::new(),
-            running: NOBODY,
-            buffers: Vec::new(),
-            busy: false,
-            patience: 1,
-            streams: false,
-            crowd: Crowd::new(Instant::now()),
-            sender: ZeroCopySender::default(),
-            lingering: Lingering::default(),
-            low_water: None,
-        };
-        Ok(Reactor { core, events: Events::with_capacity(512) })
+        let poller = Poller::new()?;
+        Ok(Reactor { core: Core::new(0, Waker::new(Arc::new([poller.alarm.clone()])), Some(poller)) })
     }
 
     /// Where connections for this loop go, and its waker.
@@ -290,46 +263,84 @@ impl Reactor {
         while !handler.is_over() {
             self.turn(handler)?;
         }
-        // What was said last is heard, too.
-        handler.end_of_turn(&mut self.core);
-        self.core.write(handler);
+        self.core.finish(handler);
         Ok(())
     }
 
     /// One turn: waits until something is ready or due, and serves it.
     pub fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) -> io::Result<()> {
-        let core = &mut self.core;
-        core.wait(&mut self.events, handler.deadline(), handler.gathering(), handler.polls())?;
+        let (core, gathering) = (&mut self.core, handler.gathering());
+        let timeout = core.timeout(handler);
+        let is_urgent = std::mem::take(&mut core.streams) || timeout == Some(Duration::ZERO);
+        if !gathering.is_zero() && core.crowd.end_turn(Instant::now()) && !is_urgent {
+            std::thread::sleep(gathering);
+        }
+        lent(&mut core.poller).wait(timeout)?;
         core.crowd.begin_turn(Instant::now());
-        let woken = core.waker.take();
-        if woken {
-            core.crowd.hurry();
-            core.welcome(handler);
-        }
-        for _ in 0..core.ready.len() {
-            let Some(token) = core.ready.pop_front() else { break };
-            core.serve(handler, token, |handler, token, core| handler.received(token, core));
-        }
-        if woken {
-            handler.woken(core);
-        }
-        if let Some(deadline) = handler.deadline() {
-            let now = clock::unix_ms();
-            if deadline <= now {
-                handler.timeout(now, core);
-            }
-        }
-        handler.end_of_turn(core);
-        core.write(handler);
-        core.inbox.turned();
+        core.turn(handler);
         Ok(())
     }
 }
 
+fn lent(poller: &mut Option<Box<Poller>>) -> &mut Poller {
+    poller.as_mut().expect("a loop has a poll during its turn")
+}
+
 impl Core {
-    /// Polls, without waiting when there is something to do already, and marks what is ready.
-    fn wait(&mut self, events: &mut Events, deadline: Option<i64>, gathering: Duration, polls: bool) -> io::Result<()> {
-        let mut timeout = deadline.map(|at| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64));
+    fn new(index: usize, waker: Waker, poller: Option<Box<Poller>>) -> Self {
+        Core {
+            index,
+            poller,
+            inbox: Arc::new(Inbox::new(Arc::new(waker))),
+            conns: Vec::new(),
+            free: Vec::new(),
+            ready: VecDeque::new(),
+            flush: Vec::new(),
+            running: NOBODY,
+            buffers: Vec::new(),
+            streams: false,
+            crowd: Crowd::new(Instant::now()),
+            sender: ZeroCopySender::default(),
+            lingering: Lingering::default(),
+            low_water: None,
+        }
+    }
+
+    /// Serves what the last poll has found, and what is due.
+    fn turn<H: Handler + ?Sized>(&mut self, handler: &mut H) {
+        self.take_events();
+        let woken = self.inbox.waker().take();
+        if woken {
+            self.crowd.hurry();
+            self.welcome(handler);
+        }
+        for _ in 0..self.ready.len() {
+            let Some(token) = self.ready.pop_front() else { break };
+            self.serve(handler, token, |handler, token, core| handler.received(token, core));
+        }
+        if woken {
+            handler.woken(self);
+        }
+        if let Some(deadline) = handler.deadline() {
+            let now = clock::unix_ms();
+            if deadline <= now {
+                handler.timeout(now, self);
+            }
+        }
+        self.finish(handler);
+        self.inbox.turned();
+    }
+
+    /// Ends a turn, and sends its output.
+    fn finish<H: Handler + ?Sized>(&mut self, handler: &mut H) {
+        handler.end_of_turn(self);
+        self.write(handler);
+    }
+
+    /// How long the loop may wait for an event before its next turn.
+    fn timeout<H: Handler + ?Sized>(&mut self, handler: &H) -> Option<Duration> {
+        let until = |at: i64| Duration::from_millis(at.saturating_sub(clock::unix_ms()).max(0) as u64);
+        let mut timeout = handler.deadline().map(until);
         if self.low_water.is_some() {
             self.mind_mark();
             timeout = Some(timeout.map_or(low_water::LONGEST, |timeout| timeout.min(low_water::LONGEST)));
@@ -338,73 +349,45 @@ impl Core {
             self.lingering.sweep(Instant::now());
             timeout = Some(timeout.map_or(linger::PERIOD, |timeout| timeout.min(linger::PERIOD)));
         }
-        if !self.ready.is_empty() || !self.flush.is_empty() || self.waker.is_called() {
-            timeout = Some(Duration::ZERO);
-        }
-        let streams = std::mem::take(&mut self.streams);
-        let idle = self.crowd.end_turn(Instant::now());
-        if idle != Idle::Sleep && timeout != Some(Duration::ZERO) && self.busy && !streams {
-            if idle == Idle::PauseAndPoll && !gathering.is_zero() {
-                std::thread::sleep(gathering);
-            }
-            if polls && self.look_again(events)? {
-                return Ok(());
-            }
-        }
-        if timeout != Some(Duration::ZERO) && !self.waker.fall_asleep() {
-            timeout = Some(Duration::ZERO);
-        }
-        let polled = self.poll_once(events, timeout);
-        self.waker.rise();
-        polled
+        let has_work = !self.ready.is_empty() || !self.flush.is_empty() || self.inbox.waker().is_pending();
+        if has_work { Some(Duration::ZERO) } else { timeout }
     }
 
-    /// Looks for work a few times without waiting, and tells whether there was some. Falling asleep and being woken costs
-    /// this side, and even more whoever sends the next request, as much as many vain looks: so a loop that was busy is
-    /// patient, and the more so the more often that has been worth it.
-    fn look_again(&mut self, events: &mut Events) -> io::Result<bool> {
-        for _ in 0..self.patience {
-            self.poll_once(events, Some(Duration::ZERO))?;
-            self.busy |= self.waker.is_called();
-            if self.busy {
-                self.patience = (self.patience * 2).min(MOST_LOOKS);
-                return Ok(true);
-            }
-        }
-        self.patience = (self.patience / 2).max(1);
-        Ok(false)
-    }
-
-    /// Polls and marks what is ready.
-    fn poll_once(&mut self, events: &mut Events, timeout: Option<Duration>) -> io::Result<()> {
-        match self.poll.poll(events, timeout) {
-            Ok(()) => {
-                self.busy = !events.is_empty();
-                self.mark(events);
-            }
-            Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
-        }
-        Ok(())
-    }
-
-    fn mark(&mut self, events: &Events) {
-        for event in events {
-            let Token(token) = event.token();
+    /// Marks the connections for which the poll has events.
+    fn take_events(&mut self) {
+        let is_ours = |event: &mut Readiness| event.socket.event_loop == self.index;
+        for event in lent(&mut self.poller).ready.extract_if(.., is_ours) {
+            let token = event.socket.token;
             let Some(Some(conn)) = self.conns.get_mut(token) else { continue };
-            let may_write = event.is_writable() || event.is_error() || event.is_write_closed();
-            // A handshake of TLS goes on when something has come, too.
-            if conn.connecting || (may_write && conn.full) {
+            // A TLS handshake also continues on input.
+            if conn.connecting || (event.may_write && conn.full) {
                 conn.full = false;
                 self.flush.push(token);
             }
-            if event.is_readable() || event.is_read_closed() || event.is_error() {
+            if event.may_read {
                 conn.readable = true;
-                conn.hung_up |= event.is_read_closed() || event.is_error();
+                conn.hung_up |= event.hung_up;
                 if !conn.queued && !conn.connecting && token != self.running {
                     conn.queued = true;
                     self.ready.push_back(token);
                 }
+            }
+        }
+    }
+
+    /// Moves all sockets into the poll of `thread`, which is the caller's.
+    fn move_sockets(&mut self, thread: usize) {
+        let former = self.inbox.waker().move_to(thread).selector;
+        let poller = lent(&mut self.poller);
+        // Events from an earlier stay on this thread may be for connections that are gone.
+        poller.ready.retain(|event| event.socket.event_loop != self.index);
+        for (token, conn) in self.conns.iter_mut().enumerate() {
+            let Some(conn) = conn else { continue };
+            let socket = conn.stream.as_raw_fd();
+            poller::remove_from(former, socket);
+            if let Err(e) = poller.add(socket, SocketId { event_loop: self.index, token }, conn.watches_room) {
+                conn.broken = Some(e.kind());
+                self.flush.push(token);
             }
         }
     }
@@ -414,7 +397,8 @@ impl Core {
         for Incoming { stream, info } in self.inbox.take() {
             let token = self.place(Conn::new(stream, true));
             let conn = self.conns[token].as_mut().expect("just placed");
-            let registered = conn.stream.register(self.poll.registry(), Token(token), Interest::READABLE);
+            let id = SocketId { event_loop: self.index, token };
+            let registered = lent(&mut self.poller).add(conn.stream.as_raw_fd(), id, false);
             // Behind a handshake there may be more than the handshake, and the socket will not tell.
             let holds_input = conn.stream.holds_input();
             (conn.readable, conn.queued) = (holds_input, holds_input);
@@ -461,7 +445,7 @@ impl Core {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         conn.queued = false;
         self.crowd.serve(&mut conn.served);
-        let mut lent = false;
+        let mut is_lent = false;
         let mut read = 0;
         loop {
             let Some(Some(conn)) = self.conns.get_mut(token) else { return };
@@ -485,7 +469,7 @@ impl Core {
                 let input = handler.input(token);
                 if input.capacity() == 0 && want == 0 {
                     *input = self.buffers.pop().unwrap_or_else(|| Vec::with_capacity(READ_SIZE));
-                    lent = true;
+                    is_lent = true;
                 }
                 fill(conn, input, want)
             } else {
@@ -508,7 +492,7 @@ impl Core {
             if conn.eof || conn.broken.is_some() {
                 self.flush.push(token);
             }
-            if lent {
+            if is_lent {
                 let input = handler.input(token);
                 if input.is_empty() && input.capacity() == READ_SIZE {
                     self.buffers.push(std::mem::take(input));
@@ -569,8 +553,8 @@ impl Core {
         }
         if conn.full != conn.watches_room && (conn.full || !conn.stream.is_quiet_when_writable()) {
             conn.watches_room = conn.full;
-            let interest = if conn.full { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
-            if conn.stream.reregister(self.poll.registry(), Token(token), interest).is_err() {
+            let id = SocketId { event_loop: self.index, token };
+            if lent(&mut self.poller).change(conn.stream.as_raw_fd(), id, conn.full).is_err() {
                 return self.close(handler, token);
             }
         }
@@ -618,8 +602,8 @@ impl Core {
     fn linger<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         // The duplicate would keep the socket in the poll.
-        let socket =
-            conn.stream.deregister(self.poll.registry()).and_then(|()| conn.stream.as_fd().try_clone_to_owned());
+        lent(&mut self.poller).remove(conn.stream.as_raw_fd());
+        let socket = conn.stream.as_fd().try_clone_to_owned();
         self.close(handler, token);
         if let Ok(socket) = socket {
             self.lingering.add(socket, Instant::now());
@@ -656,8 +640,8 @@ impl Core {
 
 impl Reenter for Core {
     fn serve_limited(&mut self, handler: &mut dyn LimitedHandler) -> io::Result<()> {
-        let mut events = Events::with_capacity(256);
-        self.poll_once(&mut events, Some(Duration::ZERO))?;
+        lent(&mut self.poller).poll(Some(Duration::ZERO))?;
+        self.take_events();
         self.welcome(handler);
         for _ in 0..self.ready.len() {
             let Some(token) = self.ready.pop_front() else { break };
@@ -674,8 +658,8 @@ impl Reenter for Core {
         conn.watches_room = true;
         let token = self.place(conn);
         let conn = self.conns[token].as_mut().expect("just placed");
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        if let Err(e) = conn.stream.register(self.poll.registry(), Token(token), interest) {
+        let id = SocketId { event_loop: self.index, token };
+        if let Err(e) = lent(&mut self.poller).add(conn.stream.as_raw_fd(), id, true) {
             self.remove(token);
             return Err(e);
         }

@@ -16,22 +16,25 @@ pub struct Registered(usize, PhantomData<*const ()>);
 
 /// Registers the calling thread under `number`.
 pub fn register(number: usize) -> Registered {
-    // SAFETY: the call has no precondition.
-    let handle = unsafe { libc::pthread_self() };
-    threads().push((number, handle as usize));
+    threads().push((number, this_thread()));
     Registered(number, PhantomData)
+}
+
+fn this_thread() -> usize {
+    // SAFETY: the call has no precondition.
+    unsafe { libc::pthread_self() as usize }
 }
 
 impl Drop for Registered {
     fn drop(&mut self) {
-        threads().retain(|(number, _)| *number != self.0);
+        threads().retain(|entry| *entry != (self.0, this_thread()));
     }
 }
 
-/// Makes the thread with this number log its stack trace, if it is registered.
+/// Makes the thread that has last registered under this number log its stack trace.
 pub fn request(number: usize) {
     let threads = threads();
-    if let Some((_, handle)) = threads.iter().find(|(registered, _)| *registered == number) {
+    if let Some((_, handle)) = threads.iter().rfind(|(registered, _)| *registered == number) {
         // SAFETY: the thread is alive: it deregisters itself, under the lock that is held here.
         unsafe { libc::pthread_kill(*handle as libc::pthread_t, libc::SIGALRM) };
     }

@@ -1,6 +1,8 @@
 //! What the process has used, and what it runs on.
 
 use std::ffi::CStr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use libc::c_char;
 
@@ -36,6 +38,30 @@ pub fn cpu_time(whose: Whose) -> CpuTime {
     }
     let micros = |t: libc::timeval| t.tv_sec as u64 * 1_000_000 + t.tv_usec as u64;
     CpuTime { system: micros(usage.ru_stime), user: micros(usage.ru_utime) }
+}
+
+/// How long a thread has run on a CPU, and how long it has waited for one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Scheduled {
+    pub(crate) running: Duration,
+    pub(crate) waiting: Duration,
+}
+
+/// The scheduler's statistics of one thread, which any thread can read. Only Linux has them.
+#[derive(Debug)]
+pub(crate) struct Scheduler(Option<PathBuf>);
+
+impl Scheduler {
+    pub(crate) fn of_this_thread() -> Self {
+        let thread = std::fs::read_link("/proc/thread-self").ok();
+        Scheduler(thread.map(|thread| Path::new("/proc").join(thread).join("schedstat")))
+    }
+
+    pub(crate) fn read(&self) -> Option<Scheduled> {
+        let text = std::fs::read_to_string(self.0.as_ref()?).ok()?;
+        let mut times = text.split(' ').map_while(|nanos| nanos.parse().ok()).map(Duration::from_nanos);
+        Some(Scheduled { running: times.next()?, waiting: times.next()? })
+    }
 }
 
 /// The operating system as `INFO` names it: name, release, machine.

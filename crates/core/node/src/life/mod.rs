@@ -5,7 +5,7 @@ pub mod debug_sleep;
 pub mod shutdown;
 pub mod switches;
 
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicUsize, Ordering};
 
 use self::activity::Activity;
 use self::debug_sleep::DebugSleep;
@@ -22,6 +22,8 @@ pub struct Life {
     pub sleep: DebugSleep,
     /// What each executor does, for the watchdog.
     pub activity: Box<[Activity]>,
+    /// How many threads run the event loops of clients now.
+    pub threads_in_use: AtomicUsize,
     /// What DEBUG has turned on and off.
     pub switches: Switches,
     /// The end, when it is under way.
@@ -42,6 +44,7 @@ impl Life {
             run_id,
             sleep: DebugSleep::default(),
             activity: (0..executors).map(|_| Activity::default()).collect(),
+            threads_in_use: AtomicUsize::new(1),
             switches: Switches::default(),
             shutdown: Shutdown::default(),
             over: AtomicBool::new(false),

@@ -36,6 +36,8 @@ pub struct Switches {
     pub scripts_run_all: Switch,
     /// Sockets that speak TLS take nothing.
     pub tls_is_full: Switch,
+    /// The event loops change threads all the time.
+    pub shuffles_loops: Switch,
 }
 
 impl Default for Switches {
@@ -46,6 +48,7 @@ impl Default for Switches {
             large_replies: Switch::new(false),
             scripts_run_all: Switch::new(false),
             tls_is_full: Switch::new(false),
+            shuffles_loops: Switch::new(false),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What replies wait for, and how the AOF gets there.
 //!
 //! A command reports the journal offset that its reply reveals ([`Executor::hold`]). If a required level has not reached it, the
-//! reply is held in the client's reply queue, and the worker releases it later. The flush thread writes the AOF. A reply
+//! reply is held in the client's reply queue, and the worker releases it later. A reply
 //! can also wait for a state file ([`Executor::await_files`]).
 
 use std::sync::Arc;
@@ -167,7 +167,11 @@ impl Executor<'_> {
         }
         // After a failure the control thread sets the pace of retries.
         if let Some(offset) = self.take_flush().filter(|_| !aof.has_failed()) {
-            aof.request_flush(offset, clients, &self.present().config);
+            if self.me < self.server.clients.mailboxes.len() {
+                aof.defer_flush(offset, clients, &self.present().config);
+            } else {
+                aof.request_flush(offset, clients, &self.present().config);
+            }
         }
     }
 

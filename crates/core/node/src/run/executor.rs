@@ -10,7 +10,6 @@
 //!
 //! A background task that needs locks keeps its own [`Attempt`] ([`Executor::new_attempt`]), and tries again when it is woken.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use authority::{Evidence, Reason};
@@ -187,7 +186,7 @@ impl<'s> Executor<'s> {
 
     /// The control value in force.
     #[inline]
-    pub fn control(&mut self) -> Rc<Control> {
+    pub fn control(&mut self) -> Arc<Control> {
         self.seen.get(&self.server.control).clone()
     }
 

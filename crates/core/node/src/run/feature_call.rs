@@ -1,6 +1,5 @@
 //! The call of a command that a feature defines. Unlike [`Call`], it gives no access to the `Server` or the `Executor`.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use command::binding::Class;
@@ -62,7 +61,7 @@ impl<'c, 's> FeatureCall<'c, 's> {
     }
 
     /// The control value in force.
-    pub fn control(&mut self) -> Rc<Control> {
+    pub fn control(&mut self) -> Arc<Control> {
         self.executor.control()
     }
 

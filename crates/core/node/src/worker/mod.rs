@@ -260,11 +260,6 @@ impl<'s> Worker<'s> {
         into.append(&mut self.touched);
     }
 
-    /// For how long the requests of many clients may be left to gather.
-    pub fn gathering(&self) -> std::time::Duration {
-        std::time::Duration::from_micros(self.executor.seen.latest().config.threads.gather_usec.into())
-    }
-
     /// The next moment at which [`Worker::timeout`] has something to do.
     pub fn deadline(&self) -> Option<UnixMillis> {
         if !self.resumed.is_empty() {

@@ -5,8 +5,8 @@
 //!                     manifest: base, increments            base: the snapshot of that cut
 //! ```
 //!
-//! An event loop whose replies depend on unwritten changes calls [`Aof::request_flush`], and the flush thread calls [`Aof::flush`]. A
-//! flush raises the journal's watermarks, which release the replies. Event loops never lock the files: they post orders and read copies.
+//! An event loop whose replies depend on unwritten changes calls [`Aof::defer_flush`]. Its thread calls [`Aof::flush`] after the
+//! iteration, or the flush thread does. A flush raises the journal's watermarks, which release the replies. Event loops never lock the files: they post orders and read copies.
 //!
 //! | to see | look in |
 //! |---|---|
@@ -50,11 +50,14 @@ use orders::Order;
 pub use requests::FlushRequests;
 use writer::Writer;
 
+/// The most that an I/O thread writes itself.
+const QUICK_BYTES: u64 = 128 * 1024;
+
 /// The files, and how far they are.
 pub struct Aof {
     platform: Platform,
     journal: Arc<Journal>,
-    /// Held during disk I/O, and taken only by [`Aof::lock`].
+    /// Held during disk I/O, and waited for only by [`Aof::lock`].
     state: Mutex<Option<State>>,
     orders: Mutex<VecDeque<Order>>,
     health: Mutex<Health>,
@@ -352,6 +355,25 @@ impl Aof {
         if !self.is_flushed(to, config) {
             self.requests.add(clients);
         }
+    }
+
+    /// The same for an I/O thread, which serves the request itself after its iteration if that takes no fsync.
+    pub fn defer_flush(&self, to: u64, clients: usize, config: &Config) {
+        if config.aof.appendfsync == AppendFsync::Always {
+            self.request_flush(to, clients, config);
+        } else if !self.is_flushed(to, config) {
+            self.requests.defer(clients);
+        }
+    }
+
+    /// Whether a flush now would probably be one quick `write`. An fsync in progress can block that.
+    pub fn is_quick_to_flush(&self) -> bool {
+        let is_short = self.journal.end().0.saturating_sub(self.journal.written.get().0) <= QUICK_BYTES;
+        let only_appends = |state: &State| state.next.is_none() && state.log.cut.is_none() && !state.log.is_over;
+        is_short
+            && !self.syncing.is_locked()
+            && self.state.try_lock().is_some_and(|state| state.as_ref().is_some_and(only_appends))
+            && self.orders.lock().is_empty()
     }
 
     /// The watermark that a flush raises.

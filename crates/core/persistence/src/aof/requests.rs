@@ -1,8 +1,12 @@
-//! Flush requests from the I/O threads to the flush thread, and the timing of group commits.
+//! Flush requests from the event loops, and the timing of group commits.
+//!
+//! A request that needs no fsync is *deferred*: the flush thread is not woken, and the next I/O thread that is between two
+//! iterations either writes the AOF itself ([`FlushRequests::claim`]) or hands the request over.
 //!
 //! A thread that fsyncs again at once splits its clients into two groups that take turns: those it has just released are not back
 //! yet. Each client then waits for two fsyncs. So the thread first gives them a moment to return ([`FlushRequests::gather`]).
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
@@ -10,11 +14,18 @@ use parking_lot::{Condvar, Mutex};
 /// The longest pause between two fsyncs while clients wait.
 const MAX_GATHER: Duration = Duration::from_millis(2);
 
+/// A write that takes longer than this is worth the round trip to the flush thread.
+const SLOW_WRITE_NANOS: u64 = 200_000;
+/// After such a write, the flush thread does all writes for this many times its duration.
+const SLOW_FACTOR: u64 = 20;
+
 /// The requests that the flush thread has not taken yet.
 #[derive(Default)]
 pub struct FlushRequests {
     state: Mutex<State>,
     changed: Condvar,
+    /// Written under the lock of `state`.
+    is_deferred: AtomicBool,
 }
 
 #[derive(Default)]
@@ -24,6 +35,8 @@ struct State {
     /// The flush thread is woken when so many wait.
     expected: usize,
     is_closed: bool,
+    /// No I/O thread may write before this time; `u64::MAX` while one is writing.
+    no_claim_before: u64,
 }
 
 impl FlushRequests {
@@ -31,10 +44,46 @@ impl FlushRequests {
         let mut state = self.state.lock();
         let waiting = state.clients.unwrap_or(0) + clients;
         state.clients = Some(waiting);
-        if waiting >= state.expected {
+        if waiting >= state.expected && !self.is_deferred() {
             drop(state);
             self.changed.notify_one();
         }
+    }
+
+    /// Adds a request without waking the flush thread.
+    pub(super) fn defer(&self, clients: usize) {
+        let mut state = self.state.lock();
+        *state.clients.get_or_insert(0) += clients;
+        self.is_deferred.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a request waits for an I/O thread.
+    pub fn is_deferred(&self) -> bool {
+        self.is_deferred.load(Ordering::Relaxed)
+    }
+
+    /// Leaves a deferred request to the flush thread.
+    pub fn hand_over(&self) {
+        if self.is_deferred() {
+            let _state = self.state.lock();
+            self.is_deferred.store(false, Ordering::Relaxed);
+            self.changed.notify_one();
+        }
+    }
+
+    /// Runs `flush` on the calling thread, unless another I/O thread is writing or a recent write was slow. Then it hands over.
+    pub fn claim(&self, nanos: impl Fn() -> u64, flush: impl FnOnce()) {
+        let (began, mut state) = (nanos(), self.state.lock());
+        if began < state.no_claim_before {
+            drop(state);
+            return self.hand_over();
+        }
+        state.no_claim_before = u64::MAX;
+        drop(state);
+        flush();
+        let ended = nanos();
+        let took = Some(ended - began).filter(|took| *took > SLOW_WRITE_NANOS);
+        self.state.lock().no_claim_before = took.map_or(0, |took| ended + took * SLOW_FACTOR);
     }
 
     /// Whether a flush is requested.
@@ -44,7 +93,9 @@ impl FlushRequests {
 
     /// Takes the requests, if there are any. Returns how many clients wait.
     pub fn take(&self) -> Option<usize> {
-        self.state.lock().clients.take()
+        let mut state = self.state.lock();
+        self.is_deferred.store(false, Ordering::Relaxed);
+        state.clients.take()
     }
 
     /// Blocks until a flush is requested. Returns false after [`FlushRequests::close`].
@@ -67,5 +118,36 @@ impl FlushRequests {
     pub fn close(&self) {
         self.state.lock().is_closed = true;
         self.changed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Defers a request at `now`, and returns whether the caller flushed it, which takes `nanos`.
+    fn is_claimed(requests: &FlushRequests, now: u64, nanos: u64) -> bool {
+        let clock = Cell::new(now);
+        requests.defer(1);
+        requests.claim(|| clock.get(), || (requests.take(), clock.set(now + nanos)).1);
+        assert!(!requests.is_deferred());
+        requests.take().is_none()
+    }
+
+    #[test]
+    fn a_slow_write_leaves_the_next_ones_to_the_flush_thread() {
+        let requests = FlushRequests::default();
+        assert!(is_claimed(&requests, 0, 5_000));
+        assert!(is_claimed(&requests, 10_000, 1_000_000));
+        assert!(!is_claimed(&requests, 20_000_000, 5_000));
+        assert!(is_claimed(&requests, 22_000_000, 5_000));
+    }
+
+    #[test]
+    fn only_one_io_thread_writes_at_a_time() {
+        let requests = FlushRequests::default();
+        requests.claim(|| 0, || assert!(!is_claimed(&requests, 1, 1)));
     }
 }

@@ -1,7 +1,7 @@
 //! How many threads run commands.
 //!
-//! `threads N` is the number of loops, each of which reads, executes and writes for its own connections. 0, the
-//! default, asks the operating system how many cores we may use. Files written for the peers say `io-threads N`
+//! `threads N` is the number of event loops, each of which reads, executes and writes for its own connections. Under light
+//! load they share one thread. 0, the default, asks the operating system how many cores we may use. Files written for the peers say `io-threads N`
 //! instead: it means the same as long as `threads` is not given. The peers' other thread settings tune a design
 //! in which one thread executes and others copy; here there is nothing to tune.
 //!
@@ -14,15 +14,15 @@ section! {
     /// Threads.
     Threads in threads;
 
-    /// Threads that execute commands; 0 means one per available CPU, up to 8. A change takes effect at the next start.
+    /// The most threads that execute commands; the load decides how many are in use. 0 means one per available CPU, up to 8. A change takes effect at the next start.
     threads: u32 = 0 => "threads", int(0, 1024), takes Restart;
     /// Same as `threads`, and used only while `threads` is 0. Shown as 1 when not set. A change takes effect at the next
     /// start.
     io_threads: Option<u32> = None => "io-threads", optional_int(1, 256, 1), takes Restart;
     /// Use I/O threads for reads.
     io_threads_do_reads: bool = false => "io-threads-do-reads", YES_NO, accepted ALL_THREADS;
-    /// Keep all I/O threads active.
-    io_threads_always_active: bool = false => "io-threads-always-active", YES_NO, [hidden], accepted ALL_THREADS;
+    /// Use all `threads` whatever the load. It costs CPU under light load.
+    io_threads_always_active: bool = false => "io-threads-always-active", YES_NO, [hidden];
     /// Minimum I/O threads for zero-copy replies.
     min_io_threads_avoid_copy_reply: u32 = 7 => "min-io-threads-avoid-copy-reply", int(0, INT_MAX), [hidden],
         accepted NO_COPY;
@@ -37,7 +37,8 @@ section! {
     /// Pipelined commands to parse ahead.
     lookahead: u32 = 16 => "lookahead", int(1, INT_MAX),
         accepted "Use `prefetch-batch-max-size`.";
-    /// Microseconds a busy thread waits to batch requests from many clients, which saves CPU; 0 disables it.
+    /// Microseconds a busy thread of the proxy waits to batch requests from many clients, which saves CPU; 0 disables it. A server
+    /// ignores it.
     gather_usec: u32 = 30 => "io-gather-usec", int(0, 100);
     /// Run vector set commands without extra threads.
     vset_force_single_threaded_execution: bool = false => "vset-force-single-threaded-execution", YES_NO,

@@ -133,8 +133,4 @@ impl Handler for Control {
 
     /// The monitor ticks at the end of every turn.
     fn timeout(&mut self, _: i64, _: &mut dyn Reenter) {}
-
-    fn polls(&self) -> bool {
-        false
-    }
 }

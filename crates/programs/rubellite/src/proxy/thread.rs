@@ -129,11 +129,6 @@ impl Handler for IoThread {
         self.gathering
     }
 
-    /// A proxy waits for servers most of the time, and polling would multiply its CPU time.
-    fn polls(&self) -> bool {
-        false
-    }
-
     fn is_over(&self) -> bool {
         self.worker.is_over()
     }

@@ -196,10 +196,6 @@ impl Handler for SiteThread<'_> {
         self.turn(io);
     }
 
-    fn polls(&self) -> bool {
-        false
-    }
-
     fn is_over(&self) -> bool {
         self.server.is_over()
     }

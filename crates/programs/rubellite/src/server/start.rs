@@ -358,19 +358,16 @@ fn introduce(server: &Server, config: &Config) {
 }
 
 /// Runs the threads until the end. `None`: the server cannot listen where it should.
-fn serve(
-    server: &Server,
+fn serve<'s>(
+    server: &'s Server,
     config: &Config,
     outside: &Outside,
     threads: usize,
     control_reactor: &mut Reactor,
     mut watcher: Reactor,
-) -> io::Result<Option<Vec<Reactor>>> {
-    let mut reactors = (0..threads).map(|_| Reactor::new()).collect::<io::Result<Vec<_>>>()?;
-    for (index, reactor) in reactors.iter().enumerate() {
-        thread::attach(server, index, reactor);
-    }
-    let inboxes: Vec<_> = reactors.iter().map(|r| r.inbox().clone()).collect();
+) -> io::Result<Option<thread::IoPool<'s>>> {
+    let pool = thread::pool(server)?;
+    let inboxes = pool.inboxes();
     let io_inboxes = inboxes.clone();
     signals::install(control_reactor.inbox().waker().clone())?;
     let acceptor = {
@@ -391,17 +388,21 @@ fn serve(
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
     log::write_in_background();
     std::thread::scope(|scope| -> io::Result<()> {
-        let mut handles = Vec::new();
-        for (index, reactor) in reactors.iter_mut().enumerate() {
+        let pool = &pool;
+        for index in 0..pool.threads() {
             let name = format!("io-{index}");
-            handles.push(std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {
+            std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {
                 arm();
-                if let Err(e) = thread::run(server, index, reactor) {
+                if let Err(e) = thread::run(server, pool, index) {
                     log::warning(format!("I/O thread {index} has failed: {e}"));
                     server.stop(1);
                 }
-            })?);
+            })?;
         }
+        std::thread::Builder::new().name("io-balance".to_owned()).spawn_scoped(scope, move || {
+            arm();
+            thread::balance(server, pool);
+        })?;
         std::thread::Builder::new().name("state-files".to_owned()).stack_size(STACK).spawn_scoped(
             scope,
             move || {
@@ -465,7 +466,7 @@ fn serve(
     // Before the port is free: the next server, which may start at once, has a file of its own.
     drop(pid_file);
     acceptor.close_all();
-    Ok(Some(reactors))
+    Ok(Some(pool))
 }
 
 /// Without it a crash report of this thread has the addresses only, which is better than no thread.

@@ -1,14 +1,16 @@
-//! One I/O thread: the reactor's handler over the node's worker.
+//! The I/O threads: each event loop's handler over the node's worker, and the pool that runs them.
 
 use std::borrow::BorrowMut;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use node::server::Server;
 use node::worker::Turn;
 use node::worker::Worker;
-use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reactor, Reenter, Verdict, Waker, errno, log};
+use runtime::reactor::{DiskWork, Placement, Pool};
+use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reenter, Verdict, Waker, errno, log};
+use service::drive::flush;
 use session::{ClientInfo, Flag, Notify};
 use smallvec::SmallVec;
 
@@ -33,22 +35,16 @@ impl Notify for WakeReactor {
     }
 }
 
-/// Lets the node's mailbox wake this reactor.
-pub fn attach(server: &Server, index: usize, reactor: &Reactor) {
-    server.clients.mailboxes[index].attach(Arc::new(WakeReactor(reactor.inbox().waker().clone())));
-}
-
-/// The handler of one I/O thread. In a turn within the turn its worker is lent.
-pub struct IoThread<'s, W> {
+/// The handler of one event loop. In a turn within the turn its worker is lent.
+pub struct EventLoop<'s, W> {
     worker: W,
     server: &'s Server,
     index: usize,
 }
 
-impl<'s> IoThread<'s, Worker<'s>> {
-    /// The handler of thread `index`.
-    pub fn new(server: &'s Server, index: usize) -> Self {
-        IoThread { worker: Worker::new(server, service::commands::table(), index), server, index }
+impl<'s> EventLoop<'s, Worker<'s>> {
+    fn new(server: &'s Server, index: usize) -> Self {
+        EventLoop { worker: Worker::new(server, service::commands::table(), index), server, index }
     }
 }
 
@@ -61,24 +57,26 @@ struct InTurn<'t, 's> {
 
 impl<'s> Turn<'s> for InTurn<'_, 's> {
     fn serve(&mut self, worker: &mut Worker<'s>) {
-        let mut thread = IoThread { worker, server: self.server, index: self.index };
+        let mut thread = EventLoop { worker, server: self.server, index: self.index };
         if let Err(e) = self.io.serve_limited(&mut thread) {
-            log::warning(format!("I/O thread {} cannot serve its other clients: {}", self.index, errno::text(&e)));
+            log::warning(format!("Event loop {} cannot serve its other clients: {}", self.index, errno::text(&e)));
         }
     }
 }
 
-impl<'s> LimitedHandler for IoThread<'s, &mut Worker<'s>> {
+impl<'s> LimitedHandler for EventLoop<'s, &mut Worker<'s>> {
     fn received_limited(&mut self, token: usize) {
         self.worker.received_meanwhile(token);
     }
 
     fn end_of_limited_turn(&mut self) {
         self.worker.end_of_turn_meanwhile();
+        // This thread will not be between two iterations for some time.
+        self.server.persistence.aof.requests.hand_over();
     }
 }
 
-impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
+impl<'s, W: BorrowMut<Worker<'s>>> EventLoop<'s, W> {
     fn worker(&mut self) -> &mut Worker<'s> {
         self.worker.borrow_mut()
     }
@@ -120,7 +118,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> IoThread<'s, W> {
     }
 }
 
-impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
+impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
     fn accepted(&mut self, token: usize, connection: ConnInfo) -> bool {
         let id = self.server.clients.next_id();
         let mut info = ClientInfo::new(id, self.index, connection.fd, self.server.engine.now().0);
@@ -198,7 +196,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for IoThread<'s, W> {
     }
 }
 
-impl<'s> Handler for IoThread<'s, Worker<'s>> {
+impl<'s> Handler for EventLoop<'s, Worker<'s>> {
     fn received(&mut self, token: usize, io: &mut dyn Reenter) {
         self.server.life.sleep.wait();
         self.worker.received(token, &mut InTurn { io, server: self.server, index: self.index });
@@ -227,19 +225,58 @@ impl<'s> Handler for IoThread<'s, Worker<'s>> {
         self.worker.timeout(&mut InTurn { io, server: self.server, index: self.index });
     }
 
-    fn gathering(&self) -> Duration {
-        self.worker.gathering()
-    }
-
     fn is_over(&self) -> bool {
         self.server.is_over()
     }
 }
 
-/// Runs thread `index` until the server is over.
-pub fn run(server: &Server, index: usize, reactor: &mut Reactor) -> io::Result<()> {
-    let _traceable = runtime::trace::register(index);
-    let mut handler = IoThread::new(server, index);
+/// The event loops that serve clients.
+pub type IoPool<'s> = Pool<EventLoop<'s, Worker<'s>>>;
+
+/// Creates a loop for each of the server's mailboxes.
+pub fn pool(server: &Server) -> io::Result<IoPool<'_>> {
+    let mailboxes = &server.clients.mailboxes;
+    let pool = Pool::new((0..mailboxes.len()).map(|index| EventLoop::new(server, index)).collect())?;
+    for (mailbox, inbox) in mailboxes.iter().zip(pool.inboxes()) {
+        mailbox.attach(Arc::new(WakeReactor(inbox.waker().clone())));
+    }
+    Ok(pool)
+}
+
+/// Writes the AOF between two iterations.
+struct WriteAof<'s>(&'s Server);
+
+impl DiskWork for WriteAof<'_> {
+    fn is_due(&self) -> bool {
+        self.0.persistence.aof.requests.is_deferred()
+    }
+
+    fn run(&self) {
+        flush::between_iterations(self.0);
+    }
+
+    fn hand_over(&self) {
+        self.0.persistence.aof.requests.hand_over();
+    }
+}
+
+/// Runs thread `index` of the pool until the server is over.
+pub fn run(server: &Server, pool: &IoPool<'_>, index: usize) -> io::Result<()> {
     let _event_loop = platform::event_loop::enter();
-    reactor.run(&mut handler)
+    pool.run(index, &WriteAof(server))
+}
+
+/// Assigns the loops to threads until the server is over.
+pub fn balance(server: &Server, pool: &IoPool<'_>) {
+    let mut control = server.control.reader();
+    pool.monitor(|threads| {
+        server.life.threads_in_use.store(threads, Ordering::Relaxed);
+        if server.life.switches.shuffles_loops.is_on() {
+            Placement::Shuffle
+        } else if control.get(&server.control).config.threads.io_threads_always_active {
+            Placement::Spread
+        } else {
+            Placement::Adaptive
+        }
+    });
 }

@@ -1,15 +1,14 @@
-//! Decides when an event loop may poll before it sleeps, and when it may pause to batch requests.
+//! Decides when an event loop may pause to batch requests. Only the proxy does that.
 //!
-//! Both save wakeups, and both cost latency at moderate load: a pause delays requests, and a polling thread keeps the CPU from a
-//! client or another thread that has just been woken. So both need *sustained* load: `MANY` events per `WINDOW`, or a loop that
-//! works half of the time, averaged over `SMOOTHING`. A burst does not count, because nothing follows it.
+//! A pause saves wakeups and delays requests, so it needs *sustained* load: `MANY` events per `WINDOW`, or a loop that works half of
+//! the time, averaged over `SMOOTHING`. A burst does not count, because nothing follows it.
 //!
 //! Even under load, the loop does not pause in these cases:
 //!
 //! | No pause | Reason |
 //! |---|---|
 //! | a client came back within `UNHURRIED` | it does nothing but wait for the server |
-//! | another thread has woken this one | a shard may be reserved for it |
+//! | another thread has woken this one | that thread may be waiting for it |
 //! | fewer than `MANY` requests in the last `WINDOW` | there would be no batch |
 //! | the last iteration took `LONG_TURN` or more | a batch forms by itself |
 
@@ -20,14 +19,6 @@ const WINDOW: Duration = Duration::from_millis(1);
 const MANY: u32 = 24;
 const LONG_TURN: Duration = Duration::from_micros(100);
 const SMOOTHING: Duration = Duration::from_millis(16);
-
-/// What a loop without work does first.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Idle {
-    Sleep,
-    Poll,
-    PauseAndPoll,
-}
 
 /// What a loop has seen of its clients lately.
 #[derive(Debug)]
@@ -82,17 +73,11 @@ impl Crowd {
         self.is_hurried = true;
     }
 
-    /// Ends an iteration, and returns what the loop may do before it sleeps.
-    pub(super) fn end_turn(&mut self, now: Instant) -> Idle {
+    /// Ends an iteration, and returns whether the loop may pause.
+    pub(super) fn end_turn(&mut self, now: Instant) -> bool {
         let work = now - self.turn;
         self.work += work;
-        if self.load < 1.0 {
-            Idle::Sleep
-        } else if self.was_crowd && !self.is_hurried && work < LONG_TURN {
-            Idle::PauseAndPoll
-        } else {
-            Idle::Poll
-        }
+        self.load >= 1.0 && self.was_crowd && !self.is_hurried && work < LONG_TURN
     }
 }
 
@@ -120,30 +105,31 @@ mod tests {
                 Some(client) => crowd.serve(&mut clients[client]),
                 None => crowd.hurry(),
             }
-            crowd.end_turn(now + Duration::from_micros(work)) == Idle::PauseAndPoll
+            crowd.end_turn(now + Duration::from_micros(work))
         };
         (0..2000).filter(may_rest).filter(|turn| *turn >= 1000).count()
     }
 
-    /// Of 5,000 iterations, how many end without sleeping at once. Every `period` µs comes a burst of 50, of `work` µs each.
-    fn polls(period: u64, work: u64) -> usize {
+    /// Of 5,000 iterations, after how many the load counts as sustained. Every `period` µs comes a burst of 50, of `work` µs each.
+    fn loaded(period: u64, work: u64) -> usize {
         let start = Instant::now();
         let (mut crowd, mut clients) = (Crowd::new(start), [None; 50]);
-        let polls = |turn: &u64| {
+        let is_loaded = |turn: &u64| {
             let now = start + Duration::from_micros(turn / 50 * period + turn % 50 * work);
             crowd.begin_turn(now);
             crowd.serve(&mut clients[*turn as usize % 50]);
-            crowd.end_turn(now + Duration::from_micros(work)) != Idle::Sleep
+            crowd.end_turn(now + Duration::from_micros(work));
+            crowd.load >= 1.0
         };
-        (0..5000).filter(polls).count()
+        (0..5000).filter(is_loaded).count()
     }
 
     #[test]
-    fn only_sustained_load_makes_the_loop_poll_or_pause() {
-        assert_eq!(polls(2500, 10), 0, "20,000 requests per second, in bursts");
-        assert_eq!(polls(2500, 22), 0, "the same in bursts that outlast a window");
-        assert!(polls(1000, 10) > 4000, "50,000 requests per second");
-        assert!(polls(5000, 90) > 4000, "few requests that keep the loop busy");
+    fn bursts_are_not_sustained_load() {
+        assert_eq!(loaded(2500, 10), 0, "20,000 requests per second, in bursts");
+        assert_eq!(loaded(2500, 22), 0, "the same in bursts that outlast a window");
+        assert!(loaded(1000, 10) > 4000, "50,000 requests per second");
+        assert!(loaded(5000, 90) > 4000, "few requests that keep the loop busy");
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! The flush thread: it writes and fsyncs the AOF for the I/O threads, which must not wait for the disk.
+//! Writes the AOF for the event loops, which must not wait for the disk: between their iterations, or on the flush thread.
 
 use std::time::Duration;
 
 use config::directives::aof::AppendFsync;
 use node::run::durability::flush_aof;
 use node::server::Server;
+use platform::event_loop::{self, Exemption};
 
 /// Serves flush requests until [`stop`] is called.
 pub fn run(server: &Server) {
@@ -16,6 +17,16 @@ pub fn run(server: &Server) {
             requests.gather(clients, Duration::from_nanos(clock.nanos() - began));
         }
     }
+}
+
+/// Serves a deferred request on an I/O thread that runs no event loop now. What may be slow goes to the flush thread.
+pub fn between_iterations(server: &Server) {
+    let aof = &server.persistence.aof;
+    if !aof.is_quick_to_flush() {
+        return aof.requests.hand_over();
+    }
+    let _blocking = event_loop::exempt(Exemption::BetweenIterations);
+    aof.requests.claim(|| server.engine.clock().nanos(), || _ = step(server));
 }
 
 /// Ends [`run`].

@@ -43,7 +43,8 @@ use Is::{Millis, Ok, Same, Up, Word};
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("uptime_in_seconds", "uptime_in_seconds", Gauge, Same, "Seconds since startup."),
-    ("threads", "threads", Gauge, Same, "Threads that execute commands."),
+    ("threads", "threads", Gauge, Same, "The most threads that execute commands."),
+    ("threads_in_use", "threads_in_use", Gauge, Same, "Threads that the load needs now."),
     ("connected_clients", "connected_clients", Gauge, Same, "Connected clients, excluding replicas."),
     ("maxclients", "max_clients", Gauge, Same, "The maxclients limit."),
     ("blocked_clients", "blocked_clients", Gauge, Same, "Clients in a blocking command."),

@@ -39,7 +39,7 @@ mod stats;
 mod tls;
 
 use std::fmt::Write;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use node::control::Control;
 use node::run::Executor;
@@ -95,7 +95,7 @@ pub struct Page<'a> {
     /// The server.
     pub server: &'a Server,
     /// The control value of this moment.
-    pub control: Rc<Control>,
+    pub control: Arc<Control>,
     text: String,
 }
 
@@ -159,7 +159,7 @@ fn is_there(server: &Server, section: &Section) -> bool {
 
 /// The whole page, for a crash report.
 pub fn everything(server: &Server) -> String {
-    let control = Rc::new(Control::clone(&server.control.load()));
+    let control = Arc::new(Control::clone(&server.control.load()));
     let mut page = Page { server, control, text: String::new() };
     for section in SECTIONS.iter().filter(|section| is_there(server, section)) {
         let _ = write!(page.text, "# {}\r\n", section.title);

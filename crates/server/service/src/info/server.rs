@@ -54,6 +54,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         page.flag("shutdown_wants_failover", true);
     }
     page.field("threads", server.clients.mailboxes.len());
+    page.field("threads_in_use", server.life.threads_in_use.load(std::sync::atomic::Ordering::Relaxed));
     page.field("shards", server.engine.map.shards());
     page.field("config_pending_restart", config::pending_restart(&server.startup_config, &config).join(","));
 }

@@ -53,6 +53,7 @@ mod slot_migration;
 mod smoke;
 mod start;
 mod state_files;
+mod threads;
 mod timeseries;
 mod tls;
 mod told;

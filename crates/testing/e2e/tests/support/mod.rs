@@ -10,6 +10,7 @@ pub mod console;
 pub mod doctor;
 pub mod http;
 pub mod migrate;
+pub mod moving_loops;
 pub mod queues;
 pub mod redis_8_8;
 pub mod sentinel;

@@ -4,7 +4,6 @@
 //! share: not to the lock of the server's cache, not to a count of references.
 
 use std::ops::Deref;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use command::row::Row;
@@ -16,7 +15,7 @@ use crate::run::Executor;
 /// So many are remembered.
 const MOST: usize = 8;
 
-/// A script, of which references are counted within one thread.
+/// A script whose reference count no other executor writes.
 pub struct Known {
     script: Arc<Script>,
     name: [u8; 40],
@@ -34,10 +33,10 @@ impl Deref for Known {
 #[derive(Default)]
 pub(crate) struct Recent {
     /// The latest first.
-    scripts: Vec<Rc<Known>>,
+    scripts: Vec<Arc<Known>>,
     /// How often the server had forgotten scripts when these were found.
     flushes: u64,
-    functions: Vec<Rc<Function>>,
+    functions: Vec<Arc<Function>>,
     /// The generation of the libraries in which those were found.
     generation: u64,
 }
@@ -50,13 +49,14 @@ impl Recent {
 }
 
 /// What a command runs.
-pub(crate) enum Program {
-    Script(Rc<Known>),
-    Function(Rc<Function>),
+#[derive(Clone, Copy)]
+pub(crate) enum Program<'r> {
+    Script(&'r Script),
+    Function(&'r Function),
 }
 
-impl Program {
-    pub fn habits(&self) -> &Habits {
+impl<'r> Program<'r> {
+    pub fn habits(self) -> &'r Habits {
         match self {
             Program::Script(script) => &script.habits,
             Program::Function(function) => function.habits(),
@@ -66,31 +66,31 @@ impl Program {
 
 impl Executor<'_> {
     /// The script or function that a command names, if it is known.
-    pub(crate) fn find_program(&mut self, row: &Row, args: &Args<'_>) -> Option<Program> {
+    pub(crate) fn find_program(&mut self, row: &Row, args: &Args<'_>) -> Option<Program<'_>> {
         match row.fullname {
-            "fcall" | "fcall_ro" => self.find_function(args.at(1)).map(Program::Function),
-            _ => self.find_script(row, args).map(Program::Script),
+            "fcall" | "fcall_ro" => self.find_function(args.at(1)).map(|function| Program::Function(function)),
+            _ => self.find_script(row, args).map(|script| Program::Script(script)),
         }
     }
 
     /// The function that FCALL names.
-    pub fn find_function(&mut self, name: &[u8]) -> Option<Rc<Function>> {
+    pub fn find_function(&mut self, name: &[u8]) -> Option<&Arc<Function>> {
         let (libraries, Recent { functions, generation, .. }) =
             (&self.server.functions.libraries, &mut self.scripts.recent);
         if std::mem::replace(generation, libraries.generation()) != *generation {
             functions.clear();
         }
-        if let Some(function) = functions.iter().find(|function| function.name().eq_ignore_ascii_case(name)) {
-            return Some(function.clone());
+        if let Some(at) = functions.iter().position(|function| function.name().eq_ignore_ascii_case(name)) {
+            return functions.get(at);
         }
-        let function = Rc::new(libraries.find(name)?);
+        let function = Arc::new(libraries.find(name)?);
         functions.truncate(MOST - 1);
-        functions.insert(0, function.clone());
-        Some(function)
+        functions.insert(0, function);
+        functions.first()
     }
 
     /// The script that EVAL or EVALSHA names, if it is known.
-    pub fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<Rc<Known>> {
+    pub fn find_script(&mut self, row: &Row, args: &Args<'_>) -> Option<&Arc<Known>> {
         let (all, name) = (&self.server.scripts, args.at(1));
         let by_text = match row.fullname {
             "eval" | "eval_ro" => true,
@@ -108,12 +108,12 @@ impl Executor<'_> {
             None => match if by_text { all.find_text(name) } else { all.find(name) } {
                 Some(script) => {
                     scripts.truncate(MOST - 1);
-                    scripts.insert(0, Rc::new(Known { name: script.sha.text(), script }));
+                    scripts.insert(0, Arc::new(Known { name: script.sha.text(), script }));
                 }
                 // New scripts push old ones out of the server's cache: it has to hear again which are in use.
                 None => scripts.clear(),
             },
         }
-        scripts.first().cloned()
+        scripts.first()
     }
 }

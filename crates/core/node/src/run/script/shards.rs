@@ -38,7 +38,7 @@ impl Executor<'_> {
             return true;
         }
         let program = self.find_program(row, args);
-        let habits = program.as_ref().map(Program::habits);
+        let habits = program.map(Program::habits);
         // One that names no keys and has never come to its end may do anything.
         let is_unknown = !habits.is_some_and(Habits::has_ended) && row.keys_of(args).is_err();
         // A restarted transaction would find the script that its first run has cached.

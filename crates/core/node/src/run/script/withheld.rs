@@ -30,7 +30,7 @@ const MOST_LOGGED: usize = 1 << 20;
 /// What is assumed of a report whose size is not worth working out.
 pub(crate) const SMALL_REPORT: usize = 256;
 
-type Report = Box<dyn FnOnce(&mut Executor<'_>)>;
+type Report = Box<dyn FnOnce(&mut Executor<'_>) + Send>;
 
 /// See the module's page.
 #[derive(Default)]
@@ -92,7 +92,7 @@ impl Withheld {
 
 impl Executor<'_> {
     /// Runs `report` now, or when the script in progress is known to count. `bytes`: the memory that it holds until then.
-    pub fn report(&mut self, bytes: usize, report: impl FnOnce(&mut Executor<'_>) + 'static) {
+    pub fn report(&mut self, bytes: usize, report: impl FnOnce(&mut Executor<'_>) + Send + 'static) {
         if !self.scripts.withheld.is_on {
             return report(self);
         }

@@ -21,6 +21,9 @@ pub(super) const SUBS: &[Sub] = &[
     sub("force-tls-write-error", "<0|1>", "Stop writing replies to TLS connections.", (3, 3), false, |call| {
         switch(call, |server| &server.life.switches.tls_is_full)
     }),
+    sub("shuffle-loops", "<0|1>", "Move the event loops between threads all the time.", (3, 3), false, |call| {
+        switch(call, |server| &server.life.switches.shuffles_loops)
+    }),
     sub(
         "config-rewrite-force-all",
         "",

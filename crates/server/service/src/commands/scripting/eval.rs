@@ -40,7 +40,7 @@ fn eval(call: &mut Call<'_, '_>) -> Done {
     if call.client.debugs && !call.executor.in_exec() {
         return debug::run(call, keys);
     }
-    if let Some(script) = call.executor.find_script(call.row, &call.args) {
+    if let Some(script) = call.executor.find_script(call.row, &call.args).cloned() {
         return run(call, keys, script.flags, &Callee::Script(&script));
     }
     let script = call.executor.server.scripts.evaluate(call.args.at(1))?;
@@ -55,12 +55,12 @@ fn evalsha(call: &mut Call<'_, '_>) -> Done {
         return Err(text::EVALSHA_DEBUG);
     }
     let keys = count_keys(&call.args, &error::common::NOT_INTEGER)?;
-    let script = call.executor.find_script(call.row, &call.args).ok_or(text::NOSCRIPT)?;
+    let script = call.executor.find_script(call.row, &call.args).ok_or(text::NOSCRIPT)?.clone();
     run(call, keys, script.flags, &Callee::Script(&script))
 }
 
 fn fcall(call: &mut Call<'_, '_>) -> Done {
-    let function = call.executor.find_function(call.args.at(1)).ok_or(text::NO_FUNCTION)?;
+    let function = call.executor.find_function(call.args.at(1)).ok_or(text::NO_FUNCTION)?.clone();
     let keys = count_keys(&call.args, &text::BAD_NUMKEYS)?;
     run(call, keys, function.flags(), &Callee::Function(&function))
 }

@@ -184,7 +184,8 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
-fn stress(threads: &str) {
+/// With `shuffles`, the event loops change threads all the time.
+fn stress(threads: &str, shuffles: bool) {
     let settings = [
         ["--threads", threads],
         ["--appendonly", "yes"],
@@ -199,6 +200,7 @@ fn stress(threads: &str) {
     let server = archive.start(settings.as_flattened());
     let replica = Server::start(&["--threads", threads, "--replicaof", "127.0.0.1", &server.port().to_string()]);
     replica.wait_for_info("master_link_status", "up");
+    server.connect().expect(&format!("DEBUG SHUFFLE-LOOPS {}", u8::from(shuffles)), "OK");
     server.connect().expect(&format!("FUNCTION LOAD \"{LIBRARY}\""), "\"bank\"");
 
     let (seed, seconds) = (setting("SEED", 0), setting("STRESS_SECONDS", 20));
@@ -234,15 +236,27 @@ fn stress(threads: &str) {
 
 #[test]
 fn one_thread() {
-    stress("1");
+    stress("1", false);
 }
 
 #[test]
 fn two_threads() {
-    stress("2");
+    stress("2", false);
 }
 
 #[test]
 fn eight_threads() {
-    stress("8");
+    stress("8", false);
+}
+
+#[test]
+fn four_threads_with_moving_loops() {
+    stress("4", true);
+}
+
+#[test]
+fn clients_in_every_state_with_moving_loops() {
+    for (threads, appendfsync) in [("2", "everysec"), ("8", "always")] {
+        crate::support::moving_loops::check(threads, appendfsync, 3000);
+    }
 }

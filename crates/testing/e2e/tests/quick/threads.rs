@@ -1,0 +1,53 @@
+//! Event loops share threads under light load, and move when one of them or the disk stalls.
+
+use e2e::{Server, wait};
+
+use crate::support::{http, moving_loops};
+
+#[test]
+fn a_long_command_gets_a_thread_of_its_own() {
+    if !e2e::Program::ours().is_rubellite() {
+        return println!("skipped");
+    }
+    // INFO is refused while a script runs.
+    let metrics = e2e::ports::claim();
+    let server =
+        Server::start(&["--threads", "2", "--busy-reply-threshold", "1", "--metrics-port", &metrics.to_string()]);
+    // Each goes to the loop with the fewest connections, so both loops have some.
+    let mut clients: Vec<_> = (0..4).map(|_| server.connect()).collect();
+    server.wait_for_info("threads_in_use", "1");
+    let mut spinner = server.connect();
+    spinner.send(&["DEBUG", "SPIN", "600000"]).unwrap();
+    for client in &mut clients {
+        wait::until("BUSY", || client.run("GET key").is_error());
+    }
+    wait::until("a second thread", || http::get(metrics, "/metrics").contains("threads_in_use 2\n"));
+    clients[0].expect("SCRIPT KILL", "OK");
+    assert!(spinner.receive().unwrap().is_error());
+    server.wait_for_info("threads_in_use", "1");
+
+    server.connect().expect("CONFIG SET io-threads-always-active yes", "OK");
+    server.wait_for_info("threads_in_use", "2");
+}
+
+#[test]
+fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
+    if !e2e::Program::ours().is_rubellite() {
+        return println!("skipped");
+    }
+    for threads in ["1", "2"] {
+        let mut server = Server::start(&["--threads", threads, "--appendonly", "yes", "--appendfsync", "no"]);
+        let (mut writer, mut readers) = (server.connect(), [(); 3].map(|()| server.connect()));
+        writer.expect("DEBUG AOF-FLUSH-SLEEP 600000000", "OK");
+        writer.send(&["SET", "key", "value"]).unwrap();
+        wait::until("the SET to have run", || readers[0].run("INFO keyspace").text().contains("keys=1"));
+        readers.iter_mut().for_each(|reader| reader.expect("PING", "PONG"));
+        server.kill();
+        assert!(writer.receive().is_err(), "a write that is not in the AOF has no reply");
+    }
+}
+
+#[test]
+fn clients_in_every_state_survive_moves_of_their_loop() {
+    moving_loops::check("3", "everysec", 40);
+}
