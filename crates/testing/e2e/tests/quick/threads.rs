@@ -7,7 +7,7 @@ use crate::support::{http, moving_loops};
 #[test]
 fn a_long_command_gets_a_thread_of_its_own() {
     if !e2e::Program::ours().is_rubellite() {
-        return println!("skipped");
+        return e2e::absent("event loops that change threads");
     }
     // INFO is refused while a script runs.
     let metrics = e2e::ports::claim();
@@ -33,7 +33,7 @@ fn a_long_command_gets_a_thread_of_its_own() {
 #[test]
 fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
     if !e2e::Program::ours().is_rubellite() {
-        return println!("skipped");
+        return e2e::absent("event loops that change threads");
     }
     for threads in ["1", "2"] {
         let mut server = Server::start(&["--threads", threads, "--appendonly", "yes", "--appendfsync", "no"]);
