@@ -17,7 +17,8 @@ pub struct Sample {
 
 /// All samples, with their two files written to `directory`.
 pub fn unpack(directory: &Path) -> Vec<Sample> {
-    let files = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tls/certificates/samples")).unwrap();
+    let files =
+        std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../server/tls/certificates/samples")).unwrap();
     let sample = |path: PathBuf| {
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         let text = std::fs::read_to_string(&path).unwrap();
