@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""The command mixes of typical applications, compared with Valkey or Redis in the same run.
+"""The command mixes of typical applications, compared with the better of Valkey and Redis in the same run.
 
-  benches/apps.py PEERS OURS [--only cache,queue] [--rounds 3] [--seconds 1] [--scale 1] [--ours-args '--threads 8']
+  benches/apps.py PEERS OURS [--only cache,queue] [--depth 1] [--pin] [--rounds 3] [--scale 1] [--ours-args '--threads 8']
 
 Fifty connections send pipelines of about 32 commands; workloads.py has the mixes. The requests are encoded in advance and the
 replies are not parsed, so the generator needs less CPU than the server, except in the row with blocked workers. Memory is
@@ -13,15 +13,16 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import itertools
+import os
 import select
 import socket
 import sys
 import time
 from collections.abc import Iterator
 
-from server import Options, Server, both, keep, parser
+from server import Options, Server, all_servers, keep, on_cpus, parser
 from table import CPU, RATE, Measure, Table, medians
-from workloads import CLIENTS, LAST_REPLY, WORKLOADS, Turn, Workload, load
+from workloads import CLIENTS, LAST_REPLY, PIPELINE, WORKLOADS, Turn, Workload, load
 
 # The commands that are encoded. A run repeats them.
 COMMANDS = 300_000
@@ -70,9 +71,17 @@ def run(server: Server, group_size: int, turns: Iterator[Turn], seconds: float) 
         return commands / (time.perf_counter() - began), (server.cpu() - cpu) / commands * 1e6
 
 
-def compare(options: Options, workload: Workload, table: Table) -> None:
+def compare(options: Options, workload: Workload, is_pinned: bool) -> list[list[float]]:
+    """The rate, the CPU time and the memory of each server."""
     data, turns = workload.data(), workload.turns(options.scaled(COMMANDS))
-    with both(options) as servers:
+    cpus = sorted(os.sched_getaffinity(0))
+    if is_pinned and len(cpus) < 2:
+        sys.exit("--pin needs two CPUs")
+    with (
+        on_cpus(set(cpus[:1] if is_pinned else cpus)),
+        all_servers(options) as servers,
+        on_cpus(set(cpus[1:] if is_pinned else cpus)),
+    ):
         for server in servers:
             load(server, data)
         megabytes = [server.resident() / 1e6 for server in servers]
@@ -82,18 +91,30 @@ def compare(options: Options, workload: Workload, table: Table) -> None:
         ]
         for server in servers:
             server.check_no_errors()
-    table.add(workload.name, *([*medians(one[side] for one in rounds), megabytes[side]] for side in (0, 1)))
+    return [[*medians(figures), memory] for memory, *figures in zip(megabytes, *rounds, strict=True)]
 
 
-def measure(options: Options) -> Table:
-    table = Table("Workload", RATE, CPU, Measure("Memory, MB"))
+def measure(options: Options, depth: int = PIPELINE, is_pinned: bool = False) -> Table:
+    # Memory does not depend on the pipelines, so only one table has it.
+    measures = [RATE, CPU, Measure("Memory, MB")] if depth == PIPELINE and not is_pinned else [RATE, CPU]
+    table = Table("Workload", *measures)
     for workload in WORKLOADS:
-        if options.wants(workload.name):
-            compare(options, workload(options.scale), table)
+        # A workload with groups has its own pipelines.
+        if options.wants(workload.name) and (depth == PIPELINE or workload.group_size == 1):
+            sides = compare(options, workload(options.scale, depth), is_pinned)
+            table.add(workload.name, *(figures[: len(measures)] for figures in sides))
     table.add_medians()
     return table
 
 
+class Apps(Options):
+    depth: int
+    pin: bool
+
+
 if __name__ == "__main__":
-    arguments = parser(__doc__).parse_args(namespace=Options())
-    keep(arguments, measure(arguments).figures())
+    own = parser(__doc__)
+    own.add_argument("--depth", type=int, default=PIPELINE, help="the least commands in a pipeline; 1 sends one operation at a time")
+    own.add_argument("--pin", action="store_true", help="one CPU for the servers, and the others for the generator")
+    arguments = own.parse_args(namespace=Apps())
+    keep(arguments, measure(arguments, arguments.depth, arguments.pin).figures())

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Latency at fixed request rates, compared with Valkey or Redis in the same run.
+"""Latency at fixed request rates, compared with the better of Valkey and Redis in the same run.
 
   benches/latency.py PEERS OURS [--rates 5000,20000] [--only get] [--rounds 5] [--seconds 5]
 
@@ -14,7 +14,7 @@ import re
 import sys
 from collections.abc import Sequence
 
-from server import Options, Server, both, generate, generator_output, keep, parser
+from server import Options, Server, all_servers, generate, generator_output, keep, parser
 from table import Measure, Table, medians
 
 KEYS = 100_000
@@ -42,15 +42,15 @@ def run(options: Options, server: Server, load: str, rate: int) -> list[float]:
 
 def measure(options: Options, rates: Sequence[int] = RATES) -> Table:
     table = Table("Load", *(Measure(f"p{percentile}, µs") for percentile in PERCENTILES))
-    with both(options) as servers:
+    with all_servers(options) as servers:
         for server in servers:
             generate(options, server, KEYS, f"-P 100 -r {KEYS} --sequential {LOADS['SET']}")
         for name in filter(options.wants, LOADS):
             for rate in rates:
                 rounds = [[run(options, server, LOADS[name], rate) for server in servers] for _ in range(options.rounds)]
-                (*ours, our_rate), (*peer, peer_rate) = map(medians, zip(*rounds, strict=True))
-                note = "" if min(our_rate, peer_rate) >= 0.95 * rate else " (not reached)"
-                table.add(f"{name}, {rate:,} per second{note}", ours, peer)
+                sides = [medians(figures) for figures in zip(*rounds, strict=True)]
+                note = "" if min(figures[-1] for figures in sides) >= 0.95 * rate else " (not reached)"
+                table.add(f"{name}, {rate:,} per second{note}", *(figures[:-1] for figures in sides))
     return table
 
 

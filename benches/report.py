@@ -3,7 +3,7 @@
 
   benches/report.py PEERS bin/redis-server
 
-Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about six minutes on two
+Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 15 minutes on two
 cores. It changes the page only at the end, so that all figures come from one run. Options that differ from the defaults are
 printed on the page; `--scale 0.01 --rounds 1 --seconds 0.1` is a quick test.
 """
@@ -29,7 +29,7 @@ import memory
 import migration
 import settings
 import sites
-from server import Options, both, parser
+from server import Options, all_servers, parser
 from table import Table
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
@@ -38,6 +38,8 @@ CHART = PAGE.with_suffix(".svg")
 # The page has a region for each of these, and one named "conditions".
 BENCHMARKS: dict[str, Callable[[Options], Table]] = {
     "apps": apps.measure,
+    "apps-unpipelined": lambda options: apps.measure(options, depth=1),
+    "apps-per-core": lambda options: apps.measure(options, is_pinned=True),
     "settings": settings.measure,
     "latency": latency.measure,
     "memory": memory.measure,
@@ -73,10 +75,10 @@ def hardware() -> str:
 
 
 def versions(options: Options) -> tuple[str, str]:
-    with both(options) as (ours, peer):
+    with all_servers(options) as (ours, *peers):
         return (
             f"{ours.info('rubellite_version')} at commit {commit()} (`rubellite_source_id:{ours.info('rubellite_source_id')}`)",
-            f"{peer.name} {peer.info(f'{options.peer}_version')}",
+            " and ".join(f"{peer.name} {peer.info(f'{peer.name.lower()}_version')}" for peer in peers),
         )
 
 
@@ -89,7 +91,7 @@ def draw(tables: dict[str, Table], peer: str) -> str:
         "CPU per command": mixes.ratios(1) | others.ratios(1),
         "Memory": mixes.ratios(2),
     }
-    return chart.draw(f"Ratio to {peer}. Above 1, Rubellite is better.", [*mixes.rows, *BASIC_ROWS, *slowest], panels)
+    return chart.draw(f"Ratio to {'the better of ' if ' and ' in peer else ''}{peer}. Above 1, Rubellite is better.", [*mixes.rows, *BASIC_ROWS, *slowest], panels)
 
 
 def main() -> None:

@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import dataclasses
 import json
+import os
 import pathlib
 import re
 import select
@@ -21,6 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 Word = str | bytes | int
 
 MARK = b"~end~of~batch~"
+PEERS = ["valkey", "redis"]
 
 
 def wire(*words: Word) -> bytes:
@@ -210,7 +212,7 @@ class Options(argparse.Namespace):
 
     peers: pathlib.Path
     ours: pathlib.Path
-    peer: str
+    peer: str | None
     ours_args: str
     peer_args: str
     only: list[str]
@@ -226,18 +228,28 @@ class Options(argparse.Namespace):
     def scaled(self, amount: int) -> int:
         return max(1000, int(amount * self.scale))
 
+    def newest(self, peer: str) -> pathlib.Path:
+        """`.ci/peers` puts the newest Redis into a directory of its own."""
+        programs = [self.peers.resolve() / directory / f"{peer}-server" for directory in ("redis-8.8/bin", "bin")]
+        return next(filter(pathlib.Path.exists, programs), programs[-1])
+
+    def all_programs(self) -> list[Program]:
+        """Rubellite, then Valkey and Redis, or the one of them that --peer names."""
+        names = [self.peer] if self.peer else PEERS
+        peers = [Program(name.capitalize(), [self.newest(name)], self.peer_args) for name in names]
+        return [Program("Rubellite", [self.ours.absolute()], self.ours_args), *peers]
+
     def programs(self) -> tuple[Program, Program]:
-        """Rubellite and the peer."""
-        peer = self.peers.resolve() / f"bin/{self.peer}-server"
-        ours = Program("Rubellite", [self.ours.absolute()], self.ours_args)
-        return ours, Program(self.peer.capitalize(), [peer], self.peer_args)
+        """Rubellite and the first peer."""
+        ours, peer, *_ = self.all_programs()
+        return ours, peer
 
 
 def parser(about: str | None) -> argparse.ArgumentParser:
     new = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
-    new.add_argument("peers", type=pathlib.Path, help="a directory whose bin/ has Valkey's programs, or Redis's")
+    new.add_argument("peers", type=pathlib.Path, help="the directory that .ci/peers has filled")
     new.add_argument("ours", type=pathlib.Path, help="our program, under the name redis-server")
-    new.add_argument("--peer", default="valkey", choices=["valkey", "redis"])
+    new.add_argument("--peer", choices=PEERS, help="by default the better of both for commands and latency, and otherwise Valkey")
     new.add_argument("--ours-args", default="", help="options for our server, as one word")
     new.add_argument("--peer-args", default="", help="options for the peer's, as one word")
     new.add_argument("--only", default="", type=lambda text: list(filter(None, text.split(","))), help="parts of names")
@@ -255,6 +267,24 @@ def both(options: Options) -> Iterator[tuple[Server, Server]]:
     ours, peer = options.programs()
     with ours.running() as first, peer.running() as second:
         yield first, second
+
+
+@contextlib.contextmanager
+def all_servers(options: Options) -> Iterator[list[Server]]:
+    """Our server and those of all peers, which end with the block."""
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(program.running()) for program in options.all_programs()]
+
+
+@contextlib.contextmanager
+def on_cpus(cpus: set[int]) -> Iterator[None]:
+    """Limits this process to these CPUs. Processes that it starts meanwhile keep the limit."""
+    former = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, cpus)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, former)
 
 
 def generator_output(options: Options, server: Server, count: int, arguments: str) -> str:

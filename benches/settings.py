@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Throughput and CPU of single commands under default and production settings, compared with Valkey or Redis in the same run.
+"""Throughput and CPU of single commands under various settings, compared with the better of Valkey and Redis in the same run.
 
   benches/settings.py PEERS OURS [--only aof,replica] [--rounds 5] [--scale 4] [--ours-args '--threads 8']
 
@@ -99,6 +99,7 @@ ROWS = {
     "function": Row(f"FCALL count 1 {KEY}", requests=100_000, set_up=load_library),
     "script with an undeclared key": Row(f"EVAL \"return redis.call('INCR', ARGV[1])\" 0 {KEY}", requests=100_000),
     "AOF everysec": Row(settings=AOF),
+    "AOF everysec, no pipeline": unpipelined(Row(settings=AOF)),
     "AOF always": Row(settings=ALWAYS, requests=100_000),
     "AOF always, no pipeline": Row(settings=ALWAYS, requests=15_000, pipeline=1),
     "one replica": Row(replicas=1),
@@ -168,10 +169,11 @@ def prepared(options: Options, row: Row, program: Program, is_ours: bool) -> Ite
 def measure(options: Options) -> Table:
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    table, (ours, peer) = Table("Workload", RATE, CPU), options.programs()
+    table, programs = Table("Workload", RATE, CPU), options.all_programs()
     for name in filter(options.wants, ROWS):
-        with prepared(options, ROWS[name], ours, True) as run_ours, prepared(options, ROWS[name], peer, False) as run_peer:
-            rounds = [(run_ours(), run_peer()) for _ in range(options.rounds)]
+        with contextlib.ExitStack() as stack:
+            runs = [stack.enter_context(prepared(options, ROWS[name], it, it is programs[0])) for it in programs]
+            rounds = [[run() for run in runs] for _ in range(options.rounds)]
         table.add(name, *map(medians, zip(*rounds, strict=True)))
     table.add_medians()
     return table

@@ -122,7 +122,7 @@ def main() -> None:
     options = own.parse_args(namespace=Shapes())
     data, rows = read(pathlib.Path(__file__).with_name("shapes.txt"))
     figures: dict[str, dict[str, float]] = {}
-    print(f"{'':20}{'us/op ours':>12}{options.peer:>12}{'time':>8}{'CPU':>8}")
+    print(f"{'':20}{'us/op ours':>12}{options.programs()[1].name:>12}{'time':>8}{'CPU':>8}")
     with both(options) as servers:
         for row in rows:
             if options.only and not any(part in row.name for part in options.only):

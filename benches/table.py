@@ -31,6 +31,9 @@ class Measure:
         better, worse = (ours, peer) if self.more_is_better else (peer, ours)
         return better / worse if better > 0 and worse > 0 else math.nan
 
+    def best(self, figures: Iterable[float]) -> float:
+        return max(figures) if self.more_is_better else min(figures)
+
 
 CPU = Measure("CPU per command, µs")
 RATE = Measure("Commands per second", more_is_better=True)
@@ -51,7 +54,9 @@ class Table:
         self.lines.append(line)
         print(line, flush=True)
 
-    def add(self, name: str, ours: Sequence[float], peer: Sequence[float]) -> None:
+    def add(self, name: str, ours: Sequence[float], *peers: Sequence[float]) -> None:
+        """With several peers, each measure is compared with the best of them."""
+        peer = [measure.best(figures) for measure, *figures in zip(self.measures, *peers, strict=True)]
         self.rows[name] = list(zip(ours, peer, strict=True))
         cells = [name]
         for measure, pair in zip(self.measures, self.rows[name], strict=True):

@@ -45,7 +45,8 @@ class Workload:
     # The number of connections that take a turn together.
     group_size = 1
 
-    def __init__(self, scale: float) -> None:
+    def __init__(self, scale: float, depth: int = PIPELINE) -> None:
+        self.depth = depth
         self.items = max(1000, int(self.full_size * scale))
         self.random = random.Random(1)
 
@@ -67,7 +68,7 @@ class Workload:
 
     def turn(self) -> Turn:
         commands: list[str] = []
-        while len(commands) < PIPELINE:
+        while len(commands) < self.depth:
             commands += self.operation()
         return Turn.of(commands)
 
