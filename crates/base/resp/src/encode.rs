@@ -13,6 +13,12 @@ pub fn begin(out: &mut Vec<u8>, count: usize) {
 #[inline]
 pub fn arg(out: &mut Vec<u8>, argument: &[u8]) {
     out.reserve(header_room(argument.len()));
+    arg_in_room(out, argument);
+}
+
+/// The same where [`header_room`] is free already.
+#[inline(always)]
+pub(crate) fn arg_in_room(out: &mut Vec<u8>, argument: &[u8]) {
     header(out, b'$', argument.len());
     out.extend_from_slice(argument);
     out.extend_from_slice(b"\r\n");
@@ -78,15 +84,18 @@ pub fn command<S: AsRef<[u8]>>(out: &mut Vec<u8>, arguments: &[S]) {
 }
 
 /// Appends `<prefix><n>\r\n`. Lengths below a thousand, the common ones, are one fixed-size store.
-#[inline]
+#[inline(always)]
 pub(crate) fn header(out: &mut Vec<u8>, prefix: u8, n: usize) {
+    let digits = |n: usize| (b'0' + (n as u8) / 10, b'0' + (n as u8) % 10);
     if n < 10 {
         out.extend_from_slice(&[prefix, b'0' + n as u8, b'\r', b'\n']);
     } else if n < 100 {
-        out.extend_from_slice(&[prefix, b'0' + (n / 10) as u8, b'0' + (n % 10) as u8, b'\r', b'\n']);
+        let (tens, ones) = digits(n);
+        out.extend_from_slice(&[prefix, tens, ones, b'\r', b'\n']);
     } else if n < 1000 {
-        let digit = |unit: usize| b'0' + (n / unit % 10) as u8;
-        out.extend_from_slice(&[prefix, digit(100), digit(10), digit(1), b'\r', b'\n']);
+        let hundreds = usize::from(n as u16 / 100);
+        let (tens, ones) = digits(n - hundreds * 100);
+        out.extend_from_slice(&[prefix, b'0' + hundreds as u8, tens, ones, b'\r', b'\n']);
     } else {
         long_header(out, prefix, n);
     }

@@ -202,7 +202,7 @@ impl Reply {
     #[inline]
     pub fn bulk(&mut self, bytes: &[u8]) {
         if self.bytes.has_room(encode::header_room(bytes.len())) {
-            encode::arg(self.bytes.room(0), bytes);
+            encode::arg_in_room(self.bytes.room(0), bytes);
         } else {
             self.bulk_concat(bytes, &[]);
         }

@@ -105,8 +105,22 @@ impl Parser {
     /// `buf` is mutable because inline requests are unquoted in place; a multibulk is never changed.
     /// Until the answer is `Complete`, the next call must show the same bytes again, with more behind
     /// them, and `args` as this call left it.
-    #[inline]
+    #[inline(always)]
     pub fn next(&mut self, buf: &mut [u8], limits: &RequestLimits, args: &mut Vec<ArgRange>) -> Parsed {
+        // Most requests are whole, and have few and short arguments. They leave no state.
+        if let (0, [b'*', count @ b'1'..=b'9', b'\r', b'\n', ..]) = (self.missing as usize | self.searched, &*buf) {
+            let argc = u32::from(count - b'0');
+            let (at, missing) = short_bulks(buf, (4, argc), limits, args);
+            if missing == 0 {
+                return Parsed::Complete { consumed: at, argc: argc as usize, kind: RequestKind::Multibulk };
+            }
+            *self = Parser { at, searched: at, missing, found: argc - missing, bulk_len: None };
+        }
+        self.resume(buf, limits, args)
+    }
+
+    #[inline(never)]
+    fn resume(&mut self, buf: &mut [u8], limits: &RequestLimits, args: &mut Vec<ArgRange>) -> Parsed {
         if self.missing == 0 {
             match buf.first() {
                 None => return Parsed::Incomplete { need_len: 1 },
@@ -156,7 +170,8 @@ impl Parser {
     fn bulks(&mut self, buf: &[u8], limits: &RequestLimits, args: &mut Vec<ArgRange>) -> Parsed {
         loop {
             if self.bulk_len.is_none() {
-                self.short_bulks(buf, args);
+                let (at, missing) = short_bulks(buf, (self.at, self.missing), limits, args);
+                (self.found, self.at, self.missing) = (self.found + self.missing - missing, at, missing);
             }
             if self.missing == 0 {
                 let Parser { at, found, .. } = std::mem::take(self);
@@ -165,15 +180,9 @@ impl Parser {
             let len = match self.bulk_len {
                 Some(len) => len as usize,
                 None => {
-                    let len = match short_len(buf, self.at) {
-                        Some((start, len)) => {
-                            self.at = start;
-                            len as u32
-                        }
-                        None => match self.bulk_len(buf, limits) {
-                            Ok(len) => len,
-                            Err(stop) => return self.stop(stop, args),
-                        },
+                    let len = match self.bulk_len(buf, limits) {
+                        Ok(len) => len,
+                        Err(stop) => return self.stop(stop, args),
                     };
                     self.bulk_len = Some(len);
                     len as usize
@@ -194,28 +203,13 @@ impl Parser {
         }
     }
 
-    /// Takes arguments for as long as they are short, whole and well formed: most requests have no others.
-    #[inline(always)]
-    fn short_bulks(&mut self, buf: &[u8], args: &mut Vec<ArgRange>) {
-        let (mut at, mut missing) = (self.at, self.missing);
-        while missing > 0
-            && let Some((start, len)) = short_len(buf, at)
-            && let Some([b'\r', b'\n', ..]) = buf.get(start + len..)
-        {
-            args.push(ArgRange { start: start as u32, len: len as u32 });
-            (at, missing) = (start + len + 2, missing - 1);
-        }
-        self.found += self.missing - missing;
-        (self.at, self.missing) = (at, missing);
-    }
-
     /// Reads `$<length>\r\n` with every check, in the peer's order.
     #[inline(never)]
     fn bulk_len(&mut self, buf: &[u8], limits: &RequestLimits) -> Result<u32, Parsed> {
         let (text, next) = self.line(buf, common::TOO_BIG_BULK_COUNT, Some(b'$'))?;
         let invalid = || Parsed::Error(common::INVALID_BULK_LEN);
         let len = integer::parse(&buf[text..next - 2]).filter(|&n| n >= 0).ok_or_else(invalid)?;
-        if !limits.replicated && len as u64 > limits.max_bulk_len {
+        if !limits.replicated && len as u64 > limits.max_bulk_len.max(99) {
             return Err(invalid());
         }
         if len > UNAUTHENTICATED_BULK && limits.unauthenticated {
@@ -286,13 +280,38 @@ impl Parser {
     }
 }
 
-/// Reads `$<length>\r\n` at `at` if the length is below 100, which no limit forbids: where the bytes begin, and how many they are.
+/// Takes up to `missing` arguments from `at` on, for as long as they are short, whole and well formed. Returns what is left of both.
 #[inline(always)]
-fn short_len(buf: &[u8], at: usize) -> Option<(usize, usize)> {
-    match *buf.get(at..)? {
-        [b'$', d @ b'0'..=b'9', b'\r', b'\n', ..] => Some((at + 4, usize::from(d - b'0'))),
+fn short_bulks(
+    buf: &[u8],
+    (mut at, mut missing): (usize, u32),
+    limits: &RequestLimits,
+    args: &mut Vec<ArgRange>,
+) -> (usize, u32) {
+    let mut rest = buf.get(at..).unwrap_or_default();
+    while missing > 0
+        && let Some((head, len)) = short_len(rest, limits)
+        && let Some((whole, next)) = rest.split_at_checked(head + len + 2)
+        && whole.last_chunk() == Some(b"\r\n")
+    {
+        args.push(ArgRange { start: (at + head) as u32, len: len as u32 });
+        (at, missing, rest) = (at + whole.len(), missing - 1, next);
+    }
+    (at, missing)
+}
+
+/// Reads `$<length>\r\n` if the length is below 1,000 and allowed. Returns the length of that line, and the length that it states.
+#[inline(always)]
+fn short_len(buf: &[u8], limits: &RequestLimits) -> Option<(usize, usize)> {
+    // A whole argument has at least six bytes.
+    match *buf.first_chunk::<6>()? {
+        [b'$', d @ b'0'..=b'9', b'\r', b'\n', ..] => Some((4, usize::from(d - b'0'))),
         [b'$', t @ b'1'..=b'9', d @ b'0'..=b'9', b'\r', b'\n', ..] => {
-            Some((at + 5, usize::from(t - b'0') * 10 + usize::from(d - b'0')))
+            Some((5, usize::from(t - b'0') * 10 + usize::from(d - b'0')))
+        }
+        [b'$', h @ b'1'..=b'9', t @ b'0'..=b'9', d @ b'0'..=b'9', b'\r', b'\n'] => {
+            let len = usize::from(h - b'0') * 100 + usize::from(t - b'0') * 10 + usize::from(d - b'0');
+            (len as u64 <= limits.max_bulk_len).then_some((6, len))
         }
         _ => None,
     }

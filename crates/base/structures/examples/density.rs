@@ -85,7 +85,7 @@ fn speed(entries: u64) {
     let start = Instant::now();
     for batch in numbers.chunks(16) {
         let hashes: Vec<_> = batch.iter().map(|&number| hash(&key(number))).collect();
-        hashes.iter().for_each(|&hash| table.prefetch(hash));
+        hashes.iter().for_each(|&hash| _ = table.prefetch(hash));
         hashes.iter().for_each(|&hash| table.prefetch_entry(hash));
         for (&number, &hash) in batch.iter().zip(&hashes) {
             black_box(table.find(hash, &key(number)).is_some());

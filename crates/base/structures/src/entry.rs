@@ -446,11 +446,9 @@ fn expiry_width(expire: i64) -> usize {
 
 #[inline]
 fn width_of(flags: u8) -> usize {
-    match flags & (EXPIRY_6 | EXPIRY_8) {
-        0 => 0,
-        EXPIRY_6 => 6,
-        _ => 8,
-    }
+    // Without a branch: the two flags are the distance of a byte in this word.
+    const WIDTHS: u32 = 6 << EXPIRY_6 | 8 << EXPIRY_8;
+    usize::from((WIDTHS >> (flags & (EXPIRY_6 | EXPIRY_8))) as u8)
 }
 
 fn expiry_flags(width: usize) -> u8 {

@@ -50,7 +50,7 @@ pub fn name() -> [u8; 8] {
 }
 
 /// The hash of `key` under the seeds of the process.
-#[inline]
+#[inline(always)]
 pub fn hash(key: &[u8]) -> u64 {
     let mut hasher = State.build_hasher();
     hasher.write(key);
@@ -64,6 +64,7 @@ pub struct State;
 impl BuildHasher for State {
     type Hasher = ahash::AHasher;
 
+    #[inline]
     fn build_hasher(&self) -> Self::Hasher {
         let [a, b, c, d] = &SEEDS;
         RandomState::with_seeds(a.load(Relaxed), b.load(Relaxed), c.load(Relaxed), d.load(Relaxed)).build_hasher()

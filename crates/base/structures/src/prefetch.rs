@@ -1,5 +1,7 @@
 //! Hints that bring memory into the processor's cache before it is used. Any address will do: a hint never faults.
 
+use std::ops::Range;
+
 /// The size of a cache line.
 const LINE: usize = 64;
 
@@ -29,7 +31,12 @@ pub(crate) fn lines(start: *const u8, lines: usize) {
 /// Requests all lines of `bytes`.
 #[inline]
 pub fn bytes(bytes: &[u8]) {
-    lines(bytes.as_ptr(), (bytes.as_ptr().addr() % LINE + bytes.len()).div_ceil(LINE));
+    let Range { start, end } = bytes.as_ptr_range();
+    let mut line = start.map_addr(|address| address / LINE * LINE);
+    while line < end {
+        prefetch(line);
+        line = line.wrapping_add(LINE);
+    }
 }
 
 /// Requests the line of `place` for this core alone, so that writing to it waits for no other core.

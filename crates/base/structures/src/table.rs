@@ -50,31 +50,27 @@ mod defrag;
 mod directory;
 mod find;
 mod flagged;
+mod lookahead;
 mod reserve;
 mod resize;
 mod scan;
 mod segment;
 mod snapshot;
 
-pub use find::{Found, FoundMut, Position, Probe, Vacant};
+pub use find::{Found, FoundMut, Probe, Vacant};
+pub use lookahead::{CACHED, Prefetch};
 pub use scan::{IntoIter, Iter};
 pub use snapshot::{Watch, walk_cost};
 
 use crate::footprint::Footprint;
 use crate::pace;
-use crate::prefetch::{self, prefetch};
+use crate::prefetch::prefetch;
 use bucket::{Bucket, Word};
 use directory::Directory;
 use segment::Segment;
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
-
-/// How much of an entry is asked for ahead of its use.
-const USUAL_ENTRY: usize = 48;
-
-/// A table of so many entries stays in the cache while it is worked on.
-pub const CACHED: usize = 4096;
 
 /// Bits of a cursor: a cursor is the top part of a hash.
 pub const CURSOR_BITS: u32 = 48;
@@ -217,71 +213,6 @@ impl<E: Thin> Table<E> {
         // SAFETY: the open entry is in this table, the loan of its content has ended since the table is borrowed, and the copy
         // is not dropped.
         self.open.map_or(0, |raw| ManuallyDrop::new(unsafe { E::from_raw(raw) }).footprint())
-    }
-
-    /// Brings the home bucket of a hash towards the cache. A hint: it reads the directory only, needs no lock beyond the one that
-    /// lends `&self`, and changes nothing.
-    #[inline]
-    pub fn prefetch(&self, hash: u64) {
-        if let Some(&segment) = self.segments.get(self.directory_index(hash)) {
-            let (home, _) = segment.home(hash);
-            prefetch(segment.base().wrapping_add(home).cast());
-        }
-    }
-
-    /// Brings the entries that a lookup of this hash will compare towards the cache; to be called when `prefetch` has had its
-    /// time.
-    #[inline]
-    pub fn prefetch_entry(&self, hash: u64) {
-        if let Some(&segment) = self.segments.get(self.directory_index(hash)) {
-            let (home, tag) = segment.home(hash);
-            // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
-            let bucket = unsafe { segment.bucket(home) };
-            let mut is_home = false;
-            for slot in bucket.matches(tag) {
-                let entry = bucket.word(slot).pointer().as_ptr();
-                // A key may reach into the next line.
-                prefetch(entry);
-                prefetch(entry.wrapping_add(USUAL_ENTRY - 1));
-                is_home = true;
-            }
-            if !is_home {
-                let spills = bucket.spills();
-                for code in (1..segment::PLACES).filter(|code| spills >> code & 1 == 1) {
-                    prefetch(segment.base().wrapping_add(segment.place(home, code)).cast());
-                }
-            }
-        }
-    }
-
-    /// Both for lookups that follow each other.
-    pub fn prefetch_all(&self, hashes: &[u64]) {
-        if self.len() <= CACHED {
-            return;
-        }
-        hashes.iter().for_each(|&hash| self.prefetch(hash));
-        hashes.iter().for_each(|&hash| self.prefetch_entry(hash));
-    }
-
-    /// The step after `prefetch_entry`: shows the entry that it has requested, so that `f` can request what that owns. An entry that
-    /// has spilled from its home is a step behind, and is only requested now.
-    #[inline]
-    pub fn prefetch_owned(&self, hash: u64, mut f: impl FnMut(&E)) {
-        let Some(&segment) = self.segments.get(self.directory_index(hash)) else { return };
-        let (home, tag) = segment.home(hash);
-        // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
-        let bucket = unsafe { segment.bucket(home) };
-        if let Some(slot) = bucket.matches(tag).next() {
-            // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.
-            let entry = unsafe { peek::<E>(bucket.word(slot)) };
-            return f(&entry);
-        }
-        let spills = bucket.spills();
-        for code in (1..segment::PLACES).filter(|code| spills >> code & 1 == 1) {
-            // SAFETY: as above.
-            let bucket = unsafe { segment.bucket(segment.place(home, code)) };
-            bucket.matches(tag).for_each(|slot| prefetch::lines(bucket.word(slot).pointer().as_ptr(), 2));
-        }
     }
 
     /// Drops all entries and the memory. Not for a table that a snapshot walks: that one is taken out whole and handed to it.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use command::binding::{Binding, Class};
 use command::context::Handler;
 use command::registry::{Registry, RowId};
-use command::row::Row;
+use command::row::{Flags, Row};
 use command::traits::Traits;
 
 /// A control command, as its position in the table that executors are given. Its handler takes an executor, so the server cannot
@@ -65,12 +65,46 @@ impl Bound {
     }
 }
 
+/// What a command can be in a group of pipelined requests (`run/group.rs`).
+#[derive(Clone, Copy)]
+pub(crate) enum Role {
+    /// Nothing: it may take long, or needs locks that its keys do not name. Its keys are not hashed.
+    Alone,
+    /// It runs under the group's locks, and commits by itself: a script, a part of a transaction, `PING`.
+    Member(&'static Row),
+    /// A command on the keys that it names. Consecutive ones share one commit.
+    Data(&'static Row, Handler),
+}
+
+impl Role {
+    fn of(row: &'static Row, bound: Bound) -> Role {
+        const SPECIAL: Traits = Traits::UNPACKS.union(Traits::FOLLOWS_LINKS).union(Traits::READS_BY_PATTERN);
+        match bound {
+            Bound::Absent => Role::Alone,
+            Bound::Data(handler, Class::Keys)
+                if row.flags.intersects(Flags::READONLY.union(Flags::WRITE))
+                    && !row.has(Flags::TOUCHES_ARBITRARY_KEYS)
+                    && !row.traits.intersects(SPECIAL) =>
+            {
+                Role::Data(row, handler)
+            }
+            _ if row.traits.intersects(Traits::RUNS_SCRIPT.union(Traits::RUNS_QUEUE)) => Role::Member(row),
+            Bound::Control(_, Class::Free | Class::Keys) if row.has(Flags::FAST) && !row.has(Flags::PUBSUB) => {
+                Role::Member(row)
+            }
+            _ => Role::Alone,
+        }
+    }
+}
+
 /// The handlers of a server.
 pub struct Handlers {
     /// By row.
     pub bound: Box<[Bound]>,
     /// The same for a command that is an operation of its own.
     pub alone: Box<[Bound]>,
+    /// What each of those can be in a group.
+    pub(crate) roles: Box<[Role]>,
     /// Which rows this server has; of a container, whether it has any of its subcommands.
     has: Box<[bool]>,
     /// What COMMAND answers.
@@ -87,14 +121,22 @@ impl Handlers {
             let control = (commands.find)(row.fullname).filter(|_| is_cluster || !row.is(Traits::GATHERS));
             control.map_or(*usual, |(id, class)| Bound::Control(id, class))
         });
-        let alone = alone.collect();
+        let alone: Box<[Bound]> = alone.collect();
+        let roles = rows().zip(&alone).map(|(row, bound)| Role::of(row, *bound)).collect();
         let mut has: Box<[bool]> = bound.iter().map(|bound| !matches!(bound, Bound::Absent)).collect();
         for (id, _) in registry.iter().filter(|(id, _)| !matches!(bound[id.index()], Bound::Absent)) {
             if let Some(container) = registry.parent(id) {
                 has[container.index()] = true;
             }
         }
-        Handlers { bound, alone, has, described: Described::default(), is_valid_record: commands.is_valid_record }
+        Handlers {
+            bound,
+            alone,
+            roles,
+            has,
+            described: Described::default(),
+            is_valid_record: commands.is_valid_record,
+        }
     }
 
     /// Whether this server has a command, or any subcommand of a container.

@@ -110,6 +110,26 @@ impl CommandLogs {
     }
 }
 
+/// A command that stays below all of these goes into no log.
+#[derive(Clone, Copy)]
+pub struct Thresholds {
+    /// Its time.
+    pub nanos: u64,
+    /// The bytes of its request, as it came.
+    pub request: usize,
+    /// The bytes of its reply.
+    pub reply: usize,
+}
+
+impl Thresholds {
+    /// One that is not set (-1) is the greatest of all.
+    #[inline]
+    pub fn of(config: &Config) -> Self {
+        let [slow, request, reply] = Kind::ALL.map(|kind| kind.limits(config).0 as u64);
+        Thresholds { nanos: slow.saturating_mul(1000), request: request as usize, reply: reply as usize }
+    }
+}
+
 /// Whether a command that took so long, and replied with so many bytes, reaches any threshold.
 #[inline(always)]
 pub fn reaches_any(config: &Config, nanos: u64, reply: usize, args: &Args<'_>) -> bool {

@@ -216,6 +216,7 @@ pub struct Context<'a, 's> {
 
 impl<'a> Context<'a, '_> {
     /// The key at an index of the arguments.
+    #[inline]
     pub fn key(&self, index: usize) -> Key<'a> {
         self.space.key(self.args.at(index))
     }
@@ -270,7 +271,7 @@ impl<'a> Context<'a, '_> {
 
     /// Lets `store` put a whole value under a key. If it takes the place of another, the events `overwritten` and `type_changed`
     /// follow those that `store` records.
-    #[inline]
+    #[inline(always)]
     pub fn overwrite(&mut self, key: &Key<'_>, store: impl FnOnce(&mut Self)) {
         let is_told = self.env.notify & (class::OVERWRITTEN | class::TYPE_CHANGED) != 0;
         let former = if is_told { self.type_of(key) } else { None };
@@ -365,6 +366,7 @@ impl<'a> Context<'a, '_> {
     }
 
     /// Stores an argument as a string. A long one is not copied.
+    #[inline]
     pub fn store_string(&mut self, key: &Key<'_>, argument: &[u8], expiry: Expiry) {
         self.overwrite(key, |ctx| match ctx.args.share(argument) {
             Some(shared) => ctx.space.set_shared(key, shared, expiry),
@@ -373,6 +375,7 @@ impl<'a> Context<'a, '_> {
     }
 
     /// Answers the string under a key, or null. A long one is not copied.
+    #[inline(always)]
     pub fn answer_string(&mut self, key: &Key<'_>) -> Result<bool, Error> {
         let Some(view) = self.space.find(key) else {
             self.reply.null();

@@ -33,6 +33,9 @@ pub use databases::Databases;
 pub use rule::KeyRule;
 
 use resp::{Args, integer};
+use std::iter::StepBy;
+use std::ops::Range;
+
 use smallvec::SmallVec;
 
 use crate::row::{Row, bits};
@@ -330,6 +333,16 @@ impl Row {
         }
     }
 
+    /// The indexes of the keys, if they are evenly spaced and valid: those of [`Row::keys_of`], without a list.
+    #[inline]
+    pub fn key_indexes(&self, args: &Args<'_>) -> Option<StepBy<Range<usize>>> {
+        let span = match (self.plan, self.key_specs) {
+            (Plan::Range { .. } | Plan::Specs, [only]) => only.span(args).ok()??,
+            _ => return None,
+        };
+        Some((span.first as usize..span.last as usize + 1).step_by(span.step as usize))
+    }
+
     /// The only key of a request, where that is seen at a glance: of a GET, or of a DEL that names no more.
     #[inline]
     pub fn only_key<'a>(&self, args: Args<'a>) -> Option<&'a [u8]> {
@@ -390,6 +403,9 @@ mod tests {
         let registry = Registry::new(Mode::Server);
         let Lookup::Found(id) = registry.lookup(&args) else { panic!("{request}: no such command") };
         let keys = registry.row(id).keys_of(&args)?;
+        if let Some(indexes) = registry.row(id).key_indexes(&args) {
+            assert!(keys.iter().map(|key| key.index as usize).eq(indexes), "{request}");
+        }
         if let Some(only) = registry.row(id).only_key(args) {
             assert!(keys.iter().map(|key| args.at(key.index as usize)).eq([only]), "{request}");
         }

@@ -173,7 +173,7 @@ impl Registry {
 
     /// The row for a request: of the subcommand when the first argument names a container and there is
     /// a second.
-    #[inline]
+    #[inline(always)]
     pub fn lookup(&self, args: &Args<'_>) -> Lookup {
         let Some(id) = args.get(0).and_then(|name| self.command(name)) else { return Lookup::UnknownCommand };
         if !self.containers[id.index()] {

@@ -524,7 +524,8 @@ impl Row {
     /// Whether `argc` arguments, the name included, are neither too few nor too many.
     #[inline]
     pub const fn accepts(&self, argc: usize) -> bool {
-        if self.arity >= 0 { argc == self.arity as usize } else { argc >= -(self.arity as isize) as usize }
+        let (argc, arity) = (argc as isize, self.arity as isize);
+        argc == arity || arity < 0 && argc >= -arity
     }
 
     #[inline]

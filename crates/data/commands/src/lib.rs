@@ -64,6 +64,7 @@ pub fn find(name: &str) -> Option<&'static Binding> {
 pub const HANDLERS: Handlers = Handlers { find, class_of };
 
 /// What a command with these arguments locks: [`Class::Patterns`] is decided here.
+#[inline]
 pub fn class_of(class: Class, args: &Args<'_>) -> Class {
     match class {
         Class::Patterns if keys::sort::names_further_keys(args) => Class::Global,

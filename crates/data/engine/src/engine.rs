@@ -107,9 +107,19 @@ impl Engine {
         }
     }
 
+    /// Whether an operation waits for the global lock or for one of these shards.
+    pub fn is_wanted(&self, mut shards: impl Iterator<Item = ShardId>) -> bool {
+        self.gate.global_lock_wanted() || shards.any(|id| self.shards.waiting(id) != 0)
+    }
+
     /// What a database holds, without a lock. `O(shards)`.
     pub fn count(&self, db: DbIndex) -> Tally {
         self.counts.iter().map(|shard| shard.of(db)).sum()
+    }
+
+    /// Whether a database has keys with an expiry, without a lock. `O(shards)`.
+    pub fn has_expires(&self, db: DbIndex) -> bool {
+        self.counts.iter().any(|shard| shard.has_expires(db))
     }
 
     /// How many keys a database has, without a lock. `O(shards)`.

@@ -1,10 +1,8 @@
 //! An executor's hold on the engine: entered at the gate, and perhaps some shards.
 //!
 //! A lease may stay open over many operations of one turn. With one shard (`threads 1`) it keeps that shard from the first
-//! command of a turn to the last, so that a pipeline pays for the lock once; with several it gives them back after each
-//! operation, or, within a pipeline ([`Lease::begin_run`]), when an operation needs others. Between two operations it looks whether somebody
-//! waits for what it has, and gives way; in a pipeline after [`RUN`] operations only, because a hand-over to another thread costs more
-//! than all of them.
+//! command of a turn to the last, and gives way between two operations if another executor waits. With several it gives them back
+//! after each operation, or after each *group* of a pipeline: commands whose shards were locked together ([`Lease::lock_ahead`]).
 //!
 //! The global lock costs a barrier and a lock on every shard, so it is taken in *batches*: the lease keeps it from one operation to the
 //! next in a pipeline, and from one parked client to the next ([`Lease::begin_batch`]), for as long as each needs it. A batch is
@@ -16,7 +14,6 @@
 use std::sync::Arc;
 
 use keyspace::{DbIndex, Shard, Space, UnixMillis};
-use smallvec::SmallVec;
 
 use crate::Engine;
 pub use crate::attempt::Attempt;
@@ -24,7 +21,7 @@ use crate::attempt::Queue;
 use crate::gate::GlobalLock;
 use crate::id::{ExecutorId, ShardId};
 use crate::shard::Held;
-use crate::sync::{RUN, SPINS, spin_loop};
+use crate::sync::{SPINS, spin_loop};
 use crate::ticket::{Parking, Ticket, Wake};
 use crate::wait_queue::{Conflict, WaitQueue};
 
@@ -61,12 +58,23 @@ pub enum Taken {
     Again,
 }
 
+/// Which of the locked shards a [`Space`] has.
+#[derive(Clone, Copy)]
+pub enum Scope<'k> {
+    /// That of the only key of a command, which then does not pay for all shards of its operation.
+    Key(&'k [u8]),
+    /// Those of the operation in progress.
+    Operation,
+    /// Also those that are locked ahead, in no order.
+    Group,
+}
+
 /// See the head of this file.
 pub struct Lease<'e> {
     engine: &'e Engine,
     me: ExecutorId,
     wake: Arc<dyn Wake>,
-    held: Option<Held<'e, Shard>>,
+    held: Held<'e, Shard>,
     global: Option<GlobalLock<'e>>,
     entered: bool,
     /// The operation in progress runs for long: the gate knows.
@@ -75,8 +83,8 @@ pub struct Lease<'e> {
     wishes: u64,
     now: UnixMillis,
     operations: u32,
-    /// How many more operations of the pipeline in progress may keep contended shards; `None` outside of a pipeline.
-    run: Option<u32>,
+    /// A group is in progress: the shards stay locked for its next operation, even if another executor waits for one.
+    in_group: bool,
     batch: Batch,
 }
 
@@ -90,14 +98,14 @@ impl<'e> Lease<'e> {
             engine,
             me,
             wake,
-            held: None,
+            held: Held::new(&engine.shards),
             global: None,
             entered: false,
             long: false,
             wishes: 0,
             now: UnixMillis(0),
             operations: 0,
-            run: None,
+            in_group: false,
             batch: Batch::default(),
         }
     }
@@ -149,52 +157,32 @@ impl<'e> Lease<'e> {
     }
 
     /// Takes shards, in ascending order; the lease has entered, and has not left the gate when the answer is `Yes`.
-    #[inline(always)]
     pub fn take(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
         attempt.heat.note_use(ids);
-        if let ([id], Some(held)) = (ids, &mut self.held)
-            && self.entered
-            && !attempt.is_queued()
-            && held.move_to(*id)
-        {
-            self.run = self.run.map(|_| RUN);
-            self.tick();
-            return Taken::Yes;
-        }
-        self.acquire(ids, attempt)
-    }
-
-    #[inline(never)]
-    fn acquire(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> Taken {
         if self.global.is_some() {
             attempt.leave();
             return Taken::Yes;
         }
         debug_assert!(self.entered, "shards are taken behind the gate");
-        if let Some(held) = &self.held {
-            // An operation that names no shard keeps none: a pipeline of scripts that take theirs as they go would gather them all.
-            if !ids.is_empty() && held.covers(ids) && (self.run.is_some_and(|left| left > 0) || !held.contended()) {
-                self.run = self.run.map(|left| left.saturating_sub(1));
-                attempt.leave();
-                self.tick();
-                return Taken::Yes;
-            }
-            self.held = None;
+        // An operation that names no shard keeps none: a pipeline of scripts that take theirs as they go would gather them all.
+        if (self.in_group || !ids.is_empty() && !self.held.contended()) && self.held.select(ids) {
+            attempt.leave();
+            self.tick();
+            return Taken::Yes;
         }
+        self.drop_shards();
         if attempt.parked >= PARKED_ENOUGH {
             return self.take_global_lock_after_all(attempt);
         }
         let turn = attempt.turn();
-        let acquired = self.engine.shards.try_acquire(ids, turn);
+        let acquired = self.held.try_acquire(ids, turn);
         if turn.is_some() {
             // The turn was used, given up, or is renewed below.
             attempt.dequeued();
         }
         match acquired {
-            Ok(held) => {
-                self.run = self.run.map(|_| RUN);
-                self.held = Some(held);
-                if self.run.is_none() {
+            Ok(()) => {
+                if !self.batch.in_pipeline || self.engine.map.shards() == 1 {
                     self.renew_now();
                 }
                 self.tick();
@@ -213,36 +201,65 @@ impl<'e> Lease<'e> {
         }
     }
 
-    /// Takes one shard if nobody has it or waits for it; the lease has entered. Nothing is parked.
+    /// Locks a shard for a later command of the pipeline, unless it is taken or has waiters, and shows it. It stays locked until
+    /// [`Lease::end_group`], or until an operation needs a shard that is not locked.
+    #[inline(always)]
+    pub fn lock_ahead(&mut self, id: ShardId, attempt: &mut Attempt) -> Option<&Shard> {
+        debug_assert!(self.entered || self.global.is_some(), "shards are taken behind the gate");
+        attempt.heat.note_use(&[id]);
+        self.in_group = true;
+        self.held.lock_ahead(id)
+    }
+
+    /// A shard of the operation in progress, or one that is locked ahead.
+    #[inline(always)]
+    pub fn shard_of_group(&self, id: ShardId) -> Option<&Shard> {
+        self.held.get_any(id)
+    }
+
+    /// Whether another executor waits for one of the locked shards.
+    pub fn is_contended(&self) -> bool {
+        self.held.contended()
+    }
+
+    /// Unlocks the shards of a group. The only shard and the global lock are kept.
+    #[inline]
+    pub fn end_group(&mut self) {
+        self.in_group = false;
+        if self.engine.map.shards() > 1 && self.global.is_none() {
+            self.held.release();
+        }
+    }
+
+    /// Takes one shard in place of all others, if it is free; the lease has entered. Nothing is parked.
     pub fn try_take(&mut self, id: ShardId) -> bool {
         if self.global.is_some() || self.covers(&[id]) {
             return true;
         }
-        self.held = self.engine.shards.try_acquire(&[id], None).ok();
-        if self.held.is_some() {
+        self.in_group = false;
+        let is_taken = self.held.try_acquire(&[id], None).is_ok();
+        if is_taken {
             self.operations = 0;
             self.now = self.engine.now();
         }
-        self.held.is_some()
+        is_taken
     }
 
     /// Takes one more shard for the operation in progress, if it can be had within microseconds. What the operation has stays as it is.
     pub fn extend(&mut self, id: ShardId) -> bool {
-        let Some(held) = &mut self.held else { return false };
-        (0..SPINS).any(|spin| {
+        (0..=SPINS).any(|spin| {
             if spin > 0 {
                 spin_loop();
             }
-            held.try_extend(id)
+            self.held.try_extend(id)
         })
     }
 
     /// Replaces the shards of the operation in progress, if the new ones can be had within microseconds; otherwise it is left with none.
     /// Its time stays as it is.
     pub fn exchange(&mut self, ids: &[ShardId]) -> bool {
-        self.held = None;
-        self.held = self.engine.shards.try_resume(ids);
-        self.held.is_some()
+        self.in_group = false;
+        self.held.try_resume(ids)
     }
 
     /// The operation in progress runs for long: others need not stop at the gate because somebody waits for its end.
@@ -280,7 +297,7 @@ impl<'e> Lease<'e> {
         }
         let Some(global) = self.engine.gate.try_global_lock(attempt.ticket()) else { return Taken::Parked };
         attempt.dequeued();
-        self.held = Some(self.engine.shards.acquire_all(&global));
+        self.held.acquire_all(&global);
         self.global = Some(global);
         (self.batch.began, self.batch.operations) = (self.engine.clock().nanos(), 0);
         self.now = self.engine.now();
@@ -308,7 +325,8 @@ impl<'e> Lease<'e> {
 
     /// Gives the shards back, staying entered.
     pub fn drop_shards(&mut self) {
-        self.held = None;
+        self.held.release();
+        self.in_group = false;
     }
 
     /// The global lock, if this lease has it: what publishing a new control value asks for.
@@ -318,53 +336,53 @@ impl<'e> Lease<'e> {
 
     /// The shards that the lease holds.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> + '_ {
-        self.held.iter().flat_map(Held::ids)
+        self.held.ids().iter().copied()
     }
 
     /// Whether the lease holds every shard.
     pub fn holds_all(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| held.count() == self.engine.shards.count())
+        self.held.ids().len() == self.engine.shards.count()
     }
 
     /// Whether the lease holds all of these.
     pub fn covers(&self, ids: &[ShardId]) -> bool {
-        self.held.as_ref().is_some_and(|held| held.covers(ids))
+        self.held.covers(ids)
     }
 
     /// One shard that the lease holds.
     #[inline]
     pub fn shard_mut(&mut self, id: ShardId) -> Option<&mut Shard> {
-        self.held.as_mut()?.get_mut(id)
+        self.held.get_mut(id)
     }
 
     /// One shard that the lease holds, to be read.
     #[inline]
     pub fn shard(&self, id: ShardId) -> Option<&Shard> {
-        self.held.as_ref()?.get(id)
+        self.held.get(id)
     }
 
     /// Every shard that the lease holds.
     pub fn all_shards(&mut self) -> impl Iterator<Item = &mut Shard> {
-        self.held.iter_mut().flat_map(|held| held.iter_mut().map(|(_, shard)| shard))
+        self.held.iter_mut().map(|(_, shard)| shard)
     }
 
-    /// The shards held, as the keyspace of an operation. Fixes the operation's `now`.
+    /// The shards of the operation in progress, as its keyspace. Fixes the operation's `now`.
     #[inline(always)]
     pub fn space(&mut self, db: DbIndex) -> Space<'_> {
-        self.space_for(db, None)
+        self.space_for(db, Scope::Operation)
     }
 
-    /// The same for a command that touches this key alone, if one is given: it need not pay for all shards of its operation.
+    /// The same with more or fewer shards.
     #[inline(always)]
-    pub fn space_for(&mut self, db: DbIndex, key: Option<&[u8]>) -> Space<'_> {
-        let shards = match &mut self.held {
-            Some(held) => match key.filter(|_| held.count() > 1).map(|key| self.engine.map.of_key(key)) {
-                Some(id) => held.get_mut(id).map(|shard| (id, shard)).into_iter().collect(),
-                None => held.all_mut(),
-            },
-            None => SmallVec::new(),
+    pub fn space_for(&mut self, db: DbIndex, scope: Scope<'_>) -> Space<'_> {
+        let (shards, places) = match scope {
+            Scope::Key(key) if self.held.ids().len() > 1 => {
+                let id = self.engine.map.of_key(key);
+                (self.held.get_mut(id).map(|shard| (id, shard)).into_iter().collect(), &[][..])
+            }
+            _ => self.held.list(matches!(scope, Scope::Group)),
         };
-        let mut space = Space::new(self.engine.map, shards, db, self.now);
+        let mut space = Space::indexed(self.engine.map, shards, places, db, self.now);
         space.clock = self.engine.access_clock(self.now);
         space.tells_all = self.engine.tells_all();
         space
@@ -372,7 +390,7 @@ impl<'e> Lease<'e> {
 
     /// Brings the numbers of keys of the shards held up to date: what this operation has changed counts from now on.
     pub fn publish_counts(&mut self) {
-        for (_, shard) in self.held.iter_mut().flat_map(Held::iter_mut) {
+        for (_, shard) in self.held.iter_mut() {
             shard.publish_counts();
         }
     }
@@ -392,7 +410,7 @@ impl<'e> Lease<'e> {
     pub fn end_operation(&mut self) {
         if self.global.is_some() {
             self.end_global_operation();
-        } else if self.engine.map.shards() > 1 && self.run.is_none() {
+        } else if self.engine.map.shards() > 1 && !self.batch.in_pipeline {
             self.release();
         }
     }
@@ -428,12 +446,11 @@ impl<'e> Lease<'e> {
         }
     }
 
-    /// The operations up to [`Lease::end_run`] are one client's pipeline, one right after the other: what one of them has had is
-    /// kept for the next. (The only shard is kept in any case.)
+    /// The operations up to [`Lease::end_run`] are one client's pipeline, one right after the other. The lease stays in the gate
+    /// between them, and they can form groups.
     pub fn begin_run(&mut self) {
         self.batch.in_pipeline = true;
-        self.run = (self.engine.map.shards() > 1).then_some(RUN);
-        if self.run.is_some() {
+        if self.engine.map.shards() > 1 {
             // Requests that were sent together may as well run at one time; what comes next is read after this one's replies
             // have left, so nobody sees time go back.
             self.renew_now();
@@ -442,14 +459,14 @@ impl<'e> Lease<'e> {
 
     /// The pipeline is over, or has to wait.
     pub fn end_run(&mut self) {
-        (self.run, self.batch.in_pipeline) = (None, false);
+        (self.in_group, self.batch.in_pipeline) = (false, false);
         self.end_operation();
     }
 
     /// Lets go of everything.
     #[inline(never)]
     pub fn release(&mut self) {
-        self.held = None;
+        self.drop_shards();
         self.batch.is_open = false;
         self.end_long();
         if self.global.take().is_none() && self.entered {

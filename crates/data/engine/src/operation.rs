@@ -9,6 +9,9 @@
 //!   locks held ─┬─ call ─┬─ call ─┬─ … ─┬─ commit: journal append ─┬─ events ─┬─ serve waiter ─┬─ … ─┬─ locks released
 //!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
+//!
+//! The commands of a pipelined group share one [`Operation`] and one append ([`Operation::end_command`]). For the journal's readers
+//! and for subscribers each is an operation of its own.
 
 mod blocked;
 mod footprint;
@@ -43,6 +46,8 @@ pub struct Scratch {
     footprint: Footprint,
     /// Bytes that this operation has appended.
     logged: u64,
+    /// The end of what earlier commands of the group have appended.
+    appended: Option<u64>,
     /// The reply of the last command, if it is not there yet.
     later: Option<Later>,
     /// What is needed to take back what the operation has done since `mark`, if that may be asked for.
@@ -60,7 +65,7 @@ impl Scratch {
     pub fn begin(&mut self) {
         self.effects.operation.clear();
         self.dirty = 0;
-        self.logged = 0;
+        (self.logged, self.appended) = (0, None);
         self.footprint.begin();
         if self.has_notifications() || !self.ready.is_empty() || self.later.is_some() {
             self.forget();
@@ -240,6 +245,8 @@ pub struct Operation<'u> {
     /// The keyspace as it sees it.
     pub space: Space<'u>,
     sink: &'u dyn Sink,
+    /// What `sink` said of itself; that changes only between operations.
+    is_logged: bool,
     scratch: &'u mut Scratch,
     random: &'u mut Random,
 }
@@ -254,7 +261,7 @@ impl<'u> Operation<'u> {
     /// Goes on with the operation that `scratch` holds.
     #[inline(always)]
     pub fn resume(space: Space<'u>, sink: &'u dyn Sink, scratch: &'u mut Scratch, random: &'u mut Random) -> Self {
-        let mut operation = Operation { space, sink, scratch, random };
+        let mut operation = Operation { space, sink, is_logged: sink.is_awake(), scratch, random };
         if operation.space.clock.lfu {
             operation.space.coin = operation.random.draw() as u32;
         }
@@ -276,12 +283,18 @@ impl<'u> Operation<'u> {
     /// Runs one command. A command that fails leaves its error in the reply; one that has to wait says so.
     #[inline(always)]
     pub fn call(&mut self, call: &Call<'_>, reply: &mut Reply) -> Result<(), Block> {
+        self.call_with(call, &[], reply)
+    }
+
+    /// The same with the keys that the command names, hashed already.
+    #[inline(always)]
+    pub fn call_with(&mut self, call: &Call<'_>, keys: &'u [Key<'u>], reply: &mut Reply) -> Result<(), Block> {
         let Scratch { effects, events, ready, dirty, later, footprint, .. } = &mut *self.scratch;
         let records = effects.operation.len();
         let mark = reply.mark();
-        effects.begin(&call.args, self.sink.is_awake());
+        effects.begin(&call.args, self.is_logged);
         self.space.wanted = call.env.wanted();
-        self.space.begin_command();
+        self.space.begin_command(keys);
         let mut context = Context {
             row: call.row,
             args: call.args,
@@ -300,7 +313,7 @@ impl<'u> Operation<'u> {
         if !self.space.expired.is_empty() {
             // Keys whose time had come: their end comes before what the command has done.
             let own = effects.operation.len();
-            note_expired(&mut self.space, &mut effects.operation, events, ready, call.env, self.sink.is_awake());
+            note_expired(&mut self.space, &mut effects.operation, events, ready, call.env, self.is_logged);
             effects.operation.bring_forward(own, first);
         }
         if call.env.offsets_by_key {
@@ -338,6 +351,46 @@ impl<'u> Operation<'u> {
         result
     }
 
+    /// Ends the last command as an atomic operation, so that another one can follow under the same locks. Its records wait for the
+    /// commit, unless subscribers, client-side caches or indexes must learn of it first. Returns false, and changes nothing, if it
+    /// has blocked clients to serve or a reply to finish.
+    #[inline(always)]
+    pub fn end_command(&mut self, writes: bool, hooks: &mut dyn Hooks) -> bool {
+        if !self.scratch.ready.is_empty() || self.scratch.later.is_some() {
+            return false;
+        }
+        self.scratch.effects.operation.seal();
+        let mut has_changes = false;
+        for key in if writes { self.space.known_keys() } else { &[] } {
+            if let Some(shard) = self.space.shard_mut(self.space.map().of(key.hash)) {
+                shard.publish_counts();
+                has_changes |= shard.has_unpublished_changes();
+            }
+        }
+        if has_changes || self.space.changes.is_some() || self.scratch.has_notifications() {
+            self.publish_command(has_changes, hooks);
+        }
+        true
+    }
+
+    #[inline(never)]
+    fn publish_command(&mut self, has_changes: bool, hooks: &mut dyn Hooks) {
+        let end = self.append(hooks);
+        self.tell_changes(hooks, end, None);
+        self.notify(hooks, end);
+        if has_changes {
+            self.space.publish_changes();
+        }
+        self.scratch.appended = end.or(self.scratch.appended);
+    }
+
+    /// The journal offset that the replies so far reveal; `None` if that is only known at the commit.
+    #[inline(always)]
+    pub fn revealed(&self) -> Option<u64> {
+        let has_logged = !self.scratch.effects.operation.is_empty() || self.scratch.appended.is_some();
+        self.scratch.footprint.read().filter(|_| !has_logged)
+    }
+
     /// The log is a run of independent commands, not a transaction.
     pub fn unframed(&mut self) {
         self.scratch.effects.operation.unframed = true;
@@ -348,7 +401,7 @@ impl<'u> Operation<'u> {
         let gone = !self.space.exists(key);
         if !self.space.expired.is_empty() {
             self.scratch.footprint.trace_removal(&self.space, key, env);
-            let awake = self.sink.is_awake();
+            let awake = self.is_logged;
             let Scratch { effects, events, ready, dirty, .. } = &mut *self.scratch;
             *dirty += 1;
             note_expired(&mut self.space, &mut effects.operation, events, ready, env, awake);
@@ -369,7 +422,7 @@ impl<'u> Operation<'u> {
             let db = self.space.db;
             let Scratch { effects, events, dirty, .. } = &mut *self.scratch;
             *dirty += gone.names.len() as u64;
-            if self.sink.is_awake() {
+            if self.is_logged {
                 let head = [&b"HDEL"[..], key.bytes];
                 let words: Vec<&[u8]> = head.into_iter().chain(gone.names.iter().map(Vec::as_slice)).collect();
                 effects.operation.command(db, Kind::Command, &words, None);
@@ -402,7 +455,7 @@ impl<'u> Operation<'u> {
         let deletion = if lazy { Deletion::Lazy } else { Deletion::Sync };
         let removed = self.space.remove(key, deletion);
         self.scratch.footprint.trace_removal(&self.space, key, env);
-        let awake = self.sink.is_awake();
+        let awake = self.is_logged;
         let Scratch { effects, events, ready, .. } = &mut *self.scratch;
         note_expired(&mut self.space, &mut effects.operation, events, ready, env, awake);
         if removed {
@@ -465,6 +518,7 @@ impl<'u> Operation<'u> {
         if has_changes {
             self.space.publish_changes();
         }
+        let end = end.or(self.scratch.appended.take());
         let hold = self.scratch.footprint.offset(last).max(end.unwrap_or(0));
         Committed { hold, end, logged: self.scratch.logged }
     }

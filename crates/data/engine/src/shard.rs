@@ -25,7 +25,8 @@
 //!    otherwise two operations, each the head of one shard and wanting the other's, would wait for each other for ever.
 //! 4. A ticket is in at most one FIFO. Whoever fails at another shard than the one it has its [`Turn`] in gives that
 //!    turn up, and the next in line is woken. So nobody reserves a shard while waiting for another.
-//! 5. Sets are taken in ascending order and never waited for while something is held.
+//! 5. Sets are taken in ascending order and never waited for while something is held. Shards that are locked ahead for a pipeline
+//!    are only tried, and never while they have waiters.
 //!
 //! An operation can thus be passed over again and again only by operations that hold tickets of other shards; the caller bounds that
 //! by sending an operation that was parked a few times through the gate ([`crate::gate`]), where it is alone.
@@ -46,9 +47,6 @@ use structures::prefetch;
 
 /// How many acquisitions by operations without a ticket may pass the head of a shard's FIFO.
 pub const BARGE_LIMIT: u32 = 8;
-
-/// The most shards that [`Shards::glance_all`] shows at once.
-pub const GLANCED: usize = 16;
 
 /// Stands for an operation that passes reservations without being in any FIFO.
 const NO_TICKET: u64 = u64::MAX;
@@ -111,48 +109,8 @@ impl<T> Shards<T> {
     /// success. On failure the shard that was taken is returned: then the place is kept if it is in that very shard, and
     /// given up otherwise; the caller parks there ([`Shards::park`]) or cancels.
     pub fn try_acquire(&self, ids: &[ShardId], turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
-        self.try_acquire_as(ids, turn.map(|turn| turn.ticket), turn)
-    }
-
-    /// An operation with a `ticket` is not bound by reservations.
-    #[inline(always)]
-    fn try_acquire_as(&self, ids: &[ShardId], ticket: Option<u64>, turn: Option<Turn>) -> Result<Held<'_, T>, ShardId> {
-        debug_assert!(ids.is_sorted_by(|a, b| a < b), "sets of shards are ascending");
-        let mut held = Held { shards: self, guards: SmallVec::with_capacity(ids.len()) };
-        let mut spins = SPINS;
-        let mut turn_taken = false;
-        if ids.len() > 1 {
-            self.prefetch_locks(ids);
-        }
-        for &id in ids {
-            let here = turn.is_some_and(|turn| turn.shard == id);
-            let Some(guard) = self.slots[id.index()].take(ticket, here, &mut spins) else {
-                drop(held);
-                if let Some(turn) = turn
-                    && !here
-                    && !turn_taken
-                {
-                    self.cancel(turn);
-                }
-                return Err(id);
-            };
-            turn_taken |= here;
-            held.guards.push((id, guard));
-        }
-        if let Some(turn) = turn
-            && !turn_taken
-        {
-            self.cancel(turn);
-        }
-        Ok(held)
-    }
-
-    /// Takes all of `ids` or none for an operation in progress that has let go of its shards, waiting at most a few microseconds.
-    ///
-    /// It passes reservations. Such an operation cannot leave the gate, and the operation that a shard is reserved for may be waiting at the
-    /// gate for exactly that.
-    pub fn try_resume(&self, ids: &[ShardId]) -> Option<Held<'_, T>> {
-        self.try_acquire_as(ids, Some(NO_TICKET), None).ok()
+        let mut held = Held::new(self);
+        held.try_acquire(ids, turn).map(|()| held)
     }
 
     /// Queues an operation that found `id` taken, or renews its place there; the operation holds nothing and has left the gate.
@@ -190,59 +148,17 @@ impl<T> Shards<T> {
         }
     }
 
-    /// Takes every shard; `GlobalLock` says that nobody else runs.
-    ///
-    /// The caller gives the shards back before it ends the global lock.
-    pub fn acquire_all(&self, _: &GlobalLock<'_>) -> Held<'_, T> {
-        // Only a parker's look or a glance can be in the way, and those are over in microseconds.
-        let guards = self.slots.iter().enumerate().map(|(at, slot)| (ShardId(at as u16), slot.data.lock()));
-        Held { shards: self, guards: guards.collect() }
-    }
-
     /// Shows a shard for a moment if it is free and has no waiters.
-    pub fn glance(&self, id: ShardId, f: impl FnOnce(&T)) {
-        self.glance_all(&[id], |shown| shown[0].map_or((), f));
+    pub fn inspect(&self, id: ShardId, f: impl FnOnce(&T)) {
+        if let Some(data) = Held::new(self).lock_ahead(id) {
+            f(data);
+        }
     }
 
-    /// Shows those of `ids` that are free and have no waiters: for hints to the processor, not for commands. `ids` are at most
-    /// [`GLANCED`], in any order, and may repeat. Nothing is waited for, and the release wakes like any other.
+    /// Requests the cache line of a lock, which another core may have written last.
     #[inline]
-    pub fn glance_all(&self, ids: &[ShardId], f: impl FnOnce(&[Option<&T>])) {
-        self.prefetch_locks(ids);
-        let mut guards = [const { None }; GLANCED];
-        let mut is_locked = [false; GLANCED];
-        for (at, id) in ids.iter().enumerate() {
-            let slot = &self.slots[id.index()];
-            guards[at] = if slot.waiting.load(Ordering::Relaxed) == 0 { slot.data.try_lock() } else { None };
-            is_locked[at] = guards[at].is_some();
-        }
-        let mut shown: [Option<&T>; GLANCED] = [None; GLANCED];
-        for (at, id) in ids.iter().enumerate() {
-            shown[at] = guards[at].as_deref().or_else(|| shown[ids.iter().position(|first| first == id)?]);
-        }
-        f(&shown[..ids.len()]);
-        drop(guards);
-        fence(Ordering::SeqCst);
-        for (id, _) in ids.iter().zip(is_locked).filter(|(_, is_locked)| *is_locked) {
-            self.slots[id.index()].after_unlock();
-        }
-    }
-
-    /// Other cores have written these locks. Taking one waits for its cache line, so all lines are requested first.
-    #[inline]
-    fn prefetch_locks(&self, ids: &[ShardId]) {
-        ids.iter().for_each(|id| prefetch::for_write(&self.slots[id.index()].waiting));
-    }
-
-    /// Takes a shard if it is free, and releases another for it.
-    #[inline(never)]
-    fn replace<'a>(&'a self, held: &mut (ShardId, MutexGuard<'a, T>), id: ShardId) -> bool {
-        let Some(guard) = self.slots[id.index()].take(None, false, &mut 0) else { return false };
-        let (former, guard) = std::mem::replace(held, (id, guard));
-        drop(guard);
-        fence(Ordering::SeqCst);
-        self.slots[former.index()].after_unlock();
-        true
+    pub fn prefetch_lock(&self, id: ShardId) {
+        prefetch::for_write(&self.slots[id.index()].waiting);
     }
 
     /// The ticket at the head of a shard's FIFO, and how many tickets have left that FIFO so far: for the watchdog.
@@ -350,121 +266,236 @@ impl<T> Slot<T> {
     }
 }
 
-/// Shards taken by one executor, ascending. Dropping it releases them and wakes whoever is next.
+/// The shards that one executor has locked. Dropping it releases them and wakes the next in line.
+///
+/// ```text
+///   ids   3  17  90 │ 64  5  22        the *own* shards of the operation in progress, ascending │ those locked ahead
+/// ```
+///
+/// The shards locked ahead are for the next commands of a pipeline. Unless a method says otherwise, it sees only the own ones.
 #[must_use]
 pub struct Held<'a, T> {
     shards: &'a Shards<T>,
-    guards: SmallVec<[(ShardId, MutexGuard<'a, T>); 4]>,
+    ids: Vec<ShardId>,
+    guards: Vec<MutexGuard<'a, T>>,
+    /// The position of each shard in `ids`, by its number. Entries of shards that are not held are stale.
+    places: Vec<u16>,
+    own: usize,
 }
 
+/// Shards with their data.
+pub type List<'h, T> = SmallVec<[(ShardId, &'h mut T); 4]>;
+
 impl<'a, T> Held<'a, T> {
-    /// The data of a shard, if it is held.
+    /// None yet.
+    pub fn new(shards: &'a Shards<T>) -> Self {
+        Held { shards, ids: Vec::new(), guards: Vec::new(), places: vec![0; shards.count()], own: 0 }
+    }
+
+    /// Releases everything, and goes on as [`Shards::try_acquire`].
     #[inline]
-    pub fn get_mut(&mut self, id: ShardId) -> Option<&mut T> {
-        let at = self.position(id).ok()?;
-        Some(&mut self.guards[at].1)
+    pub fn try_acquire(&mut self, ids: &[ShardId], turn: Option<Turn>) -> Result<(), ShardId> {
+        self.try_acquire_as(ids, turn.map(|turn| turn.ticket), turn)
     }
 
-    /// The data of a shard, if it is held.
-    pub fn get(&self, id: ShardId) -> Option<&T> {
-        let at = self.position(id).ok()?;
-        Some(&self.guards[at].1)
-    }
-
-    /// Every held shard, ascending; for operations that need several at once.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut T)> {
-        self.guards.iter_mut().map(|(id, guard)| (*id, &mut **guard))
-    }
-
-    /// The same as a list.
-    #[inline(always)]
-    pub fn all_mut(&mut self) -> SmallVec<[(ShardId, &mut T); 4]> {
-        // Nearly every operation has one shard: without a loop its list is made where it stays.
-        if self.guards.len() != 1 {
-            return self.several_mut();
-        }
-        let (id, guard) = &mut self.guards[0];
-        let mut one = SmallVec::new();
-        one.push((*id, &mut **guard));
-        one
-    }
-
-    #[inline(never)]
-    fn several_mut(&mut self) -> SmallVec<[(ShardId, &mut T); 4]> {
-        match self.guards.spilled() {
-            // A plain list is filled without a question about room at each step.
-            true => SmallVec::from_vec(self.iter_mut().collect()),
-            false => self.iter_mut().collect(),
-        }
-    }
-
-    /// Who has one shard keeps it, or takes another in its place, if that is free and nobody waits for it. `false` leaves
-    /// everything as it is. Nothing is waited for, so the order of shards does not matter.
-    #[inline(always)]
-    pub fn move_to(&mut self, id: ShardId) -> bool {
-        let [held] = &mut self.guards[..] else { return false };
-        self.shards.waiting(id) == 0 && (held.0 == id || self.shards.replace(held, id))
-    }
-
-    /// The held shards, ascending.
-    pub fn ids(&self) -> impl Iterator<Item = ShardId> + '_ {
-        self.guards.iter().map(|(id, _)| *id)
-    }
-
-    /// How many they are.
-    pub fn count(&self) -> usize {
-        self.guards.len()
-    }
-
-    /// Whether a shard is held.
-    pub fn contains(&self, id: ShardId) -> bool {
-        self.position(id).is_ok()
-    }
-
-    /// Whether all of `ids` are held.
-    pub fn covers(&self, ids: &[ShardId]) -> bool {
-        self.ids().eq(ids.iter().copied()) || ids.iter().all(|&id| self.contains(id))
-    }
-
-    /// Whether an operation waits for one of these shards: who keeps them over several operations should release between two.
-    pub fn contended(&self) -> bool {
-        self.guards.iter().any(|(id, _)| self.shards.waiting(*id) != 0)
-    }
-
-    /// Adds one more shard if it is free this moment; `false` leaves everything as it is.
+    /// The same for an operation in progress that has let go of its shards.
     ///
-    /// Nothing is waited for, so the order of shards does not matter here. It passes a reservation: what a script has
-    /// done so far would otherwise have to be rolled back.
-    pub fn try_extend(&mut self, id: ShardId) -> bool {
-        let Err(at) = self.position(id) else { return true };
-        let Some(guard) = self.shards.slots[id.index()].data.try_lock() else { return false };
-        self.guards.insert(at, (id, guard));
+    /// It passes reservations. Such an operation cannot leave the gate, and the operation that a shard is reserved for may be waiting at the
+    /// gate for exactly that.
+    pub fn try_resume(&mut self, ids: &[ShardId]) -> bool {
+        self.try_acquire_as(ids, Some(NO_TICKET), None).is_ok()
+    }
+
+    /// An operation with a `ticket` is not bound by reservations.
+    fn try_acquire_as(&mut self, ids: &[ShardId], ticket: Option<u64>, turn: Option<Turn>) -> Result<(), ShardId> {
+        debug_assert!(ids.is_sorted_by(|a, b| a < b), "sets of shards are ascending");
+        self.release();
+        let (shards, mut spins, mut unused_turn, mut result) = (self.shards, SPINS, turn, Ok(()));
+        if ids.len() > 1 {
+            ids.iter().for_each(|id| shards.prefetch_lock(*id));
+        }
+        for &id in ids {
+            let here = unused_turn.take_if(|turn| turn.shard == id).is_some();
+            let Some(guard) = shards.slots[id.index()].take(ticket, here, &mut spins) else {
+                self.release();
+                result = Err(id);
+                break;
+            };
+            self.push(id, guard);
+        }
+        self.own = self.ids.len();
+        if let Some(turn) = unused_turn {
+            shards.cancel(turn);
+        }
+        result
+    }
+
+    /// Takes every shard; `GlobalLock` says that no other operation runs. The caller releases them before it ends the global lock.
+    pub fn acquire_all(&mut self, _: &GlobalLock<'_>) {
+        self.release();
+        // Only a parker's look can be in the way, and that is over in microseconds.
+        (0..).map(ShardId).zip(&self.shards.slots).for_each(|(id, slot)| self.push(id, slot.data.lock()));
+        self.own = self.ids.len();
+    }
+
+    /// Locks a shard for a later command, unless it is taken or has waiters, and shows it. One that is held already stays as it is.
+    ///
+    /// Nothing is waited for, so the order of shards does not matter.
+    #[inline(always)]
+    pub fn lock_ahead(&mut self, id: ShardId) -> Option<&T> {
+        if let Some(at) = self.position(id) {
+            return Some(&self.guards[at]);
+        }
+        let slot = &self.shards.slots[id.index()];
+        if slot.waiting.load(Ordering::Relaxed) != 0 {
+            return None;
+        }
+        self.push(id, slot.data.try_lock()?);
+        self.guards.last().map(|guard| &**guard)
+    }
+
+    /// Makes `ids` (ascending, distinct) the own shards if all of them are held. The former ones stay locked.
+    #[inline]
+    pub fn select(&mut self, ids: &[ShardId]) -> bool {
+        if let [id] = ids {
+            let Some(at) = self.position(*id) else { return false };
+            self.swap(0, at);
+            self.own = 1;
+            return true;
+        }
+        if !ids.iter().all(|id| self.position(*id).is_some()) {
+            return false;
+        }
+        ids.iter().enumerate().for_each(|(at, id)| self.swap(at, usize::from(self.places[id.index()])));
+        self.own = ids.len();
         true
     }
 
-    /// Where a shard is in the list, or would have to be.
-    #[inline]
-    fn position(&self, id: ShardId) -> Result<usize, usize> {
-        if self.guards.len() == self.shards.count() {
-            return Ok(id.index());
+    /// Adds one more own shard if it is locked ahead or free this moment; `false` leaves everything as it is.
+    ///
+    /// It passes a reservation: what a script has done so far would otherwise have to be rolled back.
+    pub fn try_extend(&mut self, id: ShardId) -> bool {
+        let mut at = match self.position(id) {
+            Some(at) if at < self.own => return true,
+            Some(at) => at,
+            None => {
+                let Some(guard) = self.shards.slots[id.index()].data.try_lock() else { return false };
+                self.push(id, guard);
+                self.ids.len() - 1
+            }
+        };
+        self.swap(self.own, at);
+        (at, self.own) = (self.own, self.own + 1);
+        while at > 0 && self.ids[at - 1] > id {
+            self.swap(at - 1, at);
+            at -= 1;
         }
-        self.guards.binary_search_by_key(&id, |(id, _)| *id)
+        true
     }
+
+    /// Unlocks all shards, those locked ahead too.
+    #[inline]
+    pub fn release(&mut self) {
+        if !self.ids.is_empty() {
+            self.unlock();
+        }
+    }
+
+    #[inline(never)]
+    fn unlock(&mut self) {
+        self.guards.clear();
+        fence(Ordering::SeqCst);
+        self.ids.iter().for_each(|id| self.shards.slots[id.index()].after_unlock());
+        self.ids.clear();
+        self.own = 0;
+    }
+
+    /// The data of an own shard.
+    #[inline]
+    pub fn get_mut(&mut self, id: ShardId) -> Option<&mut T> {
+        let at = self.position(id).filter(|at| *at < self.own)?;
+        Some(&mut self.guards[at])
+    }
+
+    /// The data of an own shard.
+    #[inline]
+    pub fn get(&self, id: ShardId) -> Option<&T> {
+        self.position(id).filter(|at| *at < self.own).map(|at| &*self.guards[at])
+    }
+
+    /// The data of a shard that is own or locked ahead.
+    #[inline(always)]
+    pub fn get_any(&self, id: ShardId) -> Option<&T> {
+        self.position(id).map(|at| &*self.guards[at])
+    }
+
+    /// Every own shard, ascending.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (ShardId, &mut T)> {
+        self.ids.iter().zip(&mut self.guards[..self.own]).map(|(id, guard)| (*id, &mut **guard))
+    }
+
+    /// The same as a list, `with_ahead` followed by the shards locked ahead, and the position of each in it by its number.
+    #[inline(always)]
+    pub fn list(&mut self, with_ahead: bool) -> (List<'_, T>, &[u16]) {
+        let len = if with_ahead { self.ids.len() } else { self.own };
+        let mut list = List::new();
+        // Nearly every operation has one shard: without a loop its list is made where it stays.
+        match &mut self.guards[..len] {
+            [only] => list.push((self.ids[0], &mut **only)),
+            several => list = list_of(&self.ids, several),
+        }
+        (list, &self.places)
+    }
+
+    /// The own shards, ascending.
+    pub fn ids(&self) -> &[ShardId] {
+        &self.ids[..self.own]
+    }
+
+    /// Whether all of `ids` are own shards.
+    #[inline]
+    pub fn covers(&self, ids: &[ShardId]) -> bool {
+        ids.iter().all(|id| self.get(*id).is_some())
+    }
+
+    /// Whether an operation waits for one of the shards, those locked ahead included.
+    #[inline]
+    pub fn contended(&self) -> bool {
+        self.ids.iter().any(|id| self.shards.waiting(*id) != 0)
+    }
+
+    #[inline(always)]
+    fn position(&self, id: ShardId) -> Option<usize> {
+        let at = usize::from(self.places[id.index()]);
+        (self.ids.get(at) == Some(&id)).then_some(at)
+    }
+
+    #[inline(always)]
+    fn push(&mut self, id: ShardId, guard: MutexGuard<'a, T>) {
+        self.places[id.index()] = self.ids.len() as u16;
+        self.ids.push(id);
+        self.guards.push(guard);
+    }
+
+    #[inline]
+    fn swap(&mut self, a: usize, b: usize) {
+        if a != b {
+            self.ids.swap(a, b);
+            self.guards.swap(a, b);
+            (self.places[self.ids[a].index()], self.places[self.ids[b].index()]) = (a as u16, b as u16);
+        }
+    }
+}
+
+#[inline(never)]
+fn list_of<'h, T>(ids: &[ShardId], guards: &'h mut [MutexGuard<'_, T>]) -> List<'h, T> {
+    let (is_short, all) = (guards.len() <= 4, ids.iter().zip(guards).map(|(id, guard)| (*id, &mut **guard)));
+    // A plain list is filled without a check for room at each step.
+    if is_short { all.collect() } else { List::from_vec(all.collect()) }
 }
 
 impl<T> Drop for Held<'_, T> {
     fn drop(&mut self) {
-        // Nearly every operation has one shard.
-        if let [(id, _)] = self.guards[..] {
-            self.guards.clear();
-            fence(Ordering::SeqCst);
-            return self.shards.slots[id.index()].after_unlock();
-        }
-        let ids: SmallVec<[ShardId; 32]> = self.ids().collect();
-        self.guards.clear();
-        fence(Ordering::SeqCst);
-        for id in ids {
-            self.shards.slots[id.index()].after_unlock();
-        }
+        self.release();
     }
 }

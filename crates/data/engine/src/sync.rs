@@ -16,10 +16,6 @@ pub use std::sync::{Condvar, Mutex as SleepMutex};
 /// than anything a client would notice, and less than parking costs both sides.
 pub const SPINS: u32 = 512;
 
-/// So many operations of one pipeline may have a shard in a row while others wait for it, also when they have overtaken those: two
-/// threads whose clients all want one key are as fast as one only if a hand-over is rare beside the operations.
-pub const RUN: u32 = 32;
-
 /// How often a background thread comes back to a shard that is taken before it queues for it: about five milliseconds.
 pub const NAPS: u32 = 100;
 

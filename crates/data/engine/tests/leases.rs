@@ -17,6 +17,8 @@
 //! | `take_global_lock` keeps the turn at a shard | `every_client_is_served` |
 //! | `take_global_lock` asks again at each try | all |
 //! | `take_global_lock` does not let go first | `a_kept_lease_gives_way` |
+//! | `lock_ahead` overtakes waiters | `groups_do_not_starve_a_waiter` |
+//! | `take` unlocks what is locked ahead if it is contended | `a_group_keeps_its_shards_until_it_ends` |
 //! | `end_operation` keeps the global lock | `a_operation_that_wants_the_world_is_alone` |
 //! | `release` does not leave the gate | all |
 //! | `release` leaves the gate before it gives the shards back | `the_world_finds_every_shard_free` |
@@ -66,12 +68,12 @@ mod wait_queue;
 use background::{Background, Sleeper};
 use gate::Gate;
 use id::{ExecutorId, ShardId};
-use keyspace::{AccessClock, Shard, ShardMap, UnixMillis};
-use lease::{Attempt, Lease, Taken};
+use keyspace::{AccessClock, DbIndex, Shard, ShardMap, UnixMillis};
+use lease::{Attempt, Lease, Scope, Taken};
 use shard::{BARGE_LIMIT, Shards};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use sync::{AtomicBool, AtomicU32, Mutex, Ordering, RUN};
+use sync::{AtomicBool, AtomicU32, Mutex, Ordering};
 use ticket::Wake;
 
 /// Random schedules per test, and as many again of PCT.
@@ -317,7 +319,7 @@ fn one_shard_is_shared_by_leases_that_keep_it() {
     explore(1, WORK, |engine| assert_eq!(engine.operations(0), 22));
 }
 
-/// However long a turn is: who waits is let in between two operations, or after those that a pipeline may have in a row.
+/// However long a turn is: a waiter is let in between two operations.
 #[test]
 fn a_kept_lease_gives_way() {
     let scenario = |global: bool, shards: usize| {
@@ -346,10 +348,8 @@ fn a_kept_lease_gives_way() {
         }
         if let Some(since) = since {
             let passed = other.started.load(Ordering::SeqCst) - since;
-            // The operation that runs, one that has looked already, and those that may overtake a head of a queue; within a
-            // pipeline each of them brings a few more.
-            let run = if shards > 1 { 1 + RUN } else { 1 };
-            let most = if global { 2 } else { 2 + (BARGE_LIMIT + 1) * run };
+            // The operation that runs, one that has looked already, and those that may overtake a head of a queue.
+            let most = if global { 2 } else { 2 + (BARGE_LIMIT + 1) };
             assert!(passed <= most, "{passed} units have begun since");
         }
         lease.release();
@@ -359,6 +359,76 @@ fn a_kept_lease_gives_way() {
         shuttle::check_random(move || scenario(global, shards), SCHEDULES);
         shuttle::check_pct(move || scenario(global, shards), SCHEDULES, 4);
     }
+}
+
+/// Runs a pipeline of one operation for each shard, in groups that end at the first shard that cannot be locked ahead. A group marks
+/// its shards until it has "appended", which no other operation may see.
+fn run_groups(engine: &Engine, me: u16, mut pipeline: &[u16]) {
+    let sleeper = Sleeper::new();
+    let (mut lease, mut attempt) = (Lease::new(engine, ExecutorId(me), sleeper.clone()), Attempt::new(me.into()));
+    lease.begin_run();
+    while let [leader, rest @ ..] = pipeline {
+        let entered = lease.enter(&mut attempt);
+        match if entered == Taken::Yes { lease.take(&[ShardId(*leader)], &mut attempt) } else { entered } {
+            Taken::Yes => attempt.reset(),
+            Taken::Again => continue,
+            Taken::Parked => {
+                sleeper.sleep();
+                continue;
+            }
+        }
+        let ahead =
+            rest.iter().take(2).take_while(|id| lease.lock_ahead(ShardId(**id), &mut attempt).is_some()).count();
+        let group;
+        (group, pipeline) = pipeline.split_at(1 + ahead);
+        for (nth, id) in group.iter().map(|id| ShardId(*id)).enumerate() {
+            assert!(nth == 0 || lease.take(&[id], &mut attempt) == Taken::Yes, "the shard is locked already");
+            engine.started.fetch_add(1, Ordering::SeqCst);
+            let shard = lease.shard_mut(id).expect("it is the operation's own");
+            assert!([0, i64::from(me) + 1].contains(&shard.last_time), "another group has not appended");
+            (shard.last_time, shard.last_offset) = (i64::from(me) + 1, shard.last_offset + 1);
+            shuttle::thread::yield_now();
+        }
+        let mut space = lease.space_for(DbIndex(0), Scope::Group);
+        group.iter().for_each(|id| space.shard_mut(ShardId(*id)).expect("it is still locked").last_time = 0);
+        drop(space);
+        lease.end_operation();
+        lease.end_group();
+    }
+    lease.end_run();
+}
+
+/// Groups lock the same shards in opposite orders, beside operations on several shards and under the global lock.
+#[test]
+fn a_group_keeps_its_shards_until_it_ends() {
+    let scenario = || {
+        let engine = Engine::new(3, 4);
+        let threads = [0, 1, 2].map(|me| {
+            let engine = engine.clone();
+            shuttle::thread::spawn(move || match me {
+                0 => run_groups(&engine, me, &[0, 1, 2, 1, 0]),
+                1 => run_groups(&engine, me, &[2, 1, 0, 2]),
+                _ => worker(&engine, me, &[BOTH, Global, OTHER], false),
+            })
+        });
+        threads.into_iter().for_each(|thread| thread.join().expect("a thread that panics ends the schedule"));
+        assert_eq!([0, 1, 2].map(|id| engine.operations(id)), [4, 5, 3]);
+    };
+    shuttle::check_random(scenario, SCHEDULES);
+    shuttle::check_pct(scenario, SCHEDULES, 4);
+}
+
+/// A shard with a waiter is not locked ahead, so only leaders overtake that, and only so often.
+#[test]
+fn groups_do_not_starve_a_waiter() {
+    let scenario = || {
+        let engine = Engine::new(1, 2);
+        _ = engine.shards.park(ShardId(1), ticket::Ticket { id: 9, wake: Sleeper::new() });
+        let (mut lease, mut attempt) = (Lease::new(&engine, ExecutorId(0), Sleeper::new()), Attempt::new(1));
+        assert_eq!((lease.enter(&mut attempt), lease.take(&[ShardId(0)], &mut attempt)), (Taken::Yes, Taken::Yes));
+        assert!(lease.lock_ahead(ShardId(1), &mut attempt).is_none());
+    };
+    shuttle::check_random(scenario, 1);
 }
 
 /// Whoever is alone finds every shard free: a lease gives its shards back before it leaves the gate.

@@ -41,7 +41,7 @@
 //! | control | the epoch does not move; or moves before the value | `no_operation_outlives_its_control` |
 //! | control | a reader takes the value before the epoch | `no_operation_outlives_its_control` |
 //! | control | a copy and what it is a copy of are loaded one after the other | `a_new_worker_sees_the_newest_control` |
-//! | shard | the end of a glance wakes nobody | `glances_wake_like_any_release` |
+//! | shard | a release wakes only the waiters of the own shards | `shards_locked_ahead_wake_their_waiters` |
 //! | background | it sleeps while it is entered | `background_threads_sleep_outside_the_gate` |
 //! | background | it leaves before it releases | `the_world_finds_every_shard_free` |
 //! | driver | the check is made before entering | `no_operation_outlives_its_control` |
@@ -122,30 +122,22 @@ fn parked_operations_all_finish() {
     });
 }
 
-/// Glances come between operations that want the shard: whoever parks because of one is woken by its end.
+/// Shards that are locked ahead, in any order, show no operation half done, and their release wakes the waiters of all.
 #[test]
-fn glances_wake_like_any_release() {
-    explore(|| {
-        let node = Node::new(2, 1, 0);
-        let done = node.threads(2, |node, me| match me.0 {
-            0 => (0..3).for_each(|_| node.shards.glance(ShardId(0), |_| shuttle::thread::yield_now())),
-            _ => node.patient_operation(me, &[0], |held| *held.get_mut(ShardId(0)).unwrap() += 1),
-        });
-        assert_eq!(done.value(0), 1);
-    });
-}
-
-/// A glance at several shards shows none that is taken, shows a repeated one each time, and wakes the waiters of all.
-#[test]
-fn a_glance_at_several_shards_wakes_the_waiters_of_each() {
+fn shards_locked_ahead_wake_their_waiters() {
     explore(|| {
         let node = Node::new(3, 2, 0);
         let done = node.threads(3, |node, me| match me.0 {
-            0 => node.shards.glance_all(&[1, 0, 1].map(ShardId), |shown| {
-                assert!(shown[0].is_none() || shown[2].is_some());
-                assert!(shown.iter().flatten().all(|value| **value % 2 == 0), "an operation is under way");
-                shuttle::thread::yield_now();
-            }),
+            0 => {
+                let mut held = shard::Held::new(&node.shards);
+                for id in [1, 0, 1].map(ShardId) {
+                    let was_held = held.get_any(id).is_some();
+                    let shown = held.lock_ahead(id).copied();
+                    assert!(shown.map_or(!was_held, |value| value % 2 == 0), "an operation is under way");
+                    assert!(held.get(id).is_none(), "it is not the operation's own");
+                    shuttle::thread::yield_now();
+                }
+            }
             other => node.patient_operation(me, &[other - 1], |held| {
                 for _ in 0..2 {
                     *held.get_mut(ShardId(other - 1)).unwrap() += 1;
@@ -177,7 +169,7 @@ fn workers_let_the_global_lock_in() {
             0 => {
                 for _ in 0..2 {
                     node.global_operation(me, |node, global| {
-                        let mut held = node.shards.acquire_all(global);
+                        let mut held = driver::all(&node.shards, global);
                         assert!(held.covers(&[ShardId(0), ShardId(1)]));
                         *held.get_mut(ShardId(1)).unwrap() += 100;
                     });
@@ -248,7 +240,7 @@ fn a_long_operation_keeps_only_the_global_lock_out() {
                 node.gate.leave(me);
             }
             1 => node.global_operation(me, |node, global| {
-                let mut held = node.shards.acquire_all(global);
+                let mut held = driver::all(&node.shards, global);
                 assert!([0, 1].contains(held.get(ShardId(1)).unwrap()));
                 *held.get_mut(ShardId(1)).unwrap() += 10;
             }),

@@ -75,7 +75,9 @@ fn nothing_is_lost_on_real_threads() {
                     }
                 };
                 alone.store(1, Ordering::SeqCst);
-                shards.acquire_all(&global).iter_mut().for_each(|(_, count)| *count += 1);
+                let mut held = engine::shard::Held::new(shards);
+                held.acquire_all(&global);
+                held.iter_mut().for_each(|(_, count)| *count += 1);
                 alone.store(0, Ordering::SeqCst);
             }
         });

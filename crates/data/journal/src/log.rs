@@ -159,15 +159,15 @@ impl Journal {
     /// Appends one operation and returns where it begins and ends. While the journal sleeps, nothing happens.
     pub fn append(&self, operation: &Operation) -> (ReplOffset, ReplOffset) {
         let renamed = self.renames.apply(operation);
+        let operation = renamed.as_ref().unwrap_or(operation);
+        let has_messages = operation.has_stream_only();
         self.write(|state| {
-            for operation in renamed.as_deref().unwrap_or(std::slice::from_ref(operation)) {
-                let before = state.tail.db();
-                let mut db = if state.select { None } else { before };
-                operation.write(&mut db, &mut InDb { tail: &mut state.tail, before });
-                state.select &= db.is_none();
-                if operation.has_stream_only() {
-                    state.messages_end = state.tail.end();
-                }
+            let before = state.tail.db();
+            let mut db = if state.select { None } else { before };
+            operation.write(&mut db, &mut InDb { tail: &mut state.tail, before });
+            state.select &= db.is_none();
+            if has_messages {
+                state.messages_end = state.tail.end();
             }
         })
     }

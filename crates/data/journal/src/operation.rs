@@ -11,6 +11,9 @@
 //! stands before a record whose database is not the stream's, inside the frame. This is what Valkey feeds to its replicas,
 //! byte for byte: there, too, a PUBLISH beside one write is counted and framed.
 //!
+//! The commands of a pipeline are appended together. Each is [sealed](Operation::seal) as an operation of its own, so the bytes are
+//! those of separate appends.
+//!
 //! Commands write their records here while they run: each is encoded once, into memory that an executor keeps from operation to
 //! operation, and copied once, into the log. A long argument is in neither copy: the log refers to the memory in which it came.
 //!
@@ -32,7 +35,7 @@ pub enum Kind {
     StreamOnly,
 }
 
-/// The records of one operation, in order.
+/// The records of one operation, in order, after those of sealed ones.
 #[derive(Debug, Default)]
 pub struct Operation {
     records: Vec<Record>,
@@ -40,6 +43,8 @@ pub struct Operation {
     bytes: Vec<u8>,
     /// Shared bytes, and before which of the others they stand.
     links: Vec<(usize, Bytes)>,
+    /// How many records belong to sealed operations.
+    sealed: usize,
     /// Never framed, however many records there are: each is an operation of its own to whoever reads them.
     pub unframed: bool,
 }
@@ -48,6 +53,8 @@ pub struct Operation {
 struct Record {
     db: Option<DbIndex>,
     kind: Kind,
+    /// It is the last of a sealed operation.
+    is_last: bool,
     /// Its part of the bytes.
     bytes: (usize, usize),
     /// Its part of the links.
@@ -76,6 +83,7 @@ impl Operation {
     }
 
     fn forget(&mut self) {
+        self.sealed = 0;
         self.records.clear();
         self.records.shrink_to(KEPT / size_of::<Record>());
         self.bytes.clear();
@@ -125,7 +133,23 @@ impl Operation {
 
     fn end(&mut self, (bytes, links): (usize, usize), db: Option<DbIndex>, kind: Kind) {
         let (bytes, links) = ((bytes, self.bytes.len()), (links, self.links.len()));
-        self.records.push(Record { db, kind, bytes, links });
+        self.records.push(Record { db, kind, is_last: false, bytes, links });
+    }
+
+    /// Ends an operation. Further records belong to the next one.
+    #[inline]
+    pub fn seal(&mut self) {
+        debug_assert!(!self.unframed, "an unframed operation is appended alone");
+        if let Some(last) = self.records.last_mut() {
+            last.is_last = true;
+            self.sealed = self.records.len();
+        }
+    }
+
+    /// The records, each with whether a reader sees an operation end after it.
+    fn framed(&self) -> impl Iterator<Item = (&Record, bool)> {
+        let ends = |at: usize| self.unframed || at + 1 == self.records.len();
+        self.records.iter().enumerate().map(move |(at, record)| (record, record.is_last || ends(at)))
     }
 
     /// How many records there are.
@@ -140,6 +164,7 @@ impl Operation {
 
     /// Takes all records back but the first `len`.
     pub fn truncate(&mut self, len: usize) {
+        debug_assert!(len >= self.sealed, "a sealed operation is final");
         self.records.truncate(len);
     }
 
@@ -154,20 +179,22 @@ impl Operation {
         self.records.iter().any(|record| record.kind == Kind::StreamOnly)
     }
 
-    /// Whether MULTI and EXEC are put around it.
-    pub fn is_framed(&self) -> bool {
-        self.records.len() > 1 && !self.unframed
+    /// How many bytes it is with its frames; each SELECT comes on top.
+    pub fn byte_len(&self) -> u64 {
+        let (mut len, mut in_frame) = (0, false);
+        for (record, is_last) in self.framed() {
+            len += record.bytes.1 - record.bytes.0;
+            len += self.links_of(record).iter().map(|(_, link)| link.len()).sum::<usize>();
+            if std::mem::replace(&mut in_frame, !is_last) && is_last {
+                len += MULTI.len() + EXEC.len();
+            }
+        }
+        len as u64
     }
 
-    /// How many bytes it is with its frame; each SELECT comes on top.
-    pub fn byte_len(&self) -> u64 {
-        let frame = if self.is_framed() { MULTI.len() + EXEC.len() } else { 0 };
-        let own: usize = self.records.iter().map(|record| record.bytes.1 - record.bytes.0).sum();
-        let shared: usize = match self.links.is_empty() {
-            true => 0,
-            false => self.records.iter().flat_map(|record| self.links_of(record)).map(|(_, link)| link.len()).sum(),
-        };
-        (frame + own + shared) as u64
+    /// For each record, whether a reader sees an operation end after it.
+    pub(crate) fn ends(&self) -> impl Iterator<Item = bool> {
+        self.framed().map(|(_, is_last)| is_last)
     }
 
     /// The records in order: database, kind, and bytes.
@@ -202,12 +229,13 @@ impl Operation {
     }
 
     /// Writes the operation; `db` is the stream's database, if it is known, and is left as the operation leaves it.
-    /// An unframed operation calls [`Log::boundary`] after each record, any other once, at its end.
+    /// Calls [`Log::boundary`] wherever a reader sees an operation end.
     pub(crate) fn write(&self, db: &mut Option<DbIndex>, out: &mut impl Log) {
-        if self.is_framed() {
-            out.copy(MULTI);
-        }
-        for record in &self.records {
+        let mut in_frame = false;
+        for (record, is_last) in self.framed() {
+            if !is_last && !std::mem::replace(&mut in_frame, true) {
+                out.copy(MULTI);
+            }
             if let Some(wanted) = record.db
                 && *db != Some(wanted)
             {
@@ -215,15 +243,12 @@ impl Operation {
                 write_select(wanted, out);
             }
             self.write_record(record, out);
-            if self.unframed {
+            if is_last {
+                if std::mem::take(&mut in_frame) {
+                    out.copy(EXEC);
+                }
                 out.boundary(*db);
             }
-        }
-        if self.is_framed() {
-            out.copy(EXEC);
-        }
-        if !self.unframed {
-            out.boundary(*db);
         }
     }
 }
@@ -286,6 +311,22 @@ mod tests {
         let mut out = Flat::default();
         operation.write(&mut db, &mut out);
         (String::from_utf8(out.0).unwrap(), db, out.1)
+    }
+
+    #[test]
+    fn sealed_operations_have_the_bytes_of_separate_appends() {
+        let (mut together, mut apart, mut db) = (Operation::new(), Flat::default(), None);
+        for (number, records) in [(0, 1), (0, 0), (3, 2), (3, 1), (0, 3)] {
+            let mut one = Operation::new();
+            together.seal();
+            for operation in [&mut one, &mut together] {
+                (0..records).for_each(|_| operation.command(DbIndex(number), Kind::Command, &[b"DEL", b"k"], None));
+            }
+            one.write(&mut db, &mut apart);
+        }
+        let selects = 3 * "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n".len();
+        assert_eq!(together.byte_len() as usize + selects, apart.0.len());
+        assert_eq!(write(&together, None), (String::from_utf8(apart.0).unwrap(), db, apart.1));
     }
 
     #[test]

@@ -29,7 +29,7 @@ impl FromIterator<(Vec<u8>, Vec<u8>)> for Renames {
 impl Renames {
     /// What is appended in place of an operation; `None` if it has no renamed command.
     #[inline]
-    pub(crate) fn apply(&self, operation: &Operation) -> Option<Vec<Operation>> {
+    pub(crate) fn apply(&self, operation: &Operation) -> Option<Operation> {
         if self.0.is_empty() || operation.heads().all(|head| self.find(head).is_none()) {
             return None;
         }
@@ -37,24 +37,23 @@ impl Renames {
     }
 
     #[cold]
-    fn rename(&self, operation: &Operation) -> Vec<Operation> {
-        let mut operations = Vec::new();
-        for (db, kind, bytes) in operation.iter() {
-            if operation.unframed || operations.is_empty() {
-                operations.push(Operation::new());
-            }
-            let out = operations.last_mut().expect("there is one");
-            let Some(((original, new), count, rest)) = self.find(&bytes) else {
+    fn rename(&self, operation: &Operation) -> Operation {
+        let mut out = Operation::new();
+        for ((db, kind, bytes), is_last) in operation.iter().zip(operation.ends()) {
+            if let Some(((original, new), count, rest)) = self.find(&bytes) {
+                out.raw(db, Kind::StreamOnly, &RecordKind::RenamedCommand.encode(original));
+                let mut record = count.to_vec();
+                encode::arg(&mut record, new);
+                record.extend_from_slice(rest);
+                out.raw(db, kind, &record);
+            } else {
                 out.raw(db, kind, &bytes);
-                continue;
-            };
-            out.raw(db, Kind::StreamOnly, &RecordKind::RenamedCommand.encode(original));
-            let mut record = count.to_vec();
-            encode::arg(&mut record, new);
-            record.extend_from_slice(rest);
-            out.raw(db, kind, &record);
+            }
+            if is_last {
+                out.seal();
+            }
         }
-        operations
+        out
     }
 
     /// For an encoded command that was renamed: its names, the bytes before its name, and those after it.
@@ -84,11 +83,13 @@ mod tests {
         let mut operation = Operation::new();
         operation.unframed = unframed;
         commands.iter().for_each(|words| operation.command(DbIndex(0), Kind::Command, words, None));
-        let words = |operation: &Operation| {
-            let text = String::from_utf8(operation.iter().flat_map(|(_, _, bytes)| bytes).collect()).unwrap();
-            text.lines().filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ")
-        };
-        Some(renames.apply(&operation)?.iter().map(words).collect())
+        let (renamed, mut text) = (renames.apply(&operation)?, String::new());
+        for ((_, _, bytes), is_last) in renamed.iter().zip(renamed.ends()) {
+            text += &(String::from_utf8(bytes).unwrap() + if is_last { "|" } else { "" });
+        }
+        let words =
+            |part: &str| part.lines().filter(|line| !line.starts_with(['*', '$'])).collect::<Vec<_>>().join(" ");
+        Some(text.split_terminator('|').map(words).collect())
     }
 
     #[test]

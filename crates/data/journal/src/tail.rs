@@ -259,6 +259,7 @@ impl Tail {
 }
 
 impl Out for Tail {
+    #[inline]
     fn copy(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let room = self.open.capacity() - self.open.len();
@@ -286,6 +287,7 @@ impl Out for Tail {
 }
 
 impl Log for Tail {
+    #[inline]
     fn boundary(&mut self, db: Option<DbIndex>) {
         let end = self.end().0;
         match self.blocks.back_mut() {

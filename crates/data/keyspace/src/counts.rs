@@ -76,6 +76,12 @@ impl Counts {
         }
     }
 
+    /// Whether a database has keys with an expiry here.
+    #[inline]
+    pub fn has_expires(&self, db: DbIndex) -> bool {
+        self.near.get(db.index()).map_or_else(|| self.of(db).expires, |count| count.expires.load(Ordering::Acquire)) > 0
+    }
+
     /// How many keys a database has here.
     #[inline]
     pub fn keys(&self, db: DbIndex) -> usize {
@@ -97,6 +103,7 @@ impl Counts {
         all
     }
 
+    #[inline(always)]
     fn publish(&self, at: DbIndex, db: &Db) {
         let tally = Tally { keys: db.count(Among::All), expires: db.count(Among::Expiring), timed: db.timed() };
         match self.near.get(at.index()) {
@@ -128,6 +135,8 @@ pub(crate) struct Counter {
     /// The memory that was last declared for each database.
     near_bytes: [usize; NEAR],
     far_bytes: BTreeMap<u16, usize>,
+    /// One bit for each near database that had keys when its numbers were last published.
+    pub(crate) occupied: u32,
 }
 
 impl Counter {
@@ -175,13 +184,17 @@ impl Counter {
         }
     }
 
+    #[inline(always)]
     fn publish_one(&mut self, at: DbIndex, dbs: &mut Databases) {
         let db = dbs.settle(at);
         self.shared.publish(at, db);
+        if at.index() < NEAR {
+            self.occupied = self.occupied & !(1 << at.0) | u32::from(!db.is_empty()) << at.0;
+        }
         self.declare(at, db);
     }
 
-    #[inline]
+    #[inline(always)]
     fn declare(&mut self, at: DbIndex, db: &Db) {
         let Some(ledger) = &self.ledger else { return };
         let bytes = if db.is_empty() { 0 } else { db.memory() };

@@ -50,7 +50,21 @@ impl Databases {
         near.chain(self.far.iter().map(|(at, db)| (DbIndex(*at), db)))
     }
 
-    /// The same, to be changed.
+    /// The near ones whose bits are set, and the far ones that clients can select.
+    #[inline]
+    pub fn among(&self, mut near: u32) -> impl Iterator<Item = (DbIndex, &Db)> {
+        let mut far = (self.count > NEAR).then(|| self.far.range(..=(self.count - 1) as u16));
+        std::iter::from_fn(move || {
+            let at = near.trailing_zeros() as usize;
+            near &= near.wrapping_sub(1);
+            match self.near.get(at) {
+                Some(db) => Some((DbIndex(at as u16), db)),
+                None => far.as_mut()?.next().map(|(at, db)| (DbIndex(*at), db)),
+            }
+        })
+    }
+
+    /// Those that may hold something, to be changed.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (DbIndex, &mut Db)> {
         let near = self.near.iter_mut().enumerate().map(|(at, db)| (DbIndex(at as u16), db));
         near.chain(self.far.iter_mut().map(|(at, db)| (DbIndex(*at), db)))
@@ -68,7 +82,7 @@ impl Databases {
     }
 
     /// Brings the sums of a database up to date.
-    #[inline]
+    #[inline(always)]
     pub fn settle(&mut self, at: DbIndex) -> &Db {
         let db = match self.near.get_mut(at.index()) {
             Some(db) => db,

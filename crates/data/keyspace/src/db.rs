@@ -2,7 +2,6 @@
 
 use structures::entry::{Entry, Payload};
 use structures::footprint::Footprint;
-use structures::listpack::Listpack;
 use structures::table::Thin;
 use value::Value;
 
@@ -135,29 +134,6 @@ impl Db {
     /// An entry, every one with the same probability.
     pub fn random(&self, coin: &mut impl FnMut() -> u64) -> Option<View<'_>> {
         self.tables.random(coin).map(View)
-    }
-
-    /// Asks for the memory in which a key with this hash begins to be looked up.
-    #[inline]
-    pub fn fetch_bucket(&self, hash: u64) {
-        self.tables.of(hash).prefetch(hash);
-    }
-
-    /// Asks for the entries that a lookup of this hash compares; when [`Db::fetch_bucket`] has had its time.
-    #[inline]
-    pub fn fetch_entry(&self, hash: u64) {
-        self.tables.of(hash).prefetch_entry(hash);
-    }
-
-    /// Asks for the values of those entries; when [`Db::fetch_entry`] has had its time.
-    #[inline]
-    pub fn fetch_value(&self, hash: u64) {
-        self.tables.of(hash).prefetch_owned(hash, |entry| match entry.payload() {
-            Payload::Int(_) => {}
-            Payload::Bytes { bytes, .. } => structures::prefetch::bytes(bytes),
-            Payload::Value(Value::Raw(string)) => string.prefetch(),
-            Payload::Value(value) => value.listpack().map_or((), Listpack::prefetch),
-        });
     }
 
     /// The bytes of the table itself, entries not counted.

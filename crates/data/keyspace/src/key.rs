@@ -63,13 +63,13 @@ impl ShardMap {
     }
 
     /// Names a key of this keyspace; costs one hash of its bytes, in a cluster one CRC more.
-    #[inline]
+    #[inline(always)]
     pub fn key(self, bytes: &[u8]) -> Key<'_> {
         Key { bytes, hash: self.hash(bytes) }
     }
 
     /// The hash of a key's name: seeded, and in a cluster with its slot in the low bits, which tables do not use.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn hash(self, name: &[u8]) -> u64 {
         let hash = structures::hash::hash(name);
         if self.by_slot { hash & !SLOT_BITS | u64::from(crc16::slot(name)) } else { hash }

@@ -2,14 +2,16 @@
 //!
 //! Memory that is not declared here is working memory, which never evicts a key or refuses a write.
 //!
-//! Each thread adds its changes to a cache line of its own, so only the sum over all lines has a meaning.
+//! Each thread adds its changes to a cache line of its own, so only the sum over all lines has a meaning. Summing reads the
+//! lines of all cores, so a thread keeps the result with a [`Mark`], which every other thread voids after growing by [`Ledger::STEP`].
 //!
 //! In Redis nothing is evicted during a transaction or script, so its temporary keys cost other clients nothing. To match that, the
 //! growth of the keyspace can be deferred to the end of a request ([`Ledger::defer_growth`]).
 
 use std::cell::Cell;
 use std::marker::PhantomData;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize};
 
 /// An owner of counted memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,19 +36,42 @@ thread_local! {
 
 #[derive(Default, Debug)]
 #[repr(align(128))]
-struct Line([AtomicI64; 2]);
+struct Line {
+    accounts: [AtomicI64; 2],
+    /// By how much their sum exceeds its lowest value since this line last voided the marks.
+    rise: AtomicI64,
+}
+
+/// Counts how often the marks were voided.
+#[derive(Default, Debug)]
+#[repr(align(128))]
+struct Epoch(AtomicU64);
+
+/// A moment, as one thread sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct Mark {
+    epoch: u64,
+    line: usize,
+    level: i64,
+}
 
 /// The declared memory of one server.
 #[derive(Debug)]
-pub struct Ledger(Box<[Line]>);
+pub struct Ledger {
+    lines: Box<[Line]>,
+    epoch: Epoch,
+}
 
 impl Default for Ledger {
     fn default() -> Self {
-        Ledger((0..=LAST).map(|_| Line::default()).collect())
+        Ledger { lines: (0..=LAST).map(|_| Line::default()).collect(), epoch: Epoch::default() }
     }
 }
 
 impl Ledger {
+    /// While a mark is valid, no other thread has grown by this many bytes since it was taken.
+    pub const STEP: u64 = 32 << 10;
+
     /// Declares that something has changed its size.
     #[inline]
     pub fn resize(&self, account: Account, before: usize, after: usize) {
@@ -81,19 +106,46 @@ impl Ledger {
             return;
         }
         let line = LINE.with(|line| *line);
-        let bytes = &self.0[line].0[account as usize];
+        let Line { accounts, rise } = &self.lines[line];
+        let bytes = &accounts[account as usize];
         if line < LAST {
             bytes.store(bytes.load(Relaxed) + change, Relaxed);
         } else {
             bytes.fetch_add(change, Relaxed);
         }
+        let mut risen = (rise.load(Relaxed) + change).max(0);
+        if risen >= Self::STEP as i64 {
+            risen = 0;
+            self.void_marks();
+        }
+        rise.store(risen, Relaxed);
+    }
+
+    /// Makes every thread sum again, because something outside the ledger has changed.
+    pub fn void_marks(&self) {
+        self.epoch.0.fetch_add(1, Release);
+    }
+
+    /// The present moment. Take it before summing.
+    #[inline]
+    pub fn mark(&self) -> Mark {
+        let line = LINE.with(|line| *line);
+        let declared: i64 = self.lines[line].accounts.iter().map(|bytes| bytes.load(Relaxed)).sum();
+        Mark { epoch: self.epoch.0.load(Acquire), line, level: declared + DEFERRED.get().unwrap_or(0) as i64 }
+    }
+
+    /// What this thread has added since a mark, deferred growth included. `None` if the mark is void.
+    #[inline]
+    pub fn growth_since(&self, mark: Mark) -> Option<i64> {
+        let now = self.mark();
+        (now.epoch == mark.epoch && now.line == mark.line).then_some(now.level - mark.level)
     }
 
     /// The bytes of an account. O(threads).
     #[inline]
     pub fn bytes(&self, account: Account) -> u64 {
-        let lines = self.0.iter().take(THREADS.load(Relaxed));
-        lines.map(|line| line.0[account as usize].load(Relaxed)).sum::<i64>().max(0) as u64
+        let lines = self.lines.iter().take(THREADS.load(Relaxed));
+        lines.map(|line| line.accounts[account as usize].load(Relaxed)).sum::<i64>().max(0) as u64
     }
 }
 
@@ -115,6 +167,31 @@ impl Drop for Scope<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mark_lasts_until_a_thread_has_grown_by_a_step() {
+        let (ledger, step) = (Ledger::default(), Ledger::STEP as usize);
+        let elsewhere = |before, after| {
+            std::thread::scope(|scope| {
+                scope.spawn(|| {
+                    // What was freed before the mark does not make up for later growth.
+                    ledger.resize(Account::Keyspace, before, 0);
+                    let mark = ledger.mark();
+                    (0..after).for_each(|size| ledger.resize(Account::Keyspace, size, size + 1));
+                    assert_eq!(ledger.growth_since(mark).is_some(), after < step);
+                });
+            });
+        };
+        let mark = ledger.mark();
+        let deferred = ledger.defer_growth();
+        ledger.resize(Account::Keyspace, 0, 70);
+        assert!(ledger.growth_since(mark).is_some_and(|growth| growth >= 70));
+        drop(deferred);
+        elsewhere(100, step - 1);
+        assert!(ledger.growth_since(mark).is_some());
+        elsewhere(10 * step, step);
+        assert_eq!(ledger.growth_since(mark), None);
+    }
 
     #[test]
     fn more_threads_than_lines_add_up() {

@@ -679,7 +679,7 @@ struct Access {
 
 impl Access {
     /// Moves the access clock of an entry that was there.
-    #[inline]
+    #[inline(always)]
     fn note(self, found: &mut FoundMut<'_, Entry<Value>>) {
         if self.moves {
             let word = u32::from(found.get().mark()) << 16 | u32::from(found.access());
@@ -692,6 +692,7 @@ impl Access {
         Self::write(found, self.clock.fresh());
     }
 
+    #[inline(always)]
     fn write(found: &mut FoundMut<'_, Entry<Value>>, word: u32) {
         let high = (word >> 16) as u8;
         if found.get().mark() != high {

@@ -77,6 +77,12 @@ impl Shard {
         self.dbs.iter()
     }
 
+    /// The databases that had keys after the last operation, without the hidden ones.
+    #[inline]
+    pub fn occupied(&self) -> impl Iterator<Item = (DbIndex, &Db)> {
+        self.dbs.among(self.counts.occupied)
+    }
+
     /// The numbers of keys by database, readable without the lock.
     pub fn counts(&self) -> Arc<Counts> {
         self.counts.share()

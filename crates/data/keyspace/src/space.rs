@@ -5,11 +5,13 @@
 //! clients that an operation serves when it is over have a time of their own. A key that has expired is deleted when an operation meets
 //! it, in front of the operation's own effects; on a replica it is only hidden, because the primary's DEL will come.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::entry::{Entry, Payload};
-use structures::table::{Found, Position};
+use structures::table::Found;
 use value::{StringRef, Typed, Value};
 
 use crate::{Changes, DbIndex, Key, Shard, ShardId, ShardMap, UnixMillis};
@@ -70,6 +72,7 @@ impl AccessClock {
     }
 
     /// The word after one more access. `random` decides whether an LFU counter steps up.
+    #[inline(always)]
     pub fn touched(&self, word: u32, random: u32) -> u32 {
         if !self.lfu {
             return if self.lrm { word } else { self.tick };
@@ -169,12 +172,13 @@ impl<'s> View<'s> {
     }
 
     /// Whether the key's time has come, for an operation that runs at `now`.
+    #[inline(always)]
     pub fn is_expired(&self, now: UnixMillis) -> bool {
         self.0.flag() && self.0.expire().is_some_and(|at| now.is_past(at))
     }
 
     /// The value.
-    #[inline]
+    #[inline(always)]
     pub fn payload(&self) -> Payload<'s, Value> {
         self.0.payload()
     }
@@ -198,7 +202,7 @@ impl<'s> View<'s> {
     }
 
     /// The value as a string, or WRONGTYPE.
-    #[inline]
+    #[inline(always)]
     pub fn string(&self) -> Result<StringRef<'s>, Error> {
         string_of(self.payload())
     }
@@ -227,7 +231,7 @@ impl<'s> View<'s> {
 
 /// Moves the access word of an entry that is only looked at. Returns the former word if an LFU counter has changed: a script that
 /// is rolled back and runs again must not count twice.
-#[inline]
+#[inline(always)]
 fn note_use(found: &Found<'_, Entry<Value>>, clock: AccessClock, coin: u32) -> Option<u32> {
     let former = word_of(found);
     let word = clock.touched(former, coin);
@@ -244,7 +248,7 @@ fn word_of(found: &Found<'_, Entry<Value>>) -> u32 {
     u32::from(found.mark()) << 16 | u32::from(found.access())
 }
 
-#[inline]
+#[inline(always)]
 fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     match payload {
         Payload::Int(n) => Ok(StringRef::Int(n)),
@@ -254,9 +258,19 @@ fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     }
 }
 
+#[cold]
+fn not_named(key: &Key<'_>) -> ! {
+    panic!("a command touched \"{}\", which its key specification does not name", key.bytes.escape_ascii())
+}
+
 /// The shards that an operation holds.
 pub struct Space<'a> {
     pub(crate) shards: SmallVec<[(ShardId, &'a mut Shard); 4]>,
+    /// The position of each shard in `shards`, by its number. Entries of shards that are not there are missing or wrong.
+    places: &'a [u16],
+    /// The keys of the command in progress, if their hashes are known, and which of them it is likely to name next.
+    known: &'a [Key<'a>],
+    next_known: Cell<usize>,
     pub(crate) map: ShardMap,
     /// The selected database: every key below is looked up in it.
     pub db: DbIndex,
@@ -309,8 +323,23 @@ impl<'a> Space<'a> {
     #[inline(always)]
     pub fn new(map: ShardMap, shards: SmallVec<[(ShardId, &'a mut Shard); 4]>, db: DbIndex, now: UnixMillis) -> Self {
         debug_assert!(shards.is_sorted_by(|a, b| a.0 < b.0), "shards are held in ascending order");
+        Self::indexed(map, shards, &[], db, now)
+    }
+
+    /// The same with the position of each shard by its number. Only commands that visit every shard need them in order.
+    #[inline(always)]
+    pub fn indexed(
+        map: ShardMap,
+        shards: SmallVec<[(ShardId, &'a mut Shard); 4]>,
+        places: &'a [u16],
+        db: DbIndex,
+        now: UnixMillis,
+    ) -> Self {
         Space {
             shards,
+            places,
+            known: &[],
+            next_known: Cell::new(0),
             map,
             db,
             now,
@@ -332,10 +361,16 @@ impl<'a> Space<'a> {
         }
     }
 
-    /// A command begins: what it changes counts as a use again.
+    /// A command begins: what it changes counts as a use again. `keys` are all that it names, or none if they are not hashed yet.
     #[inline]
-    pub fn begin_command(&mut self) {
-        self.counted = [0; 2];
+    pub fn begin_command(&mut self, keys: &'a [Key<'a>]) {
+        (self.counted, self.known, self.next_known) = ([0; 2], keys, Cell::new(0));
+    }
+
+    /// The keys with which the command in progress began.
+    #[inline]
+    pub fn known_keys(&self) -> &'a [Key<'a>] {
+        self.known
     }
 
     /// Selects another database and returns the former one.
@@ -348,10 +383,22 @@ impl<'a> Space<'a> {
         self.shards.first().map_or(0, |(_, s)| s.databases())
     }
 
-    /// Names a key.
-    #[inline]
+    /// Names a key. A command that goes through its known keys in order hashes none of them again.
+    #[inline(always)]
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
-        self.map.key(bytes)
+        let next = self.next_known.get();
+        match self.known.get(next) {
+            Some(known) if std::ptr::eq(known.bytes, bytes) => {
+                self.next_known.set(if next + 1 == self.known.len() { 0 } else { next + 1 });
+                Key::hashed(bytes, known.hash)
+            }
+            _ => Key::hashed(bytes, self.hash(bytes)),
+        }
+    }
+
+    #[inline(never)]
+    fn hash(&self, bytes: &[u8]) -> u64 {
+        self.map.hash(bytes)
     }
 
     /// The memory that the server's keyspace has declared.
@@ -370,7 +417,14 @@ impl<'a> Space<'a> {
         self.position(self.map.of(key.hash)).is_some()
     }
 
+    #[inline(always)]
     fn position(&self, id: ShardId) -> Option<usize> {
+        let at = self.places.get(id.index()).map_or(0, |at| usize::from(*at));
+        if self.shards.get(at).is_some_and(|(held, _)| *held == id) { Some(at) } else { self.search(id) }
+    }
+
+    #[inline(never)]
+    fn search(&self, id: ShardId) -> Option<usize> {
         if self.shards.len() == self.map.shards() {
             return Some(id.index());
         }
@@ -387,17 +441,7 @@ impl<'a> Space<'a> {
     /// wrong key specification: that is our fault, and going on could corrupt what another thread is changing.
     #[inline(always)]
     fn position_of(&self, key: &Key<'_>) -> usize {
-        match self.shards[..] {
-            [(only, _)] if only == self.map.of(key.hash) => 0,
-            _ => self.position_among_several(key),
-        }
-    }
-
-    #[inline(never)]
-    fn position_among_several(&self, key: &Key<'_>) -> usize {
-        self.position(self.map.of(key.hash)).unwrap_or_else(|| {
-            panic!("a command touched \"{}\", which its key specification does not name", key.bytes.escape_ascii())
-        })
+        self.position(self.map.of(key.hash)).unwrap_or_else(|| not_named(key))
     }
 
     #[inline(always)]
@@ -412,13 +456,20 @@ impl<'a> Space<'a> {
         self.shards.iter_mut().map(|(id, shard)| (*id, &mut **shard))
     }
 
+    /// The numbers of the shards held.
+    pub fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
+        self.shards.iter().map(|(id, _)| *id)
+    }
+
     /// One shard held, to be looked at.
+    #[inline]
     pub fn shard_ref(&self, id: ShardId) -> Option<&Shard> {
         let at = self.position(id)?;
         Some(&*self.shards[at].1)
     }
 
     /// One shard held.
+    #[inline]
     pub fn shard_mut(&mut self, id: ShardId) -> Option<&mut Shard> {
         let at = self.position(id)?;
         Some(self.shards[at].1)
@@ -432,29 +483,16 @@ impl<'a> Space<'a> {
     }
 
     fn look_up(&mut self, key: &Key<'_>, touch: bool) -> Option<View<'_>> {
-        let at = self.position_of(key);
-        let position = self.locate_alive(at, key);
-        let coin = self.toss();
-        let (db, clock) = (self.db, self.clock);
-        let found = position.and_then(|it| self.shards[at].1.dbs[db.index()].tables.of(key.hash).at(key.hash, it));
-        match &found {
-            Some(found) => {
-                self.stats.hits += 1;
-                if touch
-                    && let Some(former) = note_use(found, clock, coin)
-                    && let Some(undo) = &mut self.undo
-                {
-                    undo.save_access(db, key, former);
+        match self.find_alive(key, touch, 1) {
+            Ok(view) => Some(view),
+            Err(space) => {
+                space.stats.misses += 1;
+                if space.wanted.misses {
+                    space.notes.push((Note::Miss, space.db, key.bytes.into()));
                 }
-            }
-            None => {
-                self.stats.misses += 1;
-                if self.wanted.misses {
-                    self.notes.push((Note::Miss, db, key.bytes.into()));
-                }
+                None
             }
         }
-        found.map(View)
     }
 
     /// Looks a key up for a client that reads it, but not its value (EXISTS, TTL, TYPE): counted, yet no access.
@@ -465,19 +503,8 @@ impl<'a> Space<'a> {
     /// Looks a key up for a command that may change it: a use, whether or not it does, but neither a hit nor a miss. The
     /// change that follows is the same use.
     pub fn find_to_write(&mut self, key: &Key<'_>) -> Option<View<'_>> {
-        let at = self.position_of(key);
         self.has_counted(key);
-        let position = self.locate_alive(at, key)?;
-        let coin = self.toss();
-        let (db, clock, touch) = (self.db, self.clock, self.lookup == Lookup::Touch);
-        let found = self.shards[at].1.dbs[db.index()].tables.of(key.hash).at(key.hash, position)?;
-        if touch
-            && let Some(former) = note_use(&found, clock, coin)
-            && let Some(undo) = &mut self.undo
-        {
-            undo.save_access(db, key, former);
-        }
-        Some(View(found))
+        self.find_alive(key, self.lookup == Lookup::Touch, 0).ok()
     }
 
     /// This key's use is counted: the command's change of it is the same use.
@@ -492,9 +519,7 @@ impl<'a> Space<'a> {
 
     /// Looks a key up without a trace: no statistics, no access clock. An expired key is absent.
     pub fn peek(&mut self, key: &Key<'_>) -> Option<View<'_>> {
-        let (db, at) = (self.db, self.position_of(key));
-        let position = self.locate_alive(at, key)?;
-        self.shards[at].1.dbs[db.index()].tables.of(key.hash).at(key.hash, position).map(View)
+        self.find_alive(key, false, 0).ok()
     }
 
     /// Looks a key up without a trace and without deleting anything, so that several values can be borrowed at once.
@@ -536,21 +561,39 @@ impl<'a> Space<'a> {
 
     /// Whether the key can be seen; deletes it when its time has come and the policy says so.
     pub(crate) fn alive(&mut self, key: &Key<'_>) -> bool {
-        self.locate_alive(self.position_of(key), key).is_some()
+        self.peek(key).is_some()
     }
 
-    /// Where a key is in the table of the held shard `at`, if it can be seen. An expired key is deleted if the policy says so.
+    /// The entry of a key if it can be seen, which counts as so many `hits` and, with `touch`, as an access. An expired key is
+    /// deleted if the policy says so.
     #[inline(always)]
-    fn locate_alive(&mut self, at: usize, key: &Key<'_>) -> Option<Position> {
-        let table = self.shards[at].1.dbs[self.db.index()].tables.of(key.hash);
-        let (found, position) = table.find_position(key.hash, key.bytes)?;
-        if self.on_expired == OnExpired::Obey || !View(found).is_expired(self.now) {
-            return Some(position);
-        }
-        if self.on_expired == OnExpired::Delete {
-            self.expire_now(key);
-        }
-        None
+    fn find_alive(&mut self, key: &Key<'_>, touch: bool, hits: u64) -> Result<View<'_>, &mut Self> {
+        let coin = if touch { self.toss() } else { 0 };
+        let found = Found::within(
+            self,
+            #[inline(always)]
+            |space| {
+                let table = space.shards[space.position_of(key)].1.dbs[space.db.index()].tables.of(key.hash);
+                let view = View(table.find_inline(key.hash, key.bytes).ok_or(false)?);
+                if view.is_expired(space.now) && space.on_expired != OnExpired::Obey {
+                    return Err(true);
+                }
+                space.stats.hits += hits;
+                if touch
+                    && let Some(former) = note_use(&view.0, space.clock, coin)
+                    && let Some(undo) = &mut space.undo
+                {
+                    undo.save_access(space.db, key, former);
+                }
+                Ok(view.0)
+            },
+        );
+        found.map(View).map_err(|(space, has_expired)| {
+            if has_expired && space.on_expired == OnExpired::Delete {
+                space.expire_now(key);
+            }
+            space
+        })
     }
 
     /// `None`: the key's time has come, and it is absent for this operation; then it is deleted if the policy says so.

@@ -144,6 +144,7 @@ impl Tables {
     }
 
     /// Brings the sums up to date, and frees tables that hold nothing any more.
+    #[inline]
     pub fn settle(&mut self, hidden: &Hidden) {
         self.one.close_entry();
         if let Some(slots) = &mut self.slots {

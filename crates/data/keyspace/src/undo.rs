@@ -146,25 +146,32 @@ impl Undo {
     }
 
     fn clear(&mut self) {
-        self.index.clear();
         self.touched.clear();
         self.is_owed = false;
         self.meter.reset();
-        self.touched.shrink_to(4 * FEW);
-        self.steps.shrink_to(4 * FEW);
-        self.index.shrink_to(4 * FEW);
+        if !self.index.is_empty() || self.steps.capacity().max(self.touched.capacity()) > 4 * FEW {
+            self.index.clear();
+            self.touched.shrink_to(4 * FEW);
+            self.steps.shrink_to(4 * FEW);
+            self.index.shrink_to(4 * FEW);
+        }
     }
 }
 
 impl Space<'_> {
     /// Notes what is under a key before it changes.
-    #[cold]
+    #[inline(never)]
     pub(crate) fn remember(&mut self, key: &Key<'_>, extent: Extent) {
-        let Some(mut undo) = self.undo.take() else { return };
-        if !undo.knows(self.db, key) {
-            let was = self.was(key, extent, &mut undo);
-            undo.push(self.db, key.hash, was);
+        if self.undo.as_ref().is_some_and(|undo| !undo.knows(self.db, key)) {
+            self.remember_new(key, extent);
         }
+    }
+
+    #[inline(never)]
+    fn remember_new(&mut self, key: &Key<'_>, extent: Extent) {
+        let Some(mut undo) = self.undo.take() else { return };
+        let was = self.was(key, extent, &mut undo);
+        undo.push(self.db, key.hash, was);
         self.undo = Some(undo);
     }
 
@@ -282,6 +289,12 @@ impl Space<'_> {
     /// Leaves every key as it is, and tells those who watch those that have changed. Returns the `Undo`, empty, for another operation.
     pub fn keep(&mut self) -> Option<Box<Undo>> {
         let mut undo = self.undo.take()?;
+        let is_plain = |step: &Step| matches!(step.was, Was::Absent(_) | Was::Small(..));
+        if undo.touched.is_empty() && undo.steps.iter().all(is_plain) {
+            undo.steps.clear();
+            undo.clear();
+            return Some(undo);
+        }
         let selected = self.db;
         // Where the values are that record.
         let mut noting = Set::default();

@@ -66,7 +66,8 @@ pub trait Host {
 /// The memory of runs, which follow each other: one for each thread that runs scripts, or one for each function library.
 #[derive(Default, Clone)]
 pub struct Memory {
-    storage: Storage,
+    /// `None` before the first run, and during one.
+    storage: Option<Storage>,
     /// Stays where it is while a run reads the functions in it.
     shelf: Shelf,
 }
@@ -96,28 +97,28 @@ impl<'t> Task<'t> {
 impl Memory {
     /// What it holds between runs, room for the next one included.
     pub fn bytes(&self) -> usize {
-        self.storage.bytes()
+        self.storage.as_ref().map_or(0, Storage::bytes)
     }
 
     /// A run that starts with nothing and leaves nothing but room for the next one.
     pub fn run<T>(&mut self, task: Task, action: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let shelf = Shelf::default();
-        let mut run = Run::start(task, &shelf, std::mem::take(&mut self.storage));
+        let mut run = Run::start(task, &shelf, self.storage.take().unwrap_or_default());
         run.prepare();
         let result = action(&mut run);
-        self.storage = run.finish();
+        self.storage = Some(run.finish());
         result
     }
 
     /// A run that finds the values of those before it, as functions of a library do. All of them are of one script.
     pub fn go_on<T>(&mut self, task: Task, action: impl FnOnce(&mut Run<'_>) -> T) -> T {
         let before = task.script.functions.len();
-        let mut run = Run::start(task, &self.shelf, std::mem::take(&mut self.storage));
+        let mut run = Run::start(task, &self.shelf, self.storage.take().unwrap_or_default());
         run.begin_epoch();
         run.prepare();
         let result = action(&mut run);
-        let (storage, numbers) = run.keep();
-        self.storage = storage;
+        let numbers = run.settle();
+        self.storage = Some(run.keep());
         if let Some(numbers) = numbers {
             self.shelf.tidy(&numbers, before);
         }

@@ -194,6 +194,14 @@ impl Value {
         }
     }
 
+    /// Requests the start of a long string or a small collection for the CPU cache.
+    pub fn prefetch(&self) {
+        match self {
+            Self::Raw(string) => string.prefetch(),
+            _ => self.listpack().map_or((), Listpack::prefetch),
+        }
+    }
+
     /// The listpack that holds all elements, if one does.
     pub fn listpack(&self) -> Option<&Listpack> {
         match self {

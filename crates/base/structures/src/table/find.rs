@@ -28,6 +28,22 @@ impl<'a, E: Thin> Found<'a, E> {
         Found { bucket, slot, entry: unsafe { peek(bucket.word(slot)) } }
     }
 
+    /// Looks an entry up in whatever owns its table, and gives the owner back if `find` fails. The borrow checker rejects this
+    /// when it is written out, because it keeps the owner borrowed in both cases.
+    #[inline(always)]
+    pub fn within<T, Why: 'static>(
+        owner: &'a mut T,
+        find: impl for<'b> FnOnce(&'b mut T) -> Result<Found<'b, E>, Why>,
+    ) -> Result<Found<'a, E>, (&'a mut T, Why)> {
+        let owner: *mut T = owner;
+        // SAFETY: it is the reference that was given, which is not used otherwise.
+        match find(unsafe { &mut *owner }) {
+            Ok(found) => Ok(found),
+            // SAFETY: `find` works for any lifetime, so it has not kept its reference, and `Why` borrows nothing.
+            Err(why) => Err((unsafe { &mut *owner }, why)),
+        }
+    }
+
     /// The access word.
     #[inline]
     pub fn access(&self) -> u16 {
@@ -235,13 +251,6 @@ impl<'a, E: Thin> Vacant<'a, E> {
     }
 }
 
-/// Where a lookup has found an entry within its segment. It borrows nothing, and is good until the table changes.
-#[derive(Clone, Copy)]
-pub struct Position {
-    index: u32,
-    slot: u32,
-}
-
 #[derive(Clone, Copy)]
 struct Place {
     /// The first directory index of the segment.
@@ -261,24 +270,12 @@ impl<E: Thin> Table<E> {
         Some(unsafe { Found::new(segment.bucket(index), slot) })
     }
 
-    /// Like [`Table::find`], with a position by which [`Table::at`] finds the entry again without comparing keys.
-    #[inline]
-    pub fn find_position(&self, hash: u64, key: &[u8]) -> Option<(Found<'_, E>, Position)> {
-        let (segment, index, slot) = self.locate(hash, key)?;
+    /// The same inlined, for the lookups of most commands.
+    #[inline(always)]
+    pub fn find_inline(&self, hash: u64, key: &[u8]) -> Option<Found<'_, E>> {
+        let (segment, index, slot) = self.locate_inline(hash, key)?;
         // SAFETY: the slot was found in this table, borrowed for the lifetime of the answer.
-        let found = unsafe { Found::new(segment.bucket(index), slot) };
-        Some((found, Position { index: index as u32, slot: slot as u32 }))
-    }
-
-    /// The entry at a position that was found with this hash. A stale position gives another entry or none.
-    #[inline]
-    pub fn at(&self, hash: u64, position: Position) -> Option<Found<'_, E>> {
-        let (index, slot) = (position.index as usize, position.slot as usize);
-        let segment = *self.segments.get(self.directory_index(hash)).filter(|segment| index < segment.buckets())?;
-        // SAFETY: the segment is alive and has this bucket, and `&self` keeps it unchanged.
-        let bucket = unsafe { segment.bucket(index) };
-        // SAFETY: the slot is in use.
-        (slot < bucket.len()).then(|| unsafe { Found::new(bucket, slot) })
+        Some(unsafe { Found::new(segment.bucket(index), slot) })
     }
 
     /// The entry of `key` to be changed; its bucket is handed over to `watch` first.
@@ -332,9 +329,9 @@ impl<E: Thin> Table<E> {
         Some(self.find_mut(hash, key, watch)?.remove(watch))
     }
 
-    #[inline]
+    #[inline(always)]
     fn locate_mut<W: Watch<E>>(&mut self, hash: u64, key: &[u8], watch: &mut W) -> Option<Place> {
-        let (segment, index, slot) = self.locate(hash, key)?;
+        let (segment, index, slot) = self.locate_inline(hash, key)?;
         let at = self.first_index(self.directory_index(hash), segment);
         // SAFETY: the segment is alive, and the table is borrowed mutably.
         hand_over::<E, W>(unsafe { segment.bucket_mut(index) }, self.parity, watch);
@@ -343,6 +340,11 @@ impl<E: Thin> Table<E> {
 
     #[inline]
     fn locate(&self, hash: u64, key: &[u8]) -> Option<(Segment, usize, usize)> {
+        self.locate_inline(hash, key)
+    }
+
+    #[inline(always)]
+    fn locate_inline(&self, hash: u64, key: &[u8]) -> Option<(Segment, usize, usize)> {
         let segment = *self.segments.get(self.directory_index(hash))?;
         let (home, tag) = segment.home(hash);
         // SAFETY: a segment of the directory is alive, and `&self` keeps it unchanged.
@@ -357,6 +359,7 @@ impl<E: Thin> Table<E> {
         self.locate_spilled(segment, home, tag, key, spills)
     }
 
+    #[inline(never)]
     fn locate_spilled(
         &self,
         segment: Segment,
@@ -376,7 +379,7 @@ impl<E: Thin> Table<E> {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn slot_of<E: Thin>(bucket: &Bucket, tag: u8, key: &[u8]) -> Option<usize> {
     bucket.matches(tag).find(|&slot| {
         // SAFETY: the slot is in use, and the bucket is borrowed for as long as the copy lives.

@@ -179,6 +179,12 @@ fn moves_between_databases(client: &Client, row: &Row, args: &Args<'_>) -> bool 
     }
 }
 
+/// Whether [`open_slot`] has anything to check.
+pub(crate) fn has_open_slots(control: &Control) -> bool {
+    let is_unsaved = || control.unsaved_slots.as_ref().is_some_and(|slots| slots.get().is_some());
+    control.cluster.as_ref().is_some_and(|view| view.has_open_slots() || is_unsaved())
+}
+
 /// The last question to a command whose slot is on its way: are its keys here? The lease holds their shards. `rests` becomes true
 /// if the reply must wait until `nodes.conf` has the state of the slot.
 pub fn open_slot(
@@ -188,10 +194,8 @@ pub fn open_slot(
     commands: &[(&Row, Args<'_>)],
     rests: &mut bool,
 ) -> Result<(), Error> {
+    let Some(view) = control.cluster.as_ref().filter(|_| has_open_slots(control)) else { return Ok(()) };
     let unsaved = control.unsaved_slots.as_ref().and_then(|slots| slots.get());
-    let Some(view) = control.cluster.as_ref().filter(|view| view.has_open_slots() || unsaved.is_some()) else {
-        return Ok(());
-    };
     let slots = commands.iter().filter_map(|(row, args)| slot_of(row, args).ok().flatten());
     let Some(slot) = slots.into_iter().next().and_then(Slot::new) else { return Ok(()) };
     let open = open(view, client, slot);

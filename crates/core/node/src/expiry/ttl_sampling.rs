@@ -24,7 +24,7 @@ pub fn look(executor: &mut Executor<'_>) {
     let (mut keys, mut stale) = (0, 0);
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
     for db in due.clone().map(db_at) {
-        if server.engine.count(db).expires == 0 {
+        if !server.engine.has_expires(db) {
             server.stats.lifetimes.forget(db);
             continue;
         }

@@ -20,7 +20,7 @@ use std::ops::Range;
 use command::binding::Class;
 use command::registry::{Lookup, RowId};
 use command::row::Row;
-use engine::lease::Taken;
+use engine::lease::{Scope, Taken};
 use journal::{BadRecord, Record};
 use keyspace::shadow;
 pub use persistence::load::Refused;
@@ -37,6 +37,7 @@ pub use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
 use crate::handlers::Bound;
 use crate::run::busy::Meanwhile;
+use crate::run::conflicts::hashes_of;
 use crate::run::{Executor, Purpose, Shards};
 use crate::server::{LogLevel, Server};
 
@@ -115,14 +116,20 @@ impl<'a> Resolved<'a> {
         self.steps.len() > before
     }
 
-    /// Fetches the keys into the CPU cache, under the locks. `hashes` is scratch space.
-    pub fn prefetch(&self, executor: &mut Executor<'_>, client: &Client, hashes: &mut Vec<u64>) {
-        let registry = &executor.server.registry;
-        let commands = self.steps.iter().filter_map(|(step, args)| match step {
-            Step::Run(id) => Some((registry.row(*id), *args)),
-            _ => None,
-        });
-        executor.fetch_batch(client.db, commands, hashes);
+    /// Fetches the keys into the CPU cache, under the locks.
+    pub fn prefetch(&self, executor: &Executor<'_>, client: &Client) {
+        let (server, mut hashes) = (executor.server, SmallVec::<[u64; 64]>::new());
+        let map = server.engine.map;
+        for (step, args) in &self.steps {
+            let Step::Run(id) = step else { continue };
+            let row = server.registry.row(*id);
+            match row.only_key(*args) {
+                Some(key) => hashes.push(map.key(key).hash),
+                None => hashes.extend(hashes_of(map, row, *args)),
+            }
+        }
+        let place = |hash: &u64| Some((executor.lease.shard(map.of(*hash))?.db(client.db), *hash));
+        keyspace::prefetch(hashes.iter().filter_map(place));
     }
 
     /// Its commands, in order.
@@ -314,7 +321,11 @@ fn apply_shadow(executor: &mut Executor<'_>, control: &Control, db: keyspace::Db
     let (Some(owner), Some(note)) = (&executor.server.features.shadows, shadow::Note::parse(args.at(1))) else {
         return skip_shadows(executor);
     };
-    owner.apply(&mut executor.lease.space_for(db, note.key()), &note, &control.env.limits);
+    owner.apply(
+        &mut executor.lease.space_for(db, note.key().map_or(Scope::Operation, Scope::Key)),
+        &note,
+        &control.env.limits,
+    );
     executor.scratch.count_dirty(u64::from(note.key().is_some() && executor.op.purpose != Purpose::Replay));
     executor.log(db, &Record::command(args.at(1)), false);
 }

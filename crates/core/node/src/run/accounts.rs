@@ -34,8 +34,10 @@ pub(crate) struct TurnAccount {
     /// When the latest command of the pipeline in progress ended.
     pub(super) last_end: Option<u64>,
     begin: Option<u64>,
-    end: u64,
-    commands: u64,
+    /// When the latest command began.
+    pub(super) started: u64,
+    pub(super) end: u64,
+    pub(super) commands: u64,
     input: u64,
     output: u64,
 }
@@ -67,16 +69,22 @@ impl Tally {
 
     #[inline(always)]
     pub fn add_to(self, all: &Counters, id: RowId) {
+        self.add_to_command(all, id);
+        add(&all.command_nanos, self.nanos);
+        add(&all.processed, self.calls);
+    }
+
+    /// The same without the totals over all commands.
+    #[inline(always)]
+    pub fn add_to_command(self, all: &Counters, id: RowId) {
         let Tally { calls, nanos, failed } = self;
         let counters = &all.commands[id.index()];
         add(&counters.calls, calls);
         add(&counters.nanos, nanos);
         all.times.note_many(id.index(), if calls > 1 { nanos / calls } else { nanos }, calls);
-        add(&all.command_nanos, nanos);
         if failed > 0 {
             add(&counters.failed, failed);
         }
-        add(&all.processed, calls);
     }
 }
 
@@ -178,6 +186,7 @@ impl Executor<'_> {
     pub(crate) fn start_clock(&mut self) -> u64 {
         let now = self.turn.last_end.take().unwrap_or_else(|| self.server.engine.clock().nanos());
         self.turn.begin.get_or_insert(now);
+        self.turn.started = now;
         now
     }
 
@@ -307,6 +316,7 @@ impl Executor<'_> {
 
     /// Queues the `MONITOR` line of a command that runs a script. It is sent together with the lines of the script's calls, or by
     /// [`Executor::send_monitored`] if the script never starts.
+    #[inline]
     pub fn show_script(&mut self, client: &Client, row: &Row, args: Args<'_>) {
         if !self.present().monitors.is_empty() {
             self.scripts.withheld.monitored.push(client.db, &client.info.address(), row, args);
@@ -328,6 +338,7 @@ impl Executor<'_> {
     }
 
     /// Sends the queued `MONITOR` lines.
+    #[inline]
     pub fn send_monitored(&mut self) {
         if self.scripts.withheld.monitored.bytes() > 0 && self.scripts.provisional.is_none() {
             let control = self.control();

@@ -96,14 +96,6 @@ fn may_debug(control: &Control, client: &Client, args: &Args<'_>) -> Result<(), 
     if allowed { Ok(()) } else { Err(error::common::protected_command("DEBUG", "enable-debug-command")) }
 }
 
-/// Whether all data commands of one row are judged alike: nothing but the ACL check asks for their arguments, and
-/// none of the [`Circumstances`] can come about.
-pub fn goes_by_row(control: &Control) -> bool {
-    control.cluster.is_none()
-        && control.config.memory.maxmemory == 0
-        && control.config.replication.min_replicas_to_write == 0
-}
-
 /// Judges a command. Arity has been checked.
 #[inline]
 pub fn judge(

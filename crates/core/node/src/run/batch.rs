@@ -163,6 +163,5 @@ fn fetch(space: &Space<'_>, parts: &[Part<'_>]) {
             places.extend([(shard.db(*db), hash), (shard.db(shadows_of(*db)), hash)]);
         }
     }
-    places.iter().for_each(|(keys, hash)| keys.fetch_bucket(*hash));
-    places.iter().for_each(|(keys, hash)| keys.fetch_entry(*hash));
+    keyspace::prefetch(places.into_iter());
 }

@@ -84,10 +84,15 @@ pub struct Stopwatch<'s> {
 impl<'s> Stopwatch<'s> {
     /// Begins to measure.
     pub fn start(executor: &mut Executor<'s>) -> Self {
+        Self::since(executor.server.engine.clock().nanos(), executor)
+    }
+
+    /// The same from a moment that has just been read.
+    #[inline]
+    pub(super) fn since(began: u64, executor: &mut Executor<'s>) -> Self {
         let threshold = executor.present().config.scripting.busy_reply_threshold.saturating_mul(1_000_000);
-        let (server, began) = (executor.server, executor.server.engine.clock().nanos());
         Stopwatch {
-            server,
+            server: executor.server,
             began,
             next_turn: 0,
             looked: began,

@@ -12,14 +12,17 @@ use command::registry::{Lookup, RowId};
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::lease::Taken;
-use resp::args::{Args, OwnedArgs};
+use keyspace::Key;
+use resp::args::Args;
 use resp::error::{self, Error};
 use session::{Client, Flag, Queued, Waiting};
 
 use super::accounts::Cost;
 use super::admission::{Admission, Circumstances, judge, may_enter, may_write};
 use super::busy::Meanwhile;
-use super::{Executor, Outcome, Purpose, Ready, transaction};
+use super::locks::ascending;
+use super::plan::{Cursor, Plan, Planned};
+use super::{Executor, Outcome, Purpose, Ready, Shards, transaction};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
@@ -29,13 +32,22 @@ use crate::server::LogLevel;
 use stats::add;
 
 impl Executor<'_> {
-    /// Executes one request of a client; `row` is the command that it names, if that was looked up already. The reply is in
-    /// its output, unless it waits.
-    pub fn execute(&mut self, client: &mut Client, row: Option<RowId>, args: Args<'_>, meanwhile: &mut dyn Meanwhile) {
+    /// Executes the request at the cursor, and its followers. The replies are in the client's output, unless the last one waits.
+    pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) {
+        let args = cursor.requests[0].args;
         let debugged = if client.debugs { self.give_to_debugger(client, &args) } else { None };
-        let (row, args) = debugged.as_ref().map_or((row, args), |eval| (None, eval.as_args()));
-        let named = client.fieldsets.as_deref().and_then(|known| super::fieldsets::with_names(known, &args));
-        let args = named.as_ref().map_or(args, OwnedArgs::as_args);
+        match debugged.or_else(|| super::fieldsets::with_names(client.fieldsets.as_deref()?, &args)) {
+            None => self.execute_planned(client, cursor, meanwhile),
+            Some(rewritten) => {
+                let mut plan = Plan::default();
+                plan.add(self.server, rewritten.as_args());
+                self.execute_planned(client, &mut plan.cursor(), meanwhile);
+            }
+        }
+    }
+
+    fn execute_planned(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) {
+        let args = cursor.requests[0].args;
         let start = client.out.len();
         let was_replica = client.info.is(Flag::Replica);
         let parked_before = matches!(client.waiting, Waiting::Parked(_));
@@ -44,7 +56,7 @@ impl Executor<'_> {
         (self.op.cost, self.op.reply_offset, self.op.skips_commit) = (Cost::default(), 0, false);
         self.op.needs_committed_data = None;
         self.op.actor = client.id();
-        let outcome = self.dispatch(client, row, args, meanwhile);
+        let outcome = self.dispatch(client, cursor, meanwhile);
         self.op.actor = 0;
         if outcome == Outcome::Parked {
             if !parked_before {
@@ -94,14 +106,9 @@ impl Executor<'_> {
         self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
     }
 
-    fn dispatch(
-        &mut self,
-        client: &mut Client,
-        row: Option<RowId>,
-        args: Args<'_>,
-        meanwhile: &mut dyn Meanwhile,
-    ) -> Outcome {
-        let id = match self.identify(client, row, &args) {
+    fn dispatch(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) -> Outcome {
+        let Planned { id, args, .. } = cursor.requests[0];
+        let id = match self.identify(client, id, &args) {
             Ok(id) => id,
             Err(outcome) => return outcome,
         };
@@ -137,6 +144,7 @@ impl Executor<'_> {
             self.op.skips_commit =
                 self.server.durability.is_on() && !super::admission::is_on_data(self.server, client, row);
             if queues {
+                self.form_group(client, &control, cursor);
                 self.enqueue(client, &control, &ready);
                 self.lease.end_operation();
                 return Outcome::Done;
@@ -151,7 +159,7 @@ impl Executor<'_> {
             let done = match ready.bound {
                 _ if runs_queue => self.run_exec(client, &control, &ready, meanwhile),
                 _ if class == Class::Cursor && super::scan::is_walk(&ready) => self.run_scan(client, &control, &ready),
-                _ => self.run_alone(client, &control, &ready, class, meanwhile),
+                _ => self.run_alone(client, &control, &ready, class, cursor, meanwhile),
             };
             if let Some(outcome) = done {
                 self.end_request(client, outcome);
@@ -162,7 +170,7 @@ impl Executor<'_> {
 
     /// Ends the operation of a request, or its attempt to become one.
     #[inline(always)]
-    pub(super) fn end_request(&mut self, client: &mut Client, outcome: Outcome) {
+    fn end_request(&mut self, client: &mut Client, outcome: Outcome) {
         self.lease.end_operation();
         if outcome == Outcome::Done {
             // One that was parked and has ended without what it had waited for gives its place up.
@@ -215,7 +223,7 @@ impl Executor<'_> {
     }
 
     /// Judges a command behind the gate, which is left again if it may not run now.
-    pub(super) fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
+    fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
         let Ready { id, row, args, .. } = *ready;
         let room = self.make_room(control);
         let how = Circumstances {
@@ -270,12 +278,13 @@ impl Executor<'_> {
     }
 
     /// Runs a command as an operation of its own, once it has the shards that it names; `None` when it has to begin again.
-    pub(super) fn run_alone(
+    pub(super) fn run_alone<'c>(
         &mut self,
         client: &mut Client,
         control: &Control,
-        ready: &Ready<'_>,
+        ready: &Ready<'c>,
         class: Class,
+        cursor: &mut Cursor<'c>,
         meanwhile: &mut dyn Meanwhile,
     ) -> Option<Outcome> {
         let Ready { row, bound, .. } = *ready;
@@ -287,11 +296,12 @@ impl Executor<'_> {
         }
         let touches_keys = matches!(bound, Bound::Data(..)) || row.is(Traits::RUNS_SCRIPT);
         if (touches_keys || matches!(class, Class::Keys | Class::Slot))
-            && let Err(outcome) = self.take_shards(client, control, ready, class)
+            && let Err(outcome) = self.take_shards(client, control, ready, class, cursor.current_keys())
         {
             return outcome;
         }
-        self.perform(client, control, ready, meanwhile);
+        self.form_group(client, control, cursor);
+        self.perform_for(Purpose::Client, client, control, ready, cursor, meanwhile);
         if let Some(taken) = self.op.interruption.take() {
             return (taken == Taken::Parked).then_some(Outcome::Parked);
         }
@@ -309,15 +319,21 @@ impl Executor<'_> {
     /// Takes the shards of a command that is an operation of its own. The error is what has become of it instead; `None`: it has to begin
     /// again.
     #[inline(always)]
-    pub(super) fn take_shards(
+    fn take_shards(
         &mut self,
         client: &mut Client,
         control: &Control,
         ready: &Ready<'_>,
         class: Class,
+        keys: &[Key<'_>],
     ) -> Result<(), Option<Outcome>> {
         let commands = [(ready.row, ready.args)];
-        let mut shards = self.plan(ready.row, class, ready.args);
+        let map = self.server.engine.map;
+        let mut shards = match (class, keys) {
+            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); 8], 1),
+            (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
+            _ => self.plan(ready.row, class, ready.args),
+        };
         if let Some(rerun) = &client.rerun {
             shards.extend(rerun.shards.iter().copied());
             shards.sort_unstable();
@@ -336,7 +352,6 @@ impl Executor<'_> {
             self.hold(self.server.journal.end().0);
             return Err(Some(self.redirect(client, ready.id, &e)));
         }
-        self.fetch_many(client.db, ready.row, ready.args);
         Ok(())
     }
 

@@ -16,7 +16,7 @@ use super::{Executor, Ready};
 pub(super) type Hashes = SmallVec<[u64; 8]>;
 
 /// The hashes of the keys that a command names.
-pub(super) fn hashes_of<'a>(map: ShardMap, row: &Row, args: Args<'a>) -> impl Iterator<Item = u64> + use<'a> {
+pub(crate) fn hashes_of<'a>(map: ShardMap, row: &Row, args: Args<'a>) -> impl Iterator<Item = u64> + use<'a> {
     row.keys_of(&args).into_iter().flatten().map(move |at| map.key(args.at(at.index as usize)).hash)
 }
 

@@ -6,7 +6,7 @@
 //!                           └───────────────────── until it fits, or time is up ◄──────────────────────────┘
 //! ```
 //!
-//! Every command of a client first makes room if there is too little. It looks at `maxmemory-samples` keys of each database
+//! A client's command first makes room if there is too little, unless its executor has an allowance (`allowance.rs`). It looks at `maxmemory-samples` keys of each database
 //! of a shard, of more shards where few keys count, and keeps the best candidates of its looks, as the peers do. The best of
 //! them goes, unless it was used since: then it takes its new place among the others. Only shards that nobody has are taken,
 //! one at a time, so nobody is waited for, and each eviction is an operation of its own: other threads run in between.
@@ -39,9 +39,10 @@ use smallvec::SmallVec;
 use value::Value;
 
 use crate::control::Control;
+use crate::run::allowance::{Allowance, slack};
 use crate::run::hooks::NodeHooks;
 use crate::run::{Executor, OwnTask};
-use crate::server::counted_memory::{counted, fits};
+use crate::server::counted_memory::{counted, level};
 use crate::server::{LogLevel, Server};
 use stats::add;
 
@@ -113,7 +114,7 @@ struct Candidate {
     score: Score,
     shard: ShardId,
     db: DbIndex,
-    name: SmallVec<[u8; 40]>,
+    name: SmallVec<[u8; 36]>,
 }
 
 /// The best candidates of a thread's looks, the best one last.
@@ -160,7 +161,8 @@ impl Executor<'_> {
     /// it holds.
     #[inline]
     pub(crate) fn make_room(&mut self, control: &Control) -> Room {
-        if control.config.memory.maxmemory == 0 { Room::Enough } else { self.enforce_limit(control) }
+        let has_room = control.config.memory.maxmemory == 0 || self.allowance.is_fresh(&self.server.engine.ledger);
+        if has_room { Room::Enough } else { self.enforce_limit(control) }
     }
 
     /// Whether `bytes` of data fit without displacing any key.
@@ -168,13 +170,15 @@ impl Executor<'_> {
         let memory = &control.config.memory;
         let (limit, evicts) = (memory.maxmemory, memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
         let reserve = if evicts { limit / RESERVE_SHARE } else { 0 };
-        limit == 0 || fits(self.server, limit.saturating_sub(reserve + bytes))
+        let most = limit.saturating_sub(reserve + bytes);
+        limit == 0 || level(self.server, most) <= most
     }
 
     fn enforce_limit(&mut self, control: &Control) -> Room {
         let server = self.server;
         let (memory, pressure) = (&control.config.memory, &server.pressure);
         let limit = memory.maxmemory;
+        self.allowance = Allowance::default();
         let note = |exceeds| server.pressure.note_exceeded(exceeds, || server.engine.now().0);
         let only_copies = || control.config.replication.replica_ignore_maxmemory || server.features.shadows.is_some();
         if limit == 0 || control.loading || control.is_replica() && only_copies() {
@@ -182,7 +186,12 @@ impl Executor<'_> {
             note(false);
             return Room::Enough;
         }
-        if fits(server, limit) {
+        let may_evict =
+            memory.maxmemory_policy != MaxmemoryPolicy::Noeviction && !control.config.replication.import_mode;
+        let slack = if may_evict { slack(server, limit) } else { 0 };
+        let (mark, used) = (server.engine.ledger.mark(), level(server, limit));
+        if used <= limit {
+            self.allowance = Allowance::new(server, mark, limit - used, slack);
             pressure.set_ceiling(limit);
             note(false);
             return Room::Enough;
@@ -192,13 +201,12 @@ impl Executor<'_> {
             note(true);
             return Room::Enough;
         }
-        let may_evict =
-            memory.maxmemory_policy != MaxmemoryPolicy::Noeviction && !control.config.replication.import_mode;
-        let stopped = if may_evict { self.evict(control) } else { Some(Attempt::Nothing) };
+        let stopped = if may_evict { self.evict(control, used - limit, slack) } else { Some(Attempt::Nothing) };
         // Once the data have fit, what other threads have written since is theirs to make room for.
-        let excess = stopped.map(|last| (last, counted(server))).filter(|(_, level)| *level > limit);
+        let excess = stopped.map(|last| (last, counted(server))).filter(|(_, used)| *used > limit);
         note(excess.is_some());
-        let Some((last, level)) = excess else {
+        let Some((last, used)) = excess else {
+            self.allowance = Allowance::new(server, server.engine.ledger.mark(), 0, slack);
             pressure.set_ceiling(limit);
             return Room::Enough;
         };
@@ -208,7 +216,7 @@ impl Executor<'_> {
                 pressure.set_ceiling(u64::MAX);
                 Room::None
             }
-            _ if level > pressure.lower_ceiling(level) => Room::Later(i64::from(last == Attempt::Busy)),
+            _ if used > pressure.lower_ceiling(used) => Room::Later(i64::from(last == Attempt::Busy)),
             Attempt::Gone => {
                 server.host.wake_control();
                 Room::Enough
@@ -228,7 +236,7 @@ impl Executor<'_> {
         let mut attempt = self.new_attempt(OwnTask::InPassing);
         if self.lease.enter(&mut attempt) == Taken::Yes {
             let control = self.control();
-            if self.make_room(&control) == Room::Later(0) {
+            if self.enforce_limit(&control) == Room::Later(0) {
                 self.server.host.wake_control();
             }
             self.lease.release();
@@ -236,15 +244,20 @@ impl Executor<'_> {
     }
 
     /// Evicts for one time slice. Returns `None` if the data fit, and otherwise the result of the last attempt.
-    fn evict(&mut self, control: &Control) -> Option<Attempt> {
-        let limit = control.config.memory.maxmemory;
+    fn evict(&mut self, control: &Control, mut excess: u64, slack: u64) -> Option<Attempt> {
+        let (server, limit) = (self.server, control.config.memory.maxmemory);
+        let (ledger, mut mark) = (&server.engine.ledger, server.engine.ledger.mark());
         let budget = patience(control.config.memory.maxmemory_eviction_tenacity);
         let begin = self.server.engine.clock().nanos();
         let (mut evicted, mut tries) = (0, 0);
         let stopped = loop {
-            // The caller has just found the level too high.
-            if (evicted > 0 || tries > 0) && fits(self.server, limit) {
-                break None;
+            // Other threads evict the same excess, so the level is read again after the slack at the latest.
+            let is_known = ledger.growth_since(mark).is_some_and(|growth| -growth < excess.min(slack) as i64);
+            if tries > 0 || evicted > 0 && (!is_known || evicted % PER_CLOCK == 0) {
+                (mark, excess) = (ledger.mark(), level(server, limit).saturating_sub(limit));
+                if excess == 0 {
+                    break None;
+                }
             }
             match self.evict_one(control) {
                 Attempt::Gone => {
@@ -368,7 +381,7 @@ impl Executor<'_> {
             let clock = self.server.engine.access_clock(self.lease.now());
             let Some(shard) = self.lease.shard_mut(id) else { continue };
             let (random, candidates, before) = (&mut self.random, &mut self.candidates, seen);
-            for (db, keys) in shard.present().take_while(|(db, _)| db.index() < shard.databases()) {
+            for (db, keys) in shard.occupied() {
                 if keys.count(among) == 0 {
                     continue;
                 }

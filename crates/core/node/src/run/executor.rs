@@ -32,6 +32,7 @@ use super::script::ScriptState;
 use crate::control::{Change, Control};
 use crate::feature::Event;
 use crate::handle::EXECUTOR_TICKETS;
+use crate::run::allowance::Allowance;
 use crate::run::eviction::Candidates;
 use crate::server::Server;
 use stats::Counters;
@@ -61,6 +62,7 @@ pub struct Executor<'s> {
     pub(super) turn: TurnAccount,
     /// The eviction pool.
     pub(super) candidates: Candidates,
+    pub(super) allowance: Allowance,
 }
 
 /// The atomic operation in progress.
@@ -165,6 +167,7 @@ impl<'s> Executor<'s> {
             pending: Pending::new(own_attempt(OwnTask::Change, me), own_attempt(OwnTask::EndMigrations, me)),
             turn: TurnAccount::default(),
             candidates: Candidates::default(),
+            allowance: Allowance::default(),
         }
     }
 
@@ -206,6 +209,7 @@ impl<'s> Executor<'s> {
         let eased = control.pause < before.pause || control.authority != before.authority;
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
+        self.server.engine.ledger.void_marks();
         self.server.notify(Event::ControlChanged { before: &before, after: &control });
         self.server.control.publish(global, Arc::new(control));
         if eased {

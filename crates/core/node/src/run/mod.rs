@@ -10,8 +10,8 @@
 //! | to see | look in |
 //! |---|---|
 //! | what a thread needs to run commands | `executor.rs` |
-//! | requests that are understood before the first of them runs | `ahead.rs` |
-//! | ordinary requests in a row, for which much is asked only once | `fast_path.rs` |
+//! | the commands and key hashes of a pipeline | `plan.rs` |
+//! | requests that share their locks and their commit | `group.rs` |
 //! | whether a command may run | `admission.rs` |
 //! | whether a write is accepted | `write_check.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
@@ -26,12 +26,15 @@
 //! Whoever begins an operation says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
 //! which surroundings a command has, whether its log is kept, and whether it ends the operation.
 
+use std::sync::atomic::Ordering;
+
 use command::binding::Class;
 use command::context::{Env, Handler};
 use command::registry::RowId;
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::id::ShardId;
+use engine::lease::Scope;
 use engine::operation::{Call as OperationCall, Committed, Hooks, Operation, Sink, expiry_policy};
 use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
@@ -41,29 +44,31 @@ use smallvec::SmallVec;
 use self::admission::narrowed;
 use self::busy::Meanwhile;
 use self::call::Call;
+use self::group::Finished;
+use self::plan::Cursor;
 use crate::control::Control;
-use crate::handlers::Bound;
+use crate::handlers::{Bound, Role};
 use crate::run::hooks::NodeHooks;
 use crate::server::Server;
 
 mod accounts;
 pub mod admission;
-pub(crate) mod ahead;
+mod allowance;
 mod batch;
 mod blocking;
 pub mod busy;
 pub mod call;
 mod client;
-mod conflicts;
+pub(crate) mod conflicts;
 mod dataset;
 pub mod denials;
 pub mod durability;
 pub mod eviction;
 mod executor;
-mod fast_path;
 pub mod feature_call;
 mod fieldsets;
 mod file_input;
+mod group;
 pub mod hooks;
 pub mod limits;
 mod links;
@@ -71,6 +76,7 @@ mod locks;
 mod lookup;
 pub mod parallel;
 mod pending;
+pub(crate) mod plan;
 pub mod publication;
 mod reach;
 mod scan;
@@ -144,6 +150,15 @@ pub struct Ready<'c> {
     pub bound: Bound,
 }
 
+/// The command in progress.
+struct Running<'c> {
+    ready: Ready<'c>,
+    /// When it began, in nanoseconds.
+    start: u64,
+    /// Where its reply begins.
+    from: usize,
+}
+
 pub(crate) type Shards = SmallVec<[ShardId; 8]>;
 
 impl<'s> Executor<'s> {
@@ -177,17 +192,19 @@ impl<'s> Executor<'s> {
         ready: &Ready<'_>,
         meanwhile: &mut dyn Meanwhile,
     ) -> bool {
-        self.perform_for(self.op.purpose, client, control, ready, meanwhile)
+        self.perform_for(self.op.purpose, client, control, ready, &mut Cursor::default(), meanwhile)
     }
 
-    /// The same for who knows the operation's purpose, so that only its steps are compiled in.
+    /// The same with its followers, for a caller that knows the purpose, so that only its steps are compiled in. The cursor is left at
+    /// the last command that has run.
     #[inline(always)]
-    fn perform_for(
+    fn perform_for<'c>(
         &mut self,
         purpose: Purpose,
         client: &mut Client,
         control: &Control,
-        ready: &Ready<'_>,
+        ready: &Ready<'c>,
+        cursor: &mut Cursor<'c>,
         meanwhile: &mut dyn Meanwhile,
     ) -> bool {
         debug_assert_eq!(purpose, self.op.purpose);
@@ -195,15 +212,13 @@ impl<'s> Executor<'s> {
         if !control.monitors.is_empty() && purpose != Purpose::Replay && client.task.is_none() {
             self.feed_monitors(control, client, row, ready.args);
         }
-        let mut start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
-        let from = client.out.len();
+        let start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
+        let mut last = Running { ready: *ready, start, from: client.out.len() };
         let failed = match bound {
             Bound::Data(handler, _) => {
-                if let Some(committed) = self.run_data(purpose, client, control, ready, handler) {
-                    self.settle(client, committed);
-                }
+                self.run_data(purpose, client, control, &mut last, handler, cursor);
                 self.answer_later(client);
-                self.note_failure(client, from)
+                self.note_failure(client, last.from)
             }
             Bound::Control(id, _) => {
                 let handler = self.controls[id.0].handler;
@@ -213,7 +228,7 @@ impl<'s> Executor<'s> {
                     self.scratch.cover_shards();
                 }
                 let mark = client.out.mark();
-                start = task::began(client).unwrap_or(start);
+                last.start = task::began(client).unwrap_or(start);
                 let result = handler.run(Call { executor: self, client, args: ready.args, row, meanwhile });
                 if self.op.interruption.is_some() || client.rerun.is_some() && self.scripts.begins_again {
                     client.out.truncate(mark);
@@ -227,7 +242,7 @@ impl<'s> Executor<'s> {
                 if purpose.is_one_command() {
                     self.commit_control(client, row);
                 }
-                result.is_err() || client.out.error_at(from).is_some()
+                result.is_err() || client.out.error_at(last.from).is_some()
             }
             // Nothing leads here: a command that this server does not have is not found.
             Bound::Absent => false,
@@ -245,7 +260,7 @@ impl<'s> Executor<'s> {
         }
         // One that waits is counted when its wait ends.
         if !matches!(client.waiting, Waiting::Keys(..)) {
-            self.account(client, ready, start, from, failed);
+            self.account(client, &last.ready, last.start, last.from, failed);
         }
         if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
             let alone = purpose == Purpose::Client && !control.is_replica();
@@ -254,17 +269,18 @@ impl<'s> Executor<'s> {
         failed
     }
 
-    /// Runs a data command, and commits if it is an operation.
+    /// Runs a data command and its followers, and commits unless it is part of a larger operation.
     #[inline(always)]
-    fn run_data(
+    fn run_data<'c>(
         &mut self,
         purpose: Purpose,
         client: &mut Client,
         control: &Control,
-        ready: &Ready<'_>,
-        handler: Handler,
-    ) -> Option<Committed> {
-        let Ready { row, args, .. } = *ready;
+        running: &mut Running<'c>,
+        mut handler: Handler,
+        cursor: &mut Cursor<'c>,
+    ) {
+        let (ready, Ready { row, args, .. }) = (&running.ready, running.ready);
         let obeys = purpose.obeys();
         let usual = match purpose {
             _ if obeys => &control.env_obeying,
@@ -274,40 +290,71 @@ impl<'s> Executor<'s> {
         let is_usual = client.unpacked.is_none() && (obeys || !row.is(Traits::READS_BY_PATTERN));
         let own = if is_usual { None } else { own_env(control, client, ready, usual) };
         let env: &Env = own.as_deref().unwrap_or(usual);
-        let writes = row.has(Flags::WRITE);
+        let mut writes = row.has(Flags::WRITE);
         let sink = self.sink(control);
-        // A command that ends its operation needs all shards of it, for those who wait.
+        // A command that ends its operation needs all shards of it, for blocked clients.
         let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys && !row.is(Traits::FOLLOWS_LINKS);
-        let key = row.only_key(args).filter(|_| is_part);
-        let mut space = self.lease.space_for(client.db, key);
-        prepare(&mut space, control, env, client, writes);
+        let scope = match row.only_key(args) {
+            _ if cursor.followers > 0 => Scope::Group,
+            Some(key) if is_part => Scope::Key(key),
+            _ => Scope::Operation,
+        };
         if purpose.is_one_command() {
             self.scratch.begin();
         }
-        let mut operation = Operation::resume(space, sink, &mut self.scratch, &mut self.random);
-        let result = operation.call(&OperationCall { row, handler, args, env }, &mut client.out);
-        if writes && !obeys && control.is_replica() {
-            note_local_write(self.server, &operation.space, row, args);
-        }
+        let mut operation =
+            Operation::resume(self.lease.space_for(client.db, scope), sink, &mut self.scratch, &mut self.random);
+        prepare(&mut operation.space, control, env, client, writes);
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
+        let mut finished = (cursor.followers > 0).then(|| Finished::new(control, running.from));
+        let result = loop {
+            let Ready { row, args, .. } = running.ready;
+            let call = OperationCall { row, handler, args, env };
+            let result = operation.call_with(&call, cursor.current_keys(), &mut client.out);
+            if writes && !obeys && control.is_replica() {
+                note_local_write(self.server, &operation.space, row, args);
+            }
+            let (Some(finished), [_, next, ..], 1.., Ok(())) =
+                (&mut finished, cursor.requests, cursor.followers, &result)
+            else {
+                break result;
+            };
+            let (Role::Data(row, next_handler), Some(id)) = (next.role, next.id) else { break result };
+            if !running.hand_over(&mut operation, client, &mut hooks, &self.allowance, cursor, finished) {
+                break result;
+            }
+            cursor.advance();
+            cursor.followers -= 1;
+            (running.ready.id, running.ready.row, running.ready.args, handler) = (id, row, next.args, next_handler);
+            client.info.last_command.store(id.index() as u32, Ordering::Relaxed);
+            if writes != row.has(Flags::WRITE) {
+                writes = !writes;
+                prepare(&mut operation.space, control, env, client, writes);
+            }
+        };
         if !purpose.is_one_command() {
             debug_assert!(result.is_ok(), "{} blocked inside a unit of several commands", row.fullname);
             if self.scripts.withheld.is_on {
                 self.scripts.withheld.lookups += std::mem::take(&mut operation.space.stats);
             }
-            operation.suspend(&mut hooks);
-            return None;
+            return operation.suspend(&mut hooks);
         }
         if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
             operation.unframed();
         }
-        Some(match result {
+        let mut committed = match result {
             Ok(()) => operation.commit_in_place(&mut hooks),
             Err(block) => {
-                let entry = blocking::entry(client, self.me, ready, &block, &operation.space);
+                let entry = blocking::entry(client, self.me, &running.ready, &block, &operation.space);
                 blocking::begin_wait(client, entry, &mut operation, &mut hooks)
             }
-        })
+        };
+        drop(operation);
+        if let Some(finished) = &finished {
+            show_command(client, running.ready.id, &running.ready.args);
+            self.settle_group(client, finished, std::mem::take(&mut committed.hold));
+        }
+        self.settle(client, committed);
     }
 
     /// Works out a reply that a command has left for later. Nobody waits for shards meanwhile that are not needed any more.

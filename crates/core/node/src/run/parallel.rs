@@ -188,14 +188,8 @@ impl<'a> Plan<'a> {
     }
 
     fn prefetch(&self, positions: &[usize], space: &Space<'_>) {
-        let mut places = [None; PREFETCHED];
-        for (place, &position) in places.iter_mut().zip(positions) {
-            let hash = self.commands[position].hash;
-            *place = space.shard_ref(space.map().of(hash)).map(|shard| (shard.db(space.db), hash));
-        }
-        places.iter().flatten().for_each(|(keys, hash)| keys.fetch_bucket(*hash));
-        places.iter().flatten().for_each(|(keys, hash)| keys.fetch_entry(*hash));
-        places.iter().flatten().for_each(|(keys, hash)| keys.fetch_value(*hash));
+        let hashes = positions.iter().map(|position| self.commands[*position].hash);
+        keyspace::prefetch(hashes.filter_map(|hash| Some((space.shard_ref(space.map().of(hash))?.db(space.db), hash))));
     }
 }
 

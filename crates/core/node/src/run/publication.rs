@@ -90,7 +90,11 @@ impl Publication<'_> {
 }
 
 /// Forwards the messages of a script that can no longer be rolled back.
+#[inline]
 pub(crate) fn forward_unsent(executor: &mut Executor<'_>, from: &Client) {
+    if executor.scripts.unsent.is_empty() {
+        return;
+    }
     for Published { channel, payload, is_sharded } in std::mem::take(&mut executor.scripts.unsent) {
         Publication { channel: &channel, message: &payload, is_sharded }.forward(executor, from);
     }

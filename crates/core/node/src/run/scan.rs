@@ -23,6 +23,7 @@ use session::{Client, Rerun};
 
 use crate::control::Control;
 use crate::run::busy::Nobody;
+use crate::run::plan::Cursor;
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards, prepare};
 
 /// Whether a command that goes from shard to shard is one of these. The others have a handler that uses [`Executor::survey`].
@@ -55,7 +56,7 @@ impl Executor<'_> {
         let (start, from) = (self.start_clock(), client.out.len());
         let begun = match ready.row.fullname {
             "randomkey" if self.server.engine.map.shards() == 1 || self.lease.global().is_some() => {
-                return self.run_alone(client, control, ready, Class::Cursor, &mut Nobody);
+                return self.run_alone(client, control, ready, Class::Cursor, &mut Cursor::default(), &mut Nobody);
             }
             "randomkey" => {
                 let (engine, db) = (&self.server.engine, client.db);

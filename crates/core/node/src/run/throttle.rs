@@ -17,6 +17,11 @@ const MAX_DELAY_MS: i64 = 500;
 /// How often a delayed write asks again, in ms.
 const RETRY_MS: i64 = 10;
 
+/// Whether any write may have to wait.
+pub(super) fn is_on(server: &Server) -> bool {
+    server.replication.may_throttle(&server.journal) || server.features.lagging_indexes.load(Relaxed) != 0
+}
+
 /// Whether an admitted command has to wait. Then it is run again at `client.retry_at`.
 #[inline(always)]
 pub(super) fn delays(server: &Server, client: &mut Client, row: &Row, flags: Option<Flags>) -> bool {

@@ -49,10 +49,10 @@ pub(crate) fn counted(server: &Server) -> u64 {
     server.host.counted_memory(stored + clients.min(allocated))
 }
 
-/// Whether they are within `limit`. Usually faster than [`counted`].
-pub(crate) fn fits(server: &Server, limit: u64) -> bool {
-    server.host.counted_memory(stored(server) + server.engine.ledger.bytes(Account::Clients)) <= limit
-        || counted(server) <= limit
+/// The same if that is above `limit`, and otherwise a figure between it and `limit`, which is faster to find.
+pub(crate) fn level(server: &Server, limit: u64) -> u64 {
+    let most = server.host.counted_memory(stored(server) + server.engine.ledger.bytes(Account::Clients));
+    if most <= limit { most } else { counted(server) }
 }
 
 /// The part of the journal's memory that counts. Redis has no backlog before its first replica.
@@ -68,6 +68,7 @@ pub fn sample(server: &Server) {
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
     server.pressure.set_sampled(backlog + (functions + features) as u64);
+    server.engine.ledger.void_marks();
     let limit = server.control.load().config.memory.maxmemory;
     server.notify(Event::MemorySampled { counted: counted(server), limit });
 }

@@ -48,10 +48,16 @@ impl Server {
     }
 
     /// Whether `min-replicas-to-write` forbids writes at this moment.
+    #[inline]
     pub fn too_few_replicas(&self, control: &Control) -> bool {
         let wanted = control.config.replication.min_replicas_to_write as usize;
-        let good = || self.replication.with(|state| state.good_replicas(&control.config, self.engine.now().0));
-        wanted > 0 && good().is_some_and(|good| good < wanted)
+        wanted > 0 && self.has_fewer_good_replicas(control, wanted)
+    }
+
+    #[inline(never)]
+    fn has_fewer_good_replicas(&self, control: &Control, wanted: usize) -> bool {
+        let good = self.replication.with(|state| state.good_replicas(&control.config, self.engine.now().0));
+        good.is_some_and(|good| good < wanted)
     }
 
     /// Disconnects all replicas after sending them what the journal has now. The caller holds the global lock.

@@ -3,6 +3,7 @@
 //! The reactor (crate `runtime`) owns the sockets; it appends what it has read to a client's input and calls
 //! [`Worker::received`], and after the turn it sends the clients' output.
 
+mod ahead;
 mod certificate;
 mod hot;
 mod pipeline;
@@ -19,10 +20,10 @@ use session::{Client, ClientInfo, Flag, Message, Waiting};
 use structures::hash::{Map, Set};
 use structures::trim::Trim;
 
+use self::ahead::Ahead;
 use self::hot::Hot;
 use self::release::{Held, awaits_acks};
 use crate::expiry::Sweep;
-use crate::run::ahead::Ahead;
 use crate::run::call::ControlTable;
 use crate::run::{Executor, OwnTask};
 use crate::run::{limits, subscriptions};

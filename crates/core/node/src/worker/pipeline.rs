@@ -1,7 +1,7 @@
 //! What a client has sent, executed request by request.
 //!
 //! ```text
-//!   input ─► look ahead ─► fetch keys ─► execute ─ execute ─ execute ─► the rest waits: for more bytes, for a shard, for keys,
+//!   input ─► look ahead ─►    plan    ─► execute ─ execute ─ execute ─► the rest waits: for more bytes, for a shard, for keys,
 //!              ▲                                                  │      or until the client has read what it was sent
 //!              └──────────────────────────────────────────────────┘
 //! ```
@@ -10,19 +10,19 @@
 //! for their turn. A request that is nearly all one long argument gives its memory away: the value that is stored, the journal
 //! and the replicas refer to the bytes as the socket has filled them in.
 
-use command::registry::RowId;
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
 use resp::request::{Parser, RequestLimits};
 use session::{Client, Flag, Message, Waiting};
 
+use super::ahead::{LONG, Stop};
 use super::{Turn, Worker};
 use crate::import::migration;
 use crate::run::Executor;
 use crate::run::Pending;
-use crate::run::ahead::{LONG, Stop};
 use crate::run::busy::{self, Meanwhile};
 use crate::run::limits;
+use crate::run::plan::{Cursor, Plan, Planned};
 
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;
@@ -64,24 +64,20 @@ impl Meanwhile for Others<'_, '_> {
     }
 }
 
-/// Executes a request that is not on the fast path, or imports it, perhaps with some of the `following`, if its client is the source
-/// of a slot migration. Returns how many requests it has handled.
+/// Executes the request at the cursor, or imports it if its client is the source of a slot migration. Some of the following requests
+/// may run with it. The cursor is left after the last that has.
 #[inline]
-fn execute<'a>(
-    executor: &mut Executor<'_>,
-    client: &mut Client,
-    row: Option<RowId>,
-    args: Args<'a>,
-    following: impl Iterator<Item = Args<'a>>,
-    others: &mut dyn Meanwhile,
-) -> usize {
+fn execute(executor: &mut Executor<'_>, client: &mut Client, cursor: &mut Cursor<'_>, others: &mut dyn Meanwhile) {
     if client.info.is(Flag::SlotImport) {
-        return migration::execute(executor, client, args, following, others);
+        let following = cursor.requests[1..].iter().map(|next| next.args).take_while(|args| !args.is_empty());
+        let imported = migration::execute(executor, client, cursor.requests[0].args, following, others);
+        (1..imported).for_each(|_| cursor.advance());
+    } else {
+        let server = executor.server;
+        let _growth = server.engine.ledger.defer_growth();
+        executor.execute(client, cursor, others);
     }
-    let server = executor.server;
-    let _growth = server.engine.ledger.defer_growth();
-    executor.execute(client, row, args, others);
-    1
+    executor.advance(cursor);
 }
 
 impl<'s> Worker<'s> {
@@ -139,7 +135,7 @@ impl<'s> Worker<'s> {
     /// Executes the command that was parked, if there is one, and what has come behind it, in one run: so that a pipeline
     /// which had to wait for a shard does not have to again for each of its commands.
     pub(super) fn run(&mut self, client: &mut Client, parked: Option<OwnedArgs>, mut turn: Option<&mut dyn Turn<'s>>) {
-        let control = self.executor.control();
+        let (server, control) = (self.executor.server, self.executor.control());
         let mut input = std::mem::take(&mut client.input);
         let mut ranges = std::mem::take(&mut client.ranges);
         let mut ahead = std::mem::take(&mut self.ahead);
@@ -154,14 +150,9 @@ impl<'s> Worker<'s> {
             executor.lease.begin_run();
             executor.begin_run();
             if let (Some(args), Some(turn)) = (parked, &mut turn) {
-                execute(
-                    executor,
-                    client,
-                    None,
-                    args.as_args(),
-                    std::iter::empty(),
-                    &mut Others::new(self, &mut **turn),
-                );
+                let mut plan = Plan::default();
+                plan.add(server, args.as_args());
+                execute(executor, client, &mut plan.cursor(), &mut Others::new(self, &mut **turn));
                 if self.is_behind_a_busy_operation(client) {
                     self.answer_parked_command(client);
                 }
@@ -174,44 +165,46 @@ impl<'s> Worker<'s> {
                 unauthenticated: !client.authenticated,
                 replicated: client.info.is(Flag::SlotImport),
             };
-            let most = self.executor.look_ahead(&control, client);
-            let stop = ahead.look(&mut client.parser, &mut input, at, &limits, &mut ranges, most);
+            let most = if client.authenticated { control.config.threads.prefetch_batch_max_size as usize } else { 1 };
+            let stop = ahead.look(&mut client.parser, &mut input, at, &limits, &mut ranges, most.max(1));
             let long = ahead.take_long(&mut input, &ranges);
-            let bytes = long.as_deref().unwrap_or(&input);
-            lent.as_deref_mut().unwrap_or(&mut self.executor).fetch(client.db, &mut ahead, bytes, &ranges);
-            let mut left = ahead.requests();
-            while let [request, ..] = left
-                && client.is_ready()
-            {
-                let args = match &long {
-                    Some(request) => Some(Args::shared(request, &ranges)),
-                    None => request.args(&input, &ranges),
-                };
-                let mut fast_path = 0;
-                match (args, &mut lent, &mut turn) {
-                    (None, ..) => crate::replication::primary::heard(self.executor.server, client),
-                    (Some(args), Some(executor), Some(turn)) => {
-                        if long.is_none() {
-                            fast_path = executor.run_fast_path(client, left, &input, &ranges);
+            let requests = ahead.requests();
+            let is_unfinished = {
+                let mut plan = Plan::default();
+                for request in requests {
+                    let args =
+                        long.as_ref().map_or_else(|| request.args(&input, &ranges), |it| Args::shared(it, &ranges));
+                    plan.add(server, args);
+                }
+                lent.as_deref_mut().unwrap_or(&mut self.executor).begin_run();
+                let mut cursor = plan.cursor();
+                while let [Planned { args, .. }, ..] = cursor.requests
+                    && client.is_ready()
+                {
+                    match (&mut lent, &mut turn) {
+                        _ if args.is_empty() => {
+                            crate::replication::primary::heard(server, client);
+                            cursor.advance();
                         }
-                        if fast_path == 0 {
-                            let following = left[1..].iter().map_while(|next| next.args(&input, &ranges));
-                            let others = &mut Others::new(self, &mut **turn);
-                            fast_path = execute(executor, client, request.row(), args, following, others);
+                        (Some(executor), Some(turn)) => {
+                            execute(executor, client, &mut cursor, &mut Others::new(self, &mut **turn));
+                            if self.is_behind_a_busy_operation(client) {
+                                self.answer_parked_command(client);
+                            }
                         }
-                        if self.is_behind_a_busy_operation(client) {
-                            self.answer_parked_command(client);
+                        _ => {
+                            self.answer(client, *args);
+                            cursor.advance();
                         }
                     }
-                    (Some(args), ..) => self.answer(client, args),
+                    at = requests[requests.len() - cursor.requests.len() - 1].end();
+                    if !args.is_empty() {
+                        self.mind_output(client);
+                    }
                 }
-                let ran = fast_path.max(1);
-                (at, left) = (left[ran - 1].end(), &left[ran..]);
-                if args.is_some() {
-                    self.mind_output(client);
-                }
-            }
-            if !left.is_empty() || matches!(stop, Stop::Error(_)) && !client.is_ready() {
+                !cursor.requests.is_empty()
+            };
+            if is_unfinished || matches!(stop, Stop::Error(_)) && !client.is_ready() {
                 // The client waits: what was understood of its later requests is forgotten until they are due.
                 client.parser = Parser::new();
                 ranges.clear();
@@ -250,7 +243,6 @@ impl<'s> Worker<'s> {
         }
         // A request with very many arguments is rare: what it took is not kept for the next one.
         ranges.shrink_to(LARGE_REQUEST);
-        ahead.shrink_to(LARGE_REQUEST);
         self.ahead = ahead;
         client.input = input;
         client.counted = client.input.len();

@@ -100,8 +100,9 @@ impl<'a> Options<'a> {
         Options { condition: Condition::Always, fields: Condition::Always, lifetime: Lifetime::Unsaid, get: false };
 
     /// Reads the arguments from `first` on.
+    #[inline]
     pub(crate) fn parse(args: &Args<'a>, first: usize, verb: Verb) -> Result<Self, Error> {
-        Self::parse_within(args, first..args.len(), verb)
+        if first < args.len() { Self::parse_within(args, first..args.len(), verb) } else { Ok(Self::NONE) }
     }
 
     /// Reads the arguments with these indexes.

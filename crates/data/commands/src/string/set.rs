@@ -63,6 +63,7 @@ pub(super) fn getset(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 /// Stores `value` under the conditions; false when one of them does not hold. With GET the answer is the former value.
+#[inline(always)]
 fn store(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>) -> Result<bool, Error> {
     let key = ctx.key(1);
     let expire = options.expire_at(ctx)?;
@@ -101,6 +102,7 @@ fn holds(ctx: &mut Context<'_, '_>, key: &Key<'_>, condition: Condition<'_>) -> 
     })
 }
 
+#[inline(always)]
 fn propagate(ctx: &mut Context<'_, '_>, value: &[u8], options: &Options<'_>, expire: Option<i64>) {
     let (db, key) = (ctx.space.db, ctx.args.at(1));
     let compares = matches!(options.condition, Condition::Compared(_));

@@ -48,13 +48,18 @@ impl Footprint {
     /// Traces a command that has run. `logged`: it added records, if only for keys that it found expired.
     #[inline(never)]
     pub(super) fn trace_call(&mut self, space: &Space<'_>, call: &Call<'_>, logged: bool) {
-        let keys = call.row.keys_of(&call.args).unwrap_or_default();
-        if keys.is_empty() || call.row.traits.intersects(Traits::READS_BY_PATTERN.union(Traits::FOLLOWS_LINKS)) {
+        if call.row.traits.intersects(Traits::READS_BY_PATTERN.union(Traits::FOLLOWS_LINKS)) {
             return self.cover_shards();
         }
-        for at in keys {
-            self.trace(space, space.key(call.args.at(at.index as usize)).hash, logged || call.row.has(Flags::WRITE));
+        let writes = logged || call.row.has(Flags::WRITE);
+        if !space.known_keys().is_empty() {
+            return space.known_keys().iter().for_each(|key| self.trace(space, key.hash, writes));
         }
+        let keys = call.row.keys_of(&call.args).unwrap_or_default();
+        if keys.is_empty() {
+            self.cover_shards();
+        }
+        keys.iter().for_each(|at| self.trace(space, space.key(call.args.at(at.index as usize)).hash, writes));
     }
 
     /// Traces a key that has expired or was evicted.
@@ -88,6 +93,12 @@ impl Footprint {
                 shard.set_key_offset(hash, end);
             }
         }
+    }
+
+    /// The offset of the last write to the traced keys, if the operation has touched no others.
+    #[inline(always)]
+    pub(super) fn read(&self) -> Option<u64> {
+        (self.extent == Extent::Keys).then_some(self.read)
     }
 
     /// The offset of the last write that the operation may have seen. `shards` is that of the last write to its shards.

@@ -102,7 +102,7 @@ impl Node {
         loop {
             if parkings > patience {
                 turn.into_iter().for_each(|turn| self.shards.cancel(turn));
-                return self.global_operation(me, |node, global| run(&mut node.shards.acquire_all(global)));
+                return self.global_operation(me, |node, global| run(&mut all(&node.shards, global)));
             }
             if !self.gate.enter(me, pass) {
                 pass = Some(id);
@@ -255,4 +255,11 @@ impl Wake for Inbox {
         self.woken.lock().push_back(ticket);
         self.sleeper.wake(ticket);
     }
+}
+
+/// Every shard, under the global lock.
+pub fn all<'s, T>(shards: &'s Shards<T>, global: &GlobalLock<'_>) -> Held<'s, T> {
+    let mut held = Held::new(shards);
+    held.acquire_all(global);
+    held
 }

@@ -7,10 +7,6 @@ pub use shuttle::sync::{Condvar, Mutex as SleepMutex, MutexGuard};
 /// Spinning under a scheduler only makes schedules longer; the lock gives up at once.
 pub const SPINS: u32 = 0;
 
-/// Short, so that a test can see it end. Only leases have runs.
-#[allow(dead_code)]
-pub const RUN: u32 = 4;
-
 /// Never reached with no spins.
 pub fn spin_loop() {
     shuttle::hint::spin_loop();

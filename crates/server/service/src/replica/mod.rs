@@ -72,8 +72,6 @@ pub struct Applier<'s> {
     has_divided: bool,
     /// The least number of operations for which they are used.
     grain: usize,
-    /// Scratch space for prefetching.
-    hashes: Vec<u64>,
     /// When the primary announced the current full sync, in monotonic ns.
     sync_began: u64,
     /// When a disk error was last logged, in Unix ms.
@@ -99,7 +97,6 @@ impl<'s> Applier<'s> {
             operations_serial: 0,
             has_divided: false,
             grain: server.host.parallelism().grain,
-            hashes: Vec::new(),
             sync_began: 0,
             complained: 0,
         }

@@ -77,7 +77,7 @@ impl Applier<'_> {
         match run.lock(&mut self.executor, &mut self.client) {
             Taken::Yes if self.executor.lease.all_shards().all(|shard| shard.waiting.is_empty()) => {
                 self.client.attempt.reset();
-                run.prefetch(&mut self.executor, &self.client, &mut self.hashes);
+                run.prefetch(&self.executor, &self.client);
                 return Some((run, operations));
             }
             Taken::Parked => self.sleep(),

@@ -1,4 +1,4 @@
-//! Tests of `node::run::ahead`.
+//! Tests of `node::worker::ahead`.
 
 use crate::testing::Node;
 

@@ -54,7 +54,7 @@ impl World<'_> {
             let Some(server) = process.server().map(|it| it.server) else { continue };
             let (mut names, mut unread) = (Names::new(), server.engine.map.shards());
             for id in (0..unread as u16).map(ShardId).filter(|_| self.scenario.deletes_are_final) {
-                server.engine.shards.glance(id, |shard| {
+                server.engine.shards.inspect(id, |shard| {
                     unread -= 1;
                     for view in shard.db(DbIndex(0)).views().filter(|view| view.key().starts_with(ONCE.as_bytes())) {
                         match view.collection::<Set>() {

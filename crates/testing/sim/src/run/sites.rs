@@ -135,7 +135,7 @@ impl World<'_> {
         for process in &self.processes[..self.servers] {
             let Some(engine) = process.server().map(|it| &it.server.engine) else { continue };
             let (mut cells, mut elements) = (0, 0);
-            engine.shards.glance(engine.map.of_key(LOG.as_bytes()), |shard| {
+            engine.shards.inspect(engine.map.of_key(LOG.as_bytes()), |shard| {
                 let find = |db| shard.db(db).views().find(|view| view.key() == LOG.as_bytes());
                 cells = find(shadows_of(DbIndex(0))).map_or(0, |view| Shadow(view.payload()).elements().count());
                 if let Some(structures::entry::Payload::Value(list)) = find(DbIndex(0)).map(|view| view.payload()) {
@@ -223,7 +223,7 @@ impl World<'_> {
         let (engine, mut keys, mut sizes) = (&server.server.engine, Vec::new(), [BTreeMap::new(), BTreeMap::new()]);
         let (mut details, mut fault) = (BTreeMap::new(), Ok(()));
         for id in (0..engine.map.shards() as u16).map(ShardId) {
-            engine.shards.glance(id, |shard| {
+            engine.shards.inspect(id, |shard| {
                 let name = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
                 for view in shard.db(DbIndex(0)).views() {
                     keys.push((name(view.key()), view.expire().map(|at| at.0)));

@@ -15,6 +15,7 @@
 //! 2. A run that is rolled back and repeated leaves no trace: no data, messages, statistics or log lines (`withheld.rs`).
 //! 3. A script that can no longer be rolled back is final: it runs to its end.
 
+mod client;
 mod clock;
 pub mod debug;
 mod judge;
@@ -35,6 +36,7 @@ use resp::reply::Reply;
 use script::{Ended, Habits, Host, Runner};
 use session::{Client, Rerun, Waiting};
 
+use self::client::{Lent, Spare};
 use self::keeping::Keeping;
 use self::provisional::Provisional;
 use self::recent::Recent;
@@ -57,6 +59,7 @@ pub struct ScriptState {
     /// The interpreter; the running script has taken it.
     pub runner: Option<Box<Runner>>,
     pub(crate) recent: Recent,
+    client: Spare,
     /// The transaction in progress, while it can be rolled back as a whole.
     pub(super) provisional: Option<Provisional>,
     /// The script that has just ended was rolled back, and runs again as its client's `rerun` says.
@@ -84,8 +87,7 @@ pub struct Rules {
 pub struct Calls<'c, 's> {
     executor: &'c mut Executor<'s>,
     meanwhile: &'c mut dyn Meanwhile,
-    /// Has the rights of the caller, and a database and an output of its own.
-    client: Client,
+    client: Lent,
     rules: Rules,
     habits: &'c Habits,
     watch: Stopwatch<'s>,
@@ -144,11 +146,7 @@ impl<'c, 's> Calls<'c, 's> {
         meanwhile: &'c mut dyn Meanwhile,
         about: &'c dyn Fn() -> About,
     ) -> Self {
-        let mut client = Client::new(caller.info.clone(), caller.authenticated);
-        (client.db, client.user, client.asking) = (caller.db, caller.user, caller.asking);
-        client.write_offset = caller.write_offset;
-        client.tracks = caller.tracks.clone();
-        client.rerun = caller.rerun.clone();
+        let client = executor.scripts.client.lend(caller);
         let outer = executor.op.purpose;
         executor.op.purpose = Purpose::Script { obeys: outer.obeys() };
         if outer != Purpose::Exec {
@@ -166,7 +164,10 @@ impl<'c, 's> Calls<'c, 's> {
         } else {
             executor.scripts.withheld.is_on = true;
         }
-        let watch = Stopwatch::start(executor);
+        let watch = match outer {
+            Purpose::Client => Stopwatch::since(executor.turn.started, executor),
+            _ => Stopwatch::start(executor),
+        };
         Calls {
             executor,
             meanwhile,
@@ -331,6 +332,7 @@ impl<'c, 's> Calls<'c, 's> {
             self.has_written = true;
         }
         let records = self.executor.scratch.records();
+        self.client.is_clean &= matches!(ready.bound, Bound::Data(..));
         self.executor.perform(&mut self.client, &control, &ready, self.meanwhile);
         // Nothing waits in a script: a command that would has answered as after its time.
         self.client.waiting = Waiting::No;
@@ -348,8 +350,8 @@ impl<'c, 's> Calls<'c, 's> {
 
 impl Host for Calls<'_, '_> {
     fn call(&mut self, arguments: Args<'_>, reply: &mut Reply) -> Result<(), Ended> {
-        // The command before has read the clock.
-        if self.executor.turn.last_end.is_none_or(|now| self.watch.is_due(now)) {
+        // The call before has read the clock. Until the first, the interpreter looks by itself.
+        if self.executor.turn.last_end.map_or(self.keeping.is_some(), |now| self.watch.is_due(now)) {
             self.look()?;
         }
         std::mem::swap(&mut self.client.out, reply);
@@ -422,5 +424,6 @@ impl Host for Calls<'_, '_> {
 impl Drop for Calls<'_, '_> {
     fn drop(&mut self) {
         self.executor.op.purpose = self.outer;
+        self.executor.scripts.client.take_back(&mut self.client);
     }
 }

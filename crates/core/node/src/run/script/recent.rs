@@ -64,6 +64,13 @@ impl<'r> Program<'r> {
     }
 }
 
+/// Callers nearly always spell the name as it was registered.
+#[inline]
+fn is_named(function: &Function, name: &[u8]) -> bool {
+    let own = function.name();
+    own == name || own.eq_ignore_ascii_case(name)
+}
+
 impl Executor<'_> {
     /// The script or function that a command names, if it is known.
     pub(crate) fn find_program(&mut self, row: &Row, args: &Args<'_>) -> Option<Program<'_>> {
@@ -80,7 +87,7 @@ impl Executor<'_> {
         if std::mem::replace(generation, libraries.generation()) != *generation {
             functions.clear();
         }
-        if let Some(at) = functions.iter().position(|function| function.name().eq_ignore_ascii_case(name)) {
+        if let Some(at) = functions.iter().position(|function| is_named(function, name)) {
             return functions.get(at);
         }
         let function = Arc::new(libraries.find(name)?);

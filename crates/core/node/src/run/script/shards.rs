@@ -16,6 +16,7 @@
 
 use command::binding::Class;
 use command::row::{Flags, Row};
+use command::traits::Traits;
 use keyspace::ShardId;
 use resp::args::Args;
 use script::{Ended, Habits};
@@ -80,7 +81,9 @@ impl Calls<'_, '_> {
         }
         let mut shards = self.executor.plan(row, class, args);
         let is_late = self.has_let_go() || !self.executor.lease.covers(&shards);
-        while !self.has_let_go() {
+        // Most calls name a declared key, on which no client is blocked.
+        let needs_more = is_late || row.is(Traits::FOLLOWS_LINKS) || self.executor.is_awaited(&shards);
+        while needs_more && !self.has_let_go() {
             if !shards.iter().all(|id| self.executor.lease.extend(*id)) {
                 return self.begin_again(&shards, false);
             }

@@ -83,10 +83,12 @@ impl Withheld {
 
     /// Drops everything, and withholds no longer.
     pub(super) fn discard(&mut self) {
-        let mut calls = std::mem::take(&mut self.calls);
-        calls.clear();
-        calls.shrink_to(FIRST_MERGE);
-        *self = Withheld { calls, ..Withheld::default() };
+        self.calls.clear();
+        (self.is_on, self.lookups) = (false, SpaceStats::default());
+        // Most scripts withhold nothing but a few statistics.
+        if self.merged + self.bytes() + self.logged > 0 {
+            *self = Withheld::default();
+        }
     }
 }
 
@@ -118,10 +120,12 @@ impl Executor<'_> {
             crate::clients::count(&info.commands, tally.calls);
         }
         self.counters.count_lookups(self.scripts.withheld.lookups);
-        for report in std::mem::take(&mut self.scripts.withheld.reports) {
-            report(self);
+        if self.scripts.withheld.bytes + self.scripts.withheld.logged > 0 {
+            for report in std::mem::take(&mut self.scripts.withheld.reports) {
+                report(self);
+            }
+            self.release_log();
         }
-        self.release_log();
         self.scripts.withheld.discard();
     }
 }
