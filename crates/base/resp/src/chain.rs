@@ -67,6 +67,16 @@ impl Chain {
         self.len().saturating_sub(self.linked)
     }
 
+    /// The memory that an empty chain keeps for its next bytes, beyond the least.
+    #[inline]
+    pub fn spare(&self) -> usize {
+        if self.is_empty() {
+            self.open.capacity().saturating_sub(TINY) + self.full.capacity() * size_of::<Bytes>()
+        } else {
+            0
+        }
+    }
+
     /// Appends bytes.
     #[inline]
     pub fn put(&mut self, bytes: &[u8]) {

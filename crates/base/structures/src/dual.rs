@@ -22,6 +22,7 @@ use std::ptr::NonNull;
 use crate::defrag::Defrag;
 use crate::intset::Intset;
 use crate::listpack::Listpack;
+use crate::record::{Record, is_record};
 
 /// A handle that is one pointer to an allocation aligned to at least 2 bytes.
 ///
@@ -259,6 +260,74 @@ impl SmallSet {
             SmallSetMut::Ints(ints) => ints.defrag(defrag),
             SmallSetMut::Pack(pack) => pack.defrag(defrag),
         }
+    }
+}
+
+/// A listpack of names and values, or a record, in one word. The start of the block says which.
+#[repr(C)]
+pub union SmallHash {
+    pack: ManuallyDrop<Listpack>,
+    record: ManuallyDrop<Record>,
+}
+
+// SAFETY: both are one pointer to a block with an alignment of 8.
+unsafe impl Handle for SmallHash {}
+
+impl From<Listpack> for SmallHash {
+    fn from(pack: Listpack) -> Self {
+        Self { pack: ManuallyDrop::new(pack) }
+    }
+}
+
+impl From<Record> for SmallHash {
+    fn from(record: Record) -> Self {
+        Self { record: ManuallyDrop::new(record) }
+    }
+}
+
+impl SmallHash {
+    /// Requests the start of the block for the CPU cache.
+    #[inline]
+    pub fn prefetch(&self) {
+        // SAFETY: both are a pointer to a block, which is not read.
+        unsafe { &self.pack }.prefetch();
+    }
+
+    /// The listpack, or else the record.
+    #[inline]
+    pub fn get(&self) -> Result<&Listpack, &Record> {
+        // SAFETY: both are a pointer to a block of at least four bytes, and only those are read.
+        let pack: &Listpack = unsafe { &self.pack };
+        // SAFETY: only a record begins like that.
+        if is_record(pack.byte_len()) { Err(unsafe { &self.record }) } else { Ok(pack) }
+    }
+
+    /// The same, to be changed.
+    #[inline]
+    pub fn get_mut(&mut self) -> Result<&mut Listpack, &mut Record> {
+        match self.get().is_ok() {
+            // SAFETY: it is a listpack.
+            true => Ok(unsafe { &mut self.pack }),
+            // SAFETY: it is a record.
+            false => Err(unsafe { &mut self.record }),
+        }
+    }
+}
+
+impl Drop for SmallHash {
+    fn drop(&mut self) {
+        match self.get().is_ok() {
+            // SAFETY: it is a listpack, which is not used again.
+            true => unsafe { ManuallyDrop::drop(&mut self.pack) },
+            // SAFETY: it is a record, which is not used again.
+            false => unsafe { ManuallyDrop::drop(&mut self.record) },
+        }
+    }
+}
+
+impl Clone for SmallHash {
+    fn clone(&self) -> Self {
+        self.get().map_or_else(|record| record.clone().into(), |pack| pack.clone().into())
     }
 }
 

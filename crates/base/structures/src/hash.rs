@@ -74,6 +74,11 @@ impl BuildHasher for State {
 /// A map whose keys come from clients.
 pub type Map<K, V> = std::collections::HashMap<K, V, State>;
 
+/// What an entry of this type takes in a [`Map`] or a [`Set`], which is two thirds full on average.
+pub const fn slot_bytes<T>() -> usize {
+    (size_of::<T>() + 1) * 3 / 2
+}
+
 /// A set whose members come from clients.
 pub type Set<K> = std::collections::HashSet<K, State>;
 

@@ -57,6 +57,7 @@ pub mod prefetch;
 pub mod quicklist;
 pub mod random;
 pub mod ranked;
+pub mod record;
 pub mod runs;
 pub mod sealed;
 mod shortest;

@@ -7,6 +7,8 @@
 use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, Hash};
 
+use smallvec::{Array, SmallVec};
+
 /// A sequence with room for at most this many elements is left alone.
 const SMALL: usize = 256;
 /// The same for hash tables, of which every shard has several.
@@ -37,6 +39,14 @@ trim! {
     [T: Ord] BinaryHeap<T>, SMALL;
     [K: Eq + Hash, V, S: BuildHasher] HashMap<K, V, S>, SMALL_TABLE;
     [K: Eq + Hash, S: BuildHasher] HashSet<K, S>, SMALL_TABLE;
+}
+
+impl<A: Array> Trim for SmallVec<A> {
+    fn trim(&mut self) {
+        if self.capacity() > SMALL && self.len() < self.capacity() / 4 {
+            self.grow(2 * self.len());
+        }
+    }
 }
 
 #[cfg(test)]

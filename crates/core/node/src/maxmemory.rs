@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use platform::Host;
 
 /// While commands are refused, the log says so once in this time.
 const LOG_INTERVAL_MS: i64 = 60_000;
@@ -13,8 +12,6 @@ const LOG_INTERVAL_MS: i64 = 60_000;
 pub struct Pressure {
     /// Writes wait while memory use is above this. It is `maxmemory` plus the backlog, and only falls until the backlog is gone.
     ceiling: AtomicU64,
-    /// Estimated bytes of evicted values that were handed to the background since it was last seen idle.
-    freeing: AtomicU64,
     /// Since when memory use is above the limit after eviction, in milliseconds; 0 while it is not.
     exceeded_since: AtomicI64,
     /// The milliseconds of earlier such periods.
@@ -33,7 +30,6 @@ impl Default for Pressure {
     fn default() -> Self {
         Pressure {
             ceiling: AtomicU64::new(u64::MAX),
-            freeing: AtomicU64::new(0),
             exceeded_since: AtomicI64::new(0),
             exceeded_before: AtomicI64::new(0),
             logged_at: AtomicI64::new(0),
@@ -54,21 +50,6 @@ impl Pressure {
     /// Lowers the ceiling to `bytes` if it is higher, and returns what it was.
     pub(crate) fn lower_ceiling(&self, bytes: u64) -> u64 {
         self.ceiling.fetch_min(bytes, Ordering::Relaxed)
-    }
-
-    /// The bytes of evicted values that the background has yet to free.
-    pub(crate) fn freeing(&self, host: &dyn Host) -> u64 {
-        let bytes = self.freeing.load(Ordering::Relaxed);
-        if bytes == 0 || host.pending_garbage() > 0 {
-            return bytes;
-        }
-        let _ = self.freeing.compare_exchange(bytes, 0, Ordering::Relaxed, Ordering::Relaxed);
-        0
-    }
-
-    /// Evicted values of this size were handed to the background.
-    pub(crate) fn add_freeing(&self, bytes: u64) {
-        self.freeing.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Records whether memory use is above the limit after eviction.

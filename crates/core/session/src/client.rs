@@ -128,6 +128,8 @@ pub struct Client {
     pub counted: usize,
     /// Whether the memory of `input` stays with the client between two turns.
     pub owns_input: bool,
+    /// The bytes of its empty buffers that its worker has counted.
+    pub spare: usize,
     /// The most that was in `input` of late.
     pub input_peak: usize,
     /// How many bytes the request in progress lacks, if it is known to be big.
@@ -236,6 +238,7 @@ impl Client {
             input: Vec::new(),
             counted: 0,
             owns_input: false,
+            spare: 0,
             input_peak: 0,
             want: 0,
             parser: Parser::new(),

@@ -32,7 +32,7 @@ use resp::reply::Reply;
 pub use structures::random::Random;
 use value::{Limits, SHARED_MIN, StringRef};
 
-pub use self::extension::{Gather, Readable};
+pub use self::extension::{Gather, Readable, RepetitionLimit};
 use crate::effects::{Effects, Event, class};
 use crate::row::Row;
 use crate::unpacked::Unpacked;

@@ -1,7 +1,7 @@
 //! Changing many shards on several threads: a [`Space`] is divided, and a load builds its entries before it has their shards.
 
 use smallvec::SmallVec;
-use structures::entry::{Entry, Payload};
+use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::Probe;
 use value::{RawString, Value};
 
@@ -86,14 +86,14 @@ impl Groups {
 impl Space<'_> {
     /// One view for each group, with that group's shards. Each has this view's database, time and policies.
     pub fn divide(&mut self, groups: Groups) -> Vec<Space<'_>> {
-        let Space { map, db, now, clock, tells_all, on_expired, ends_keys, lookup, .. } = *self;
+        let Space { map, db, now, clock, tells_all, on_expired, ends_keys, lookup, overwriting, .. } = *self;
         let each = self.shards.len() / groups.count;
         let mut lists: Vec<_> = (0..groups.count).map(|_| SmallVec::with_capacity(each)).collect();
         self.shards_mut().for_each(|(id, shard)| lists[groups.of_shard(id)].push((id, shard)));
         let view = |shards| {
             let mut space = Space::new(map, shards, db, now);
             (space.clock, space.tells_all, space.lookup) = (clock, tells_all, lookup);
-            (space.on_expired, space.ends_keys) = (on_expired, ends_keys);
+            (space.on_expired, space.ends_keys, space.overwriting) = (on_expired, ends_keys, overwriting);
             space
         };
         lists.into_iter().map(view).collect()
@@ -120,8 +120,12 @@ impl Space<'_> {
 
     /// Stores one entry.
     #[inline]
-    pub fn insert_new(&mut self, NewEntry { entry, hash, db, access }: NewEntry) {
-        let (selected, key) = (self.select(db), Key::hashed(entry.key(), hash));
+    pub fn insert_new(&mut self, NewEntry { mut entry, hash, db, access }: NewEntry) {
+        let selected = self.select(db);
+        if let PayloadMut::Value(value) = entry.payload_mut() {
+            self.share_names_of(&Key::hashed(&[], hash), value);
+        }
+        let key = Key::hashed(entry.key(), hash);
         let (expire, mut is_timed) = (entry.expire(), false);
         if let Payload::Value(value) = entry.payload() {
             self.note_features(&key, RdbFeatures::of(value));

@@ -36,6 +36,7 @@ mod key;
 mod ledger;
 mod links;
 mod mutation;
+mod names;
 mod offsets;
 mod prefetch;
 mod rdb_features;

@@ -157,7 +157,8 @@ impl Space<'_> {
     }
 
     /// Stores any value; whatever was under the key is gone.
-    pub fn insert_value(&mut self, key: &Key<'_>, value: Value, expiry: Expiry) {
+    pub fn insert_value(&mut self, key: &Key<'_>, mut value: Value, expiry: Expiry) {
+        self.share_names_of(key, &mut value);
         self.replace(key, New::Value(value), expiry);
     }
 
@@ -352,7 +353,7 @@ impl Space<'_> {
         let Removed { mut entry, notes } = removed;
         let expire = entry.expire();
         if let Some(old) = self.take_entry(key) {
-            self.discard(key, old, Deletion::Lazy);
+            self.discard(key, old, self.overwriting);
         }
         if entry.key() != key.bytes {
             entry.rename(key.bytes);
@@ -518,7 +519,7 @@ impl Space<'_> {
         }
         drop(found);
         if let Some(old) = old {
-            self.discard_value(key, old, Deletion::Lazy);
+            self.discard_value(key, old, self.overwriting);
         }
         if timed {
             self.retime(key);

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use structures::record::NameTable;
 use structures::table::walk_cost;
 use value::{RawString, Value};
 
@@ -33,6 +34,7 @@ pub struct Shard {
     /// seen an earlier time cannot be ordered after that operation.
     pub last_time: i64,
     pub(crate) counts: Counter,
+    pub(crate) names: NameTable,
     pub(crate) sinks: Sinks,
     /// Big collections on their way into a snapshot, the one in progress first.
     pub(crate) bigs: VecDeque<Big>,
@@ -55,6 +57,7 @@ impl Shard {
             key_offsets: None,
             last_time: 0,
             counts: Counter::default(),
+            names: NameTable::default(),
             sinks: [None, None],
             bigs: VecDeque::new(),
             noted: Vec::new(),

@@ -14,7 +14,7 @@ use structures::entry::{Entry, Payload};
 use structures::table::Found;
 use value::{StringRef, Typed, Value};
 
-use crate::{Changes, DbIndex, Key, Shard, ShardId, ShardMap, UnixMillis};
+use crate::{Changes, DbIndex, Deletion, Key, Shard, ShardId, ShardMap, UnixMillis};
 
 /// What happens to a key that is met after its time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -281,6 +281,8 @@ pub struct Space<'a> {
     /// Whether this server decides when a key ends (a primary that imports nothing): an expiry in the past then deletes at
     /// once; elsewhere it is written like any other, and the deletion comes as a command.
     pub ends_keys: bool,
+    /// How a value is freed that is overwritten (`lazyfree-lazy-server-del`).
+    pub overwriting: Deletion,
     /// Whether lookups leave traces; CLIENT NO-TOUCH turns it off.
     pub lookup: Lookup,
     /// How accesses are counted.
@@ -345,6 +347,7 @@ impl<'a> Space<'a> {
             now,
             on_expired: OnExpired::Delete,
             ends_keys: true,
+            overwriting: Deletion::Lazy,
             lookup: Lookup::Touch,
             clock: AccessClock::at(now, false, 10, 1),
             coin: 1,

@@ -62,6 +62,11 @@ pub struct Watched {
 }
 
 impl Watched {
+    /// The memory of one client's watch of a key.
+    pub fn bytes_of(key: &[u8]) -> usize {
+        structures::packed::size_class(key.len()) + structures::hash::slot_bytes::<((DbIndex, Box<[u8]>), Watches)>()
+    }
+
     /// Whether nobody watches anything here.
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   listpack:   field value field value …
+//!   record:     value value …, and a reference to names that other hashes have too  (clients see a `listpack`)
 //!   hashtable:  one allocation per field: field, expiry if it has one, value        (a `structures::entry::Entry`)
 //! ```
 //!
@@ -18,12 +19,14 @@ mod alive;
 
 pub use alive::Alive;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use structures::defrag::Defrag;
-use structures::dual::{Dual, DualMut, DualRef};
+use structures::dual::{Dual, DualMut, DualRef, SmallHash};
 use structures::entry::{Entry, Payload};
 use structures::listpack::{self, Listpack, Pos};
+use structures::record::{Items, NameTable};
 use structures::table;
 use structures::table::Found;
 
@@ -37,7 +40,7 @@ pub struct Hash {
     repr: Repr,
 }
 
-type Repr = Dual<Listpack, Big<Field>>;
+type Repr = Dual<SmallHash, Big<Field>>;
 
 /// A field as reading shows it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -93,19 +96,19 @@ fn due(expire: i64) -> u64 {
 impl Hash {
     /// An empty hash.
     pub fn new() -> Self {
-        Self { repr: Repr::small(Listpack::new()) }
+        Self { repr: Repr::small(Listpack::new().into()) }
     }
 
     /// A hash over a listpack that was read from a file, if it has pairs and their fields differ. O(n).
     pub fn from_listpack(pack: Listpack) -> Option<Self> {
         let good = pack.len().is_multiple_of(2) && crate::all_differ(pack.iter().step_by(2));
-        good.then_some(Self { repr: Repr::small(pack) })
+        good.then_some(Self { repr: Repr::small(pack.into()) })
     }
 
     /// The count of fields.
     pub fn len(&self) -> usize {
         match self.repr.get() {
-            DualRef::Small(pack) => pack.len() / 2,
+            DualRef::Small(small) => small.get().map_or_else(|record| record.fields(), |pack| pack.len() / 2),
             DualRef::Big(big) => big.len(),
         }
     }
@@ -131,12 +134,15 @@ impl Hash {
         I: IntoIterator<Item = &'a [u8]>,
         I::IntoIter: Clone,
     {
-        let DualRef::Small(pack) = self.repr.get() else { return };
+        let DualRef::Small(small) = self.repr.get() else { return };
         let parts = pairs.into_iter();
         let fields = parts.clone().count() / 2;
         let bytes: usize = parts.clone().map(<[u8]>::len).sum();
         let too_long = parts.into_iter().any(|part| part.len() > limits.hash_listpack_value);
-        if fields > limits.hash_listpack_entries || too_long || !crate::has_room(pack, bytes) {
+        if fields > limits.hash_listpack_entries
+            || too_long
+            || small.get().is_ok_and(|pack| !crate::has_room(pack, bytes))
+        {
             self.become_table();
         }
     }
@@ -157,11 +163,35 @@ impl Hash {
 
     /// Brings a hash that was read from a file into an encoding within the limits.
     pub fn settle(&mut self, limits: &Limits) {
-        let DualRef::Small(pack) = self.repr.get() else { return };
+        let Some(pack) = self.unshare() else { return };
         if pack.len() / 2 > limits.hash_listpack_entries
             || pack.iter().any(|part| part.len() > limits.hash_listpack_value)
         {
             self.become_table();
+        }
+    }
+
+    /// The listpack to be changed, unless the hash is a table. A record becomes a listpack for that.
+    fn unshare(&mut self) -> Option<&mut Listpack> {
+        let DualMut::Small(small) = self.repr.get_mut() else { return None };
+        if let Err(record) = small.get() {
+            *small = record.to_listpack().into();
+        }
+        small.get_mut().ok()
+    }
+
+    /// Whether [`Hash::share_names`] could do anything.
+    #[inline]
+    pub fn has_own_names(&self) -> bool {
+        matches!(self.repr.get(), DualRef::Small(small) if small.get().is_ok())
+    }
+
+    /// Shares the names of the fields, if `table` has seen them in hashes of other owners. Only [`Hash::memory`] changes.
+    pub fn share_names(&mut self, table: &mut NameTable, owner: u64) {
+        if let DualMut::Small(small) = self.repr.get_mut()
+            && let Some(record) = small.get().ok().and_then(|pack| table.share(pack, owner))
+        {
+            *small = record.into();
         }
     }
 
@@ -179,10 +209,13 @@ impl Hash {
     /// The value of `field` with its expiry.
     pub fn view(&self, field: &[u8]) -> Option<FieldView<'_>> {
         match self.repr.get() {
-            DualRef::Small(pack) => {
-                let pos = Self::find_packed(pack, field)?;
-                let value = pack.get(pack.next(pos)?);
-                Some(FieldView { field: pack.get(pos), value, expire: None })
+            DualRef::Small(small) => {
+                let (field, value) = match small.get() {
+                    Ok(pack) => Self::find_packed(pack, field)
+                        .map(|pos| (pack.get(pos), pack.next(pos).map(|pos| pack.get(pos))))?,
+                    Err(record) => record.find(field).map(|(at, name)| (Item::Bytes(name), record.values().nth(at)))?,
+                };
+                Some(FieldView { field, value: value?, expire: None })
             }
             DualRef::Big(big) => big.find(field).map(|found| view_of(&found)),
         }
@@ -190,10 +223,7 @@ impl Hash {
 
     /// Whether there is such a field.
     pub fn contains(&self, field: &[u8]) -> bool {
-        match self.repr.get() {
-            DualRef::Small(pack) => Self::find_packed(pack, field).is_some(),
-            DualRef::Big(big) => big.find(field).is_some(),
-        }
+        self.view(field).is_some()
     }
 
     /// Sets a field, as HSET does: an expiry that it had is gone. Answers whether the field is new.
@@ -212,23 +242,25 @@ impl Hash {
     }
 
     fn put(&mut self, field: &[u8], value: &[u8], keep_expire: bool, moment: i64, limits: &Limits) -> Met {
-        if let DualMut::Small(pack) = self.repr.get_mut() {
-            let fits = field.len() <= limits.hash_listpack_value
-                && value.len() <= limits.hash_listpack_value
-                && crate::has_room(pack, field.len() + value.len());
-            if fits {
-                if let Some(pos) = Self::find_packed(pack, field) {
-                    let pos = pack.next(pos).expect("fields and values come in pairs");
-                    pack.replace(pos, value);
-                    return Met::Field;
-                }
-                pack.push_back(field);
-                pack.push_back(value);
-                if pack.len() / 2 > limits.hash_listpack_entries {
-                    self.become_table();
-                }
-                return Met::Nothing;
+        let is_short = field.len().max(value.len()) <= limits.hash_listpack_value;
+        if let (DualMut::Small(small), true) = (self.repr.get_mut(), is_short)
+            && let Err(record) = small.get_mut()
+            && record.find(field).map(|(at, _)| at).is_some_and(|at| record.replace(at, value))
+        {
+            return Met::Field;
+        }
+        if is_short && let Some(pack) = self.unshare().filter(|pack| crate::has_room(pack, field.len() + value.len())) {
+            if let Some(pos) = Self::find_packed(pack, field) {
+                let pos = pack.next(pos).expect("fields and values come in pairs");
+                pack.replace(pos, value);
+                return Met::Field;
             }
+            pack.push_back(field);
+            pack.push_back(value);
+            if pack.len() / 2 > limits.hash_listpack_entries {
+                self.become_table();
+            }
+            return Met::Nothing;
         }
         let mut due = false;
         let new = self.become_table().upsert(
@@ -255,23 +287,19 @@ impl Hash {
     /// Removes a field; answers whether it was there.
     pub fn remove(&mut self, field: &[u8]) -> bool {
         match self.repr.get_mut() {
-            DualMut::Small(pack) => match Self::find_packed(pack, field) {
-                Some(pos) => {
-                    pack.remove_from(pos, 2);
-                    true
-                }
-                None => false,
-            },
-            DualMut::Big(big) => big.remove(field).is_some(),
+            DualMut::Big(big) => return big.remove(field).is_some(),
+            DualMut::Small(small) if small.get().is_err_and(|record| record.find(field).is_none()) => return false,
+            DualMut::Small(_) => {}
         }
+        self.unshare().is_some_and(|pack| Self::find_packed(pack, field).map(|pos| pack.remove_from(pos, 2)).is_some())
     }
 
     // --- expiry of fields
 
     /// Sets or takes away the expiry of a field, in milliseconds of Unix time; answers whether there is such a field.
     pub fn set_expire(&mut self, field: &[u8], expire: Option<i64>) -> bool {
-        if let DualRef::Small(pack) = self.repr.get() {
-            if Self::find_packed(pack, field).is_none() {
+        if self.is_small() {
+            if !self.contains(field) {
                 return false;
             }
             if expire.is_none() {
@@ -355,7 +383,10 @@ impl Hash {
     pub fn iter(&self) -> Fields<'_> {
         Fields {
             walk: match self.repr.get() {
-                DualRef::Small(pack) => Walk::Packed(pack.iter()),
+                DualRef::Small(small) => match small.get() {
+                    Ok(pack) => Walk::Packed(pack.iter()),
+                    Err(record) => Walk::Record(record.names(), record.values()),
+                },
                 DualRef::Big(big) => Walk::Table(big.table.iter()),
             },
         }
@@ -379,8 +410,10 @@ impl Hash {
             return None;
         }
         match self.repr.get() {
-            DualRef::Small(pack) => {
-                let pos = pack.seek(2 * below(rng, pack.len() / 2) as isize)?;
+            DualRef::Small(small) => {
+                let at = below(rng, self.len());
+                let Ok(pack) = small.get() else { return self.iter().nth(at) };
+                let pos = pack.seek(2 * at as isize)?;
                 Some(FieldView { field: pack.get(pos), value: pack.get(pack.next(pos)?), expire: None })
             }
             DualRef::Big(big) => big.random(rng).map(|found| view_of(&found)),
@@ -400,11 +433,27 @@ impl Hash {
 
     // --- for codecs, snapshots and statistics
 
-    /// The listpack, unless the hash is a table; see [`Hash::iter`].
-    pub fn listpack(&self) -> Option<&Listpack> {
-        match self.repr.get() {
-            DualRef::Small(pack) => Some(pack),
-            DualRef::Big(_) => None,
+    /// Whether its encoding is `listpack`.
+    #[inline]
+    pub fn is_small(&self) -> bool {
+        matches!(self.repr.get(), DualRef::Small(_))
+    }
+
+    /// Whether it has a [`Hash::listpack`] that every reader understands.
+    pub fn is_portable(&self) -> bool {
+        matches!(self.repr.get(), DualRef::Small(small) if small.get().ok().is_none_or(Listpack::is_portable))
+    }
+
+    /// The listpack, unless the hash is a table; see [`Hash::iter`]. That of a record is built.
+    pub fn listpack(&self) -> Option<Cow<'_, Listpack>> {
+        let DualRef::Small(small) = self.repr.get() else { return None };
+        Some(small.get().map_or_else(|record| Cow::Owned(record.to_listpack()), Cow::Borrowed))
+    }
+
+    /// Requests the start of a small hash for the CPU cache.
+    pub(crate) fn prefetch(&self) {
+        if let DualRef::Small(small) = self.repr.get() {
+            small.prefetch();
         }
     }
 
@@ -412,7 +461,7 @@ impl Hash {
     #[inline]
     pub fn memory(&self) -> usize {
         match self.repr.get() {
-            DualRef::Small(pack) => pack.memory(),
+            DualRef::Small(small) => small.get().map_or_else(|record| record.memory(), Listpack::memory),
             DualRef::Big(big) => big.memory(),
         }
     }
@@ -444,6 +493,7 @@ pub struct Fields<'a> {
 
 enum Walk<'a> {
     Packed(listpack::Iter<'a>),
+    Record(Items<'a>, Items<'a>),
     Table(table::Iter<'a, Field>),
 }
 
@@ -453,6 +503,9 @@ impl<'a> Iterator for Fields<'a> {
     fn next(&mut self) -> Option<FieldView<'a>> {
         match &mut self.walk {
             Walk::Packed(items) => Some(FieldView { field: items.next()?, value: items.next()?, expire: None }),
+            Walk::Record(names, values) => {
+                Some(FieldView { field: names.next()?, value: values.next()?, expire: None })
+            }
             Walk::Table(found) => found.next().map(|found| view_of(&found)),
         }
     }
@@ -463,7 +516,10 @@ impl Hash {
     pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         self.repr.defrag(defrag);
         match self.repr.get_mut() {
-            DualMut::Small(small) => small.defrag(defrag),
+            DualMut::Small(small) => match small.get_mut() {
+                Ok(pack) => pack.defrag(defrag),
+                Err(record) => record.defrag(defrag),
+            },
             DualMut::Big(big) => big.table.defrag(defrag, Field::defrag),
         }
     }
@@ -544,7 +600,13 @@ mod tests {
             let mut rng = test_rng(seed);
             let mut hash = Hash::new();
             let mut model = Model::new();
+            let mut names = NameTable::default();
             for (step, field, value, time) in steps {
+                if time % 2 == 0 {
+                    let before = hash.listpack().map(|pack| pack.as_bytes().to_vec());
+                    (0..4).for_each(|owner| hash.share_names(&mut names, owner << 48));
+                    prop_assert_eq!(hash.listpack().map(|pack| pack.as_bytes().to_vec()), before);
+                }
                 match step {
                     0..=3 => {
                         let old = model.insert(field.clone(), (value.clone(), None));

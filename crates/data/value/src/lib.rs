@@ -198,13 +198,15 @@ impl Value {
     pub fn prefetch(&self) {
         match self {
             Self::Raw(string) => string.prefetch(),
-            _ => self.listpack().map_or((), Listpack::prefetch),
+            Self::Hash(hash) => hash.prefetch(),
+            _ => self.listpack().map_or((), |pack| pack.prefetch()),
         }
     }
 
     /// The listpack that holds all elements, if one does.
-    pub fn listpack(&self) -> Option<&Listpack> {
-        match self {
+    #[inline]
+    pub fn listpack(&self) -> Option<std::borrow::Cow<'_, Listpack>> {
+        let stored = match self {
             Self::Raw(_) | Self::Stream(_) | Self::Extension(_) => None,
             Self::List(list) => match list.storage() {
                 list::ListStorage::Listpack(pack) => Some(pack),
@@ -214,9 +216,10 @@ impl Value {
                 set::SetStorage::Listpack(pack) => Some(pack),
                 _ => None,
             },
-            Self::Hash(hash) => hash.listpack(),
+            Self::Hash(hash) => return hash.listpack(),
             Self::Zset(zset) => zset.listpack(),
-        }
+        };
+        stored.map(std::borrow::Cow::Borrowed)
     }
 
     /// Shows the length of each element, with all that belongs to it, to `f`.

@@ -32,7 +32,8 @@ impl Value {
     pub fn is_table(&self) -> bool {
         match self {
             Self::Set(set) => matches!(set.storage(), SetStorage::Table),
-            Self::Hash(_) | Self::Zset(_) => self.listpack().is_none(),
+            Self::Hash(hash) => !hash.is_small(),
+            Self::Zset(zset) => zset.listpack().is_none(),
             _ => false,
         }
     }

@@ -110,10 +110,10 @@ impl Site {
         self.lists.iter().map(|list| list.lock().bytes_after(Stamp::NEVER)).sum()
     }
 
-    /// The part of the backlog that counts against `maxmemory`. Evicting a key adds to the backlog, so counting all of it could
-    /// empty a cache.
+    /// The part of the backlog that counts against `maxmemory`. Under a steady load the backlog exceeds its limit by what
+    /// has not been delivered yet. Evicting a key adds to it, so counting any amount could empty a cache.
     pub fn counted_bytes(&self) -> usize {
-        self.backlog_bytes().min(self.settings.lock().backlog_bytes)
+        self.backlog_bytes().min(self.settings.lock().backlog_bytes.saturating_mul(2))
     }
 
     /// The part of the keyspace's memory that belongs to the backlog. O(1).

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use crate::crdt::{Stamp, Writer};
 use newtypes::{DbIndex, Slot};
+use structures::packed::size_class;
 
 /// So many replaced changes are never worth a compaction.
 const FEW: usize = 32;
@@ -119,7 +120,8 @@ impl ChangeList {
         change.stamp = self.latest;
         self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
         let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
-        change.bytes = (change.name.len() + if is_shared { 0 } else { change.key.len() }) as u32;
+        let key = if is_shared { 0 } else { size_class(2 * size_of::<usize>() + change.key.len()) };
+        change.bytes = (change.name.len().next_multiple_of(8) + key) as u32;
         self.name_bytes += change.bytes as usize;
         if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
             self.index.push_back(change.stamp);

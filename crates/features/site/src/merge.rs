@@ -83,9 +83,12 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     };
     let mut root = delta.root.clone();
     root.cancel_unknown(&editor.root().state, &is_gone);
-    if patch.is_none()
-        && editor.root().state.head.expires_before(&root.head, now_ms)
-        && ctx.space.stored(&key).is_some()
+    let own = &editor.root().state.head;
+    let is_late_there =
+        own.missed_by(&root.head, now_ms).is_some_and(|at| adds_after(at, editor, ctx, delta, &is_gone));
+    let is_late_here = root.head.missed_by(own, now_ms).is_some_and(|at| has_written_after(at, editor, ctx));
+    let revived = is_late_there.then(|| root.head.deadline()).or(is_late_here.then(|| own.deadline()));
+    if patch.is_none() && (is_late_there || own.expires_before(&root.head, now_ms)) && ctx.space.stored(&key).is_some()
     {
         apply::delete(ctx, &key);
         editor.cancel_elements(ctx.space);
@@ -97,6 +100,9 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     }
     root.merge(&mine);
     root.cancel_other_kinds();
+    if let Some(deadline) = revived {
+        root.head.revive(editor.dot, deadline);
+    }
     let Some(kind) = root.head.kind() else { return };
     if ctx.space.stored(&key).is_some_and(|view| visible::kind(&view) != Some(kind)) {
         apply::delete(ctx, &key);
@@ -127,6 +133,33 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     }
     difference.apply(ctx, &key, kind);
     apply::set_deadline(ctx, &key, deadline);
+}
+
+/// Whether a message has a write that is new here, and may have been made after a deadline.
+fn adds_after(
+    deadline: i64,
+    editor: &Editor<'_>,
+    ctx: &Context<'_, '_>,
+    delta: &Delta<'_>,
+    is_gone: &dyn Fn(Dot) -> bool,
+) -> bool {
+    let adds = |theirs: &Cell, known: &Cell| {
+        let mut cell = theirs.clone();
+        cell.cancel_unknown(known, is_gone);
+        cell.may_add_after(deadline, known)
+    };
+    adds(&delta.root.string, &editor.root().state.string)
+        || delta
+            .elements
+            .iter()
+            .any(|(name, cell)| adds(cell, &shadow::read::<Cell>(ctx.space, &editor.key, name).state))
+}
+
+/// Whether the key here has a write that was made after a deadline. `O(elements)`.
+fn has_written_after(deadline: i64, editor: &Editor<'_>, ctx: &Context<'_, '_>) -> bool {
+    let root = editor.root();
+    root.state.string.may_be_after(deadline, root.listed)
+        || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| cell.state.may_be_after(deadline, cell.listed))
 }
 
 fn apply_string(ctx: &mut Context<'_, '_>, editor: &Editor<'_>, mine: &Root, merged: &Root) {

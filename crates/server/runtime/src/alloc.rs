@@ -17,7 +17,7 @@
 //! `#[global_allocator] static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;`
 //!
 //! jemalloc is built with size classes in steps of 8 bytes (`.cargo/config.toml`). One background thread returns pages
-//! that have been free for a while; arenas are made when a thread first allocates.
+//! that have been free for a while.
 
 mod defrag;
 
@@ -37,6 +37,9 @@ pub use self::defrag::DefragHeap;
 
 /// Options that jemalloc reads when the process begins.
 ///
+/// There is one arena, because memory that is freed in one arena serves no other: after a restart, or when the load moves to another
+/// thread, the process would grow beside it. Each thread still has its cache, and locks a size class only to move many blocks at once.
+///
 /// Free pages are kept for some seconds in case they are needed again, and returned little by little in the
 /// background, by one thread however many cores there are: a page that comes back from the system costs as much as several commands.
 /// That holds for blocks of any size: by default those of 8 MB and more would go back at once, and each
@@ -47,9 +50,9 @@ pub use self::defrag::DefragHeap;
 static OPTIONS: Option<&'static c_char> = Some({
     // On macOS jemalloc has no background thread, and asking for one aborts its initialization.
     const TEXT: &CStr = if cfg!(target_os = "linux") {
-        c"background_thread:true,max_background_threads:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
+        c"narenas:1,background_thread:true,max_background_threads:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
     } else {
-        c"dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
+        c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
     };
     // SAFETY: a C string has at least its zero byte.
     unsafe { &*TEXT.as_ptr() }

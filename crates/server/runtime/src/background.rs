@@ -126,15 +126,16 @@ impl Shared {
 /// How long a thread works before it asks whether somebody else wants its processor.
 const STRETCH: Duration = Duration::from_micros(100);
 
-/// To be called often by long work: gives the processor to whoever is ready to run, but not more often than it is worth.
-pub fn let_others_run() {
+/// To be called often by long work: gives the processor to whoever is ready to run, but not more often than it is worth,
+/// and only if the work `can_wait`.
+pub fn let_others_run(can_wait: impl FnOnce() -> bool) {
     thread_local! {
         static SINCE: Cell<Option<Instant>> = const { Cell::new(None) };
     }
     let now = Instant::now();
     let since = SINCE.get().unwrap_or(now);
     let is_over = now - since >= STRETCH;
-    if is_over {
+    if is_over && can_wait() {
         std::thread::yield_now();
     }
     SINCE.set(Some(if is_over { Instant::now() } else { since }));

@@ -33,6 +33,7 @@ pub mod entropy;
 pub mod errno;
 pub mod files;
 pub mod handshake;
+pub mod lazy_free;
 pub mod listen;
 pub mod log;
 pub mod pool;

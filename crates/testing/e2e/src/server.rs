@@ -25,6 +25,7 @@ pub struct Server {
     /// The machine that it runs on, if not this one.
     host: Option<Host>,
     is_proxy: bool,
+    has_one_cpu: bool,
 }
 
 /// What a shell command printed.
@@ -38,6 +39,22 @@ pub struct Output {
 const READY: &str = "Ready to accept connections";
 /// The same for a Sentinel.
 const WATCHES: &str = "Sentinel ID is";
+
+/// Runs `work` on the present CPU alone. A process that it starts inherits that.
+fn on_one_cpu<T>(work: impl FnOnce() -> T) -> T {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+        let (all, mut one) = (sched_getaffinity(None).expect("an affinity"), CpuSet::new());
+        one.set(sched_getcpu());
+        sched_setaffinity(None, &one).expect("a CPU that is allowed");
+        let result = work();
+        sched_setaffinity(None, &all).expect("the earlier affinity");
+        result
+    }
+    #[cfg(not(target_os = "linux"))]
+    work()
+}
 
 impl Server {
     /// Starts our server and waits until it takes connections.
@@ -80,6 +97,7 @@ impl Server {
             ready: READY,
             host: None,
             is_proxy: false,
+            has_one_cpu: false,
         }
     }
 
@@ -175,9 +193,26 @@ impl Server {
         }
         command.args(&self.arguments).envs(self.variables.iter().cloned()).current_dir(self.folder.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        let child = if self.has_one_cpu { on_one_cpu(|| command.spawn()) } else { command.spawn() };
+        let mut child = child.unwrap_or_else(|error| panic!("{command:?}: {error}"));
         self.log = Log::of(&mut child);
         self.child = Some(child);
+    }
+
+    /// Restricts the process to one CPU from the next start on. Only on Linux.
+    pub fn pin_to_one_cpu(&mut self) {
+        self.has_one_cpu = true;
+    }
+
+    /// The most memory that the process has had resident, without its code. Only on Linux.
+    pub fn peak_resident_bytes(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process_id())).expect("a process");
+        let kilobytes = |name| {
+            let value = status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
+            value.and_then(|value| value.parse::<usize>().ok()).expect("a field")
+        };
+        // Code on a memory file system counts as shared memory.
+        kilobytes("VmHWM:").saturating_sub(kilobytes("RssFile:") + kilobytes("RssShmem:")) << 10
     }
 
     /// Sets an environment variable for the next start.

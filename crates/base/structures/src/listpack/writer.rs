@@ -39,6 +39,11 @@ impl Writer {
         self.bytes[4..HEADER].copy_from_slice(&count);
         &self.bytes
     }
+
+    /// The same as a listpack.
+    pub(crate) fn into_listpack(mut self) -> super::Listpack {
+        super::Listpack { block: crate::block::Block::copy_of(self.finish()) }
+    }
 }
 
 #[cfg(test)]

@@ -18,7 +18,8 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<[usize; 4]> {
             None => SmallVec::new(),
         },
         "config|set" => {
-            (3..args.len()).step_by(2).filter(|at| config::change::is_sensitive(args.at(*at - 1))).collect()
+            let is_secret = |at: &usize| config::change::is_sensitive(args.at(*at - 1)) || has_userinfo(args.at(*at));
+            (3..args.len()).step_by(2).filter(is_secret).collect()
         }
         "migrate" => match (6..args.len()).find(|at| is(*at, "auth") || is(*at, "auth2")) {
             Some(at) if is(at, "auth2") => (at + 1..args.len().min(at + 3)).collect(),
@@ -27,6 +28,11 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<[usize; 4]> {
         },
         _ => SmallVec::new(),
     }
+}
+
+/// Whether a value is a URL that may have a password.
+fn has_userinfo(value: &[u8]) -> bool {
+    value.windows(3).position(|part| part == b"://").is_some_and(|at| value[at..].contains(&b'@'))
 }
 
 /// The arguments with the hidden ones replaced.
@@ -57,6 +63,7 @@ mod tests {
         check("HELLO 3 AUTH me secret SETNAME x", "HELLO 3 AUTH (redacted) (redacted) SETNAME x");
         check("CONFIG SET maxmemory 1 requirepass secret", "CONFIG SET maxmemory 1 requirepass (redacted)");
         check("MIGRATE h 1 k 0 5 AUTH secret KEYS a", "MIGRATE h 1 k 0 5 AUTH (redacted) KEYS a");
+        check("CONFIG SET archive-url s3://me:secret@host/b dir /a@b", "CONFIG SET archive-url (redacted) dir /a@b");
         check("SET auth secret", "SET auth secret");
     }
 }

@@ -36,7 +36,6 @@ use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
 use session::Client;
 use smallvec::SmallVec;
-use value::Value;
 
 use crate::control::Control;
 use crate::run::allowance::{Allowance, slack};
@@ -60,9 +59,6 @@ const TRIES: usize = 3;
 
 /// Evictions between two looks at the clock.
 const PER_CLOCK: usize = 16;
-
-/// Evicted values that are still being freed in the background may take this fraction of `maxmemory`, or be one value.
-const FREEING_SHARE: u64 = 16;
 
 /// An import leaves this fraction of `maxmemory` free. Above the limit, other clients would evict before it has been deleted.
 const RESERVE_SHARE: u64 = 32;
@@ -331,27 +327,16 @@ impl Executor<'_> {
             let committed = operation.commit(&mut hooks);
             self.flush_up_to(committed.hold);
             if !garbage.is_empty() {
-                self.free_evicted(control, garbage);
+                // They may be freed here.
+                if self.lease.global().is_none() {
+                    self.lease.drop_shards();
+                }
+                hooks.free(garbage);
             }
             return Attempt::Gone;
         }
         // The candidates were locked or have vanished. The next look may find others.
         if busy || had_candidates { Attempt::Busy } else { Attempt::Nothing }
-    }
-
-    /// Frees large values in the background, or here if the background has fallen behind.
-    fn free_evicted(&mut self, control: &Control, garbage: Vec<Value>) {
-        let bytes: u64 = garbage.iter().map(|value| value.memory() as u64).sum();
-        let pending = self.server.pressure.freeing(&*self.server.host);
-        if pending == 0 || pending + bytes <= control.config.memory.maxmemory / FREEING_SHARE {
-            NodeHooks { server: self.server, control, counters: self.counters, actor: 0 }.free(garbage);
-            self.server.pressure.add_freeing(bytes);
-        } else {
-            if self.lease.global().is_none() {
-                self.lease.drop_shards();
-            }
-            drop(garbage);
-        }
     }
 
     /// Looks at keys from some shard on, until there were as many as the configuration asks for and no candidate is lacking.

@@ -340,6 +340,7 @@ fn is_ordinary(client: &Client) -> bool {
         input: _,
         counted: _,
         owns_input: _,
+        spare: _,
         input_peak: _,
         want: _,
         parser: _,

@@ -36,7 +36,7 @@ use command::traits::Traits;
 use engine::id::ShardId;
 use engine::lease::Scope;
 use engine::operation::{Call as OperationCall, Committed, Hooks, Operation, Sink, expiry_policy};
-use keyspace::{DbIndex, Lookup as Trace, OnExpired, Space};
+use keyspace::{DbIndex, Deletion, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag, Waiting};
 use smallvec::SmallVec;
@@ -486,6 +486,7 @@ pub fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Cli
         false => expiry_policy(env, others, control.keeps_still()),
     };
     space.ends_keys = !replica && !imports;
+    space.overwriting = if env.lazy_server_del { Deletion::Lazy } else { Deletion::Sync };
     if client.info.is(Flag::NoTouch) {
         space.lookup = Trace::Peek;
     }

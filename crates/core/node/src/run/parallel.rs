@@ -15,7 +15,7 @@
 use command::binding::Class;
 use command::context::Handler;
 use command::registry::{Lookup, RowId};
-use command::row::Flags;
+use command::row::{Flags, Group};
 use command::traits::Traits;
 use engine::lease::Taken;
 use engine::operation::{Call, Part};
@@ -112,7 +112,9 @@ impl<'a> Plan<'a> {
         let Bound::Data(handler, Class::Keys) = handlers.bound[id.index()] else {
             return matches!(row.fullname, "multi" | "exec").then_some(());
         };
-        if row.is(Traits::FOLLOWS_LINKS) || row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
+        // A value of a family has no undo log. A rollback keeps a clone instead, so each batch would copy every page that it changes.
+        let is_cloned = matches!(row.group, Group::Family(_));
+        if is_cloned || row.is(Traits::FOLLOWS_LINKS) || row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
             return None;
         }
         let hash = match row.only_key(args) {

@@ -28,11 +28,6 @@ pub fn note(client: &mut Client, kind: Kind) {
     client.info.set(Flag::PubSub, client.is_subscribed());
 }
 
-/// What a subscription costs its client.
-pub fn bytes_of(name: &[u8]) -> usize {
-    name.len() + size_of::<Box<[u8]>>()
-}
-
 /// Gives a client the messages that are on their way to it. No more come for what it has just cancelled, and after the
 /// confirmation none may.
 pub fn hear_last(executor: &mut Executor<'_>, client: &mut Client) {
@@ -118,7 +113,7 @@ pub fn confirm(client: &mut Client, word: &[u8], name: Option<&[u8]>, kind: Kind
 /// A shard channel has left this node: the client is told that its subscription has ended.
 pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
     if client.subscriptions[index(Kind::Shard)].remove(channel) {
-        client.info.deregister(bytes_of(channel));
+        client.info.deregister(session::pubsub::subscription_bytes(channel));
         confirm(client, Kind::Shard.unsubscribe_word(), Some(channel), Kind::Shard);
         // No command is at work whose reply could be taken back.
         client.pushed.clear();
@@ -131,7 +126,7 @@ pub fn unsubscribe_all(executor: &mut Executor<'_>, client: &mut Client) {
     for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
         for name in client.subscriptions[index(kind)].drain() {
             executor.server.pubsub.unsubscribe(kind, &name, client.info.id);
-            client.info.deregister(bytes_of(&name));
+            client.info.deregister(session::pubsub::subscription_bytes(&name));
         }
         note(client, kind);
     }

@@ -8,9 +8,10 @@ use std::sync::atomic::Ordering;
 
 use command::traits::Traits;
 use engine::lease::Taken;
-use keyspace::{DbIndex, WatchFlag};
+use keyspace::{DbIndex, WatchFlag, Watched};
 use resp::error;
 use session::{Client, Flag, Multi, Queued, WatchSet};
+use structures::packed::size_class;
 
 use crate::cluster::route;
 use crate::control::Control;
@@ -61,7 +62,7 @@ pub fn unwatch(executor: &mut Executor<'_>, client: &mut Client) {
 
 /// What it costs a client to watch a key.
 fn watch_bytes(name: &[u8]) -> usize {
-    name.len() + size_of::<(DbIndex, Box<[u8]>)>()
+    Watched::bytes_of(name) + size_class(name.len()) + size_of::<(DbIndex, Box<[u8]>)>()
 }
 
 fn end_watch(client: &Client, set: &WatchSet) {

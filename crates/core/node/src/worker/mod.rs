@@ -8,6 +8,7 @@ mod certificate;
 mod hot;
 mod pipeline;
 mod release;
+mod spare;
 pub mod waiting;
 
 use std::cmp::Reverse;
@@ -71,6 +72,7 @@ pub struct Worker<'s> {
     wants_global_lock: VecDeque<u64>,
     hot: Hot<'s>,
     held: Held,
+    spare_buffers: spare::SpareBuffers,
     care_due: Option<UnixMillis>,
     /// Clients that have read enough for their further requests to run.
     resumed: VecDeque<usize>,
@@ -99,6 +101,7 @@ impl<'s> Worker<'s> {
             paused: VecDeque::new(),
             wants_global_lock: VecDeque::new(),
             held: Held::default(),
+            spare_buffers: spare::SpareBuffers::default(),
             care_due: None,
             resumed: VecDeque::new(),
             ahead: Ahead::default(),
@@ -220,6 +223,7 @@ impl<'s> Worker<'s> {
             // On a link between servers only input shows that the other side is alive.
             client.info.last_seen.store(self.executor.server.engine.now().0, Ordering::Relaxed);
         }
+        self.spare_buffers.limit(client);
         client.is_heedless &= n == 0;
         client.is_deaf &= n == 0;
         if client.weighed > 0 {
@@ -241,6 +245,7 @@ impl<'s> Worker<'s> {
     /// The connection is gone.
     pub fn closed(&mut self, token: usize) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
+            self.spare_buffers.forget(&mut client);
             client.info.line.close();
             self.hot.forget(client.id());
             self.held.forget(token, &client);
@@ -629,6 +634,7 @@ impl<'s> Worker<'s> {
             limits::check_output(&mut self.executor, client);
             if client.owns_input && !self.executor.server.life.switches.cron_paused.is_on() {
                 limits::shrink_input(client, now);
+                self.spare_buffers.limit(client);
                 client.note_input(client.input.len(), client.input.capacity());
             }
             self.executor.server.weigh(self.executor.counters, client);
@@ -665,6 +671,7 @@ impl<'s> Worker<'s> {
             }
             if self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);
+                self.spare_buffers.forget(&mut client);
                 self.held.forget(token, &client);
                 self.tokens.remove(&client.id());
                 client.note_input(0, 0);
@@ -673,6 +680,7 @@ impl<'s> Worker<'s> {
             }
             limits::check_output(&mut self.executor, &mut client);
             client.owns_input |= !client.input.is_empty();
+            self.spare_buffers.limit(&mut client);
             client.info.output.store(client.out.len() as u64, Ordering::Relaxed);
             if client.owns_input || client.soft_limit_since.is_some() {
                 client.note_input(client.input.len(), client.input.capacity());

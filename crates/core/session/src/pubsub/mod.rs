@@ -20,8 +20,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use resp::reply::{Proto, Reply};
+use smallvec::SmallVec;
 use structures::glob;
-use structures::hash::Map;
+use structures::hash::{Map, slot_bytes};
+use structures::packed::size_class;
 use structures::trim::Trim;
 
 pub use line::{Line, Post, What};
@@ -121,7 +123,12 @@ impl Message {
     }
 }
 
-type Listeners = Map<Box<[u8]>, Vec<Subscriber>>;
+type Listeners = Map<Box<[u8]>, SmallVec<[Subscriber; 1]>>;
+
+/// The memory of a subscription: the name and a slot in the server's table, and the same in its client's.
+pub fn subscription_bytes(name: &[u8]) -> usize {
+    2 * size_class(name.len()) + slot_bytes::<(Box<[u8]>, SmallVec<[Subscriber; 1]>)>() + slot_bytes::<Box<[u8]>>()
+}
 
 #[derive(Default)]
 struct Tables {
@@ -259,7 +266,7 @@ impl PubSub {
 
     /// How many clients listen to a channel.
     pub fn listeners(&self, kind: Kind, name: &[u8]) -> usize {
-        self.tables.lock().of(kind).get(name).map_or(0, Vec::len)
+        self.tables.lock().of(kind).get(name).map_or(0, SmallVec::len)
     }
 
     /// How many different channels or patterns have listeners (PUBSUB NUMPAT, INFO).

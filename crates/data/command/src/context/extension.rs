@@ -32,6 +32,20 @@ pub enum Gather {
     Merge(Vec<Vec<u8>>),
 }
 
+/// A reply of this size is never refused for lack of memory.
+const SMALL_REPLY: u64 = 16 << 20;
+
+/// See [`Context::repetition_limit`].
+#[derive(Clone, Copy)]
+pub struct RepetitionLimit(usize);
+
+impl RepetitionLimit {
+    /// Whether a reply may take another element. Fails once it is larger than `maxmemory`.
+    pub fn allows_more(self, reply: &mut resp::reply::Reply) -> Result<bool, Error> {
+        if reply.len() > self.0 { Err(error::common::OOM) } else { Ok(!reply.overflows()) }
+    }
+}
+
 impl Context<'_, '_> {
     /// The most bytes that a value, or a reply, may take: the limits are `proto-max-bulk-len` and `maxmemory`. A command from the
     /// primary or the AOF has none.
@@ -46,6 +60,12 @@ impl Context<'_, '_> {
         let used = if env.evicts { 0 } else { self.space.declared_memory() };
         let room = usize::try_from(env.max_memory.saturating_sub(used)).unwrap_or(usize::MAX);
         env.max_string.min(room.max(LARGE_ALLOCATION))
+    }
+
+    /// The limit of a reply that repeats elements as often as an argument says. It starts at the present end of the output.
+    pub fn repetition_limit(&self) -> RepetitionLimit {
+        let most = if self.env.max_memory == 0 { u64::MAX } else { self.env.max_memory.max(SMALL_REPLY) };
+        RepetitionLimit(self.reply.len().saturating_add(most as usize))
     }
 
     /// Fails if so many bytes exceed [`Context::allocation_limit`].

@@ -53,11 +53,14 @@ pub(super) struct Times {
     pub(super) were: bool,
     /// Fields that were overwritten after their time had come.
     over: Vec<Vec<u8>>,
+    /// The hash was small, so it may share its field names.
+    is_small: bool,
+    has_new_names: bool,
 }
 
 impl Times {
     pub(super) fn of(hash: &Hash) -> Self {
-        Times { were: hash.expiring() > 0, over: Vec::new() }
+        Times { were: hash.expiring() > 0, over: Vec::new(), is_small: hash.is_small(), has_new_names: false }
     }
 
     /// Counts what a write has met; answers whether the field is new.
@@ -66,13 +69,22 @@ impl Times {
         if met == Met::Due {
             self.over.push(field.to_vec());
         }
+        self.has_new_names |= met != Met::Field;
         met != Met::Field
+    }
+
+    /// The command has removed fields.
+    pub(super) fn after_removal(self) -> Self {
+        Times { has_new_names: true, ..self }
     }
 
     /// Tells that the command is done with the hash, of which `left` fields have a time now. To be called before the
     /// command's own events.
     #[inline]
     pub(super) fn tell(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, left: usize) {
+        if self.is_small && self.has_new_names {
+            ctx.space.share_names(key);
+        }
         if self.were {
             self.settle(ctx, key, left);
         }

@@ -46,6 +46,7 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
         return Err(error::common::OUT_OF_RANGE.into());
     }
     let (key, moment) = (ctx.key(1), ctx.space.moment());
+    let limit = ctx.repetition_limit();
     let Some(hash) = ctx.space.read::<Hash>(&key)?.map(|hash| hash.alive(moment)).filter(|hash| !hash.is_empty())
     else {
         ctx.reply.empty_array();
@@ -61,8 +62,9 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
     if count < 0 {
         hash.draw(times, &mut draw, |view| {
             show(reply, view, with_values);
-            !reply.overflows()
+            limit.allows_more(reply) == Ok(true)
         });
+        limit.allows_more(reply)?;
     } else if times == len {
         hash.iter().for_each(|view| show(reply, view, with_values));
     } else {

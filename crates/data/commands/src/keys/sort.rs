@@ -164,7 +164,7 @@ fn run(ctx: &mut Context<'_, '_>, may_store: bool) -> Done {
     let range = options.limits(source.len);
     let (elements, order) = if sorts {
         let elements = source.load(ctx, &key, 0..source.len, false);
-        let mut order = sorted(ctx, &elements, &options)?;
+        let mut order = sorted(ctx, &elements, &options, source.is_set)?;
         order.truncate(range.end);
         order.drain(..range.start);
         (elements, order)
@@ -225,7 +225,12 @@ impl Source {
 }
 
 /// The elements' indexes in order.
-fn sorted(ctx: &mut Context<'_, '_>, elements: &Elements, options: &Options<'_>) -> Result<Vec<usize>, Error> {
+fn sorted(
+    ctx: &mut Context<'_, '_>,
+    elements: &Elements,
+    options: &Options<'_>,
+    is_set: bool,
+) -> Result<Vec<usize>, Error> {
     let mut order: Vec<usize> = (0..elements.len()).collect();
     let directed = |ordering: Ordering| if options.descending { ordering.reverse() } else { ordering };
     let bytes = |a: usize, b: usize| elements.get(a).cmp(elements.get(b));
@@ -234,7 +239,9 @@ fn sorted(ctx: &mut Context<'_, '_>, elements: &Elements, options: &Options<'_>)
         (true, Some(by)) => {
             let keys: Vec<Option<Vec<u8>>> =
                 order.iter().map(|&at| by.look_up(ctx, elements.get(at), |value| value.to_vec())).collect();
-            order.sort_by(|&a, &b| directed(keys[a].cmp(&keys[b])));
+            // A replica has the members of a set in another order.
+            let tie = |a: usize, b: usize| if is_set { bytes(a, b) } else { Ordering::Equal };
+            order.sort_by(|&a, &b| directed(keys[a].cmp(&keys[b]).then_with(|| tie(a, b))));
         }
         (false, by) => {
             let score = |at: usize| match by {

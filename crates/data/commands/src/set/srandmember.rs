@@ -33,6 +33,7 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
     if count == i64::MIN {
         return Err(error::common::out_of_range_between(-i64::MAX, i64::MAX).into());
     }
+    let limit = ctx.repetition_limit();
     let Some(set) = ctx.space.read::<Set>(&key)? else {
         ctx.reply.empty_array();
         return Ok(());
@@ -45,7 +46,7 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
         for _ in 0..times {
             let Some(member) = set.random(&mut draw) else { break };
             answer(reply, member);
-            if reply.overflows() {
+            if !limit.allows_more(reply)? {
                 break;
             }
         }

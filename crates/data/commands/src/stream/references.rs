@@ -65,7 +65,7 @@ pub(super) fn first_wanted(groups: &Groups) -> StreamId {
         let unread = group.last_id.next().unwrap_or(StreamId::MAX);
         group.pending_ends().map_or(unread, |(first, _)| first.min(unread))
     };
-    groups.values().map(first).min().unwrap_or(StreamId::MAX)
+    groups.values().map(|group| first(group)).min().unwrap_or(StreamId::MAX)
 }
 
 /// What has gone, to be journalled by commands that every server knows.

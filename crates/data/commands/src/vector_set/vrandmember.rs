@@ -18,7 +18,7 @@ pub(super) fn vrandmember(ctx: &mut Context<'_, '_>) -> Done {
     if count == Some(i64::MIN) {
         return Err(error::common::out_of_range_between(-i64::MAX, i64::MAX).into());
     }
-    let key = ctx.key(1);
+    let (key, limit) = (ctx.key(1), ctx.repetition_limit());
     let set = ctx.space.read::<VectorSet>(&key)?;
     let (reply, random) = (&mut *ctx.reply, &mut *ctx.random);
     let mut draw = |set: &VectorSet| random.below(set.len());
@@ -29,7 +29,7 @@ pub(super) fn vrandmember(ctx: &mut Context<'_, '_>) -> Done {
         (Some(set), Some(count @ ..0)) => {
             let header = reply.deferred();
             let mut given = 0;
-            while given < count.unsigned_abs() as usize && !reply.overflows() {
+            while given < count.unsigned_abs() as usize && limit.allows_more(reply)? {
                 reply.bulk(set.nth(draw(set)).unwrap_or_default());
                 given += 1;
             }

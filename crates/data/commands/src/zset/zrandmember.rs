@@ -36,6 +36,7 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
         return Err(error::common::OUT_OF_RANGE.into());
     }
     let key = ctx.key(1);
+    let limit = ctx.repetition_limit();
     let Some(zset) = ctx.space.read::<Zset>(&key)? else {
         ctx.reply.empty_array();
         return Ok(());
@@ -49,7 +50,7 @@ fn many(ctx: &mut Context<'_, '_>) -> Done {
         for _ in 0..times {
             let Some((member, score)) = zset.random(&mut draw) else { break };
             show(reply, member, score, with_scores);
-            if reply.overflows() {
+            if !limit.allows_more(reply)? {
                 break;
             }
         }

@@ -111,7 +111,7 @@ impl Form {
             }
             Payload::Value(Value::Zset(_)) => Kind::ZSET_2,
             Payload::Value(Value::Hash(hash)) => match self.field_times(first_expiry(hash))? {
-                FieldTimes::None if hash.listpack().is_some_and(Listpack::is_portable) => Kind::HASH_LISTPACK,
+                FieldTimes::None if hash.is_portable() => Kind::HASH_LISTPACK,
                 times => times.kind(),
             },
             Payload::Value(Value::Stream(stream)) => self.stream_kind(stream),

@@ -16,7 +16,8 @@ type Name = Box<[u8]>;
 /// See the module's page. It is read as the map that it is.
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
-    map: BTreeMap<Name, Group>,
+    /// Boxed, because the first node of a map has room for eleven.
+    map: BTreeMap<Name, Box<Group>>,
     /// The memory of the groups that are not open; see [`structures::footprint`].
     closed_bytes: usize,
     open: Open,
@@ -33,7 +34,7 @@ enum Open {
 }
 
 fn memory_of(name: &[u8], group: &Group) -> usize {
-    size_class(name.len()) + group.memory()
+    size_class(name.len()) + size_class(size_of::<Group>()) + group.memory()
 }
 
 #[derive(Debug)]
@@ -112,16 +113,16 @@ impl Groups {
         if let Some(undo) = self.undo.as_mut() {
             self.map.iter_mut().for_each(|(name, group)| undo.open(name, group));
         }
-        self.map.iter_mut()
+        self.map.iter_mut().map(|(name, group)| (name, &mut **group))
     }
 
     /// Adds a group, in place of any other of this name.
     pub fn insert(&mut self, name: Name, group: Group) {
         self.open(&name);
         if let Some(undo) = self.undo.as_mut() {
-            undo.push(&name, Step::Replaced(self.map.remove(&name).map(Box::new)));
+            undo.push(&name, Step::Replaced(self.map.remove(&name)));
         }
-        self.map.insert(name, group);
+        self.map.insert(name, Box::new(group));
     }
 
     /// Removes a group; false if there is none of this name.
@@ -131,7 +132,7 @@ impl Groups {
         }
         let Some(group) = self.map.remove(name) else { return false };
         if let Some(undo) = self.undo.as_mut() {
-            undo.push(name, Step::Replaced(Some(Box::new(group))));
+            undo.push(name, Step::Replaced(Some(group)));
         }
         true
     }
@@ -151,8 +152,8 @@ impl Record for Groups {
         for (name, step) in undo.steps.into_iter().rev() {
             self.open(&name);
             match step {
-                Step::Opened => self.map.get_mut(&name).into_iter().for_each(Group::rollback),
-                Step::Replaced(Some(group)) => drop(self.map.insert(name, *group)),
+                Step::Opened => self.map.get_mut(&name).into_iter().for_each(|group| group.rollback()),
+                Step::Replaced(Some(group)) => drop(self.map.insert(name, group)),
                 Step::Replaced(None) => drop(self.map.remove(&name)),
             }
         }
@@ -161,13 +162,13 @@ impl Record for Groups {
     fn commit(&mut self) {
         let Some(undo) = self.undo.take() else { return };
         for (name, _) in &undo.steps {
-            self.map.get_mut(name).into_iter().for_each(Group::commit);
+            self.map.get_mut(name).into_iter().for_each(|group| group.commit());
         }
     }
 }
 
 impl Deref for Groups {
-    type Target = BTreeMap<Name, Group>;
+    type Target = BTreeMap<Name, Box<Group>>;
 
     fn deref(&self) -> &Self::Target {
         &self.map
@@ -175,8 +176,8 @@ impl Deref for Groups {
 }
 
 impl<'a> IntoIterator for &'a Groups {
-    type Item = (&'a Name, &'a Group);
-    type IntoIter = btree_map::Iter<'a, Name, Group>;
+    type Item = (&'a Name, &'a Box<Group>);
+    type IntoIter = btree_map::Iter<'a, Name, Box<Group>>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.map.iter()
@@ -187,6 +188,9 @@ impl Groups {
     /// Presents its allocations for defragmentation.
     pub(super) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         defrag.once(|defrag| defrag.small_map(&mut self.map));
-        self.map.values_mut().for_each(|group| group.defrag(defrag));
+        for group in self.map.values_mut() {
+            defrag.once(|defrag| defrag.boxed(group));
+            group.defrag(defrag);
+        }
     }
 }

@@ -168,7 +168,7 @@ impl Stream {
     /// The allocations to free, roughly: what decides about lazy freeing.
     pub fn free_effort(&self) -> usize {
         let group = |group: &Group| 1 + group.consumer_count() + group.pending_count() / 128;
-        self.log.blocks() + self.groups.values().map(group).sum::<usize>()
+        self.log.blocks() + self.groups.values().map(|own| group(own)).sum::<usize>()
     }
 
     /// What writing it takes, in elements.

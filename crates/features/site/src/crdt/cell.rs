@@ -149,6 +149,20 @@ impl Cell {
         self.writes.live().map(|write| write.dot).chain(self.counter.live_dots())
     }
 
+    /// Whether a live entry may have been made after `deadline`, in a cell that has not changed since `changed`.
+    pub fn may_be_after(&self, deadline: i64, changed: Stamp) -> bool {
+        self.live_dots().any(|dot| dot.born.millis() > deadline)
+            || self.counter.has_long_run() && changed.millis() > deadline
+    }
+
+    /// The same for what remains of a peer's cell if `known` is deleted.
+    pub fn may_add_after(&self, deadline: i64, known: &Cell) -> bool {
+        let mut remains = known.clone();
+        remains.cancel();
+        remains.merge(self);
+        remains.may_be_after(deadline, Stamp::END)
+    }
+
     /// The values of its live writes.
     pub fn values(&self) -> impl Iterator<Item = &[u8]> {
         self.writes.live().map(|write| &write.content[..])

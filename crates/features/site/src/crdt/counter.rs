@@ -137,6 +137,11 @@ impl Counter {
         self.0.iter().filter(|run| run.is_live()).map(|run| run.dot)
     }
 
+    /// Whether a live run has several increments. Only the time of its first is known.
+    pub fn has_long_run(&self) -> bool {
+        self.0.iter().any(|run| run.is_live() && run.total.count > 1)
+    }
+
     pub fn has_cancelled(&self) -> bool {
         !self.0.iter().all(Run::is_live)
     }

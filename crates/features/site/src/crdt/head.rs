@@ -120,6 +120,27 @@ impl Head {
         rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
     }
 
+    /// The deadline, if it has passed without the site of `unaware` knowing, and would also end that site's key when they merge.
+    /// It must not end what was written there afterwards: see [`Head::revive`].
+    pub fn missed_by(&self, unaware: &Head, now_ms: i64) -> Option<i64> {
+        let deadline = self.deadline().filter(|deadline| *deadline < now_ms)?;
+        let would_end = || {
+            let mut merged = self.clone();
+            merged.0.merge(&unaware.0);
+            merged.deadline() == Some(deadline)
+        };
+        let outlives = unaware.kind() == self.kind() && unaware.deadline().is_none_or(|at| at > deadline);
+        (outlives && would_end()).then_some(deadline)
+    }
+
+    /// Writes that came after a missed deadline begin a new key, with the `deadline` that their site knew. Where the old key has
+    /// expired, it [`Head::expires_before`] this one.
+    pub fn revive(&mut self, dot: Dot, deadline: Option<i64>) {
+        if let Some(kind) = self.kind() {
+            self.create(dot, kind, deadline);
+        }
+    }
+
     /// Whether it has a live write.
     pub fn is_live(&self) -> bool {
         self.0.live().next().is_some()

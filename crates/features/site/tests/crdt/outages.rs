@@ -56,7 +56,54 @@ fn meet(one: &Root, other: &Root, now_ms: i64) -> Root {
     merged
 }
 
+/// A site receives a string. This follows `merge_key`, which needs a server.
+fn receive(own: &mut Root, theirs: &Root, dot: Dot) {
+    let (mut theirs, now_ms) = (theirs.clone(), dot.born.millis());
+    if theirs.head.expires_before(&own.head, now_ms) {
+        theirs.cancel_unknown(own, &|_| true);
+    }
+    let is_late_there = own.head.missed_by(&theirs.head, now_ms);
+    let is_late_there = is_late_there.is_some_and(|at| theirs.string.may_add_after(at, &own.string));
+    let is_late_here = theirs.head.missed_by(&own.head, now_ms).is_some_and(|at| own.string.may_be_after(at, dot.born));
+    let revived = is_late_there.then(|| theirs.head.deadline()).or(is_late_here.then(|| own.head.deadline()));
+    if is_late_there || own.head.expires_before(&theirs.head, now_ms) {
+        own.head.cancel();
+        own.string.cancel();
+    }
+    own.merge(&theirs);
+    revived.into_iter().for_each(|deadline| own.head.revive(dot, deadline));
+}
+
+fn dot(writer: u32, at_ms: i64) -> Dot {
+    Dot { born: Stamp::from_micros(at_ms * 1000), writer: Writer(writer) }
+}
+
 proptest! {
+    /// The oracle is the same history with a `DEL` in place of the `EXPIRE`.
+    #[test]
+    fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete(deadline in 3..20i64, written in 3..20i64, first in 0..2usize) {
+        let [expired, deleted] = [true, false].map(|expires| {
+            let mut sites = [counter(1, 1, 100, None), counter(1, 1, 100, None)];
+            if expires {
+                sites[0].head.set_deadline(dot(1, 2), Some(deadline));
+            } else {
+                sites[0].head.cancel();
+                sites[0].string.cancel();
+            }
+            sites[1].string.increment(dot(2, written), 5.into());
+            for turn in first..first + 4 {
+                let theirs = sites[1 - turn % 2].clone();
+                receive(&mut sites[turn % 2], &theirs, dot(1 + turn as u32 % 2, 30 + turn as i64));
+            }
+            sites.map(|root| {
+                let is_visible = root.head.deadline().is_none_or(|at| at > 40);
+                root.string.shown(Kind::String).filter(|_| is_visible).map(|value| value.to_vec())
+            })
+        });
+        prop_assert_eq!(&deleted, &[Some(b"5".to_vec()), Some(b"5".to_vec())]);
+        prop_assert_eq!(expired, if written > deadline { deleted } else { [None, None] });
+    }
+
     #[test]
     fn a_version_vector_stands_in_for_collected_tombstones(steps in prop::collection::vec((0..3usize, 0..6, any::<Index>()), 1..60)) {
         let (mut sites, mut snapshots, mut writers) = (<[Site; 3]>::default(), vec![Site::default()], [1, 2, 3].map(Writer));

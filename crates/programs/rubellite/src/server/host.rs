@@ -3,7 +3,6 @@
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use config::{Config, Directive, Reason};
@@ -14,9 +13,10 @@ use platform::process::{CpuFacts, Crash, Ended, MemoryFacts, ProcessFacts, Stand
 use platform::sockets::{Order, Sent};
 use platform::sockets::{PeerReply, PeerRequest};
 use platform::{Background, LogLevel, Process, Sockets};
-use runtime::background::{self, Lane};
+use runtime::background::Lane;
 use runtime::crew::Crew;
 use runtime::daemon::Supervisor;
+use runtime::lazy_free::{self, LazyFree};
 use runtime::pool::Pool;
 use runtime::usage::{self, Whose};
 use runtime::{Waker, alloc, build_id, clock, entropy, log, reactor, signals, stand_in};
@@ -53,9 +53,7 @@ fn log_line(level: LogLevel, text: &str) {
 
 /// The process as the node's host.
 pub struct ProcessHost {
-    lazy_free: Lane,
-    /// How much it still has to free.
-    garbage: Arc<AtomicUsize>,
+    lazy_free: LazyFree,
     /// Not the migrator's threads: they may all wait for another server's answer, which waits for this.
     elsewhere: Lane,
     backlog: Lane,
@@ -91,7 +89,8 @@ impl ProcessHost {
             system_memory: usage::system_memory(),
             boot_id: usage::boot_id(),
         };
-        let (lazy_free, elsewhere, migrator) = (Lane::new("lazyfree"), Lane::new("elsewhere"), Migrator::default());
+        let (lazy_free, elsewhere, migrator) =
+            (LazyFree::new(alloc::used), Lane::new("elsewhere"), Migrator::default());
         let (heap, backlog) = (alloc::DefragHeap::new(), Lane::new("backlog"));
         // More threads than cores, so that a few long queries do not keep shorter ones in the queue.
         let compute = Pool::new("compute", 4 + std::thread::available_parallelism().map_or(1, usize::from));
@@ -100,7 +99,6 @@ impl ProcessHost {
             crew: Crew::new(threads.min(runtime::cores::available()), STACK),
             peers: Peers::new(),
             lazy_free,
-            garbage: Arc::default(),
             elsewhere,
             backlog,
             control,
@@ -112,12 +110,12 @@ impl ProcessHost {
     }
 
     fn free_later<T: Send + 'static>(&self, count: usize, garbage: T) {
-        let pending = self.garbage.clone();
-        pending.fetch_add(count, Ordering::Relaxed);
-        self.lazy_free.submit(move || {
-            pace::set(background::let_others_run);
+        let caller = std::thread::current().id();
+        self.lazy_free.submit(count, move || {
+            if std::thread::current().id() != caller {
+                pace::set(lazy_free::pace);
+            }
             drop(garbage);
-            pending.fetch_sub(count, Ordering::Relaxed);
         });
     }
 }
@@ -236,7 +234,7 @@ impl Background for ProcessHost {
     }
 
     fn pending_garbage(&self) -> usize {
-        self.garbage.load(Ordering::Relaxed)
+        self.lazy_free.pending()
     }
 
     fn elsewhere(&self, job: Box<dyn FnOnce() + Send>) {

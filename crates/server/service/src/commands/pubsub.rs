@@ -1,7 +1,7 @@
 //! SUBSCRIBE and its kin, PUBLISH, PUBSUB.
 
 use node::run::publication::{Publication, send_queued};
-use node::run::subscriptions::{bytes_of, confirm, hear_last, index, note};
+use node::run::subscriptions::{confirm, hear_last, index, note};
 use resp::error;
 use session::pubsub::Kind;
 
@@ -33,7 +33,7 @@ fn subscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     let who = client.info.listener();
     for name in call.args.from(1).iter() {
         if client.subscriptions[index(kind)].insert(name.into()) {
-            client.info.register(bytes_of(name));
+            client.info.register(session::pubsub::subscription_bytes(name));
             executor.server.pubsub.subscribe(kind, name, &who);
         }
         confirm(client, kind.subscribe_word(), Some(name), kind);
@@ -63,7 +63,7 @@ fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
     }
     for name in names {
         if client.subscriptions[index(kind)].remove(&name) {
-            client.info.deregister(bytes_of(&name));
+            client.info.deregister(session::pubsub::subscription_bytes(&name));
         }
         confirm(client, kind.unsubscribe_word(), Some(&name), kind);
     }

@@ -39,6 +39,8 @@ mod records;
 mod redis_8_8;
 mod replicas;
 mod replicated;
+#[cfg(target_os = "linux")]
+mod resident;
 mod restore;
 mod saved_files;
 mod sentinel_process;

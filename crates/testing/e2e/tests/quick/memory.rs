@@ -158,3 +158,51 @@ fn threads_that_evict_clients_at_once_close_no_more_than_needed() {
         wait::until("the clients are gone", || sizes(&mut admin, "qbuf=").is_empty());
     }
 }
+
+#[test]
+fn an_overwritten_value_is_freed_as_lazyfree_lazy_server_del_says() {
+    for (setting, freed) in [("no", "0"), ("yes", "4")] {
+        let server = Server::start(&["--lazyfree-lazy-server-del", setting, "--lazyfree-lazy-user-del", "no"]);
+        let mut client = server.connect();
+        for line in ["SET t 1", "SUNIONSTORE t a", "COPY a t REPLACE", "RENAME a t"] {
+            client.run("DEL a t");
+            for key in ["a", "t"] {
+                let members = (0..500).map(|n| format!("m{n}"));
+                client.call(&["SADD".into(), key.to_owned()].into_iter().chain(members).collect::<Vec<_>>()).unwrap();
+            }
+            assert!(!client.run(line).is_error(), "{line}");
+        }
+        server.wait_for_info("lazyfree_pending_objects", "0");
+        assert_eq!(server.info("lazyfreed_objects"), freed);
+    }
+}
+
+#[test]
+fn hashes_with_the_same_fields_take_less_memory_and_look_the_same() {
+    let server = Server::start(&["--threads", "1"]);
+    let mut client = server.connect();
+    let mut add = |prefix: &str, name: &dyn Fn(usize) -> String| {
+        let before = number(&server, "mem_keyspace");
+        let line = |n| format!("HSET {prefix}{n} {} a last_seen_at 007 number_of_visits {n}", name(n));
+        let commands: Vec<Vec<String>> = (0..5000).map(|n| line(n).split(' ').map(String::from).collect()).collect();
+        client.pipeline(&commands).expect("replies");
+        number(&server, "mem_keyspace") - before
+    };
+    let (own, shared) = (add("own", &|n| format!("user_{n:09}")), add("shared", &|_| "user_000004999".into()));
+    assert!(shared < own * 3 / 4, "{shared} and {own} bytes");
+    for line in [
+        "HGETALL K",
+        "DUMP K",
+        "OBJECT ENCODING K",
+        "HINCRBY K number_of_visits 1000000",
+        "HSET K last_seen_at now new 1",
+        "HDEL K last_seen_at",
+        "HSCAN K 0",
+        "DUMP K",
+        "HPEXPIREAT K 4000000000000 FIELDS 1 new",
+        "OBJECT ENCODING K",
+    ] {
+        let [own, shared] = [" own4999", " shared4999"].map(|key| client.run(&line.replace(" K", key)));
+        assert_eq!(own, shared, "{line}");
+    }
+}

@@ -10,15 +10,15 @@ use crate::support::archive::{Archive, flush};
 use crate::support::slot_migration as migration;
 
 /// A way to fill the key `{a}` with some megabytes.
-struct Shape {
+pub struct Shape {
     /// Lua arguments of the command that adds element `i`. `text(n)` is `n` bytes that do not compress.
-    add: &'static str,
-    count: usize,
+    pub add: &'static str,
+    pub count: usize,
     /// Commands that need much memory for it.
     hungry: &'static [&'static str],
 }
 
-const SHAPES: &[Shape] = &[
+pub const SHAPES: &[Shape] = &[
     Shape { add: "'APPEND', k, text(20000)", count: 300, hungry: &["GET {a}", "GETRANGE {a} 1 -1"] },
     Shape { add: "'RPUSH', k, text(20000)", count: 300, hungry: &["LRANGE {a} 0 -1", "SORT {a} ALPHA LIMIT 0 1"] },
     Shape { add: "'RPUSH', k, text(100)", count: 30_000, hungry: &["LRANGE {a} 0 -1", "SORT {a} ALPHA LIMIT 0 1"] },
@@ -42,7 +42,7 @@ const GENERIC: &[&str] = &[
     "EVAL \"redis.call('COPY', KEYS[1], KEYS[2]) for i = 1, 1e6 do end redis.call('DEL', KEYS[2])\" 2 {a} {a}b",
 ];
 
-fn fill(server: &Server, add: &str, count: usize) {
+pub fn fill(server: &Server, add: &str, count: usize) {
     let script = format!(
         "local k, i, noise = KEYS[1], 0, {{}}
          for n = 1, 30000 do noise[n] = string.char(math.random(0, 255)) end
@@ -53,11 +53,11 @@ fn fill(server: &Server, add: &str, count: usize) {
     succeeds(&server.connect().call(&["EVAL", &script, "1", "{a}"]).expect("a reply"), add);
 }
 
-fn succeeds(reply: &Reply, what: &str) {
+pub fn succeeds(reply: &Reply, what: &str) {
     assert!(!reply.is_error(), "{what}: {reply}");
 }
 
-fn number(server: &Server, field: &str) -> usize {
+pub fn number(server: &Server, field: &str) -> usize {
     server.info(field).parse().expect("a number")
 }
 
@@ -250,6 +250,7 @@ fn data_of_each_type_count_as_much_as_they_allocate() {
         ("'SET', i, text(20000)", 300),
         ("'RPUSH', i, text(50)", 40_000),
         ("'SADD', i, i", 80_000),
+        ("'HSET', i, 'name', text(20), 'visits', i", 40_000),
         ("'SADD', i, text(100)", 10_000),
         ("'ZADD', i, 1, text(100)", 5000),
         ("'ZADD', k, i * 7919 % 1000, i", 100_000),
@@ -257,7 +258,7 @@ fn data_of_each_type_count_as_much_as_they_allocate() {
         ("'XADD', i, 1, 'f', 'v'", 8000),
         ("'XADD', k, 'IDMP', i % 400, i, '*', 'f', 'v'", 30_000),
         ("'XGROUP', 'CREATE', k, i, 0, 'MKSTREAM'", 12_000),
-        ("'XGROUP', 'CREATE', i, 'g', 0, 'MKSTREAM') redis.call('XGROUP', 'CREATECONSUMER', i, 'g', text(500)", 1500),
+        ("'XGROUP', 'CREATE', i, 'g', 0, 'MKSTREAM') redis.call('XGROUP', 'CREATECONSUMER', i, 'g', text(500)", 2500),
         (
             "'XADD', k, i, 'f', 'v') redis.pcall('XGROUP', 'CREATE', k, 'g', 0) \
              redis.call('XREADGROUP', 'GROUP', 'g', i % 9, 'STREAMS', k, '>'",
@@ -288,26 +289,18 @@ fn data_of_each_type_count_as_much_as_they_allocate() {
 }
 
 #[cfg(target_os = "linux")]
-fn peak_resident_mb(server: &Server) -> usize {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", server.process_id())).expect("a process");
-    let kb =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse::<usize>().ok());
-    kb.expect("a field") >> 10
-}
-
-#[cfg(target_os = "linux")]
 #[test]
 fn the_replies_that_a_script_gets_are_within_its_memory_limit() {
     let server = Server::start(&["--lua-memory-limit", "4mb"]);
     let mut client = server.connect();
     client.run("EVAL \"redis.call('SADD', 's', ('x'):rep(1000)) redis.call('HSET', 'h', 'f', ('x'):rep(1e5))\" 0");
-    let before = peak_resident_mb(&server);
+    let before = server.peak_resident_bytes();
     for script in [
         "return #redis.call('SRANDMEMBER', 's', -200000)",
         "local t = {} for i = 1, 2000 do t[i] = 'f' end return #redis.call('HMGET', 'h', unpack(t))",
     ] {
         assert!(client.call(&["EVAL", script, "0"]).expect("a reply").to_string().contains("not enough memory"));
-        assert!(peak_resident_mb(&server) < before + 50, "{script}");
+        assert!(server.peak_resident_bytes() < before + (50 << 20), "{script}");
         client.expect("EVAL \"return #redis.call('HGET', 'h', 'f')\" 0", "(integer) 100000");
     }
 }
@@ -316,7 +309,7 @@ fn the_replies_that_a_script_gets_are_within_its_memory_limit() {
 #[test]
 fn a_string_that_a_script_repeats_counts_each_time_it_is_copied() {
     let server = Server::start(&["--lua-memory-limit", "4mb"]);
-    let before = peak_resident_mb(&server);
+    let before = server.peak_resident_bytes();
     for (call, error) in [
         ("cjson.encode(t)", "not enough memory"),
         ("cmsgpack.pack(t)", "not enough memory"),
@@ -327,6 +320,6 @@ fn a_string_that_a_script_repeats_counts_each_time_it_is_copied() {
         let script = format!("local s, t = ('x'):rep(50000), {{}} for i = 1, 3000 do t[i] = s end {call}");
         let reply = server.connect().call(&["EVAL", &script, "0"]).expect("a reply");
         assert!(reply.to_string().contains(error), "{call}: {reply}");
-        assert!(peak_resident_mb(&server) < before + 50, "{call}");
+        assert!(server.peak_resident_bytes() < before + (50 << 20), "{call}");
     }
 }

@@ -108,3 +108,33 @@ fn readers_of_a_replica_that_catches_up_see_only_whole_transactions_in_order() {
     });
     dataset::assert_equal(&primary, &replica);
 }
+
+#[test]
+fn a_replica_that_catches_up_copies_no_filter() {
+    let primary = Server::start(&[]);
+    let replica = replica_of(&primary, &["--threads", "4"]);
+    (0..8).for_each(|n| drop(primary.run(&format!("BF.RESERVE f{n} 0.001 2000000"))));
+    dataset::wait_until_equal(&primary, &replica);
+    let peak = || replica.info("used_memory_peak").parse::<usize>().expect("a number");
+    let before = peak();
+    build_backlog(
+        &primary,
+        &replica,
+        &(0..20_000).map(|n| words(format!("BF.ADD f{} {n}", n % 8))).collect::<Vec<_>>(),
+    );
+    replica.connect().expect("CLIENT UNPAUSE", "OK");
+    dataset::wait_until_equal(&primary, &replica);
+    assert_eq!(replica.info("repl_parallel_commands"), "0");
+    assert!(peak() < before + (10 << 20));
+}
+
+#[test]
+fn a_set_that_is_sorted_by_equal_weights_is_stored_in_one_order() {
+    let primary = Server::start(&[]);
+    let replica = replica_of(&primary, &[]);
+    let members: Vec<String> = (0..300).map(|n| format!("m{n}")).collect();
+    primary.run(&format!("SADD s {}", members.join(" ")));
+    primary.connect().expect("SORT s BY missing* ALPHA STORE list", "(integer) 300");
+    wait::until("the list", || replica.run("LLEN list").integer() == 300);
+    assert_eq!(replica.run("LRANGE list 0 -1"), primary.run("LRANGE list 0 -1"));
+}

@@ -47,6 +47,49 @@ fn keys_that_an_absent_peer_never_had_expire_and_others_do_not_join_a_new_key() 
 }
 
 #[test]
+fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete() {
+    const TYPES: &[[&str; 3]] = &[
+        ["INCRBY K 100", "INCRBY K 5", "GET K"],
+        ["SET K old", "APPEND K new", "GET K"],
+        ["HSET K old 1", "HSET K new 2", "HKEYS K"],
+        ["HSET K f 100", "HINCRBY K f 5", "HVALS K"],
+        ["SADD K old", "SADD K new", "SMEMBERS K"],
+        ["ZADD K 1 old", "ZADD K 2 new", "ZRANGE K 0 -1"],
+        ["RPUSH K old", "RPUSH K new", "LRANGE K 0 -1"],
+    ];
+    let Some(sites) = Sites::start(3, &[]) else { return };
+    let [eu, us, _] = &sites.servers[..] else { unreachable!() };
+    let run = |server: &Server, step: &dyn Fn(&[&str; 3]) -> String, group: &str| -> Vec<String> {
+        let lines = TYPES.iter().enumerate().map(|(at, row)| step(row).replace(" K", &format!(" {group}{at}")));
+        lines.map(|line| words(server, &line)).collect()
+    };
+    for group in ["expired", "deleted", "early"] {
+        run(eu, &|row| row[0].into(), group);
+    }
+    sites.sync();
+    sites.cut();
+    run(us, &|row| row[1].into(), "early");
+    run(eu, &|_| "DEL K".into(), "deleted");
+    for group in ["early", "expired"] {
+        run(eu, &|_| "PEXPIRE K 2".into(), group);
+    }
+    wait::until("the deadlines", || run(eu, &|_| "EXISTS K".into(), "expired").iter().all(|it| it == "0"));
+    for group in ["expired", "deleted"] {
+        run(us, &|row| row[1].into(), group);
+    }
+    (0..3).for_each(|from| sites.route(from, |_| false));
+    for server in &sites.servers {
+        wait::until("the later writes, and only those", || {
+            run(server, &|_| "EXISTS K".into(), "expired").iter().all(|it| it == "1")
+                && run(server, &|_| "EXISTS K".into(), "early").iter().all(|it| it == "0")
+                && run(server, &|row| row[2].into(), "expired") == run(server, &|row| row[2].into(), "deleted")
+        });
+    }
+    wait::until("deleted keys", || sites.servers.iter().all(|it| words(it, "DBSIZE") == (2 * TYPES.len()).to_string()));
+    sites.sync();
+}
+
+#[test]
 fn a_peer_that_was_removed_brings_nothing_back() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     let eu = &sites.servers[0];

@@ -130,10 +130,10 @@ impl<'s> Threads<'s> {
     pub fn length(&mut self, key: &[u8]) -> Option<usize> {
         let engine = &self.server.engine;
         let id = engine.map.of_key(key);
-        let mut free = engine.shards.try_resume(&[id]);
-        let shard = match &mut free {
-            Some(held) => held.get_mut(id),
-            None => self.slow.as_mut().and_then(|(executor, _)| executor.lease.shard_mut(id)),
+        let mut free = engine::shard::Held::new(&engine.shards);
+        let shard = match free.try_resume(&[id]) {
+            true => free.get_mut(id),
+            false => self.slow.as_mut().and_then(|(executor, _)| executor.lease.shard_mut(id)),
         };
         let shards = [(id, shard.expect("only the slow command holds shards between events"))].into_iter().collect();
         let space = Space::new(engine.map, shards, DbIndex(0), engine.now());

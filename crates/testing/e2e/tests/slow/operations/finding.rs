@@ -26,7 +26,7 @@ pub enum Check {
     Archive,
     /// `/readyz`, `doctor` and the status commands describe the actual state.
     Status,
-    /// Memory, files and connections return to their earlier level.
+    /// The process stays near `maxmemory`. Memory, files and connections return to their earlier level.
     Resources,
 }
 

@@ -7,7 +7,7 @@ use e2e::Program;
 use rand::Rng;
 
 use super::checks::data::{self, Snapshot};
-use super::checks::resources::Usage;
+use super::checks::resources::{self, Usage};
 use super::checks::{archive, health, index, status};
 use super::deployment::Deployment;
 use super::features::Feature;
@@ -91,6 +91,7 @@ impl Run {
         self.scene.settle()?;
         let (nodes, records) = (&self.scene.nodes, self.scene.workload.records());
         data::nothing_is_evicted(nodes)?;
+        resources::stay_near_maxmemory(nodes)?;
         data::writes_are_kept(nodes, &records)?;
         index::equals_a_scan(nodes)?;
         fixed.compare(&Snapshot::of_fixed_data(nodes)?, Check::Writes, "the data that no client changes")?;

@@ -68,6 +68,18 @@ impl Usage {
     }
 }
 
+/// What a server may have resident beyond `maxmemory`: the empty process, TLS, and the buffers of saves and uploads.
+const BEYOND_MAXMEMORY: u64 = 32 << 20;
+
+pub fn stay_near_maxmemory(deployment: &Deployment) -> Checked {
+    for node in deployment.data_nodes() {
+        let (limit, peak) = (node.info("memory")?.number("maxmemory")?, node.peak_resident_bytes());
+        let is_near = limit == 0 || peak <= limit + BEYOND_MAXMEMORY;
+        ensure!(Resources, is_near, "{node} has had {peak} bytes resident, with a maxmemory of {limit}");
+    }
+    Ok(())
+}
+
 fn entries(directory: &Path) -> Vec<PathBuf> {
     fs::read_dir(directory).unwrap().flatten().map(|entry| entry.path()).collect()
 }

@@ -60,6 +60,9 @@ impl Deployment {
         ];
         let template = lines.join("\n").replace("; ", "\n") + "\n";
         self[id].write_config(&variables.iter().fold(template, |text, (name, value)| text.replace(name, value)));
+        if self.setup.has(Feature::Maxmemory) && id.0.is_multiple_of(2) {
+            self[id].pin_to_one_cpu();
+        }
         self[id].access = self.operator_access(kind);
     }
 

@@ -103,6 +103,14 @@ impl Node {
         self.process.process_id()
     }
 
+    pub fn pin_to_one_cpu(&mut self) {
+        self.process.pin_to_one_cpu();
+    }
+
+    pub fn peak_resident_bytes(&self) -> u64 {
+        self.process.peak_resident_bytes() as u64
+    }
+
     pub fn is_running(&self) -> bool {
         self.state == State::Running
     }
