@@ -31,7 +31,7 @@ use structures::random::Random;
 
 use crate::id::{CopyId, GroupId, ProcessId, Reign};
 use crate::leader::{Ack, Leader, Leases, Terms};
-use crate::peers::Peers;
+use crate::peers::{Peers, UP_MS};
 use crate::placement::Place;
 use crate::proposer::{Outcome, Proposer};
 use crate::roster::{Announcement, Roster};
@@ -106,6 +106,8 @@ pub struct Member {
     premise: Option<Premise>,
     /// When a replica last made the handshake with this server.
     greeted_at: Option<u64>,
+    /// The same for a member of the replica's own roster that has data.
+    member_greeted_at: Option<u64>,
     is_unsaved: bool,
     /// A stronger proof, and the offset up to which the disk has to satisfy it first.
     next_proof: Option<(Proof, u64)>,
@@ -154,6 +156,7 @@ impl Member {
             provisional: None,
             premise: None,
             greeted_at: None,
+            member_greeted_at: None,
             is_unsaved: false,
             stored: stored.unwrap_or(fresh),
             next_proof: None,
@@ -487,6 +490,11 @@ impl Member {
         }
     }
 
+    /// Whether a complete copy is running, and waits for this primary to lead. A replica repeats its handshake every second.
+    pub fn is_awaited_by_member(&self, now: u64) -> bool {
+        !self.leads() && self.member_greeted_at.is_some_and(|at| now.saturating_sub(at) <= UP_MS)
+    }
+
     /// `DURABILITY FORCE`: this copy becomes the only member, in a generation that outranks all known ones. The wall clock orders
     /// it after those that this server has never heard of. Witnesses are added as they answer.
     pub fn force(&mut self, at: Moment, unix_ms: u64) {
@@ -666,7 +674,9 @@ impl Member {
             State::Candidate(_) if !roster.is_active && !was_active => {}
             _ => {
                 let is_replaced = self.is_primary && roster.primary != me && (roster.is_active || was_active);
-                if is_replaced && !self.is_deposed {
+                if is_replaced && !self.is_deposed && Some(roster.primary) == self.stored.marks.former {
+                    self.warn("this server may have lost data since it led, and refuses commands on data");
+                } else if is_replaced && !self.is_deposed {
                     self.warn("another copy has been made the primary; this server refuses commands on data");
                 } else if !self.is_primary && !matches!(self.state, State::Idle) {
                     self.warn("takeover refused: this copy is no member, or another has taken over");

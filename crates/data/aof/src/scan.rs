@@ -150,6 +150,8 @@ pub struct Scanner {
     in_multi: bool,
     good_up_to: u64,
     lines: u64,
+    /// Zero bytes at the end of the input that are not in the buffer. See [`Scanner::feed_padded`].
+    zeros: usize,
 }
 
 impl Scanner {
@@ -164,6 +166,7 @@ impl Scanner {
             in_multi: false,
             good_up_to: offset,
             lines: 0,
+            zeros: 0,
         }
     }
 
@@ -184,6 +187,16 @@ impl Scanner {
         self.buffer.extend_from_slice(chunk);
     }
 
+    /// The same for a file that counts as cut off where only zeros follow. After a power failure a file can be longer than its data.
+    pub fn feed_padded(&mut self, chunk: &[u8]) {
+        let end = chunk.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        if end > 0 {
+            self.buffer.resize(self.buffer.len() + std::mem::take(&mut self.zeros), 0);
+            self.feed(&chunk[..end]);
+        }
+        self.zeros += chunk.len() - end;
+    }
+
     /// The bytes of the file that were read.
     pub fn offset(&self) -> u64 {
         self.base + self.at as u64
@@ -201,7 +214,7 @@ impl Scanner {
 
     /// How the input ends, if what was fed was all.
     pub fn tail(&self) -> Tail {
-        if self.in_multi || self.at < self.buffer.len() {
+        if self.in_multi || self.at < self.buffer.len() || self.zeros > 0 {
             Tail::CutOff { good_up_to: self.good_up_to, in_multi: self.in_multi }
         } else {
             Tail::Clean

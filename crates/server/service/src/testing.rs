@@ -496,6 +496,12 @@ impl<'s> Node<'s> {
         self.clock.0.fetch_add(millis, Ordering::Relaxed);
     }
 
+    /// Sets the memory outside the keyspace that counts against `maxmemory`, as if the control thread had just sampled it.
+    pub fn set_other_memory(&self, bytes: u64) {
+        self.notes.memory.store(bytes, Ordering::Relaxed);
+        self.server.engine.ledger.void_marks();
+    }
+
     /// Moves the clock and runs the workers' timers, but not the periodic work of the control thread.
     pub fn run_timers(&mut self, millis: i64) {
         self.clock.0.fetch_add(millis, Ordering::Relaxed);

@@ -85,6 +85,9 @@ pub const SYNC_WHILE_STALE: Error =
 
 // --- durability replicated
 pub const DURABILITY_OFF: Error = Error::fixed("ERR durability is not set to replicated");
+pub const FORCE_WOULD_EMPTY: Error = Error::fixed(
+    "ERR This server is empty, and a running replica has a complete copy. Promote that replica, or stop it first to discard its data",
+);
 pub const DURABILITY_MESSAGE: Error = Error::fixed("ERR Malformed durability message");
 pub const WITNESS_IN_CLUSTER: Error = Error::fixed("ERR DURABILITY WITNESS not allowed in cluster mode.");
 pub const FAILOVER_NOT_MEMBER: Error =

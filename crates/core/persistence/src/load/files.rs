@@ -129,6 +129,10 @@ impl<'a> Reader<'a> {
         };
         let mut buffer = vec![0; self.piece];
         let mut n = file.read(&mut buffer).map_err(fail)?;
+        // Even the snapshot of an empty data set has a header.
+        if n == 0 && name.ends_with(".base.rdb") {
+            return Err(LoadError::Base { name, error: None });
+        }
         let mut scanner = Scanner::new(0);
         let mut rest: Option<Vec<u8>> = None;
         if begins_with_snapshot(&buffer[..n]) {
@@ -164,11 +168,13 @@ impl<'a> Reader<'a> {
         let mut operation: Vec<OwnedArgs> = Vec::new();
         let mut commands = 0;
         let mut begins = 0;
+        let may_truncate = is_last && config.aof.aof_load_truncated;
+        let feed = if may_truncate { Scanner::feed_padded } else { Scanner::feed };
         loop {
             match rest.take() {
-                Some(bytes) => scanner.feed(&bytes),
+                Some(bytes) => feed(&mut scanner, &bytes),
                 None if n == 0 => break,
-                None => scanner.feed(&buffer[..n]),
+                None => feed(&mut scanner, &buffer[..n]),
             }
             loop {
                 if operation.is_empty() {
@@ -214,7 +220,7 @@ impl<'a> Reader<'a> {
             if in_multi {
                 self.platform.warning(log_text::aof::reverted(&name));
             }
-            if !(is_last && config.aof.aof_load_truncated) {
+            if !may_truncate {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
             }
             self.platform.warning(log_text::aof::short_read(&name));

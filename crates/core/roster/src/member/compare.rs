@@ -103,6 +103,11 @@ impl Member {
     pub fn greeted(&mut self, at: Moment, greeting: &Greeting, is_duplicate: bool) -> Greeting {
         self.greeted_at = Some(at.now);
         if let Some(roster) = &greeting.roster {
+            let is_complete =
+                |claim: Claim| roster.is_active && roster.members.contains(&claim.copy) && claim.data_end > 0;
+            if greeting.claim().is_some_and(is_complete) {
+                self.member_greeted_at = Some(at.now);
+            }
             self.check_premise(at.now, roster, greeting.claim());
             self.learn(at, roster);
             self.advance(at);

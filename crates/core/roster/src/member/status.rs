@@ -113,7 +113,7 @@ impl Standing {
 #[derive(Clone, Debug)]
 pub struct Status {
     pub standing: Standing,
-    /// That of the standing, or why a replica refuses its primary.
+    /// That of the standing, or why a replica refuses its primary or cannot take over.
     pub reason: Option<Reason>,
     pub copy: CopyId,
     pub is_member: bool,
@@ -200,6 +200,14 @@ impl Member {
         self.is_primary && now.saturating_sub(since) >= timeouts * self.timeout()
     }
 
+    fn obstacle_of_replica(&self, now: u64) -> Option<Reason> {
+        match self.state {
+            _ if self.is_primary => None,
+            State::Candidate(_) if now.saturating_sub(self.state_since) >= self.timeout() => Some(Reason::NoMajority),
+            _ => self.link.has_refused.then_some(Reason::NoLeader),
+        }
+    }
+
     pub fn status(&self, now: u64) -> Status {
         let offset = |copy: CopyId| match &self.state {
             State::Leading(leader) => leader.offset_of(copy),
@@ -209,10 +217,7 @@ impl Member {
         let seats = self.roster().into_iter().flat_map(|roster| &roster.witnesses);
         Status {
             standing: self.standing(now),
-            reason: self
-                .standing(now)
-                .reason()
-                .or((self.link.has_refused && !self.is_primary).then_some(Reason::NoLeader)),
+            reason: self.standing(now).reason().or(self.obstacle_of_replica(now)),
             copy: self.stored.copy,
             is_member: self.is_member(),
             roster: self.stored.roster.clone(),

@@ -48,6 +48,10 @@ fn force(call: &mut Call<'_, '_>) -> Done {
     if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::FAILOVER_RUNNING);
     }
+    let is_empty = server.engine.counts().values().all(|count| count.keys == 0);
+    if is_empty && server.durability.with(|state, at| state.member.is_awaited_by_member(at.now)) == Some(true) {
+        return Err(error::replication::FORCE_WOULD_EMPTY);
+    }
     let unix_ms = u64::try_from(server.engine.now().0).unwrap_or(0);
     server.durability.with(|state, at| {
         server.enter_shard(state, at);

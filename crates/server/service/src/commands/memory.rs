@@ -269,7 +269,7 @@ mod tests {
         );
         node.say(a, "CONFIG SET maxmemory-policy volatile-ttl");
         assert!(node.say(a, "MEMORY DOCTOR").contains("evicted_keys"));
-        node.notes.memory.store(2000, std::sync::atomic::Ordering::Relaxed);
+        node.set_other_memory(2000);
         for _ in 0..3 {
             assert!(node.say(a, "SET k v").starts_with("-OOM "));
         }

@@ -1,7 +1,6 @@
 //! Crosses every reason not to write with every way to write.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use authority::{Evidence, Reason, Sentinels};
 use keyspace::{DbIndex, UnixMillis};
@@ -48,7 +47,7 @@ fn check(name: &str, config: &str, expected: Expected, enter: impl Fn(&mut Node<
             let writer = node.connect();
             assert_eq!(node.say(writer, &format!("FUNCTION LOAD {LIBRARY}")), "$1\r\nl\r\n");
             node.say(writer, &before);
-            node.notes.memory.store(2_000_000, Ordering::Relaxed);
+            node.set_other_memory(2_000_000);
             enter(&mut node);
             let reply = node.say(writer, &after);
             let context = format!("{name}, {before:?} then {after:?}: {reply:?}");

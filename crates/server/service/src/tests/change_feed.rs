@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use engine::lease::Taken;
 use keyspace::feed::{Change, Subscriber};
@@ -152,7 +151,7 @@ fn expiry_and_eviction() {
         node::expiry::Expirer::new(it.node.server, 1).cycle(u64::MAX);
         it.has_followed();
     }
-    it.node.notes.memory.store(2000, Ordering::Relaxed);
+    it.node.set_other_memory(2000);
     it.node.pass(100);
     it.has_followed();
     assert!(it.last.iter().all(Content::is_empty));

@@ -18,7 +18,7 @@ fn short_of_memory(policy: &str) -> (Node<'static>, Peer) {
         node.say(a, &format!("SET e{n} v EX 100"));
     }
     // It is never enough, and the test's clock stands still: everything goes that may go.
-    node.notes.memory.store(2000, Ordering::Relaxed);
+    node.set_other_memory(2000);
     (node, a)
 }
 
@@ -29,7 +29,7 @@ fn room_that_is_not_needed_any_more_leaves_nothing_at_the_gate() {
     let mut attempt = LeaseAttempt::new(1 << 40);
     assert_eq!(others.take_global_lock(&mut attempt), Taken::Yes);
     node.pass(100);
-    node.notes.memory.store(10, Ordering::Relaxed);
+    node.set_other_memory(10);
     others.release();
     attempt.reset();
     node.pass(100);
@@ -46,7 +46,7 @@ fn what_the_policy_names_goes_before_commands_are_refused() {
         assert_eq!(node.say(a, "DBSIZE"), format!(":{rest}\r\n"), "{policy}");
         let stats = node.say(a, "INFO stats");
         assert!(stats.contains(&format!("\r\nevicted_keys:{}\r\n", 40 - rest)), "{policy}");
-        node.notes.memory.store(10, Ordering::Relaxed);
+        node.set_other_memory(10);
         assert_eq!(node.say(a, "SET x y"), "+OK\r\n", "{policy}");
     }
 }
@@ -55,10 +55,10 @@ fn what_the_policy_names_goes_before_commands_are_refused() {
 fn evictions_are_told_and_happen_without_commands() {
     let (mut node, a) = short_of_memory("allkeys-random");
     let b = node.connect();
-    node.notes.memory.store(10, Ordering::Relaxed);
+    node.set_other_memory(10);
     node.say(a, "CONFIG SET notify-keyspace-events Ee");
     node.say(b, "SUBSCRIBE __keyevent@0__:evicted");
-    node.notes.memory.store(2000, Ordering::Relaxed);
+    node.set_other_memory(2000);
     node.pass(100);
     assert_eq!(node.heard(b).matches("$7\r\nmessage\r\n").count(), 40);
 }
@@ -74,7 +74,7 @@ fn order(policy: &str, pause: i64, fill: &[(u32, &str)]) -> Vec<String> {
     }
     node.say(a, "CONFIG SET notify-keyspace-events Ee");
     node.say(b, "PSUBSCRIBE __keyevent@*__:evicted");
-    node.notes.memory.store(2000, Ordering::Relaxed);
+    node.set_other_memory(2000);
     node.pass(100);
     let heard = node.heard(b);
     let words: Vec<&str> = heard.split("\r\n").collect();
@@ -115,9 +115,9 @@ fn chance_takes_from_every_database() {
 #[test]
 fn a_replica_evicts_only_where_it_may_and_tells_nobody() {
     let (mut node, a) = short_of_memory("allkeys-lru");
-    node.notes.memory.store(10, Ordering::Relaxed);
+    node.set_other_memory(10);
     assert_eq!(node.say(a, "REPLICAOF h 7"), "+OK\r\n");
-    node.notes.memory.store(2000, Ordering::Relaxed);
+    node.set_other_memory(2000);
     node.pass(100);
     assert_eq!(node.say(a, "DBSIZE"), ":40\r\n", "it is left to the primary");
     let end = node.server.journal.end();
@@ -168,7 +168,7 @@ fn writes_wait_until_eviction_has_caught_up_and_reads_do_not() {
             let (mut node, a) = full_cache("allkeys-lru", shards);
             let b = node.connect();
             node.say(a, before);
-            node.notes.memory.store(15_000, Ordering::Relaxed);
+            node.set_other_memory(15_000);
             node.looks_take(1);
             assert_eq!(node.say(a, write), "", "{write}");
             assert_eq!(node.say(b, "GET x"), "$-1\r\n");
@@ -184,12 +184,12 @@ fn a_volatile_policy_spares_a_candidate_that_has_lost_its_ttl() {
     for policy in ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"] {
         let (mut node, a) = full_cache(policy, 1);
         (0..50).for_each(|n| drop(node.say(a, &format!("EXPIRE k{n} 100"))));
-        node.notes.memory.store(500, Ordering::Relaxed);
+        node.set_other_memory(500);
         node.say(a, "GET k0");
         (0..50).for_each(|n| drop(node.say(a, &format!("PERSIST k{n}"))));
         let before = keys(&node);
         assert!((151..200).contains(&before), "{policy}: {before}");
-        node.notes.memory.store(10_000, Ordering::Relaxed);
+        node.set_other_memory(10_000);
         assert!(node.say(a, "SET x y").starts_with("-OOM "), "{policy}");
         assert_eq!(keys(&node), before, "{policy}");
     }
@@ -214,7 +214,7 @@ fn a_write_waits_for_the_end_of_a_pause_and_is_not_refused() {
     let (mut node, a) = full_cache("allkeys-lru", 1);
     let b = node.connect();
     node.say(b, "CLIENT PAUSE 10000 WRITE");
-    node.notes.memory.store(1000, Ordering::Relaxed);
+    node.set_other_memory(1000);
     assert_eq!(node.say(a, "SET x y"), "");
     assert_eq!(keys(&node), 200);
     node.say(b, "CLIENT UNPAUSE");
@@ -229,7 +229,7 @@ fn a_locked_shard_delays_the_refusal_only_if_it_has_evictable_keys() {
         let key = (0..).map(|n| format!("x{n}")).find(|key| engine.map.of_key(key.as_bytes()) == ShardId(0));
         let mut background = Background::new(&engine.gate, &engine.shards, ExecutorId(2), 1 << 40);
         let locked = background.lock(ShardId(1));
-        node.notes.memory.store(19_000, Ordering::Relaxed);
+        node.set_other_memory(19_000);
         let heard = node.say(a, &format!("SET {} y", key.expect("half of all keys")));
         assert_eq!(heard.split(' ').next(), Some(at_once), "{policy}");
         drop(locked);

@@ -135,6 +135,11 @@ fn a_group_appends_once_whatever_the_settings() {
             _ => node.server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id")),
         }
         ask(&mut node, &[setup]);
+        if config.contains("cluster") {
+            // A new node serves after two seconds, and judges that when its configuration changes.
+            node.pass(60_000);
+            ask(&mut node, &["CONFIG SET cluster-require-full-coverage no"]);
+        }
         (0..30).for_each(|_| node.pass(100));
         // The journal reads this clock once for each append.
         let appends = Arc::new(AtomicUsize::new(0));

@@ -1,7 +1,5 @@
 //! Requests that wait for a long script or for eviction, and blocked clients, in fixed schedules.
 
-use std::sync::atomic::Ordering;
-
 use engine::lease::Taken;
 use keyspace::DbIndex;
 use node::busy::About;
@@ -132,11 +130,11 @@ fn the_oldest_write_that_waits_for_memory_runs_although_a_later_one_has_taken_th
     let evictable = key_apart_from(&node, "k");
     node.say(later, &format!("SET {evictable} 1 EX 1000"));
     let _locked = lock_shard_of(&node, &evictable);
-    node.notes.memory.store(2000, Ordering::Relaxed);
+    node.set_other_memory(2000);
     assert_eq!(node.say(oldest, "SET k 1") + &node.say(next, "SET k 2"), "");
-    node.notes.memory.store(0, Ordering::Relaxed);
+    node.set_other_memory(0);
     assert_eq!(node.say(later, "SET k 3"), "+OK\r\n");
-    node.notes.memory.store(2000, Ordering::Relaxed);
+    node.set_other_memory(2000);
     node.run_timers(1);
     assert_eq!([node.heard(oldest), node.heard(next)], ["+OK\r\n", ""]);
 }

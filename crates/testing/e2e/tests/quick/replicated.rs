@@ -208,6 +208,7 @@ fn a_primary_that_returns_empty_does_not_lead_or_wipe_its_replica() {
     replica.wait_for_log("does not lead");
     replica.wait_for_info("durability_reason", "no-leader");
     assert!(refusal(&primary, "GET key").contains("MASTERDOWN"));
+    assert!(refusal(&primary, "DURABILITY FORCE").contains("a running replica has a complete copy"));
 
     replica.connect().expect("DURABILITY FORCE", "OK");
     primary.run(&format!("REPLICAOF 127.0.0.1 {}", replica.port()));
@@ -256,6 +257,23 @@ fn a_repaired_aof_is_no_proof() {
     std::fs::write(&aof, "").unwrap();
     primary.boot();
     primary.wait_for_info("durability_reason", "not-a-member");
+}
+
+#[test]
+fn an_aof_that_ends_in_zeros_is_a_proof_and_one_with_an_empty_base_does_not_load() {
+    let mut primary = proven_leader();
+    for torn in ["", "*3\r\n$3\r\nSET\r\n$1", "*2\r\n$3\r\nDEL\r\n$3\r\nkey\r"] {
+        primary.kill();
+        let aof = primary.file("appendonlydir/appendonly.aof.1.incr.aof");
+        std::fs::write(&aof, [&std::fs::read(&aof).unwrap(), torn.as_bytes(), &[0; 5000]].concat()).unwrap();
+        primary.boot();
+        primary.wait_for_info("durability_state", "leading");
+        assert_eq!(primary.run("GET key").text(), "value");
+    }
+    primary.kill();
+    std::fs::write(primary.file("appendonlydir/appendonly.aof.1.base.rdb"), "").unwrap();
+    primary.spawn();
+    assert!(!primary.wait_for_end().success());
 }
 
 const AOF: &[&str] = &["--appendonly", "yes"];

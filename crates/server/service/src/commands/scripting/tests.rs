@@ -1,5 +1,3 @@
-use std::sync::atomic::Ordering;
-
 use node::import::Replay;
 use node::run::{Executor, OwnTask};
 
@@ -121,7 +119,7 @@ fn memory_is_asked_for_before_the_first_write() {
     let mut node = Node::start("maxmemory 1000000\nmaxmemory-policy noeviction");
     let a = node.connect();
     node.say(a, "SET k v");
-    node.notes.memory.store(100_000_000, Ordering::Relaxed);
+    node.set_other_memory(100_000_000);
     let first = node.say(a, "EVAL \"return redis.pcall('SET', 'k', 'w').err\" 0");
     assert!(first.contains("OOM command not allowed"), "{first}");
     let behind = "EVAL \"redis.call('DEL', 'k') return redis.call('SET', 'k', 'w')\" 0";
