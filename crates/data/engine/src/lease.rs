@@ -264,6 +264,8 @@ impl<'e> Lease<'e> {
 
     /// The operation in progress runs for long: others need not stop at the gate because somebody waits for its end.
     pub fn run_long(&mut self) {
+        // The next commands of its pipeline lock their shards again.
+        self.held.release_ahead();
         if self.entered && !self.long {
             self.long = true;
             self.engine.gate.run_long(self.me, self.wishes);

@@ -397,17 +397,22 @@ impl<'a, T> Held<'a, T> {
     #[inline]
     pub fn release(&mut self) {
         if !self.ids.is_empty() {
-            self.unlock();
+            self.unlock_from(0);
         }
     }
 
+    /// Unlocks the shards that are locked ahead.
+    pub fn release_ahead(&mut self) {
+        self.unlock_from(self.own);
+    }
+
     #[inline(never)]
-    fn unlock(&mut self) {
-        self.guards.clear();
+    fn unlock_from(&mut self, first: usize) {
+        self.guards.truncate(first);
         fence(Ordering::SeqCst);
-        self.ids.iter().for_each(|id| self.shards.slots[id.index()].after_unlock());
-        self.ids.clear();
-        self.own = 0;
+        self.ids[first..].iter().for_each(|id| self.shards.slots[id.index()].after_unlock());
+        self.ids.truncate(first);
+        self.own = first;
     }
 
     /// The data of an own shard.

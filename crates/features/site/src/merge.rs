@@ -88,8 +88,8 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         own.missed_by(&root.head, now_ms).is_some_and(|at| adds_after(at, editor, ctx, delta, &is_gone));
     let is_late_here = root.head.missed_by(own, now_ms).is_some_and(|at| has_written_after(at, editor, ctx));
     let revived = is_late_there.then(|| root.head.deadline()).or(is_late_here.then(|| own.deadline()));
-    if patch.is_none() && (is_late_there || own.expires_before(&root.head, now_ms)) && ctx.space.stored(&key).is_some()
-    {
+    let is_over = is_late_there || own.expires_before(&root.head, now_ms) || own.is_revived_by(&root.head, now_ms);
+    if patch.is_none() && is_over && ctx.space.stored(&key).is_some() {
         apply::delete(ctx, &key);
         editor.cancel_elements(ctx.space);
         editor.cancel_root();
@@ -146,7 +146,7 @@ fn adds_after(
     let adds = |theirs: &Cell, known: &Cell| {
         let mut cell = theirs.clone();
         cell.cancel_unknown(known, is_gone);
-        cell.may_add_after(deadline, known)
+        cell.may_add_after(deadline, known, editor.dot.born)
     };
     adds(&delta.root.string, &editor.root().state.string)
         || delta

@@ -14,6 +14,10 @@ use crate::background::{Lane, let_others_run};
 /// By how many bytes the process may grow while values wait to be freed.
 const MOST_GROWTH: u64 = 8 << 20;
 
+/// A caller frees at most so many allocations itself, which takes some milliseconds. Larger values cannot be made faster than one thread
+/// frees them.
+const MOST_EFFORT: usize = 100_000;
+
 /// See the module's page.
 pub struct LazyFree {
     lane: Lane,
@@ -50,11 +54,12 @@ impl LazyFree {
         LazyFree { lane: Lane::new("lazyfree"), backlog }
     }
 
-    /// Runs `free`, which frees so many objects: in the background, or here if the backlog is overdue.
-    pub fn submit(&self, objects: usize, free: impl FnOnce() + Send + 'static) {
+    /// Runs `free`, which frees so many objects: in the background, or here if the backlog is overdue and that takes
+    /// at most `MOST_EFFORT` steps.
+    pub fn submit(&self, objects: usize, effort: usize, free: impl FnOnce() + Send + 'static) {
         if self.pending() == 0 {
             self.backlog.baseline.store((self.backlog.used)(), Relaxed);
-        } else if self.backlog.is_overdue() {
+        } else if effort <= MOST_EFFORT && self.backlog.is_overdue() {
             return free();
         }
         let backlog = self.backlog.clone();
@@ -83,18 +88,19 @@ mod tests {
         static USED: AtomicU64 = AtomicU64::new(1 << 30);
         let lazy = LazyFree::new(|| USED.load(Relaxed));
         let (resume, stall) = mpsc::channel::<()>();
-        lazy.submit(1, move || _ = stall.recv());
+        lazy.submit(1, 1, move || _ = stall.recv());
         USED.fetch_add(MOST_GROWTH, Relaxed);
-        lazy.submit(2, || ());
+        lazy.submit(2, 1, || ());
         assert_eq!(lazy.pending(), 3, "a large backlog alone delays no caller");
         USED.fetch_add(1, Relaxed);
-        lazy.submit(4, || ());
-        assert_eq!(lazy.pending(), 3);
+        lazy.submit(4, MOST_EFFORT, || ());
+        lazy.submit(8, MOST_EFFORT + 1, || ());
+        assert_eq!(lazy.pending(), 11);
         drop(resume);
         lazy.lane.drain();
         let (_resume, stall) = mpsc::channel::<()>();
-        lazy.submit(1, move || _ = stall.recv());
-        lazy.submit(2, || ());
+        lazy.submit(1, 1, move || _ = stall.recv());
+        lazy.submit(2, 1, || ());
         assert_eq!(lazy.pending(), 3, "a new backlog starts from the present size");
     }
 }

@@ -497,7 +497,7 @@ impl<'s> Node<'s> {
     }
 
     /// Sets the memory outside the keyspace that counts against `maxmemory`, as if the control thread had just sampled it.
-    pub fn set_other_memory(&self, bytes: u64) {
+    pub fn set_other_memory(&self, bytes: usize) {
         self.notes.memory.store(bytes, Ordering::Relaxed);
         self.server.engine.ledger.void_marks();
     }

@@ -224,6 +224,9 @@ impl<'s> Worker<'s> {
             client.info.last_seen.store(self.executor.server.engine.now().0, Ordering::Relaxed);
         }
         self.spare_buffers.limit(client);
+        if self.spare_buffers.is_full {
+            self.care_due.get_or_insert(UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
+        }
         client.is_heedless &= n == 0;
         client.is_deaf &= n == 0;
         if client.weighed > 0 {
@@ -625,6 +628,9 @@ impl<'s> Worker<'s> {
         let mut again = control.config.network.timeout > 0;
         let touched: Set<usize> = self.touched.iter().copied().collect();
         let mut clients = std::mem::take(&mut self.clients);
+        if std::mem::take(&mut self.spare_buffers.is_full) {
+            clients.iter_mut().flatten().for_each(|client| self.spare_buffers.free(client));
+        }
         for (token, client) in clients.iter_mut().enumerate() {
             let Some(client) = client else { continue };
             // A reply of this iteration has not been offered to the socket yet.

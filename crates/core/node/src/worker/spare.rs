@@ -7,23 +7,34 @@ use session::Client;
 /// What all clients of one event loop may keep. Further ones allocate their buffers again for each request.
 const MOST: usize = 2 << 20;
 
-/// The sum of [`Client::spare`] over the clients of one event loop.
+/// The empty buffers of the clients of one event loop.
 #[derive(Default)]
-pub(super) struct SpareBuffers(usize);
+pub(super) struct SpareBuffers {
+    /// The sum of [`Client::spare`].
+    bytes: usize,
+    /// A client has had to give up its buffers. Freeing all of them now and then leaves the room to those that are active.
+    pub is_full: bool,
+}
 
 impl SpareBuffers {
     /// Counts the empty buffers of a client, or frees them if that would be too much.
     #[inline]
     pub fn limit(&mut self, client: &mut Client) {
-        let input = if client.owns_input && client.input.is_empty() { client.input.capacity() } else { 0 };
-        let ranges = if client.ranges.is_empty() { client.ranges.capacity() * size_of::<ArgRange>() } else { 0 };
-        let output = client.out.bytes.spare();
+        let bytes = sizes(client).iter().sum();
         self.forget(client);
-        if self.0 + input + ranges + output <= MOST {
-            client.spare = input + ranges + output;
-            self.0 += client.spare;
-            return;
+        if self.bytes + bytes <= MOST {
+            client.spare = bytes;
+            self.bytes += bytes;
+        } else {
+            self.is_full = true;
+            self.free(client);
         }
+    }
+
+    /// Frees the empty buffers of a client.
+    pub fn free(&mut self, client: &mut Client) {
+        self.forget(client);
+        let [input, ranges, output] = sizes(client);
         if input > 0 {
             client.input = Vec::new();
         }
@@ -38,6 +49,13 @@ impl SpareBuffers {
     /// The client is closed.
     #[inline]
     pub fn forget(&mut self, client: &mut Client) {
-        self.0 -= std::mem::take(&mut client.spare);
+        self.bytes -= std::mem::take(&mut client.spare);
     }
+}
+
+#[inline]
+fn sizes(client: &Client) -> [usize; 3] {
+    let input = if client.owns_input && client.input.is_empty() { client.input.capacity() } else { 0 };
+    let ranges = if client.ranges.is_empty() { client.ranges.capacity() * size_of::<ArgRange>() } else { 0 };
+    [input, ranges, client.out.bytes.spare()]
 }

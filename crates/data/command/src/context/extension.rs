@@ -32,8 +32,10 @@ pub enum Gather {
     Merge(Vec<Vec<u8>>),
 }
 
-/// A reply of this size is never refused for lack of memory.
+/// So much output is never refused for lack of memory.
 const SMALL_REPLY: u64 = 16 << 20;
+/// Nor is one reply of this size, whatever precedes it.
+const TINY_REPLY: usize = 64 << 10;
 
 /// See [`Context::repetition_limit`].
 #[derive(Clone, Copy)]
@@ -62,10 +64,11 @@ impl Context<'_, '_> {
         env.max_string.min(room.max(LARGE_ALLOCATION))
     }
 
-    /// The limit of a reply that repeats elements as often as an argument says. It starts at the present end of the output.
+    /// The limit of a reply that repeats elements as often as an argument says. Unsent replies count too, such as
+    /// the earlier ones of a transaction.
     pub fn repetition_limit(&self) -> RepetitionLimit {
         let most = if self.env.max_memory == 0 { u64::MAX } else { self.env.max_memory.max(SMALL_REPLY) };
-        RepetitionLimit(self.reply.len().saturating_add(most as usize))
+        RepetitionLimit((most as usize).max(self.reply.len() + TINY_REPLY))
     }
 
     /// Fails if so many bytes exceed [`Context::allocation_limit`].

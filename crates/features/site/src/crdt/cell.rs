@@ -156,11 +156,11 @@ impl Cell {
     }
 
     /// The same for what remains of a peer's cell if `known` is deleted.
-    pub fn may_add_after(&self, deadline: i64, known: &Cell) -> bool {
+    pub fn may_add_after(&self, deadline: i64, known: &Cell, now: Stamp) -> bool {
         let mut remains = known.clone();
         remains.cancel();
         remains.merge(self);
-        remains.may_be_after(deadline, Stamp::END)
+        remains.may_be_after(deadline, now)
     }
 
     /// The values of its live writes.

@@ -63,10 +63,10 @@ fn receive(own: &mut Root, theirs: &Root, dot: Dot) {
         theirs.cancel_unknown(own, &|_| true);
     }
     let is_late_there = own.head.missed_by(&theirs.head, now_ms);
-    let is_late_there = is_late_there.is_some_and(|at| theirs.string.may_add_after(at, &own.string));
+    let is_late_there = is_late_there.is_some_and(|at| theirs.string.may_add_after(at, &own.string, dot.born));
     let is_late_here = theirs.head.missed_by(&own.head, now_ms).is_some_and(|at| own.string.may_be_after(at, dot.born));
     let revived = is_late_there.then(|| theirs.head.deadline()).or(is_late_here.then(|| own.head.deadline()));
-    if is_late_there || own.head.expires_before(&theirs.head, now_ms) {
+    if is_late_there || own.head.expires_before(&theirs.head, now_ms) || own.head.is_revived_by(&theirs.head, now_ms) {
         own.head.cancel();
         own.string.cancel();
     }
@@ -135,6 +135,28 @@ proptest! {
         let shown = merged.string.shown(Kind::String).unwrap();
         prop_assert_eq!((&*shown, merged.head.deadline()), (expected.0.as_bytes(), expected.1));
     }
+}
+
+#[test]
+fn a_fast_clock_alone_removes_no_deadline() {
+    let mut fast = counter(1, 3000, 1, None);
+    let mut slow = fast.clone();
+    slow.head.set_deadline(dot(2, 3001), Some(1000));
+    fast.string.increment(dot(1, 3002), 1.into());
+    receive(&mut fast, &slow, dot(1, 3003));
+    assert_eq!(fast.head.deadline(), Some(1000));
+}
+
+#[test]
+fn a_deadline_that_is_set_while_a_late_write_travels_applies() {
+    let (mut expired, mut writer) = (counter(1, 1, 100, Some(5)), counter(1, 1, 100, None));
+    writer.string.increment(dot(2, 10), 5.into());
+    let sent = writer.clone();
+    writer.head.set_deadline(dot(2, 20), Some(60_000));
+    receive(&mut expired, &sent, dot(1, 30));
+    receive(&mut expired, &writer, dot(1, 31));
+    let shown = expired.string.shown(Kind::String);
+    assert_eq!((shown.as_deref(), expired.head.deadline()), (Some(&b"5"[..]), Some(60_000)));
 }
 
 #[test]

@@ -109,9 +109,9 @@ impl ProcessHost {
         }
     }
 
-    fn free_later<T: Send + 'static>(&self, count: usize, garbage: T) {
+    fn free_later<T: Send + 'static>(&self, count: usize, effort: usize, garbage: T) {
         let caller = std::thread::current().id();
-        self.lazy_free.submit(count, move || {
+        self.lazy_free.submit(count, effort, move || {
             if std::thread::current().id() != caller {
                 pace::set(lazy_free::pace);
             }
@@ -226,11 +226,12 @@ impl Process for ProcessHost {
 
 impl Background for ProcessHost {
     fn free(&self, garbage: Vec<Value>) {
-        self.free_later(garbage.len(), garbage);
+        self.free_later(garbage.len(), garbage.iter().map(Value::free_effort).sum(), garbage);
     }
 
     fn free_dbs(&self, dbs: Vec<Db>) {
-        self.free_later(dbs.iter().map(Db::len).sum(), dbs);
+        // A few keys may have large values, and the caller has the global lock.
+        self.free_later(dbs.iter().map(Db::len).sum(), usize::MAX, dbs);
     }
 
     fn pending_garbage(&self) -> usize {

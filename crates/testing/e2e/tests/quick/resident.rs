@@ -85,5 +85,8 @@ fn a_count_cannot_ask_for_a_reply_beyond_maxmemory() {
         assert!(client.run(&format!("{command} -200000")).to_string().contains("OOM"), "{command}");
         assert_eq!(client.run(&format!("{command} -3")).items().len(), 3, "{command}");
     }
+    client.run("MULTI");
+    (0..20).for_each(|_| drop(client.run("SRANDMEMBER s -20000")));
+    assert_eq!(client.run("EXEC").items().iter().filter(|reply| !reply.is_error()).count(), 1);
     assert!(server.peak_resident_bytes() < 2 * MAXMEMORY + ALLOWANCE);
 }

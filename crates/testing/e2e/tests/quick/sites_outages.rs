@@ -71,7 +71,7 @@ fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete() {
     run(us, &|row| row[1].into(), "early");
     run(eu, &|_| "DEL K".into(), "deleted");
     for group in ["early", "expired"] {
-        run(eu, &|_| "PEXPIRE K 2".into(), group);
+        run(eu, &|_| "PEXPIRE K 50".into(), group);
     }
     wait::until("the deadlines", || run(eu, &|_| "EXISTS K".into(), "expired").iter().all(|it| it == "0"));
     for group in ["expired", "deleted"] {
