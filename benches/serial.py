@@ -35,10 +35,10 @@ def journal(_: Options) -> float:
 
 
 def aof_writer(options: Options) -> float:
-    """Under `always` one thread does all the writing. Its CPU time leaves out the wait for the disk."""
+    """Under `always` one thread does all the writing. Deep pipelines give it the large batches that it would have at its limit."""
     with options.programs()[0].running("--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0") as server:
         count, before = options.scaled(REQUESTS), thread_seconds(server, "aof-flush")
-        generate(options, server, count, LOAD)
+        generate(options, server, count, f"{LOAD} -P 512")
         return (thread_seconds(server, "aof-flush") - before) / count * 1e6
 
 
