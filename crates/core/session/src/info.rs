@@ -110,7 +110,7 @@ pub struct ClientInfo {
     pub watched: AtomicU32,
     /// Who hears of changed keys in its place; 0 if nobody does.
     pub redirect: AtomicU64,
-    /// Bytes of what it is registered with: subscriptions, watched keys, prefixes.
+    /// Bytes of what it is registered with: subscriptions, watched and awaited keys, prefixes.
     pub registered: AtomicU64,
     /// Bytes of the commands queued in MULTI.
     pub multi_bytes: AtomicU64,

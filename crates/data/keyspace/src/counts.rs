@@ -61,6 +61,8 @@ struct Count {
 pub struct Counts {
     near: [Count; NEAR],
     far: Mutex<BTreeMap<u16, Tally>>,
+    /// No database from this number on has ever had a key here. The expiry cycle asks every shard ten times a second.
+    unused_from: AtomicUsize,
 }
 
 impl Counts {
@@ -93,19 +95,24 @@ impl Counts {
 
     /// The databases that have keys, by number.
     pub fn all(&self) -> SmallVec<[(DbIndex, Tally); 2]> {
-        let mut all = SmallVec::new();
-        for (db, count) in (0..).map(DbIndex).zip(&self.near) {
+        let (mut all, used) = (SmallVec::new(), self.unused_from.load(Ordering::Acquire));
+        for (db, count) in (0..).map(DbIndex).zip(&self.near).take(used) {
             if count.keys.load(Ordering::Relaxed) > 0 {
                 all.extend(Some((db, self.of(db))).filter(|(_, tally)| tally.keys > 0));
             }
         }
-        self.far.lock().iter().for_each(|(db, tally)| all.push((DbIndex(*db), *tally)));
+        if used > NEAR {
+            self.far.lock().iter().for_each(|(db, tally)| all.push((DbIndex(*db), *tally)));
+        }
         all
     }
 
     #[inline(always)]
     fn publish(&self, at: DbIndex, db: &Db) {
         let tally = Tally { keys: db.count(Among::All), expires: db.count(Among::Expiring), timed: db.timed() };
+        if self.unused_from.load(Ordering::Relaxed) <= at.index() && tally.keys > 0 {
+            self.unused_from.store(at.index() + 1, Ordering::Release);
+        }
         match self.near.get(at.index()) {
             Some(count) => {
                 // Most writes change none of them: then other cores keep their copies of the line.

@@ -18,7 +18,7 @@ use resp::args::OwnedArgs;
 use resp::reply::Proto;
 use smallvec::SmallVec;
 
-use structures::hash::Map;
+use structures::hash::{Map, slot_bytes};
 use structures::trim::Trim;
 
 use crate::{DbIndex, ShardMap, UnixMillis};
@@ -196,6 +196,14 @@ impl WaitEntry {
             Ordering::AcqRel,
             Ordering::Acquire,
         );
+    }
+
+    /// The memory of the wait, if no other client waits for its keys: each has three copies of its name, and a queue.
+    pub fn bytes(&self) -> usize {
+        // A tree's smallest node has room for eleven entries.
+        let key_sets = if self.keys.names.len() > 1 { size_of::<(u64, Arc<WaitKeys>, usize)>() } else { 0 };
+        let queue = 11 * (size_of::<(Lane, u64, Arc<WaitEntry>)>() + key_sets) + slot_bytes::<(Box<[u8]>, Queues)>();
+        size_of::<Self>() + self.keys.awaited().iter().map(|name| 3 * name.len() + queue).sum::<usize>()
     }
 
     /// Tries to end the wait as `who`; true for exactly one caller.

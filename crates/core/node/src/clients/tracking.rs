@@ -33,8 +33,8 @@ use crate::control::Control;
 /// So many names give way at most when one read has found the table too full.
 const EACH_READ: usize = 16;
 
-/// What a prefix costs its client: its name stands once, for all.
-const PREFIX_BYTES: usize = 24;
+/// The memory of a prefix apart from its name, if no other client has it.
+const PREFIX_BYTES: usize = 200;
 
 /// Names of keys that have changed, each with the client that has done it.
 type Keys<'k> = Vec<(&'k [u8], u64)>;
@@ -166,7 +166,7 @@ impl Tracker<'_> {
             for prefix in named {
                 if !known.contains(prefix) {
                     known.insert(self.clients.tracking.join(self.engine, &info, prefix));
-                    info.register(PREFIX_BYTES);
+                    info.register(PREFIX_BYTES + prefix.len());
                 }
             }
         }
@@ -181,7 +181,7 @@ impl Tracker<'_> {
         }
         for prefix in tracks.prefixes.iter().flatten() {
             self.clients.tracking.leave(self.engine, client.info.id, prefix);
-            client.info.deregister(PREFIX_BYTES);
+            client.info.deregister(PREFIX_BYTES + prefix.len());
         }
     }
 

@@ -74,6 +74,7 @@ pub(super) fn begin_wait(
     operation.wait(&entry);
     let committed = operation.commit_in_place(hooks);
     *client.info.wait.lock() = Some(entry.clone());
+    client.info.register(entry.bytes());
     client.waiting = Waiting::Keys(entry);
     client.info.set(Flag::Blocked, true);
     committed

@@ -30,7 +30,9 @@ pub fn deadline(client: &Client) -> Option<UnixMillis> {
 pub fn leave(client: &mut Client) {
     client.waiting = Waiting::No;
     client.info.set(Flag::Blocked, false);
-    *client.info.wait.lock() = None;
+    if let Some(entry) = client.info.wait.lock().take() {
+        client.info.deregister(entry.bytes());
+    }
 }
 
 /// A command that waits to be carried out runs now, if there is one, and finds for itself what a change of role means for it: a

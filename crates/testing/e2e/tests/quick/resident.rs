@@ -66,6 +66,22 @@ fn subscriptions_and_watched_keys_count_with_what_they_allocate() {
 }
 
 #[test]
+fn awaited_keys_count_with_what_they_allocate_until_the_wait_ends() {
+    let server = Server::start(&["--threads", "1"]);
+    let sizes = || ["used_memory", "mem_counted_for_evict"].map(|field| number(&server, field));
+    let (mut clients, before) = ([(); 20].map(|()| server.connect()), sizes());
+    for (at, client) in clients.iter_mut().enumerate() {
+        let keys = (0..500).map(|n| format!("queue:{at}:{n}"));
+        client.send(&["BLPOP".into()].into_iter().chain(keys).chain(["0".into()]).collect::<Vec<_>>()).expect("it is sent");
+    }
+    server.wait_for_info("blocked_clients", "20");
+    let [used, counted] = [0, 1].map(|at| sizes()[at] - before[at]);
+    assert!(counted > used / 2, "the waits take {used} bytes, of which {counted} count");
+    (0..20).for_each(|at| drop(server.run(&format!("RPUSH queue:{at}:0 job"))));
+    e2e::wait::until("the waits count no more", || sizes()[1] < before[1] + counted / 4);
+}
+
+#[test]
 fn idle_clients_keep_few_buffers() {
     let server = Server::start(&["--threads", "1"]);
     let (before, text) = (number(&server, "used_memory"), "x".repeat(15_000));
