@@ -120,7 +120,7 @@ fn no_edit_nests_deeper_than_128_levels() {
 fn paths_that_multiply_their_work_are_refused() {
     let mut keyspace = keyspace();
     keyspace.call(&["JSON.SET", "d", "$", &nested(128)]);
-    let from_the_root = format!("${}{}", "..[?$".repeat(100), "]".repeat(100));
+    let from_the_root = format!("${}.none{}", "..[?$".repeat(100), "]".repeat(100));
     for path in [format!("${}", "..*".repeat(20)), format!("${}.none", "[0,0]".repeat(100)), from_the_root] {
         for command in ["JSON.TYPE", "JSON.DEL"] {
             assert!(keyspace.call(&[command, "d", &path]).contains("too many times"), "{command} {path}");

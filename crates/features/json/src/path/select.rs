@@ -101,13 +101,8 @@ enum Halt {
 
 type Found<'f, 'a> = dyn FnMut(&mut Walk<'a, '_>, Ref<'a>) -> Result<(), Halt> + 'f;
 
-/// The value of an operand.
-#[derive(Clone, Copy)]
-enum Term<'a> {
-    Nothing,
-    One(Ref<'a>),
-    Several,
-}
+/// Tests one value of an operand, or `None` if the operand has no value.
+type Check<'f, 'a> = dyn FnMut(&mut Walk<'a, '_>, Option<Ref<'a>>) -> Result<bool, Halt> + 'f;
 
 struct Walk<'a, 'b> {
     root: Ref<'a>,
@@ -206,15 +201,17 @@ impl<'a> Walk<'a, '_> {
             Test::Any(parts) => walk.has_part(parts, true, current),
             Test::All(parts) => Ok(!walk.has_part(parts, false, current)?),
             Test::Not(inner) => Ok(!walk.holds(inner, current)?),
-            Test::Exists(query) => Ok(!matches!(walk.query(query, current)?, Term::Nothing)),
+            Test::Exists(query) => walk.any_match(query, current, &mut |_, value| Ok(value.is_some())),
             Test::Compare(left, operator, right) => {
                 let is_literal = matches!(right, Operand::Literal(_));
-                match (walk.term(left, current)?, walk.term(right, current)?) {
-                    (Term::One(text), Term::One(pattern)) if *operator == Operator::Matches => {
-                        walk.is_match(text, pattern, is_literal)
-                    }
-                    (left, right) => walk.compare(left, *operator, right),
-                }
+                walk.any_value(left, current, &mut |walk, left| {
+                    walk.any_value(right, current, &mut |walk, right| match (left, right) {
+                        (Some(text), Some(pattern)) if *operator == Operator::Matches => {
+                            walk.is_match(text, pattern, is_literal)
+                        }
+                        _ => walk.compare(left, *operator, right),
+                    })
+                })
             }
         })
     }
@@ -229,30 +226,35 @@ impl<'a> Walk<'a, '_> {
         Ok(false)
     }
 
-    fn term(&mut self, operand: &'a Operand<'a>, current: Ref<'a>) -> Result<Term<'a>, Halt> {
+    /// Whether any value of an operand passes the check.
+    fn any_value(
+        &mut self,
+        operand: &'a Operand<'a>,
+        current: Ref<'a>,
+        check: &mut Check<'_, 'a>,
+    ) -> Result<bool, Halt> {
         match operand {
-            Operand::Literal(value) => Ok(Term::One(value.get())),
-            Operand::Query(query) => self.query(query, current),
+            Operand::Literal(value) => check(self, Some(value.get())),
+            Operand::Query(query) => self.any_match(query, current, check),
         }
     }
 
-    fn query(&mut self, query: &'a Query<'a>, current: Ref<'a>) -> Result<Term<'a>, Halt> {
-        let (start, mut term) = (if query.is_from_root { self.root } else { current }, Term::Nothing);
-        let outcome = self.follow(&query.segments, start, &mut |_, value| {
-            let Term::Nothing = term else { return Err(Halt::Enough) };
-            term = Term::One(value);
-            Ok(())
+    fn any_match(&mut self, query: &'a Query<'a>, current: Ref<'a>, check: &mut Check<'_, 'a>) -> Result<bool, Halt> {
+        let (start, mut is_empty) = (if query.is_from_root { self.root } else { current }, true);
+        let outcome = self.follow(&query.segments, start, &mut |walk, value| {
+            is_empty = false;
+            if check(walk, Some(value))? { Err(Halt::Enough) } else { Ok(()) }
         });
         match outcome {
-            Ok(()) => Ok(term),
-            Err(Halt::Enough) => Ok(Term::Several),
+            Ok(()) => Ok(is_empty && check(self, None)?),
+            Err(Halt::Enough) => Ok(true),
             Err(halt) => Err(halt),
         }
     }
 
-    fn compare(&mut self, left: Term<'a>, operator: Operator, right: Term<'a>) -> Result<bool, Halt> {
+    fn compare(&mut self, left: Option<Ref<'a>>, operator: Operator, right: Option<Ref<'a>>) -> Result<bool, Halt> {
         let order = match (left, right) {
-            (Term::One(left), Term::One(right)) => {
+            (Some(left), Some(right)) => {
                 self.spend(left.memory().min(right.memory()) / 8)?;
                 match (left.view(), right.view()) {
                     (View::Number(a), View::Number(b)) => Some(a.compare(b)),
@@ -263,7 +265,7 @@ impl<'a> Walk<'a, '_> {
                     _ => left.equals(right, Numbers::ByValue).then_some(Ordering::Equal),
                 }
             }
-            (Term::Nothing, Term::Nothing) => Some(Ordering::Equal),
+            (None, None) => Some(Ordering::Equal),
             _ => None,
         };
         Ok(match operator {
