@@ -1,6 +1,6 @@
 //! Languages and their Snowball stemmers.
 
-use rust_stemmers::{Algorithm, Stemmer};
+use frostem::{Algorithm, Stemmer};
 
 /// Longer terms are not words, and some stemmers take quadratic time.
 const MAX_WORD_BYTES: usize = 128;
@@ -9,23 +9,23 @@ const MAX_WORD_BYTES: usize = 128;
 const LANGUAGES: [(&str, Option<Algorithm>); 29] = [
     ("english", Some(Algorithm::English)),
     ("arabic", Some(Algorithm::Arabic)),
-    ("basque", None),
-    ("catalan", None),
+    ("basque", Some(Algorithm::Basque)),
+    ("catalan", Some(Algorithm::Catalan)),
     ("chinese", None),
     ("danish", Some(Algorithm::Danish)),
-    ("dutch", Some(Algorithm::Dutch)),
+    // Snowball 3 has another default for Dutch. This algorithm is the one of earlier versions.
+    ("dutch", Some(Algorithm::DutchPorter)),
     ("finnish", Some(Algorithm::Finnish)),
     ("french", Some(Algorithm::French)),
     ("german", Some(Algorithm::German)),
-    // The Greek stemmer of rust-stemmers 1.2 panics on words such as "αντιθετε".
-    ("greek", None),
-    ("hindi", None),
+    ("greek", Some(Algorithm::Greek)),
+    ("hindi", Some(Algorithm::Hindi)),
     ("hungarian", Some(Algorithm::Hungarian)),
     ("italian", Some(Algorithm::Italian)),
-    ("indonesian", None),
-    ("irish", None),
-    ("lithuanian", None),
-    ("nepali", None),
+    ("indonesian", Some(Algorithm::Indonesian)),
+    ("irish", Some(Algorithm::Irish)),
+    ("lithuanian", Some(Algorithm::Lithuanian)),
+    ("nepali", Some(Algorithm::Nepali)),
     ("norwegian", Some(Algorithm::Norwegian)),
     ("portuguese", Some(Algorithm::Portuguese)),
     ("romanian", Some(Algorithm::Romanian)),
@@ -34,9 +34,9 @@ const LANGUAGES: [(&str, Option<Algorithm>); 29] = [
     ("swedish", Some(Algorithm::Swedish)),
     ("tamil", Some(Algorithm::Tamil)),
     ("turkish", Some(Algorithm::Turkish)),
-    ("armenian", None),
-    ("serbian", None),
-    ("yiddish", None),
+    ("armenian", Some(Algorithm::Armenian)),
+    ("serbian", Some(Algorithm::Serbian)),
+    ("yiddish", Some(Algorithm::Yiddish)),
 ];
 
 /// The default is English.
@@ -67,7 +67,7 @@ impl Language {
     /// The stem of a lower-case word, if it differs from the word.
     pub fn stem(self, word: &[u8]) -> Option<Vec<u8>> {
         let word = str::from_utf8(word).ok().filter(|word| word.len() <= MAX_WORD_BYTES)?;
-        let stem = Stemmer::create(LANGUAGES[usize::from(self.0)].1?).stem(word);
+        let stem = Stemmer::new(LANGUAGES[usize::from(self.0)].1?).stem(word);
         (stem != word && !stem.is_empty()).then(|| stem.into_owned().into_bytes())
     }
 }

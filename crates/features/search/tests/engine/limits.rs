@@ -104,5 +104,11 @@ fn a_word_of_any_script_is_found_in_every_language() {
 
 #[test]
 fn a_document_in_a_language_without_a_stemmer_is_indexed() {
-    assert_eq!(Store::new("LANGUAGE_FIELD l SCHEMA a TEXT", &["l greek a αντιθετε"]).keys("ΑΝΤΙΘΕΤΕ"), "1");
+    assert_eq!(Store::new("LANGUAGE_FIELD l SCHEMA a TEXT", &["l chinese a 東京"]).keys("東京"), "1");
+}
+
+#[test]
+fn greek_is_stemmed() {
+    let store = Store::new("LANGUAGE greek SCHEMA a TEXT", &["a αντιθετε", "a άνθρωπος"]);
+    assert_eq!([store.keys("ΑΝΤΙΘΕΤΕ"), store.keys("ανθρώπων")], ["1", "2"]);
 }
