@@ -14,6 +14,7 @@
 pub mod commands;
 pub mod error;
 mod gather;
+pub mod hostile;
 pub mod peers;
 mod scope;
 

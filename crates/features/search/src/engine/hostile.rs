@@ -8,7 +8,9 @@ use value::Value;
 use value::extension::Field;
 
 use crate::engine::stored::{self, Stored};
+use crate::engine::tokenizer::fold_case;
 use crate::engine::{Command, Context, Definition, Failure, Index, Part, Request, Settings, Source, Statistics};
+use crate::index::Language;
 
 const SCHEMA: &str = "ON JSON SCHEMA $.a AS a TEXT INDEXEMPTY $.b AS b TEXT NOSTEM SORTABLE $.t AS t TAG INDEXMISSING \
     $.n AS n NUMERIC $.g AS g GEO $.v AS v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC COSINE";
@@ -27,6 +29,23 @@ pub fn query(bytes: &[u8]) {
     let index = sample();
     for command in [Command::Search, Command::Aggregate] {
         let _ = answer(&index, command, &lines(bytes), |own| Some(Part::decode(&own.encode()).expect("just encoded")));
+    }
+}
+
+/// An expression, in `APPLY` and `FILTER` on the values of each dialect.
+pub fn expression(bytes: &[u8]) {
+    let index = sample();
+    for dialect in [b"2", b"3"] {
+        let load: &[&[u8]] = &[b"*", b"DIALECT", dialect, b"LOAD", b"3", b"@t", b"@n", b"@g"];
+        let steps: &[&[u8]] = &[b"APPLY", bytes, b"AS", b"r", b"FILTER", bytes, b"SORTBY", b"1", b"@r"];
+        let _ = answer(&index, Command::Aggregate, &[load, steps].concat(), |_| None);
+    }
+}
+
+/// A word, as it is and in lower case, in every language.
+pub fn stemmer(bytes: &[u8]) {
+    for word in [bytes.to_vec(), fold_case(bytes.to_vec())] {
+        Language::all().for_each(|language| drop(language.stem(&word)));
     }
 }
 
