@@ -12,7 +12,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a JSON document",
     plural: "JSON documents",
-    format: Format::Module { version: 3, load: loader::<Document> },
+    format: Format::Module { version: 3, oldest: 3, load: loader::<Document> },
     capability: "json",
     redis_since: (8, 0),
     site: SitePolicy::WholeValue,

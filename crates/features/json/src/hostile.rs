@@ -45,7 +45,7 @@ pub fn stored(bytes: &[u8]) {
     let expected = parse(bytes).ok().filter(|_| fields.len() == 2).map(|parsed| compact(parsed.value.get()));
     let inbox = Inbox::default();
     inbox.swap(&mut fields);
-    let outcome = loader::<Document>(Reader::new(inbox)).as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    let outcome = loader::<Document>(Reader::new(inbox, 3)).as_mut().poll(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(loaded) = outcome else { panic!("all fields are there") };
     assert_eq!(loaded.ok().and_then(|value| Some(compact(Document::of(&value)?.0.get()))), expected);
 }

@@ -14,7 +14,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a time series",
     plural: "time series",
-    format: Format::Module { version: format::VERSION, load: loader::<Series> },
+    format: Format::Module { version: format::VERSION, oldest: format::OLDEST_VERSION, load: loader::<Series> },
     capability: "timeseries",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

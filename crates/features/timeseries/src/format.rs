@@ -31,6 +31,8 @@ use crate::samples::Samples;
 use crate::series::{Series, Settings};
 
 pub const VERSION: u16 = 8;
+/// That of Redis Stack 6.2 and 7.2, which lacks `ignore_time` and `ignore_value`.
+pub const OLDEST_VERSION: u16 = 7;
 
 const NO_BUCKET: u64 = u64::MAX;
 
@@ -139,7 +141,8 @@ pub async fn load(input: &mut Reader) -> Result<Series, Invalid> {
     let _last_value = input.double().await?;
     let [_count, policy, has_source] = numbers(input).await?;
     let source = if has_source != 0 { Some(input.string().await?.into()) } else { None };
-    let (ignore_ms, ignore_value) = (input.unsigned().await?, input.double().await?);
+    let (ignore_ms, ignore_value) =
+        if input.version > OLDEST_VERSION { (input.unsigned().await?, input.double().await?) } else { (0, 0.0) };
     let duplicates = DuplicatePolicy::ALL.into_iter().find(|known| *known as u64 == policy);
     if retention_ms.max(ignore_ms) > MAX_TIME || !(0.0..).contains(&ignore_value) || duplicates.is_none() && policy != 0
     {

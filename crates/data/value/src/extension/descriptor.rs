@@ -34,8 +34,10 @@ pub struct ValueType {
 pub enum Format {
     /// As the value of a Redis module: a sequence of tagged fields.
     Module {
-        /// The encoding version that is written. No other is read.
+        /// The encoding version that is written, and the newest that is read.
         version: u16,
+        /// The oldest that is read.
+        oldest: u16,
         /// `loader::<T>`.
         load: fn(Reader) -> Loading,
     },

@@ -138,14 +138,16 @@ impl Inbox {
 /// What [`DataType::load`] reads from. The bytes are untrusted: allocate for what has been read, never for a count.
 #[derive(Debug)]
 pub struct Reader {
+    /// The encoding version of the value.
+    pub version: u16,
     inbox: Inbox,
     fields: VecDeque<Field>,
 }
 
 impl Reader {
     /// A reader that pauses whenever the inbox is empty.
-    pub fn new(inbox: Inbox) -> Self {
-        Reader { inbox, fields: VecDeque::new() }
+    pub fn new(inbox: Inbox, version: u16) -> Self {
+        Reader { version, inbox, fields: VecDeque::new() }
     }
 
     fn next(&mut self) -> impl Future<Output = Field> {

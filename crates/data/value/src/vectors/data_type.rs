@@ -13,7 +13,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a vector set",
     plural: "vector sets",
-    format: Format::Module { version: 0, load: loader::<VectorSet> },
+    format: Format::Module { version: 0, oldest: 0, load: loader::<VectorSet> },
     capability: "vector-sets",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

@@ -22,7 +22,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a Bloom filter",
     plural: "Bloom filters",
-    format: Format::Module { version: 4, load: loader::<Filter<Chain>> },
+    format: Format::Module { version: 4, oldest: 4, load: loader::<Filter<Chain>> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

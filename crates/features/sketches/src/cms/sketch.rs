@@ -19,7 +19,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a count-min sketch",
     plural: "count-min sketches",
-    format: Format::Module { version: 0, load: loader::<CountMin> },
+    format: Format::Module { version: 0, oldest: 0, load: loader::<CountMin> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

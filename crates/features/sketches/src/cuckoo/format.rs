@@ -18,7 +18,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a cuckoo filter",
     plural: "cuckoo filters",
-    format: Format::Module { version: 4, load: loader::<Filter<Table>> },
+    format: Format::Module { version: 4, oldest: 4, load: loader::<Filter<Table>> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

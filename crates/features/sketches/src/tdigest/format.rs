@@ -18,7 +18,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a t-digest",
     plural: "t-digests",
-    format: Format::Module { version: 0, load: loader::<TDigest> },
+    format: Format::Module { version: 0, oldest: 0, load: loader::<TDigest> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

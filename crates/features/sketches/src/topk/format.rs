@@ -21,7 +21,7 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a top-k sketch",
     plural: "top-k sketches",
-    format: Format::Module { version: 0, load: loader::<TopK> },
+    format: Format::Module { version: 0, oldest: 0, load: loader::<TopK> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,

@@ -32,9 +32,13 @@ impl FieldsBuild {
     pub(super) fn new(id: u64) -> Result<Self, Damage> {
         let name = module::name(id);
         match ValueType::named(name.as_bytes()).map(|known| known.format) {
-            Some(Format::Module { version, load }) if version == module::version(id) => {
+            Some(Format::Module { version, oldest, load }) if (oldest..=version).contains(&module::version(id)) => {
                 let inbox = Inbox::default();
-                Ok(Self { loading: load(extension::Reader::new(inbox.clone())), inbox, batch: VecDeque::new() })
+                Ok(Self {
+                    loading: load(extension::Reader::new(inbox.clone(), module::version(id))),
+                    inbox,
+                    batch: VecDeque::new(),
+                })
             }
             Some(Format::Module { .. }) => Err(Damage::ModuleVersion(name, module::version(id))),
             _ => Err(Damage::Module(name)),
