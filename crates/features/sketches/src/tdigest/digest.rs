@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   add ─► [ merged centroids │ unmerged observations │ … ]     full at 6 × compression + 10, then compressed
-//!   read ─► a compressed copy (see `estimate.rs`)
+//!   read ─► a compressed copy, which is kept until the next write
 //! ```
 //!
 //! Redis compresses in place on every read and save, so its replicas drift apart. Here only writes compress, and the result depends
@@ -10,6 +10,7 @@
 
 use std::cmp::Ordering;
 use std::f64::consts::PI;
+use std::sync::{Arc, OnceLock};
 
 use structures::defrag::Defrag;
 
@@ -24,6 +25,14 @@ pub struct Centroid {
     pub mean: f64,
     /// The number of its observations; at least 1.
     pub weight: f64,
+}
+
+/// A centroid with the weight of those before it.
+#[derive(Clone, Copy, Debug)]
+pub struct Span {
+    pub mean: f64,
+    pub weight: f64,
+    pub before: f64,
 }
 
 /// A number of centroids and their total weight.
@@ -46,12 +55,23 @@ pub struct TDigest {
     /// The part of that which was there after the last compression or load. It only informs `TDIGEST.INFO`.
     pub merged: Tally,
     centroids: Pages<Centroid>,
+    /// It is not counted as memory, because a read must not change that.
+    spans: OnceLock<Arc<[Span]>>,
 }
 
 impl TDigest {
     pub fn new(compression: u32) -> Self {
         let (all, merged, centroids) = (Tally::default(), Tally::default(), Pages::from_slice(&[]));
-        TDigest { compression, min: f64::MAX, max: f64::MIN, compressions: 0, all, merged, centroids }
+        TDigest {
+            compression,
+            min: f64::MAX,
+            max: f64::MIN,
+            compressions: 0,
+            all,
+            merged,
+            centroids,
+            spans: OnceLock::new(),
+        }
     }
 
     /// A digest with these centroids; `None` if they weigh too much.
@@ -59,6 +79,7 @@ impl TDigest {
         let weight = centroids.iter().fold(0u64, |sum, centroid| sum.saturating_add(centroid.weight as u64));
         self.all = Tally { nodes: centroids.len(), weight };
         (self.merged, self.centroids) = (self.all, Pages::from_slice(centroids));
+        self.spans.take();
         self.has_room_for(0).then_some(self)
     }
 
@@ -105,6 +126,7 @@ impl TDigest {
             self.centroids = Pages::from_slice(&longer);
         }
         self.centroids[len] = centroid;
+        self.spans.take();
         self.all = Tally { nodes: len + 1, weight: self.all.weight + centroid.weight as u64 };
         self.include(centroid.mean, centroid.mean);
     }
@@ -113,6 +135,7 @@ impl TDigest {
         if self.all.nodes > 0 {
             let centroids = self.compressed();
             self.centroids.write(0, &centroids);
+            self.spans.take();
             self.all.nodes = centroids.len();
             self.merged = self.all;
             self.compressions = self.compressions.saturating_add(1);
@@ -149,6 +172,19 @@ impl TDigest {
         centroids
     }
 
+    /// The compressed centroids. The first call after a write takes O(n log n).
+    pub fn spans(&self) -> &[Span] {
+        self.spans.get_or_init(|| {
+            let mut total = 0.0;
+            let span = |Centroid { mean, weight }| {
+                let before = total;
+                total += weight;
+                Span { mean, weight, before }
+            };
+            self.compressed().into_iter().map(span).collect()
+        })
+    }
+
     pub fn allocated(&self) -> usize {
         self.centroids.memory()
     }
@@ -174,5 +210,19 @@ pub fn between(low: f64, high: f64, part: f64, whole: f64) -> f64 {
         low
     } else {
         point
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_share_their_work_until_a_write() {
+        let mut digest = TDigest::new(100);
+        digest.add(1.0);
+        assert!(std::ptr::eq(digest.spans(), digest.spans()));
+        digest.add(2.0);
+        assert_eq!(digest.spans().len(), 2);
     }
 }

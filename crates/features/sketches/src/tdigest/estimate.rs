@@ -7,23 +7,15 @@
 //!          single observations are exact; between other means, values and ranks are interpolated
 //! ```
 
-use super::digest::{Centroid, TDigest, between};
+use super::digest::{Span, TDigest, between};
 
 /// The compressed form of a digest that is not empty.
-pub struct Distribution {
+pub struct Distribution<'a> {
     pub min: f64,
     pub max: f64,
     /// The number of observations.
     pub total: f64,
-    spans: Vec<Span>,
-}
-
-/// A centroid with the weight of those before it.
-#[derive(Clone, Copy)]
-struct Span {
-    mean: f64,
-    weight: f64,
-    before: f64,
+    spans: &'a [Span],
 }
 
 impl Span {
@@ -34,17 +26,16 @@ impl Span {
     }
 }
 
-impl Distribution {
-    /// `None` if the digest is empty. O(n log n) for n centroids; each estimate then takes O(log n).
-    pub fn of(digest: &TDigest) -> Option<Self> {
-        let mut total = 0.0;
-        let span = |Centroid { mean, weight }| {
-            let before = total;
-            total += weight;
-            Span { mean, weight, before }
-        };
-        let spans: Vec<Span> = digest.compressed().into_iter().map(span).collect();
-        (!spans.is_empty()).then_some(Distribution { min: digest.min, max: digest.max, total, spans })
+impl<'a> Distribution<'a> {
+    /// `None` if the digest is empty. Each estimate takes O(log n) for n centroids.
+    pub fn of(digest: &'a TDigest) -> Option<Self> {
+        let spans = digest.spans();
+        spans.last().map(|last| Distribution {
+            min: digest.min,
+            max: digest.max,
+            total: last.before + last.weight,
+            spans,
+        })
     }
 
     /// The value that has `rank` observations below it.

@@ -95,7 +95,7 @@ fn extreme(ctx: &mut Context<'_, '_>, pick: fn(&TDigest) -> f64) -> Done {
 }
 
 type Parse = fn(&[u8]) -> Result<f64, Error>;
-type Estimate = fn(&Distribution, f64) -> f64;
+type Estimate = fn(&Distribution<'_>, f64) -> f64;
 
 fn doubles(ctx: &mut Context<'_, '_>, parse: Parse, estimate: Estimate) -> Done {
     estimates(ctx, parse, estimate, |reply, value| reply.double(value.unwrap_or(f64::NAN)))
