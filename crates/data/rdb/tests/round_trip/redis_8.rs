@@ -26,8 +26,8 @@ fn dumped(payload: &[u8], version: Version) -> Vec<u8> {
 fn streams_are_written_again_byte_for_byte() {
     for payload in [STREAM_8_6, STREAM_8_8] {
         assert_eq!(dumped(payload, Version::REDIS_8_8), payload);
-        let for_valkey = dumped(payload, Version::NEWEST);
-        assert_eq!((for_valkey[0], plain(&restored(&for_valkey))), (21, plain(&restored(payload))));
+        // A payload keeps the idempotent producers, whatever format is asked for.
+        assert_eq!(dumped(&dumped(payload, Version::NEWEST), Version::REDIS_8_8), payload);
     }
 }
 
