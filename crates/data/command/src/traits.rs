@@ -28,6 +28,8 @@ bits! {
         GATHERS = 7, "";
         /// Carries other commands, and is valid only on a link from another server. The ACL is checked for each of those instead.
         WRAPS_COMMANDS = 8, "";
+        /// Its outcome depends on how the current time compares with a time that is stored in its key.
+        COMPARES_TIME = 9, "";
     }
 }
 

@@ -72,6 +72,7 @@ const GROUP: Arg = block("group", &[string("label").token("GROUPBY"), string("re
 const RANGE: &[Arg] = &[KEY, FROM, TO, LATEST, BY_TIME, BY_VALUE, COUNT, AGGREGATION];
 const MRANGE: &[Arg] = &[FROM, TO, LATEST, BY_TIME, BY_VALUE, SHOWN_LABELS, COUNT, AGGREGATION, FILTER, GROUP];
 
+const ADDS: Traits = Traits::FOLLOWS_LINKS.union(Traits::COMPARES_TIME);
 const ADD_COST: &str =
     "O(R), R = compaction rules. A sample out of order also costs one chunk, and one bucket per rule.";
 const RANGE_COST: &str = "O(log(N)+M), N = chunks of the series, M = samples in the chunks that are read.";
@@ -90,7 +91,7 @@ pub static ROWS: &[Row] = &[
         .summary("Add a sample to a time series")
         .complexity(ADD_COST)
         .flags(&[F::WRITE, F::DENYOOM])
-        .traits(Traits::FOLLOWS_LINKS)
+        .traits(ADDS)
         .keys(UPDATE)
         .args(&[
             KEY,
@@ -133,7 +134,7 @@ pub static ROWS: &[Row] = &[
         .summary("Add a sample that is lower than the last by an amount")
         .complexity(ADD_COST)
         .flags(&[F::WRITE, F::DENYOOM])
-        .traits(Traits::FOLLOWS_LINKS)
+        .traits(ADDS)
         .keys(UPDATE)
         .args(INCREMENT),
     row("ts.del", "1.6.0", 4)
@@ -160,7 +161,7 @@ pub static ROWS: &[Row] = &[
         .summary("Add a sample that is higher than the last by an amount")
         .complexity(ADD_COST)
         .flags(&[F::WRITE, F::DENYOOM])
-        .traits(Traits::FOLLOWS_LINKS)
+        .traits(ADDS)
         .keys(UPDATE)
         .args(INCREMENT),
     row("ts.info", "1.0.0", -2)
@@ -174,7 +175,7 @@ pub static ROWS: &[Row] = &[
         .summary("Add samples to existing time series")
         .complexity("That of TS.ADD for each sample.")
         .flags(&[F::WRITE, F::DENYOOM])
-        .traits(Traits::FOLLOWS_LINKS)
+        .traits(ADDS)
         .keys(&[KeySpec::at(1).range(-1, 3, 0).flags(&[K::RW, K::UPDATE])])
         .args(&[block("sample", &[KEY, string("timestamp"), double("value")]).multiple()]),
     row("ts.mget", "1.0.0", -3)

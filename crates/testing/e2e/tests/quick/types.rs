@@ -604,3 +604,22 @@ fn families_appear_as_modules() {
     }
     assert_eq!(listed.items().len(), family::all().count());
 }
+
+#[test]
+fn a_long_script_increments_a_series_beside_other_clients() {
+    let Some(_) = types() else { return };
+    let server = start(&[]);
+    let (mut scripts, mut other) = (server.connect(), server.connect());
+    std::thread::scope(|scope| {
+        let worker = scope.spawn(move || {
+            for keys in ["0", "1 hits"].repeat(3) {
+                let reply = scripts
+                    .run(&format!("EVAL \"for i = 1, 1e6 do end return redis.call('TS.INCRBY', 'hits', 1)\" {keys}"));
+                assert!(!reply.is_error(), "{keys}: {reply}");
+            }
+        });
+        while !worker.is_finished() {
+            other.run("TS.INCRBY hits 1");
+        }
+    });
+}

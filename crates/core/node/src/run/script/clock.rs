@@ -7,14 +7,17 @@
 //!
 //! Declared keys are held from the start, so a script that declares its keys never runs again for this reason.
 
+use command::Row;
+use command::traits::Traits;
 use script::Ended;
 
 use super::Calls;
 use crate::run::Ready;
 
-/// Commands whose reply is the distance between the script's time and a time that is stored in the key.
-fn reveals_time(name: &str) -> bool {
-    matches!(name, "ttl" | "pttl" | "httl" | "hpttl" | "xpending" | "xinfo|consumers" | "object|idletime")
+/// Commands whose reply depends on how the script's time compares with a time that is stored in the key.
+fn reveals_time(row: &Row) -> bool {
+    matches!(row.fullname, "ttl" | "pttl" | "httl" | "hpttl" | "xpending" | "xinfo|consumers" | "object|idletime")
+        || row.is(Traits::COMPARES_TIME)
 }
 
 impl Calls<'_, '_> {
@@ -33,7 +36,7 @@ impl Calls<'_, '_> {
     /// Ends the run if it has read, or is about to read, a time before that of a client which it follows.
     pub(super) fn check_time(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
         let is_behind = self.executor.op.told_time.is_some_and(|time| time < self.follows)
-            || self.executor.lease.now().0 < self.follows / 1000 && reveals_time(ready.row.fullname);
+            || self.executor.lease.now().0 < self.follows / 1000 && reveals_time(ready.row);
         if !is_behind {
             return Ok(());
         }
