@@ -161,6 +161,7 @@ impl Shard {
     }
 
     fn publish_content(&mut self, db: DbIndex, slot: Option<u16>) {
+        self.index_terms(self.db(db).features);
         if let Some(feed) = self.feed.as_mut().filter(|_| db.index() < self.dbs.count()) {
             let change = Change::Replaced { db, slot, content: &self.dbs[db.index()] };
             feed.subscribers.iter_mut().for_each(|subscriber| subscriber.apply(&change));

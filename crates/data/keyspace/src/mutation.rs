@@ -109,8 +109,9 @@ impl Space<'_> {
 
     /// Remembers what comes into the key's database: who is sent a copy of it must know it.
     pub fn note_features(&mut self, key: &Key<'_>, features: RdbFeatures) {
-        if features != RdbFeatures::NONE {
-            let db = self.db;
+        let db = self.db;
+        if features != RdbFeatures::NONE && !self.shard(key).dbs[db.index()].features.has(features) {
+            self.shard(key).index_terms(features);
             self.shard(key).dbs[db.index()].features |= features;
         }
     }

@@ -16,6 +16,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "json",
     redis_since: (8, 0),
     site: SitePolicy::WholeValue,
+    has_terms: false,
     size: None,
     sample: Sample {
         create: &[r#"JSON.SET KEY $ '{"name":"Ada","visits":1,"score":1.0,"tags":["a",null,{"b":true}]}'"#],

@@ -18,6 +18,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "timeseries",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: true,
     size: None,
     sample: Sample {
         create: &[

@@ -51,22 +51,19 @@ impl<'a> Condition<'a> {
 #[derive(Debug)]
 pub struct Filter<'a> {
     conditions: Vec<Condition<'a>>,
-    /// The condition whose values are looked up.
-    indexed: usize,
+    /// Every series that matches has a label of each group. Never empty.
+    pub required: Vec<Vec<Vec<u8>>>,
 }
 
 impl<'a> Filter<'a> {
     pub fn parse(words: impl IntoIterator<Item = &'a [u8]>) -> Result<Self, Error> {
         let conditions = words.into_iter().map(Condition::parse).collect::<Option<Vec<_>>>().ok_or(error::FILTER)?;
-        let required = conditions.iter().enumerate().filter(|(_, condition)| condition.is_required);
-        let shortest = required.filter_map(|(at, condition)| Some((condition.values.as_ref()?.len(), at))).min();
-        Ok(Filter { indexed: shortest.ok_or(error::NO_MATCHER)?.1, conditions })
-    }
-
-    /// Every series that matches has one of these labels.
-    pub fn candidates(&self) -> impl Iterator<Item = Label> {
-        let condition = &self.conditions[self.indexed];
-        condition.values.iter().flatten().map(|value| Label::new(condition.name, value))
+        let terms = |condition: &Condition<'_>| {
+            let values = condition.values.as_ref().filter(|_| condition.is_required)?;
+            Some(values.iter().map(|value| Label::new(condition.name, value).term().to_vec()).collect())
+        };
+        let required: Vec<_> = conditions.iter().filter_map(terms).collect();
+        if required.is_empty() { Err(error::NO_MATCHER) } else { Ok(Filter { conditions, required }) }
     }
 
     pub fn matches(&self, labels: &Labels) -> bool {

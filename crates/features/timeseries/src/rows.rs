@@ -77,7 +77,7 @@ const ADD_COST: &str =
     "O(R), R = compaction rules. A sample out of order also costs one chunk, and one bucket per rule.";
 const RANGE_COST: &str = "O(log(N)+M), N = chunks of the series, M = samples in the chunks that are read.";
 const MRANGE_COST: &str = "That of TS.QUERYINDEX, and of TS.RANGE for each series that matches.";
-const INDEX_COST: &str = "O(N), N = series that match the first filter with the fewest values.";
+const INDEX_COST: &str = "O(N), N = series that match the most selective filter with values.";
 
 pub static ROWS: &[Row] = &[
     row("ts._part", "1.0.0", -4)

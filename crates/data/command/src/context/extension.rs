@@ -64,15 +64,15 @@ impl Context<'_, '_> {
         (self.space.map().may_link(from, &key) && self.space.holds(&key)).then_some(key)
     }
 
-    /// The sorted names of the selected database's keys of a type that have a term, for a `global` command with
-    /// `Traits::READS_BY_PATTERN`. In a cluster it needs [`Gather::Part`], because one node has only a part of the answer.
-    pub fn indexed_keys(&mut self, of: &'static ValueType, term: &[u8]) -> Result<Vec<Box<[u8]>>, Error> {
+    /// [`keyspace::Space::keys_with_terms`], for a `global` command with `Traits::READS_BY_PATTERN`. In a cluster it needs
+    /// [`Gather::Part`], because one node has only a part of the answer.
+    pub fn indexed_keys(&mut self, of: &'static ValueType, groups: &[Vec<Vec<u8>>]) -> Result<Vec<Box<[u8]>>, Error> {
         match &self.env.gather {
             Some(Gather::Part(Readable(is_visible))) => {
-                Ok(self.space.keys_with_term(of, term).into_iter().filter(|name| is_visible(name)).collect())
+                Ok(self.space.keys_with_terms(of, groups).into_iter().filter(|name| is_visible(name)).collect())
             }
             _ if self.env.cluster => Err(error::keys::no_cluster_query(self.row.fullname)),
-            _ => Ok(self.space.keys_with_term(of, term)),
+            _ => Ok(self.space.keys_with_terms(of, groups)),
         }
     }
 

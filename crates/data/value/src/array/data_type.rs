@@ -17,6 +17,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "arrays",
     redis_since: (8, 8),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: Some(SizeCommand { words: &["ARCOUNT"], unit: "elements" }),
     sample: Sample {
         create: &["ARSET KEY 0 a b c", "ARSET KEY 5000 17"],

@@ -23,6 +23,8 @@ pub struct ValueType {
     pub redis_since: (u8, u8),
     /// What an active-active site does with it.
     pub site: SitePolicy,
+    /// Whether its values report [terms](super::DataType::terms), so that the keyspace indexes them.
+    pub has_terms: bool,
     /// How tools ask for the size of a value; without it they show only its memory.
     pub size: Option<SizeCommand>,
     /// Commands for the tests that every type must pass.

@@ -17,6 +17,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "vector-sets",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: Some(SizeCommand { words: &["VCARD"], unit: "members" }),
     sample: Sample {
         create: &["VADD KEY VALUES 2 1 0 a", r#"VADD KEY VALUES 2 0 1 b SETATTR '{"n":1}'"#],

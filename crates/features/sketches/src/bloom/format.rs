@@ -26,6 +26,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: Some(SizeCommand { words: &["BF.CARD"], unit: "items" }),
     sample: Sample {
         create: &["BF.RESERVE KEY 0.001 2", "BF.MADD KEY a b c"],

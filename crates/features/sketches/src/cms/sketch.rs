@@ -23,6 +23,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: None,
     sample: Sample {
         create: &["CMS.INITBYDIM KEY 20 3", "CMS.INCRBY KEY a 3 b 1"],

@@ -22,6 +22,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: None,
     sample: Sample {
         create: &["CF.RESERVE KEY 4 EXPANSION 2", "CF.INSERT KEY ITEMS a b c d e f"],

@@ -22,6 +22,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: None,
     sample: Sample {
         create: &["TDIGEST.CREATE KEY", "TDIGEST.ADD KEY 3 1 2"],

@@ -25,6 +25,7 @@ pub static TYPE: ValueType = ValueType {
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: None,
     sample: Sample {
         create: &["TOPK.RESERVE KEY 3", "TOPK.ADD KEY a a b c"],

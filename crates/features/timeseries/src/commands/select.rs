@@ -42,12 +42,7 @@ pub fn queryindex(ctx: &mut Context<'_, '_>) -> Done {
 
 /// The sorted names of the series that match.
 fn matching(ctx: &mut Context<'_, '_>, filter: &Filter<'_>) -> Result<Vec<Box<[u8]>>, Error> {
-    let mut names = Vec::new();
-    for label in filter.candidates() {
-        names.append(&mut ctx.indexed_keys(&TYPE, label.term())?);
-    }
-    names.sort_unstable();
-    names.dedup();
+    let mut names = ctx.indexed_keys(&TYPE, &filter.required)?;
     let series = |name: &[u8]| ctx.space.read_again::<Series>(&ctx.space.key(name));
     names.retain(|name| series(name).is_some_and(|series| filter.matches(&series.labels)));
     Ok(names)

@@ -623,3 +623,16 @@ fn a_long_script_increments_a_series_beside_other_clients() {
         }
     });
 }
+
+#[test]
+fn a_label_query_adds_no_memory() {
+    let Some(_) = types() else { return };
+    let server = start(&["--enable-debug-command", "yes"]);
+    let fill = "EVAL \"for n = 1, 500 do redis.call('TS.CREATE', 's' .. n, 'LABELS', 'kind', 'cpu', 'id', n) end\" 0";
+    for line in [fill, "DEBUG RELOAD", "SWAPDB 0 1", "SWAPDB 0 1"] {
+        assert!(!server.run(line).is_error());
+        let before = number(&server, "mem_keyspace");
+        assert_eq!(server.run("TS.QUERYINDEX kind=cpu id=5").items().len(), server.run("EXISTS s5").integer() as usize);
+        assert_eq!(number(&server, "mem_keyspace"), before, "{line}");
+    }
+}
