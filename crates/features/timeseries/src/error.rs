@@ -18,7 +18,6 @@ errors! {
     CHUNK_SIZE = "ERR TSDB: Couldn't parse CHUNK_SIZE";
     CHUNK_SIZE_RANGE = "ERR TSDB: CHUNK_SIZE value must be a multiple of 8 in the range [48 .. 1048576]";
     ENCODING = "ERR TSDB: unknown ENCODING parameter";
-    ENCODING_IS_FIXED = "ERR TSDB: the ENCODING of an existing series cannot be changed";
     POLICY = "ERR TSDB: Unknown DUPLICATE_POLICY";
     LABELS = "ERR TSDB: Couldn't parse LABELS";
     IGNORE = "ERR TSDB: Couldn't parse IGNORE";

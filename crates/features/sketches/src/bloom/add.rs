@@ -1,7 +1,7 @@
 //! `BF.RESERVE`, `BF.ADD`, `BF.MADD` and `BF.INSERT`.
 
 use command::context::{Context, Done};
-use resp::error::{Error, common};
+use resp::error::Error;
 use resp::reply::Reply;
 use structures::number;
 
@@ -26,8 +26,6 @@ pub fn reserve(ctx: &mut Context<'_, '_>) -> Done {
         } else if is(word, "EXPANSION") {
             options.expansion = expansion(words.next().ok_or(bloom::NO_EXPANSION)?)?;
             expands = options.expansion > 0;
-        } else {
-            return Err(common::SYNTAX.into());
         }
     }
     if expands && !options.scales {

@@ -27,8 +27,6 @@ pub fn reserve(ctx: &mut Context<'_, '_>) -> Done {
             options.max_iterations = option(value, 1.., cuckoo::BAD_ITERATIONS, cuckoo::ITERATIONS_RANGE)?;
         } else if is(word, "EXPANSION") {
             options.expansion = option(value, ..=32768, cuckoo::BAD_EXPANSION, cuckoo::EXPANSION_RANGE)?;
-        } else {
-            return Err(error::filter::UNKNOWN_ARGUMENT.into());
         }
     }
     filter::reserve(ctx, table(options)?)

@@ -8,7 +8,7 @@ use resp::error::common::wrong_arity;
 use structures::number::{self, parse_f64};
 use value::Value;
 
-use super::options::Options;
+use super::options::Arguments;
 use super::{links, words};
 use crate::error;
 use crate::sample::{DuplicatePolicy, Sample};
@@ -22,18 +22,19 @@ struct Write<'w> {
     /// In place of the series' own policy.
     policy: Option<DuplicatePolicy>,
     /// How to create the series if the key does not exist.
-    options: Option<&'w Options<'w>>,
+    options: Option<&'w Arguments<'w>>,
     event: &'static str,
 }
 
 pub fn add(ctx: &mut Context<'_, '_>) -> Done {
     let sample = sample_at(ctx, 2)?;
-    let options = Options::split(ctx, 4, Some("ON_DUPLICATE"))?;
-    let policy = options.own.map(|(_, word)| DuplicatePolicy::named(word).ok_or(error::POLICY)).transpose()?;
+    let arguments = Arguments::split(ctx, 4, Some("ON_DUPLICATE"));
+    let policy =
+        arguments.options.own.map(|(_, word)| DuplicatePolicy::named(word).ok_or(error::POLICY)).transpose()?;
     let time = store(
         ctx,
         &ctx.key(1),
-        Write { sample, is_relative: false, policy, options: Some(&options), event: "ts.add" },
+        Write { sample, is_relative: false, policy, options: Some(&arguments), event: "ts.add" },
     )?;
     if ctx.args.at(2) == b"*" {
         propagate(ctx, |args, now| args[2] = now);
@@ -72,13 +73,15 @@ pub fn decrby(ctx: &mut Context<'_, '_>) -> Done {
 
 fn increase(ctx: &mut Context<'_, '_>, sign: f64, event: &'static str) -> Done {
     let amount = parse_f64(ctx.args.at(2)).filter(|amount| amount.is_finite()).ok_or(error::INCREMENT)?;
-    let options = Options::split(ctx, 3, Some("TIMESTAMP"))?;
-    let sample =
-        Sample { time: words::timestamp(ctx, options.own.map_or(&b"*"[..], |(_, word)| word))?, value: sign * amount };
+    let arguments = Arguments::split(ctx, 3, Some("TIMESTAMP"));
+    let sample = Sample {
+        time: words::timestamp(ctx, arguments.options.own.map_or(&b"*"[..], |(_, word)| word))?,
+        value: sign * amount,
+    };
     let write =
-        Write { sample, is_relative: true, policy: Some(DuplicatePolicy::Last), options: Some(&options), event };
+        Write { sample, is_relative: true, policy: Some(DuplicatePolicy::Last), options: Some(&arguments), event };
     let time = store(ctx, &ctx.key(1), write)?;
-    match options.own {
+    match arguments.options.own {
         Some((at, b"*")) => propagate(ctx, |args, now| args[at] = now),
         Some(_) => {}
         None => propagate(ctx, |args, now| drop(args.splice(3..3, [b"TIMESTAMP", now]))),

@@ -6,11 +6,12 @@ use keyspace::Expiry;
 use value::Value;
 
 use super::links;
-use super::options::Options;
+use super::options::Arguments;
 use crate::error;
+use crate::series::Settings;
 
 pub fn create(ctx: &mut Context<'_, '_>) -> Done {
-    let (key, series) = (ctx.key(1), Options::split(ctx, 2, None)?.create()?);
+    let (key, series) = (ctx.key(1), Arguments::split(ctx, 2, None).create()?);
     if ctx.space.find_to_write(&key).is_some() {
         return Err(error::EXISTS.into());
     }
@@ -21,13 +22,11 @@ pub fn create(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 pub fn alter(ctx: &mut Context<'_, '_>) -> Done {
-    let (key, options, obeys) = (ctx.key(1), Options::split(ctx, 2, None)?, ctx.env.obey);
+    let (key, arguments) = (ctx.key(1), Arguments::split(ctx, 2, None));
     let series = links::edit(ctx, &key)?;
-    let (mut settings, labels) = (options.settings(series.settings)?, options.labels()?);
-    if std::mem::replace(&mut settings.encoding, series.settings.encoding) != series.settings.encoding && !obeys {
-        return Err(error::ENCODING_IS_FIXED.into());
-    }
-    series.settings = settings;
+    let (settings, labels) = (arguments.options.settings(series.settings)?, arguments.labels()?);
+    // As in Redis, the encoding of an existing series stays.
+    series.settings = Settings { encoding: series.settings.encoding, ..settings };
     series.trim();
     if let Some(labels) = labels {
         series.labels = labels;

@@ -1,7 +1,7 @@
 //! TS.GET and TS.MGET.
 
 use command::context::{Context, Done};
-use resp::error::common::{SYNTAX, wrong_arity};
+use resp::error::common::wrong_arity;
 
 use super::found::Wanted;
 use super::select::Selection;
@@ -28,8 +28,8 @@ pub fn mget(ctx: &mut Context<'_, '_>) -> Done {
     while let Some(word) = words.next() {
         if words::is(word, "LATEST") {
             with_latest = true;
-        } else if !selection.take(word, &mut words)? {
-            return Err(SYNTAX.into());
+        } else {
+            selection.take(word, &mut words)?;
         }
     }
     let Some((selected, shown)) = selection.run(ctx, Wanted::Last, with_latest)? else { return Ok(()) };

@@ -2,7 +2,7 @@
 
 use command::context::{Context, Done};
 use resp::Reply;
-use resp::error::common::{SYNTAX, wrong_arity};
+use resp::error::common::wrong_arity;
 
 use super::reply::{self, Shown};
 use super::{links, words};
@@ -13,8 +13,7 @@ use crate::series::Series;
 pub fn info(ctx: &mut Context<'_, '_>) -> Done {
     let is_debug = match ctx.args.get(2) {
         _ if ctx.args.len() > 3 => return Err(wrong_arity(ctx.row.fullname).into()),
-        Some(word) if !words::is(word, "DEBUG") => return Err(SYNTAX.into()),
-        word => word.is_some(),
+        word => word.is_some_and(|word| words::is(word, "DEBUG")),
     };
     let key = ctx.key(1);
     let series = links::read(ctx, &key)?.clone();

@@ -34,7 +34,7 @@ fn run(ctx: &mut Context<'_, '_>, direction: Direction) -> Done {
             return selection.take(word, words);
         }
         grouping = Some(Grouping::parse(words, name)?);
-        Ok(true)
+        Ok(())
     })?;
     let Some((selected, shown)) = selection.run(ctx, Wanted::Range(&query), with_latest)? else { return Ok(()) };
     match grouping {

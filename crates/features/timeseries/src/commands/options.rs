@@ -1,10 +1,9 @@
 //! The options of the commands that create or alter a series.
 //!
-//! They are split first and validated only when they are applied, because `TS.ADD` ignores them if the series exists.
+//! As in Redis, unknown words are skipped, and options may follow the labels. They are split first and validated only when they are applied, because `TS.ADD` ignores them if the series exists.
 
 use command::context::Context;
 use resp::Error;
-use resp::error::common::SYNTAX;
 use structures::number::{parse_f64, parse_i64};
 
 use super::words::{self, Words};
@@ -16,60 +15,93 @@ use crate::samples::Samples;
 use crate::series::{Series, Settings};
 
 const KEYWORDS: &[&str] =
-    &["RETENTION", "ENCODING", "CHUNK_SIZE", "DUPLICATE_POLICY", "IGNORE", "LABELS", "COMPRESSED", "UNCOMPRESSED"];
+    &["RETENTION", "ENCODING", "CHUNK_SIZE", "DUPLICATE_POLICY", "IGNORE", "COMPRESSED", "UNCOMPRESSED"];
 
 /// The argument of each option. One that is missing is empty.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub struct Options<'a> {
     retention: Option<&'a [u8]>,
     encoding: Option<&'a [u8]>,
     chunk_size: Option<&'a [u8]>,
     policy: Option<&'a [u8]>,
     ignore: Option<(&'a [u8], &'a [u8])>,
-    /// The words after `LABELS`, and the number of pairs.
-    labels: Option<(Words<'a>, usize)>,
     /// The command's own option: the index of its argument, and the argument.
     pub own: Option<(usize, &'a [u8])>,
 }
 
-impl<'a> Options<'a> {
+/// The options of a command, with its labels.
+#[derive(Default)]
+pub struct Arguments<'a> {
+    pub options: Options<'a>,
+    labels: Option<Vec<(&'a [u8], &'a [u8])>>,
+}
+
+impl<'a> Arguments<'a> {
     /// Reads the arguments from an index on. `own` is one more option that the command has.
-    pub fn split(ctx: &Context<'a, '_>, index: usize, own: Option<&str>) -> Result<Self, Error> {
-        let (mut options, mut words) = (Options::default(), words::from(ctx, index));
+    pub fn split(ctx: &Context<'a, '_>, index: usize, own: Option<&str>) -> Self {
+        let (mut all, mut words) = (Arguments::default(), words::from(ctx, index));
         while let Some(word) = words.next() {
-            let at = ctx.args.len() - words.len();
-            let mut argument = || words.next().unwrap_or_default();
-            match words::keyword(word, KEYWORDS) {
-                Some("RETENTION") => options.retention = Some(argument()),
-                Some("ENCODING") => options.encoding = Some(argument()),
-                Some("CHUNK_SIZE") => options.chunk_size = Some(argument()),
-                Some("DUPLICATE_POLICY") => options.policy = Some(argument()),
-                Some("IGNORE") => options.ignore = Some((argument(), argument())),
-                Some("LABELS") => {
-                    // Releases of redis-py send these two options after the labels.
-                    let is_label =
-                        |name: &&[u8]| *name != b"IGNORE" && (*name != b"ON_DUPLICATE" || own != Some("ON_DUPLICATE"));
-                    let (start, mut pairs) = (words.clone(), 0);
-                    while words.next_if(is_label).is_some() {
-                        // Redis drops a name without a value, so its AOF may have one.
-                        pairs += usize::from(words.next().is_some() || !ctx.env.obey);
-                    }
-                    options.labels = Some((start, pairs));
+            let (mut options, mut rest) = (all.options, words.clone());
+            let was_given = options.read(word, own, ctx.args.len() - words.len(), &mut rest);
+            let is_option = match was_given {
+                None => false,
+                Some(_) if all.labels.is_none() => true,
+                // Clients send options in capitals, so a label may be named `encoding` or `retention`. In an AOF of an earlier
+                // release it may even be named `ENCODING`.
+                Some(was_given) if word.iter().any(u8::is_ascii_lowercase) => {
+                    !was_given
+                        && words::keyword(word, &["DUPLICATE_POLICY", "ON_DUPLICATE"]).is_some()
+                        && options.are_valid()
                 }
-                // The flag that preceded ENCODING.
-                Some(_) => options.encoding = Some(word),
-                None if own.is_some_and(|own| words::is(word, own)) => options.own = Some((at, argument())),
-                // Redis skips unknown words, so its AOF may have them.
-                None if ctx.env.obey => {}
-                None => return Err(SYNTAX),
+                Some(was_given) => !was_given && (!ctx.env.obey || options.are_valid()),
+            };
+            match &mut all.labels {
+                _ if is_option => (all.options, words) = (options, rest),
+                Some(labels) => labels.extend(words.next().map(|value| (word, value))),
+                None => all.labels = words::is(word, "LABELS").then(Vec::new),
             }
         }
-        Ok(options)
+        all
     }
 
     /// An empty series with these options.
     pub fn create(&self) -> Result<Series, Error> {
-        Ok(Series::new(self.settings(Settings::default())?, self.labels()?.unwrap_or_default(), Samples::default()))
+        let settings = self.options.settings(Settings::default())?;
+        Ok(Series::new(settings, self.labels()?.unwrap_or_default(), Samples::default()))
+    }
+
+    /// The new labels, if `LABELS` was given. A value cannot contain the characters of a filter's list.
+    pub fn labels(&self) -> Result<Option<Labels>, Error> {
+        let label = |pair: &(&[u8], &[u8])| match *pair {
+            ([], _) | (_, []) => Err(error::LABELS),
+            (_, value) if value.iter().any(|byte| b"(),".contains(byte)) => Err(error::LABELS),
+            (name, value) => Ok(Label::new(name, value)),
+        };
+        self.labels.as_ref().map(|pairs| pairs.iter().map(label).collect()).transpose()
+    }
+}
+
+impl<'a> Options<'a> {
+    /// Reads the option that `word` begins, whose arguments start at the index `at`. Returns whether it was given before, or `None`
+    /// if the word is no option.
+    fn read(&mut self, word: &'a [u8], own: Option<&str>, at: usize, words: &mut Words<'a>) -> Option<bool> {
+        let mut argument = || words.next().unwrap_or_default();
+        Some(match words::keyword(word, KEYWORDS) {
+            Some("RETENTION") => self.retention.replace(argument()).is_some(),
+            Some("ENCODING") => self.encoding.replace(argument()).is_some(),
+            Some("CHUNK_SIZE") => self.chunk_size.replace(argument()).is_some(),
+            Some("DUPLICATE_POLICY") => self.policy.replace(argument()).is_some(),
+            Some("IGNORE") => self.ignore.replace((argument(), argument())).is_some(),
+            // The flag that preceded ENCODING.
+            Some(_) => self.encoding.replace(word).is_some(),
+            None if words::is(word, own?) => self.own.replace((at, argument())).is_some(),
+            None => return None,
+        })
+    }
+
+    fn are_valid(&self) -> bool {
+        let is_own = |word| DuplicatePolicy::named(word).is_some() || words::natural(word).is_some();
+        self.settings(Settings::default()).is_ok() && self.own.is_none_or(|(_, word)| is_own(word))
     }
 
     /// The settings after these options.
@@ -99,16 +131,5 @@ impl<'a> Options<'a> {
             (settings.ignore_ms, settings.ignore_value) = (time as u64, value);
         }
         Ok(settings)
-    }
-
-    /// The new labels, if `LABELS` was given. A value cannot contain the characters of a filter's list.
-    pub fn labels(&self) -> Result<Option<Labels>, Error> {
-        let Some((mut words, pairs)) = self.labels.clone() else { return Ok(None) };
-        let label = |_| match (words.next().unwrap_or_default(), words.next().unwrap_or_default()) {
-            ([], _) | (_, []) => Err(error::LABELS),
-            (_, value) if value.iter().any(|byte| b"(),".contains(byte)) => Err(error::LABELS),
-            (name, value) => Ok(Label::new(name, value)),
-        };
-        (0..pairs).map(label).collect::<Result<_, _>>().map(Some)
     }
 }

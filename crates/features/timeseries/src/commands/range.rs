@@ -19,7 +19,7 @@ pub fn revrange(ctx: &mut Context<'_, '_>) -> Done {
 fn run(ctx: &mut Context<'_, '_>, direction: Direction) -> Done {
     let key = ctx.key(1);
     let series = links::read(ctx, &key)?.clone();
-    let (query, with_latest) = range_options::parse(ctx, 2, direction, |_, _| Ok(false))?;
+    let (query, with_latest) = range_options::parse(ctx, 2, direction, |_, _| Ok(()))?;
     let latest = if with_latest { links::latest(ctx, &key, &series) } else { None };
     let buckets = range_options::check_size(ctx, &query, [series.view().with_latest(latest)])?;
     let is_short = buckets.max(series.samples().count() as u64) <= WHILE_LOCKED;

@@ -2,7 +2,6 @@
 
 use command::context::Context;
 use resp::Error;
-use resp::error::common::SYNTAX;
 use structures::number::{parse_f64, parse_i64};
 
 use super::words::{self, Words};
@@ -18,13 +17,13 @@ const KEYWORDS: &[&str] =
 /// The most bytes that a sample takes in a reply.
 const REPLY_BYTES: u64 = 56;
 
-/// Reads a query whose two timestamps are at `index`, and whether it has `LATEST`. `other` reads the command's own options, and
-/// returns false for a word that begins none.
+/// Reads a query whose two timestamps are at `index`, and whether it has `LATEST`. `other` reads the command's own options.
+/// As in Redis, unknown words are skipped.
 pub fn parse<'a>(
     ctx: &Context<'a, '_>,
     index: usize,
     direction: Direction,
-    mut other: impl FnMut(&'a [u8], &mut Words<'a>) -> Result<bool, Error>,
+    mut other: impl FnMut(&'a [u8], &mut Words<'a>) -> Result<(), Error>,
 ) -> Result<(Query, bool), Error> {
     let (from, to, mut words) = (ctx.args.at(index), ctx.args.at(index + 1), words::from(ctx, index + 2));
     let times = words::time_range(from, to)?;
@@ -53,8 +52,7 @@ pub fn parse<'a>(
                 times.sort_unstable();
                 query.timestamps = Some(times);
             }
-            _ if other(word, &mut words)? => {}
-            _ => return Err(SYNTAX),
+            _ => other(word, &mut words)?,
         }
     }
     let alignment = match align {

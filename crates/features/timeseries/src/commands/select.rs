@@ -117,8 +117,8 @@ impl<'a> Selection<'a> {
         if ctx.args.iter().any(|word| words::is(word, "FILTER")) { Ok(Self::default()) } else { Err(error::NO_FILTER) }
     }
 
-    /// Reads the option that `word` begins. False if it is not one of these.
-    pub fn take(&mut self, word: &[u8], words: &mut Words<'a>) -> Result<bool, Error> {
+    /// Reads the option that `word` begins, if it is one of these.
+    pub fn take(&mut self, word: &[u8], words: &mut Words<'a>) -> Result<(), Error> {
         let list = std::iter::from_fn(|| words.next_if(|word| words::keyword(word, KEYWORDS).is_none()));
         match words::keyword(word, KEYWORDS) {
             Some("WITHLABELS") => self.has_all_labels = true,
@@ -127,9 +127,9 @@ impl<'a> Selection<'a> {
                 self.labels = list.collect();
                 self.labels.first().ok_or(error::NO_SELECTED_LABELS)?;
             }
-            _ => return Ok(false),
+            _ => {}
         }
-        if self.has_all_labels && !self.labels.is_empty() { Err(error::BOTH_LABEL_OPTIONS) } else { Ok(true) }
+        if self.has_all_labels && !self.labels.is_empty() { Err(error::BOTH_LABEL_OPTIONS) } else { Ok(()) }
     }
 
     /// The result of [`find`], and the labels to show. It fails if the user may not read one of the series.
