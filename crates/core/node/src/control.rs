@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use acl::Users;
 use authority::{Authority, Situation};
-use command::context::{Env, Interceptor};
+use command::context::{DefaultRule, Defaults, Env, FilterDefaults, Interceptor, SeriesDefaults};
 use config::Config;
 use config::directives::replication::Durability;
 use config::directives::snapshot::{RdbCompatibleWith, RdbVersionCheck};
@@ -291,6 +291,29 @@ impl Control {
     }
 }
 
+fn defaults_of(config: &Config) -> Defaults {
+    let types = &config.types;
+    let series = SeriesDefaults {
+        retention_ms: types.ts_retention_policy,
+        chunk_size: types.ts_chunk_size_bytes.next_multiple_of(8),
+        duplicate_policy: types.ts_duplicate_policy.name(),
+        ignore_ms: types.ts_ignore_max_time_diff,
+        ignore_value: types.ts_ignore_max_val_diff,
+        compresses: types.ts_encoding == config::directives::types::Encoding::Compressed,
+    };
+    let filters = FilterDefaults {
+        bloom_capacity: types.bf_initial_size,
+        bloom_error_rate: types.bf_error_rate,
+        bloom_expansion: types.bf_expansion_factor,
+        cuckoo_capacity: types.cf_initial_size,
+        cuckoo_bucket_size: types.cf_bucket_size,
+        cuckoo_max_iterations: types.cf_max_iterations,
+        cuckoo_expansion: types.cf_expansion_factor,
+        cuckoo_max_sub_filters: types.cf_max_expansions,
+    };
+    Defaults { series, filters, rules: DefaultRule::parse_all(&types.ts_compaction_policy).unwrap_or_default() }
+}
+
 /// What commands may depend on, taken out of the configuration.
 fn env_of(config: &Config) -> Env {
     let e = &config.encodings;
@@ -314,6 +337,7 @@ fn env_of(config: &Config) -> Env {
         max_memory: config.memory.maxmemory,
         evicts: config.memory.maxmemory_policy != config::directives::memory::MaxmemoryPolicy::Noeviction,
         idmp_limits: (e.stream_idmp_duration, e.stream_idmp_maxsize),
+        defaults: Arc::new(defaults_of(config)),
         notify: config.events.notify_keyspace_events.bits(),
         databases: match config.cluster.enabled {
             true => config.cluster.databases.min(1 << 14) as u16,

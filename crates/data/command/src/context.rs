@@ -21,6 +21,7 @@
 //!
 //! A handler that answers an error has changed nothing: it looks before it changes.
 
+mod defaults;
 mod extension;
 
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use resp::reply::Reply;
 pub use structures::random::Random;
 use value::{Limits, SHARED_MIN, StringRef};
 
+pub use self::defaults::{DefaultRule, Defaults, FilterDefaults, SeriesDefaults};
 pub use self::extension::{Gather, Readable};
 use crate::effects::{Effects, Event, class};
 use crate::row::Row;
@@ -103,6 +105,8 @@ pub struct Env {
     pub evicts: bool,
     /// `stream-idmp-duration` and `stream-idmp-maxsize`.
     pub idmp_limits: (u32, u32),
+    /// What new time series and filters get.
+    pub defaults: Arc<Defaults>,
     /// Enabled keyspace events, as bits of [`class`].
     pub notify: u32,
     /// Number of databases.
@@ -159,6 +163,7 @@ impl Default for Env {
             readable: None,
             gather: None,
             idmp_limits: (100, 100),
+            defaults: Arc::default(),
             notify: 0,
             databases: 16,
             cluster: false,

@@ -68,6 +68,8 @@ sections! {
     scripting: Scripting,
     /// Queries of indexes.
     search: Search,
+    /// New time series and filters.
+    types: Types,
     /// Slow and large commands.
     commandlog: Commandlog,
     /// Latency figures.

@@ -37,6 +37,7 @@ pub mod directives;
 pub mod effect;
 mod line;
 pub mod load;
+pub mod modules;
 pub mod notify;
 pub mod query;
 pub mod reason;

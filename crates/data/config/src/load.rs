@@ -16,17 +16,15 @@
 //! A user or a primary that an included file declares may be declared again by the file that includes it:
 //! that is how CONFIG REWRITE, which writes no included file, keeps what has changed.
 //!
-//! Modules cannot be loaded. A `loadmodule` line without arguments is accepted if it names a module that is built in. Any other,
+//! Modules cannot be loaded. A `loadmodule` line for one that is built in sets the directives for its arguments. Any other,
 //! and settings of modules (`name.setting`), stop the start instead of leaving a server without what its users rely on.
-
-use command::family::Family;
 
 use crate::directives::{self, Config};
 use crate::line::{self, Line, LineError, Place};
 use crate::reason::{self, Reason};
 use crate::secrets::{self, Secrets};
 use crate::sources::{Dialect, Sources};
-use crate::{suggest, words};
+use crate::{modules, suggest, words};
 use std::collections::BTreeMap;
 
 /// As which program the text is read.
@@ -222,9 +220,7 @@ impl Loader<'_> {
             (b"sentinel", 0) => {}
             (b"sentinel", _) if self.mode == Mode::Sentinel => self.loaded.sentinel.push(line.clone()),
             (b"sentinel", _) => return Err(reason::NOT_SENTINEL),
-            (b"loadmodule", 1..) if Family::of_library(&values[0]).is_none() => return Err(reason::NO_MODULES),
-            (b"loadmodule", 1) => {}
-            (b"loadmodule", 2..) => return Err(reason::MODULE_ARGUMENTS),
+            (b"loadmodule", 1..) => modules::load(&mut self.loaded.config, &values[0], &values[1..])?,
             (name, _) if name.contains(&b'.') => return Err(reason::NO_MODULES),
             _ => return Err(unknown(name, &line.place)),
         }

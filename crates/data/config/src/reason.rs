@@ -59,7 +59,6 @@ pub const WRONG_NUMBER: Reason = Reason::fixed(wire::ARITY);
 pub const REPLICAOF_IN_CLUSTER: Reason = Reason::fixed("replicaof directive not allowed in cluster mode");
 pub const NOT_SENTINEL: Reason = Reason::fixed("sentinel directive while not in sentinel mode");
 pub const NO_MODULES: Reason = Reason::fixed("Modules are not supported");
-pub const MODULE_ARGUMENTS: Reason = Reason::fixed("This module is built in, and its arguments are not supported");
 pub const INCLUDE_TOO_DEEP: Reason = Reason::fixed("include directives are nested too deeply");
 /// For the caller, who knows the commands.
 pub const NO_SUCH_COMMAND: Reason = Reason::fixed("No such command in rename-command");
@@ -79,6 +78,10 @@ pub const CANNOT_SET_TLS: Reason = Reason::fixed(wire::TLS_FAILED);
 // --- values
 pub const NOT_YES_NO: Reason = Reason::fixed(wire::YES_OR_NO);
 pub const NOT_INTEGER: Reason = Reason::fixed(wire::NOT_INTEGER);
+pub const NOT_IN_RANGE: Reason = Reason::fixed("argument must be a number within the allowed range");
+pub const COMPACTION_POLICY: Reason =
+    Reason::fixed("rules must be aggregator:duration:retention[:alignment], separated by semicolons");
+pub const NOT_SUPPORTED: Reason = Reason::fixed("only the default value is supported");
 pub const NOT_OCTAL: Reason = Reason::fixed(wire::NOT_OCTAL);
 pub const NOT_MEMORY: Reason = Reason::fixed(wire::NOT_MEMORY);
 pub const NOT_MEMORY_OR_PERCENT: Reason = Reason::fixed(wire::NOT_MEMORY_OR_PERCENT);

@@ -26,7 +26,7 @@ pub struct Settings {
     pub retention_ms: u64,
     pub chunk_size: u32,
     pub encoding: Encoding,
-    /// `None` is the default, which files distinguish from `BLOCK`.
+    /// `None` stands for `ts-duplicate-policy`, which files distinguish from `BLOCK`.
     pub duplicates: Option<DuplicatePolicy>,
     /// The two limits of `IGNORE`.
     pub ignore_ms: u64,
@@ -100,11 +100,10 @@ impl Series {
         };
     }
 
-    /// The timestamp of the last sample, if `IGNORE` drops this one because it is too close to it.
+    /// The timestamp of the last sample, if this one is within the limits of `IGNORE` of it.
     #[inline]
-    pub fn ignores(&self, sample: Sample, policy: DuplicatePolicy) -> Option<u64> {
-        let Settings { ignore_ms, ignore_value, duplicates, .. } = self.settings;
-        let last = self.samples.last().filter(|_| policy == DuplicatePolicy::Last && duplicates == Some(policy))?;
+    pub fn ignores(&self, sample: Sample) -> Option<u64> {
+        let (Settings { ignore_ms, ignore_value, .. }, last) = (self.settings, self.samples.last()?);
         (sample.time.checked_sub(last.time)? <= ignore_ms && (sample.value - last.value).abs() <= ignore_value)
             .then_some(last.time)
     }

@@ -59,7 +59,10 @@ fn the_manual_lists_every_directive_that_the_peers_reject() {
     let section = page.split("### ").find(|section| section.starts_with("Additional directives")).unwrap();
     let known: BTreeSet<&str> = data(include_str!("../../testdata/peer_directives.txt")).collect();
     for name in all().map(|directive| directive.name) {
-        assert!(known.contains(name) || section.contains(&format!("`{name}`")), "{name}");
+        assert!(
+            known.contains(name) || crate::modules::is_of_module(name) || section.contains(&format!("`{name}`")),
+            "{name}"
+        );
     }
 }
 

@@ -44,6 +44,26 @@ impl<T: Number> Kind for Int<T> {
     }
 }
 
+pub(crate) struct Real(f64, f64);
+
+/// A number from `low` to `high`, both included.
+pub(crate) const fn real(low: f64, high: f64) -> Real {
+    Real(low, high)
+}
+
+impl Kind for Real {
+    type Value = f64;
+
+    fn parse(&self, words: &[Vec<u8>], _: Given<'_, f64>) -> Result<f64, Reason> {
+        let number = str::from_utf8(only(words)).ok().and_then(|text| text.parse().ok());
+        number.filter(|number| (self.0..=self.1).contains(number)).ok_or(reason::NOT_IN_RANGE)
+    }
+
+    fn show(&self, value: &f64) -> Vec<u8> {
+        value.to_string().into_bytes()
+    }
+}
+
 pub(crate) struct OptionalInt {
     low: u32,
     high: u32,

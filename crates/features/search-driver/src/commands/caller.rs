@@ -102,7 +102,9 @@ impl Caller {
             default_dialect: config.default_dialect as u8,
             max_expansions: config.max_prefix_expansions as usize,
             min_prefix: config.min_prefix as usize,
-            max_results: config.max_search_results as usize,
+            max_results: config.max_search_results.try_into().unwrap_or(usize::MAX),
+            max_aggregate_results: config.max_aggregate_results.try_into().unwrap_or(usize::MAX),
+            cursor_count: config.cursor_read_size as usize,
             max_bytes: self.control.env.max_string,
         }
     }

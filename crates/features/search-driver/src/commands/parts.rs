@@ -78,10 +78,10 @@ pub async fn serve(caller: Arc<Caller>) -> Answered {
         Request::parse(command, &definition, args, &search::engine::Settings { default_dialect, ..caller.settings() })
     };
     let operation = match (caller.arg(3), &caller.args_from(5)[..]) {
-        (b"search", [[dialect @ (1 | 2)], args @ ..]) if !args.is_empty() => {
+        (b"search", [[dialect @ 1..=4], args @ ..]) if !args.is_empty() => {
             Operation::Search(parse(Command::Search, *dialect, args)?)
         }
-        (b"aggregate", [[dialect @ (1 | 2)], args @ ..]) if !args.is_empty() => {
+        (b"aggregate", [[dialect @ 1..=4], args @ ..]) if !args.is_empty() => {
             Operation::Aggregate(parse(Command::Aggregate, *dialect, args)?)
         }
         (b"tagvals", [field]) => Operation::TagValues(field.to_vec()),

@@ -6,24 +6,32 @@ use node::run::feature_call::FeatureCall;
 
 use crate::error;
 
-const OPTIONS: &[(&str, &str)] = &[
-    ("CURSOR_MAX_IDLE", "search-cursor-max-idle"),
-    ("DEFAULT_DIALECT", "search-default-dialect"),
-    ("INDEX_CURSOR_LIMIT", "search-index-cursor-limit"),
-    ("MAXEXPANSIONS", "search-max-prefix-expansions"),
-    ("MAXPREFIXEXPANSIONS", "search-max-prefix-expansions"),
-    ("MAXSEARCHRESULTS", "search-max-search-results"),
-    ("MINPREFIX", "search-min-prefix"),
-    ("ON_TIMEOUT", "search-on-timeout"),
-    ("TIMEOUT", "search-timeout"),
+/// What `GET *` lists.
+const LISTED: &[&str] = &[
+    "CURSOR_MAX_IDLE",
+    "DEFAULT_DIALECT",
+    "INDEX_CURSOR_LIMIT",
+    "MAXAGGREGATERESULTS",
+    "MAXEXPANSIONS",
+    "MAXPREFIXEXPANSIONS",
+    "MAXSEARCHRESULTS",
+    "MINPREFIX",
+    "ON_TIMEOUT",
+    "TIMEOUT",
 ];
 
 pub fn config(call: &mut FeatureCall<'_, '_>) -> Done {
     let (control, name, out) = (call.control(), call.args.at(2), &mut call.client.out);
-    let is_named = |option: &str| name.eq_ignore_ascii_case(option.as_bytes());
+    let directive = |option: &[u8]| config::modules::directive(search::FAMILY.module, option);
     match (&call.args.at(1).to_ascii_uppercase()[..], call.args.len()) {
         (b"GET", 3) => {
-            let options: Vec<_> = OPTIONS.iter().filter(|(option, _)| name == b"*" || is_named(option)).collect();
+            let names = if name == b"*" {
+                LISTED.iter().map(|it| Vec::from(*it)).collect()
+            } else {
+                vec![name.to_ascii_uppercase()]
+            };
+            let printable = names.iter().filter(|option| option.iter().all(u8::is_ascii_graphic));
+            let options: Vec<_> = printable.filter_map(|option| Some((option, directive(option)?))).collect();
             if out.is_resp3() {
                 out.map(options.len())
             } else {
@@ -33,15 +41,15 @@ pub fn config(call: &mut FeatureCall<'_, '_>) -> Done {
                 if !out.is_resp3() {
                     out.array(2);
                 }
-                out.status(option);
-                out.bulk(&config::get(&control.config, &[directive.as_bytes()])[0].1);
+                out.status_bytes(option);
+                out.bulk(&directive.show(&control.config));
             }
         }
         (b"SET", 4) => {
-            let (_, directive) = OPTIONS.iter().find(|(option, _)| is_named(option)).ok_or(error::OPTION)?;
+            let directive = directive(name).ok_or(error::OPTION)?;
             let update = config::set(
                 &control.config,
-                &[(directive.as_bytes(), call.args.at(3))],
+                &[(directive.name.as_bytes(), call.args.at(3))],
                 Origin { local: false, loading: false },
             );
             let update = update.map_err(|error| match error {

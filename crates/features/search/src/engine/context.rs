@@ -16,8 +16,12 @@ pub struct Settings {
     /// The most terms that a prefix, wildcard or fuzzy term stands for.
     pub max_expansions: usize,
     pub min_prefix: usize,
-    /// The greatest `offset + limit` of `FT.SEARCH`.
+    /// The most results that `FT.SEARCH` can page through.
     pub max_results: usize,
+    /// The greatest count in a `LIMIT` of `FT.AGGREGATE`.
+    pub max_aggregate_results: usize,
+    /// The rows of each read of a cursor without `COUNT`.
+    pub cursor_count: usize,
     /// The memory for the rows of one phase of a query.
     pub max_bytes: usize,
 }
@@ -29,6 +33,8 @@ impl Default for Settings {
             max_expansions: 200,
             min_prefix: 2,
             max_results: 1_000_000,
+            max_aggregate_results: usize::MAX,
+            cursor_count: 1000,
             max_bytes: 512 << 20,
         }
     }

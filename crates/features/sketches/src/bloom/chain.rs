@@ -11,6 +11,7 @@
 
 use std::f64::consts::LN_2;
 
+use command::context::FilterDefaults;
 use structures::murmur::hash64;
 
 use crate::filter::{Array, Insertion};
@@ -31,9 +32,14 @@ pub struct Options {
     pub scales: bool,
 }
 
-impl Default for Options {
-    fn default() -> Self {
-        Options { capacity: 100, error_rate: 0.01, expansion: 2, scales: true }
+impl Options {
+    pub fn of(it: FilterDefaults) -> Self {
+        Options {
+            capacity: it.bloom_capacity,
+            error_rate: it.bloom_error_rate,
+            expansion: it.bloom_expansion,
+            scales: true,
+        }
     }
 }
 

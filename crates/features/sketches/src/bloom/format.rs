@@ -95,7 +95,7 @@ impl Shape for Chain {
         self.items
     }
 
-    fn grown(&self, _obey: bool) -> Result<Option<Self>, Error> {
+    fn grown(&self, _most: u32) -> Result<Option<Self>, Error> {
         let is_last = |layer: &Layer| layer.error_rate / 2.0 == 0.0 || self.layers.len() as u64 == MOST_LAYERS;
         if self.scales && self.layers.last().is_some_and(is_last) {
             return Err(bloom::MOST_EXPANSIONS);

@@ -11,14 +11,14 @@ use structures::number;
 use super::table::{Options, Table};
 use crate::call::{self, integer_in, is};
 use crate::error::{self, cuckoo};
-use crate::filter::{self, Filter, Insertion};
+use crate::filter::{self, Filter, Insertion, New};
 
 pub fn reserve(ctx: &mut Context<'_, '_>) -> Done {
     let args = ctx.args;
     if args.len().is_multiple_of(2) {
         return Err(call::wrong_arity(ctx));
     }
-    let mut options = Options { capacity: capacity(args.at(2))?, ..Options::default() };
+    let mut options = Options { capacity: capacity(args.at(2))?, ..Options::of(ctx.env.defaults.filters) };
     for at in (3..args.len()).step_by(2) {
         let (word, value) = (args.at(at), args.at(at + 1));
         if is(word, "BUCKETSIZE") {
@@ -55,7 +55,7 @@ pub fn insertnx(ctx: &mut Context<'_, '_>) -> Done {
 }
 
 fn add_one(ctx: &mut Context<'_, '_>, add: fn(&mut Filter<Table>, &[u8]) -> Insertion) -> Done {
-    let key = filter::open(ctx, || table(Options::default()))?;
+    let key = filter::open(ctx, |defaults| table(Options::of(defaults)))?;
     match filter::add_one(ctx, &key, add)? {
         Insertion::Full => return Err(cuckoo::FULL.into()),
         insertion => ctx.reply.bool(insertion == Insertion::Added),
@@ -69,7 +69,7 @@ fn add_if_absent(filter: &mut Filter<Table>, item: &[u8]) -> Insertion {
 
 /// Parses the options of `CF.INSERT`. Returns its key and the index of its first item.
 fn open_for_insert<'a>(ctx: &mut Context<'a, '_>) -> Result<(Key<'a>, usize), Stop> {
-    let (mut options, mut creates) = (Options::default(), true);
+    let (mut options, mut creates) = (Options::of(ctx.env.defaults.filters), true);
     let mut words = ctx.args.from(2).iter();
     let mut next = || words.next().ok_or_else(|| call::wrong_arity(ctx));
     loop {
@@ -84,7 +84,7 @@ fn open_for_insert<'a>(ctx: &mut Context<'a, '_>) -> Result<(Key<'a>, usize), St
     if first == ctx.args.len() {
         return Err(call::wrong_arity(ctx));
     }
-    Ok((filter::open(ctx, || if creates { table(options) } else { Err(error::filter::NOT_FOUND) })?, first))
+    Ok((filter::open(ctx, |_| if creates { table(options) } else { Err(error::filter::NOT_FOUND) })?, first))
 }
 
 fn capacity(argument: &[u8]) -> Result<u64, Error> {
@@ -101,9 +101,13 @@ fn option<T: TryFrom<i64> + PartialOrd>(
     integer_in(argument, range).ok_or(out_of_range)
 }
 
-fn table(options: Options) -> Result<Table, Error> {
-    let has_two_buckets = options.capacity >= 2 * u64::from(options.bucket_size);
-    has_two_buckets.then(|| Table::new(options)).ok_or(cuckoo::CAPACITY_RANGE)
+fn table(options: Options) -> Result<New<Table>, Error> {
+    let Options { capacity, bucket_size, max_iterations, expansion } = options;
+    if capacity < 2 * u64::from(bucket_size) {
+        return Err(cuckoo::CAPACITY_RANGE);
+    }
+    let words = format!("{capacity} BUCKETSIZE {bucket_size} MAXITERATIONS {max_iterations} EXPANSION {expansion}");
+    Ok(New { shape: Table::new(options), command: "CF.RESERVE", options: words })
 }
 
 fn as_integer(reply: &mut Reply, insertion: Insertion) {

@@ -31,9 +31,6 @@ pub static TYPE: ValueType = ValueType {
     },
 };
 
-/// Redis' default for `cf-max-expansions`. Each sub-filter adds to the error rate and to the cost of a lookup.
-const MOST_SUB_FILTERS: u16 = 32;
-
 const DAMAGED: Invalid = Invalid("Cuckoo filter with inconsistent parameters");
 
 impl Table {
@@ -84,11 +81,11 @@ impl Shape for Table {
         self.items
     }
 
-    fn grown(&self, obey: bool) -> Result<Option<Self>, Error> {
+    fn grown(&self, most: u32) -> Result<Option<Self>, Error> {
         if self.expansion == 0 {
             return Ok(None);
         }
-        let sub_filters = self.sub_filters.checked_add(1).filter(|count| obey || *count <= MOST_SUB_FILTERS);
+        let sub_filters = self.sub_filters.checked_add(1).filter(|count| u32::from(*count) <= most);
         Ok(Some(Table { sub_filters: sub_filters.ok_or(cuckoo::MOST_EXPANSIONS)?, ..*self }))
     }
 

@@ -15,6 +15,7 @@
 
 use std::ops::Range;
 
+use command::context::FilterDefaults;
 use structures::murmur::hash64;
 
 use crate::filter::{Array, Insertion};
@@ -31,9 +32,14 @@ pub struct Options {
     pub expansion: u16,
 }
 
-impl Default for Options {
-    fn default() -> Self {
-        Options { capacity: 1024, bucket_size: 2, max_iterations: 20, expansion: 1 }
+impl Options {
+    pub fn of(it: FilterDefaults) -> Self {
+        Options {
+            capacity: it.cuckoo_capacity,
+            bucket_size: it.cuckoo_bucket_size,
+            max_iterations: it.cuckoo_max_iterations,
+            expansion: it.cuckoo_expansion,
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Creating a filter and adding items to it, within the size limit.
 
-use command::context::{Context, Done};
+use command::context::{Context, Done, FilterDefaults};
+use command::effects::Propagate;
 use keyspace::{Expiry, Key};
 use resp::error::Error;
 use resp::reply::Reply;
@@ -10,27 +11,47 @@ use super::value::{Filter, Insertion, Shape};
 use crate::error::filter as error;
 use crate::{call, limit};
 
+/// A filter to be created, and the command that creates it whatever the defaults are.
+pub struct New<S> {
+    pub shape: S,
+    pub command: &'static str,
+    /// The arguments after the key, with spaces between them.
+    pub options: String,
+}
+
+impl<S: Shape> New<S> {
+    /// Checks its size. Replicas get the explicit command, unless the defaults are the built-in ones.
+    fn create(self, ctx: &mut Context<'_, '_>, key: &Key<'_>) -> Result<Filter<S>, Error> {
+        limit::check_new(ctx, self.shape.size())?;
+        if ctx.env.defaults.filters != FilterDefaults::default() {
+            let words =
+                [self.command.as_bytes(), key.bytes].into_iter().chain(self.options.split(' ').map(str::as_bytes));
+            ctx.effects.rewrite(ctx.space.db, &Vec::from_iter(words));
+        }
+        Ok(Filter::new(self.shape))
+    }
+}
+
 /// Creates an empty filter under the command's key, which must not exist.
-pub fn reserve<S: Shape>(ctx: &mut Context<'_, '_>, shape: S) -> Done {
+pub fn reserve<S: Shape>(ctx: &mut Context<'_, '_>, new: New<S>) -> Done {
     let key = ctx.key(1);
     if call::find::<Filter<S>>(ctx, &key)?.is_some() {
         return Err(error::EXISTS.into());
     }
-    limit::check_new(ctx, shape.size())?;
-    call::store(ctx, &key, Filter::new(shape));
+    let filter = new.create(ctx, &key)?;
+    call::store(ctx, &key, filter);
     Ok(())
 }
 
 /// The command's key, with a new filter if it had none. The item that follows always fits a new filter, and records the change.
 pub fn open<'a, S: Shape>(
     ctx: &mut Context<'a, '_>,
-    shape: impl FnOnce() -> Result<S, Error>,
+    new: impl FnOnce(FilterDefaults) -> Result<New<S>, Error>,
 ) -> Result<Key<'a>, Error> {
     let key = ctx.key(1);
     if call::find::<Filter<S>>(ctx, &key)?.is_none() {
-        let shape = shape()?;
-        limit::check_new(ctx, shape.size())?;
-        ctx.space.insert_value(&key, Value::extension(Filter::new(shape)), Expiry::None);
+        let filter = new(ctx.env.defaults.filters)?.create(ctx, &key)?;
+        ctx.space.insert_value(&key, Value::extension(filter), Expiry::None);
     }
     Ok(key)
 }
@@ -42,7 +63,7 @@ pub type Add<S> = fn(&mut Filter<S>, &[u8]) -> Insertion;
 pub fn add_one<S: Shape>(ctx: &mut Context<'_, '_>, key: &Key<'_>, add: Add<S>) -> Result<Insertion, Error> {
     let insertion = add_or_grow(ctx, key, ctx.args.at(2), add)?;
     if insertion == Insertion::Added {
-        call::changed(ctx, key);
+        changed(ctx, key, &[]);
     }
     Ok(insertion)
 }
@@ -70,12 +91,16 @@ pub fn add_many<S: Shape>(
             }
         }
     }
-    if !has_changed {
-        return;
+    if has_changed {
+        changed(ctx, key, &refused);
     }
+}
+
+/// A replica has no limits, so it must not see the arguments that a limit has `refused`.
+fn changed(ctx: &mut Context<'_, '_>, key: &Key<'_>, refused: &[usize]) {
     call::changed(ctx, key);
-    // A replica has no limits, so it must not see the items that a limit has refused.
-    if !refused.is_empty() {
+    if !refused.is_empty() || ctx.effects.propagate == Propagate::Rewritten {
+        let args = ctx.args;
         let kept = (1..args.len()).filter(|at| refused.binary_search(at).is_err()).map(|at| args.at(at));
         let words: Vec<&[u8]> = std::iter::once(ctx.logged_name()).chain(kept).collect();
         ctx.effects.rewrite(ctx.space.db, &words);
@@ -89,12 +114,13 @@ fn add_or_grow<S: Shape>(
     item: &[u8],
     add: Add<S>,
 ) -> Result<Insertion, Error> {
+    let most = if ctx.env.obey { u32::MAX } else { ctx.env.defaults.filters.cuckoo_max_sub_filters };
     let filter = ctx.space.edit::<Filter<S>>(key)?.ok_or(error::NOT_FOUND)?;
     let insertion = add(filter, item);
     if insertion != Insertion::Full {
         return Ok(insertion);
     }
-    let Some(grown) = filter.shape.grown(ctx.env.obey)? else { return Ok(Insertion::Full) };
+    let Some(grown) = filter.shape.grown(most)? else { return Ok(Insertion::Full) };
     let size = filter.shape.size();
     limit::check_growth(ctx, size, grown.size())?;
     let filter = ctx.space.edit::<Filter<S>>(key)?.ok_or(error::NOT_FOUND)?;

@@ -5,7 +5,7 @@ mod chunks;
 mod exists;
 mod value;
 
-pub use self::add::{add_many, add_one, open, reserve};
+pub use self::add::{New, add_many, add_one, open, reserve};
 pub use self::chunks::{loadchunk, scandump};
 pub use self::exists::{exists, mexists};
 pub use self::value::{Array, Filter, Insertion, Shape, save_array, take};

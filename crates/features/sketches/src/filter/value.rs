@@ -39,8 +39,8 @@ pub trait Shape: Clone + Debug + Send + Sync + 'static {
     /// The items that were added and not deleted.
     fn items(&self) -> u64;
 
-    /// The shape with one more sub-filter; `None` if the filter does not scale. `obey` lifts limits that are only policy.
-    fn grown(&self, obey: bool) -> Result<Option<Self>, Error>;
+    /// The shape with one more sub-filter; `None` if the filter does not scale. A cuckoo filter has at `most` so many.
+    fn grown(&self, most: u32) -> Result<Option<Self>, Error>;
 
     /// Whether the item may have been added.
     fn contains(&self, arrays: &[Array], item: &[u8]) -> bool;

@@ -1,15 +1,14 @@
 //! TS.ADD, TS.MADD, TS.INCRBY and TS.DECRBY. They are propagated with the server's time in place of `*`.
 
 use command::context::{Context, Done};
-use command::effects::class;
-use keyspace::{Expiry, Key};
+use command::effects::{Propagate, class};
+use keyspace::Key;
 use resp::Error;
 use resp::error::common::wrong_arity;
 use structures::number::{self, parse_f64};
-use value::Value;
 
 use super::options::Arguments;
-use super::{links, words};
+use super::{defaults, links, words};
 use crate::error;
 use crate::sample::{DuplicatePolicy, Sample};
 use crate::series::Series;
@@ -36,9 +35,7 @@ pub fn add(ctx: &mut Context<'_, '_>) -> Done {
         &ctx.key(1),
         Write { sample, is_relative: false, policy, options: Some(&arguments), event: "ts.add" },
     )?;
-    if ctx.args.at(2) == b"*" {
-        propagate(ctx, |args, now| args[2] = now);
-    }
+    propagate(ctx, ctx.args.at(2) == b"*", |args, now| args[2] = now);
     ctx.reply.integer(time as i64);
     Ok(())
 }
@@ -55,11 +52,10 @@ pub fn madd(ctx: &mut Context<'_, '_>) -> Done {
             Err(error) => ctx.reply.error(&error),
         }
     }
-    if ctx.args.iter().skip(2).step_by(3).any(|time| time == b"*") {
-        propagate(ctx, |args, now| {
-            args.iter_mut().skip(2).step_by(3).filter(|time| **time == b"*").for_each(|time| *time = now)
-        });
-    }
+    let uses_clock = ctx.args.iter().skip(2).step_by(3).any(|time| time == b"*");
+    propagate(ctx, uses_clock, |args, now| {
+        args.iter_mut().skip(2).step_by(3).filter(|time| **time == b"*").for_each(|time| *time = now)
+    });
     Ok(())
 }
 
@@ -82,9 +78,8 @@ fn increase(ctx: &mut Context<'_, '_>, sign: f64, event: &'static str) -> Done {
         Write { sample, is_relative: true, policy: Some(DuplicatePolicy::Last), options: Some(&arguments), event };
     let time = store(ctx, &ctx.key(1), write)?;
     match arguments.options.own {
-        Some((at, b"*")) => propagate(ctx, |args, now| args[at] = now),
-        Some(_) => {}
-        None => propagate(ctx, |args, now| drop(args.splice(3..3, [b"TIMESTAMP", now]))),
+        Some((at, word)) => propagate(ctx, word == b"*", |args, now| args[at] = now),
+        None => propagate(ctx, true, |args, now| drop(args.splice(3..3, [b"TIMESTAMP", now]))),
     }
     ctx.reply.integer(time as i64);
     Ok(())
@@ -99,11 +94,12 @@ fn sample_at(ctx: &Context<'_, '_>, at: usize) -> Result<Sample, Error> {
 fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, write: Write<'_>) -> Result<u64, Error> {
     let Write { mut sample, is_relative, policy, options, event } = write;
     let wrong_type = if is_relative { error::WRONG_TYPE } else { error::NOT_A_SERIES };
+    let default = defaults::policy(ctx);
     let mut series = match ctx.space.edit::<Series>(key).map_err(|_| wrong_type)? {
         Some(series) => series,
         None => {
-            let series = options.ok_or(error::NOT_A_SERIES)?.create()?;
-            ctx.space.insert_value(key, Value::extension(series), Expiry::None);
+            let series = options.ok_or(error::NOT_A_SERIES)?.create(defaults::settings(ctx))?;
+            defaults::insert(ctx, key, series, true);
             links::edit(ctx, key)?
         }
     };
@@ -114,27 +110,35 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, write: Write<'_>) -> Result<u
         }
         sample.value += last.value;
     }
-    let policy = policy.unwrap_or(series.settings.policy());
-    if let Some(time) = series.ignores(sample, policy) {
+    let own = series.settings.duplicates;
+    let policy = policy.or(own).unwrap_or(default);
+    let mut ignored = series.ignores(sample).filter(|_| [policy, own.unwrap_or(default)] == [DuplicatePolicy::Last; 2]);
+    if ignored.is_some() {
         // IGNORE does not apply to the destination of a rule.
         let source = series.source.clone();
-        if links::incoming(ctx, key, source.as_deref()).is_none() {
-            return Ok(time);
-        }
+        ignored = ignored.filter(|_| links::incoming(ctx, key, source.as_deref()).is_none());
         series = links::edit(ctx, key)?;
     }
-    let updates = series.add(sample, policy)?;
-    links::compact(ctx, key, &updates);
-    ctx.changed(key, class::MODULE, event, 1);
-    Ok(sample.time)
+    if ignored.is_none() {
+        let updates = series.add(sample, policy)?;
+        links::compact(ctx, key, &updates);
+        ctx.changed(key, class::MODULE, event, 1);
+    }
+    if own.is_none() && default != DuplicatePolicy::Block && !ctx.env.obey {
+        defaults::keep_policy(ctx, key, default);
+    }
+    Ok(ignored.unwrap_or(sample.time))
 }
 
-/// Propagates the command as `edit` changes it, which gets the time of the operation.
-fn propagate(ctx: &mut Context<'_, '_>, edit: impl for<'w> FnOnce(&mut Vec<&'w [u8]>, &'w [u8])) {
-    if ctx.effects.dirty > 0 && ctx.effects.is_logged() {
+/// Propagates the command after those that the defaults have added. If it `uses_clock`, `edit` puts in the time of the operation.
+fn propagate(ctx: &mut Context<'_, '_>, uses_clock: bool, edit: impl for<'w> FnOnce(&mut Vec<&'w [u8]>, &'w [u8])) {
+    if (uses_clock || ctx.effects.propagate == Propagate::Rewritten) && ctx.effects.dirty > 0 && ctx.effects.is_logged()
+    {
         let now = number::int(ctx.now().0);
         let mut args: Vec<&[u8]> = std::iter::once(ctx.logged_name()).chain(ctx.args.iter().skip(1)).collect();
-        edit(&mut args, now.as_bytes());
+        if uses_clock {
+            edit(&mut args, now.as_bytes());
+        }
         ctx.effects.rewrite(ctx.space.db, &args);
     }
 }

@@ -2,20 +2,18 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
-use keyspace::Expiry;
-use value::Value;
 
-use super::links;
 use super::options::Arguments;
+use super::{defaults, links};
 use crate::error;
 use crate::series::Settings;
 
 pub fn create(ctx: &mut Context<'_, '_>) -> Done {
-    let (key, series) = (ctx.key(1), Arguments::split(ctx, 2, None).create()?);
+    let (key, series) = (ctx.key(1), Arguments::split(ctx, 2, None).create(defaults::settings(ctx))?);
     if ctx.space.find_to_write(&key).is_some() {
         return Err(error::EXISTS.into());
     }
-    ctx.space.insert_value(&key, Value::extension(series), Expiry::None);
+    defaults::insert(ctx, &key, series, false);
     ctx.changed(&key, class::MODULE, "ts.create", 1);
     ctx.reply.ok();
     Ok(())

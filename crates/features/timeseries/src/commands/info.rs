@@ -5,7 +5,7 @@ use resp::Reply;
 use resp::error::common::wrong_arity;
 
 use super::reply::{self, Shown};
-use super::{links, words};
+use super::{defaults, links, words};
 use crate::sample::MAX_TIME;
 use crate::scan::Direction;
 use crate::series::Series;
@@ -19,6 +19,7 @@ pub fn info(ctx: &mut Context<'_, '_>) -> Done {
     let series = links::read(ctx, &key)?.clone();
     let source = series.source.as_deref().filter(|source| links::incoming(ctx, &key, Some(source)).is_some());
     let rules = links::outgoing(ctx, &key, &series);
+    let policy = series.settings.duplicates.unwrap_or(defaults::policy(ctx));
     let (out, settings, view) = (&mut *ctx.reply, series.settings, series.view());
 
     out.map(if is_debug { 16 } else { 14 });
@@ -32,7 +33,7 @@ pub fn info(ctx: &mut Context<'_, '_>) -> Done {
     out.status("chunkType");
     out.status(settings.encoding.name());
     out.status("duplicatePolicy");
-    out.status(settings.policy().name());
+    out.status(policy.name());
     out.status("labels");
     reply::labels(out, &series.labels, &Shown::All);
     out.status("sourceKey");

@@ -2,6 +2,7 @@
 
 mod add;
 mod create;
+mod defaults;
 mod del;
 mod found;
 mod get;

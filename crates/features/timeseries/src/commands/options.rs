@@ -65,8 +65,8 @@ impl<'a> Arguments<'a> {
     }
 
     /// An empty series with these options.
-    pub fn create(&self) -> Result<Series, Error> {
-        let settings = self.options.settings(Settings::default())?;
+    pub fn create(&self, defaults: Settings) -> Result<Series, Error> {
+        let settings = self.options.settings(defaults)?;
         Ok(Series::new(settings, self.labels()?.unwrap_or_default(), Samples::default()))
     }
 

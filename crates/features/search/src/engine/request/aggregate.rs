@@ -7,6 +7,7 @@ use super::columns::without_at;
 use super::options::limit;
 use super::{Column, Columns, CursorOptions, Options, Origin, Shape};
 use crate::engine::arguments::{Arguments, keyword};
+use crate::engine::context::Settings;
 use crate::engine::definition::Definition;
 use crate::engine::error;
 use crate::engine::expression::Expression;
@@ -14,7 +15,6 @@ use crate::engine::pipeline::{Arrange, Group, Reducer, SortKey, Step};
 use crate::engine::query::Query;
 
 const MAX_STEPS: usize = 1024;
-const DEFAULT_CURSOR_COUNT: usize = 1000;
 
 type Words<'a> = &'a [&'a [u8]];
 
@@ -34,7 +34,11 @@ struct Reduce<'a> {
     alias: Option<&'a [u8]>,
 }
 
-pub fn parse<'a>(args: &mut Arguments<'a>, options: &mut Options<'a>) -> Result<(Query, Shape), Error> {
+pub fn parse<'a>(
+    args: &mut Arguments<'a>,
+    options: &mut Options<'a>,
+    settings: &Settings,
+) -> Result<(Query, Shape), Error> {
     let (mut clauses, mut cursor, mut adds_scores) = (Vec::new(), None, false);
     while let Some(word) = args.next() {
         let option = &*keyword(word);
@@ -45,9 +49,14 @@ pub fn parse<'a>(args: &mut Arguments<'a>, options: &mut Options<'a>) -> Result<
             "FILTER" => clauses.push(Clause::Filter(args.value(option)?)),
             "SORTBY" => clauses
                 .push(Clause::Sort(args.list(option)?, args.accept("MAX").then(|| args.number("MAX")).transpose()?)),
-            "LIMIT" => clauses.push(Clause::Limit(limit(args)?)),
+            "LIMIT" => match limit(args)? {
+                (_, count) if count > settings.max_aggregate_results => {
+                    return Err(error::exceeds(option, settings.max_aggregate_results));
+                }
+                limit => clauses.push(Clause::Limit(limit)),
+            },
             "GROUPBY" => clauses.push(Clause::Group(args.list(option)?, reducers(args)?)),
-            "WITHCURSOR" => cursor = Some(cursor_options(args)?),
+            "WITHCURSOR" => cursor = Some(cursor_options(args, settings.cursor_count)?),
             "ADDSCORES" => adds_scores = true,
             _ => options.parse(word, args)?,
         }
@@ -79,8 +88,8 @@ fn reducers<'a>(args: &mut Arguments<'a>) -> Result<Vec<Reduce<'a>>, Error> {
     Ok(all)
 }
 
-fn cursor_options(args: &mut Arguments<'_>) -> Result<CursorOptions, Error> {
-    let mut cursor = CursorOptions { count: DEFAULT_CURSOR_COUNT, max_idle_ms: None };
+fn cursor_options(args: &mut Arguments<'_>, count: usize) -> Result<CursorOptions, Error> {
+    let mut cursor = CursorOptions { count, max_idle_ms: None };
     while let Some(option) = ["COUNT", "MAXIDLE"].into_iter().find(|option| args.accept(option)) {
         match (option, args.number::<u32>(option)?) {
             (_, 0) => return Err(error::out_of_bounds(option)),

@@ -82,7 +82,7 @@ impl Request {
         let mut options = Options::new(args.next().ok_or(error::NO_QUERY)?, definition, settings);
         let (query, shape) = match command {
             Command::Search => search::parse(&mut args, &mut options, settings)?,
-            Command::Aggregate => aggregate::parse(&mut args, &mut options)?,
+            Command::Aggregate => aggregate::parse(&mut args, &mut options, settings)?,
         };
         let (dialect, timeout_ms, scorer) = (options.syntax.dialect, options.timeout_ms, options.scorer());
         let json_format = match command {

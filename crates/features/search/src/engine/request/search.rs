@@ -49,9 +49,10 @@ pub fn parse<'a>(
             _ => options.parse(word, args)?,
         }
     }
-    if search.offset.saturating_add(search.count) > settings.max_results {
+    if search.offset.max(search.count) > settings.max_results {
         return Err(error::exceeds("LIMIT", settings.max_results));
     }
+    search.count = search.count.min(settings.max_results - search.offset);
     let query = options.query()?;
     let shape = search.shape(&query, options.definition)?;
     Ok((query, shape))
