@@ -30,6 +30,11 @@ impl Executor<'_> {
                 let key = map.key(args.at(at.index as usize));
                 let Some(shard) = self.lease.shard(map.of(key.hash)) else { continue };
                 databases.iter().for_each(|db| shard.links(*db, &key, |linked| report(*db, linked)));
+                // A write that creates a series also creates the destinations of `ts-compaction-policy`.
+                for name in self.seen.latest().env.defaults.rules.iter().map(|rule| rule.destination(key.bytes)) {
+                    let linked = Some(map.key(&name)).filter(|linked| map.may_link(&key, linked));
+                    linked.into_iter().for_each(|linked| databases.iter().for_each(|db| report(*db, linked)));
+                }
             }
         }
     }

@@ -31,6 +31,7 @@ mod long_values;
 mod memory;
 mod memory_owners;
 mod migrate;
+mod module_settings;
 mod page;
 mod parallel;
 mod partial_resync;

@@ -1,0 +1,64 @@
+//! The settings of Redis' modules: as arguments of `loadmodule`, and as directives.
+
+use e2e::{Program, Server};
+
+const STACK: &str = "port PORT
+enable-debug-command yes
+repl-diskless-sync-delay 0
+loadmodule /opt/redis-stack/lib/rediscompat.so
+loadmodule /opt/redis-stack/lib/redisearch.so MAXSEARCHRESULTS 10000 MAXAGGREGATERESULTS 10 NOGC WORKERS 4
+loadmodule /opt/redis-stack/lib/redistimeseries.so DUPLICATE_POLICY SUM RETENTION_POLICY 90000 COMPACTION_POLICY max:1s:1h;avg:1M:0d:5s
+loadmodule /opt/redis-stack/lib/redisbloom.so INITIAL_SIZE 400 ERROR_RATE 0.001
+cf-bucket-size 4
+";
+
+fn start() -> Option<Server> {
+    if !Program::ours().is_rubellite() {
+        e2e::absent("built-in modules");
+        return None;
+    }
+    Some(Server::configured(&Program::ours(), "redis.conf", STACK))
+}
+
+#[test]
+fn defaults_take_effect_also_on_a_replica_without_them() {
+    let Some(primary) = start() else { return };
+    let replica =
+        Server::start(&["--enable-debug-command", "yes", "--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    let mut client = primary.connect();
+    for line in [
+        "TS.ADD s 100000 1 LABELS room hall",
+        "TS.MADD s 100000 2 s 102000 7",
+        "TS.CREATE plain",
+        "TS.INCRBY counter 1",
+        "BF.ADD b x",
+        "BF.INSERT fixed NONSCALING ITEMS x y",
+        "CF.ADD c x",
+        "CF.RESERVE reserved 100",
+        "FT.CREATE i SCHEMA n TAG",
+    ] {
+        assert!(!client.run(line).is_error(), "{line}");
+    }
+    assert!(client.run("TS.ADD s 1 1").to_string().contains("older than retention"));
+    assert!(client.run("FT.AGGREGATE i * LIMIT 0 11").to_string().contains("LIMIT exceeds maximum of 10"));
+    assert_eq!(client.run("WAIT 1 0").integer(), 1);
+    for server in [&primary, &replica] {
+        assert_eq!(server.run("TS.GET s_MAX_1000").items()[1].text(), "3");
+        assert_eq!(server.run("EXISTS s_AVG_60000_5000 counter_MAX_1000 plain_MAX_1000").integer(), 2);
+        assert_eq!(server.run("TS.QUERYINDEX room=hall aggregation=MAX time_bucket=1000").items().len(), 1);
+        assert_eq!(server.run("BF.INFO b CAPACITY").items()[0].integer(), 400);
+    }
+    assert_eq!(primary.run("DEBUG DIGEST"), replica.run("DEBUG DIGEST"));
+}
+
+#[test]
+fn a_rewrite_overrides_a_module_argument() {
+    let Some(mut server) = start() else { return };
+    ["CONFIG SET ts-duplicate-policy block", "CONFIG REWRITE"]
+        .iter()
+        .for_each(|line| server.connect().expect(line, "OK"));
+    server.kill_and_restart();
+    assert_eq!(server.run("CONFIG GET ts-duplicate-policy").items()[1].text(), "block");
+    assert_eq!(server.run("FT.CONFIG GET MAXSEARCHRESULTS").items()[0].items()[1].text(), "10000");
+}
