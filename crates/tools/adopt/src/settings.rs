@@ -13,7 +13,7 @@ use client::{Address, Value};
 use command::family::Family;
 use command::registry::{Mode as CommandMode, Registry};
 use config::directives::{self, OBSOLETE};
-use config::{Config, Directive, Effect, Generated, Mode};
+use config::{Config, Directive, Effect, Generated, Mode, modules};
 use inspect::text::{shown, shown_bytes};
 use resp::inline;
 
@@ -58,6 +58,8 @@ const ITS_OWN: &[&str] = &[
 /// Lines of a file that are no settings.
 const STATEMENTS: &[&str] = &["user", "rename-command", "sentinel"];
 
+const SEARCH: &str = "search";
+
 /// The name of Rubellite's copy of the ACL file, in its own directory.
 pub const ACL_FILE: &str = "users.acl";
 
@@ -88,6 +90,10 @@ pub struct Settings {
 pub struct Told {
     /// CONFIG GET.
     pub settings: Vec<(String, Vec<u8>)>,
+    /// The name and the arguments of each module that Rubellite has built in.
+    pub modules: Vec<(String, Vec<Vec<u8>>)>,
+    /// FT.CONFIG GET, which shows what has changed since the search module was loaded.
+    pub search_options: Vec<(Vec<u8>, Vec<u8>)>,
     /// ACL LIST.
     pub users: Vec<Vec<u8>>,
     /// Its configuration files. Empty if it runs on another host.
@@ -117,6 +123,17 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
     let users = link.try_ask(&["ACL", "LIST"])?;
     let users = users.as_array().unwrap_or_default().iter().map(bytes).collect();
     let mut told = Told { settings: settings.collect(), users, hidden: renames::hidden(link)?, ..Told::default() };
+    for module in link.try_ask(&["MODULE", "LIST"])?.as_array().unwrap_or_default() {
+        let field = |name: &[u8]| module.pairs().find(|(known, _)| known.as_bytes() == Some(name)).map(|pair| pair.1);
+        let arguments = field(b"args").and_then(Value::as_array).unwrap_or_default().iter().map(bytes).collect();
+        let family = field(b"name").and_then(|name| Family::named(&bytes(name)));
+        told.modules.extend(family.map(|family| (family.module.to_owned(), arguments)));
+    }
+    if told.modules.iter().any(|(name, _)| name == SEARCH) && told.setting("search-timeout").is_none() {
+        let options = link.try_ask(&["FT.CONFIG", "GET", "*"])?;
+        let pairs = options.as_array().unwrap_or_default().iter().flat_map(Value::pairs);
+        told.search_options = pairs.map(|(name, value)| (bytes(name), bytes(value))).collect();
+    }
     if is_here {
         told.file = ConfigFile::read(link.info()?.text("config_file"), told.dir());
     }
@@ -170,7 +187,8 @@ pub fn translate(told: &Told) -> Settings {
     let written: BTreeSet<String> =
         told.file.lines.iter().map(|words| shown_bytes(&words[0]).to_ascii_lowercase()).collect();
     let folder = told.setting("dir");
-    for (name, value) in &told.settings {
+    let of_modules = module_settings(told, &mut findings);
+    for (name, value) in of_modules.iter().chain(&told.settings) {
         let Some(directive) = directives::find(name.as_bytes()) else { continue };
         // Both names of a directive are told, with one value.
         let is_own = ITS_OWN.contains(&directive.name) || name == "requirepass";
@@ -183,7 +201,10 @@ pub fn translate(told: &Told) -> Settings {
             Some(folder) if !value.starts_with(b"/") => [folder, b"/", value].concat(),
             _ => value.clone(),
         };
-        if let Err(reason) = set(&mut config, directive, &value) {
+        let Err(reason) = set(&mut config, directive, &value) else { continue };
+        if modules::is_of_module(name) {
+            findings.push(unsupported(format!("{name} {}", shown_bytes(&value)), reason.as_str()));
+        } else {
             findings.push(Finding::warning(
                 format!("{name} {}", shown_bytes(&value)),
                 format!("Rubellite rejects this value ({}) and uses its default", reason.as_str()),
@@ -225,6 +246,32 @@ pub fn translate(told: &Told) -> Settings {
     text.push_str(&renames);
     findings.extend(about_renames);
     Settings { text, acl_file, findings }
+}
+
+/// The directives for the settings of modules that `CONFIG GET` does not show, as on Redis Stack. Later ones win.
+fn module_settings(told: &Told, findings: &mut Vec<Finding>) -> Vec<(String, Vec<u8>)> {
+    let mut all = Vec::new();
+    for (module, arguments) in &told.modules {
+        match modules::settings(module, arguments) {
+            Ok(settings) => all.extend(settings),
+            Err(reason) => findings.push(unsupported(format!("an argument of the module {module}"), reason.as_str())),
+        }
+    }
+    for (option, value) in told.search_options.iter().filter(|(_, value)| !value.is_empty()) {
+        let directive = modules::directive(SEARCH, option).filter(|it| !matches!(it.effect, Effect::None(_)));
+        all.extend(directive.map(|it| (it, if value == b"unlimited" { b"-1".to_vec() } else { value.clone() })));
+    }
+    let hidden = all.into_iter().filter(|(directive, _)| told.setting(directive.name).is_none());
+    hidden.map(|(directive, value)| (directive.name.to_owned(), value)).collect()
+}
+
+/// A setting of a module decides what is stored or found, so the switchover must not change it silently.
+fn unsupported(what: String, reason: &str) -> Finding {
+    Finding::blocker(
+        what,
+        format!("Rubellite cannot apply this setting of a module ({reason})"),
+        "remove it from the server's configuration, and restart the server if it cannot be changed at run time",
+    )
 }
 
 /// Which files were merged, and which could not be read.
@@ -283,12 +330,13 @@ fn in_vain(name: &str) -> Option<Finding> {
     if name == "loadmodule" {
         return Some(Finding::warning(
             "the directive loadmodule",
-            "Rubellite does not load modules, so it is left out; MODULE LIST shows those that are built in",
+            "Rubellite does not load modules; the arguments of those that are built in become directives",
             "",
         ));
     }
     let what = format!("the directive {name}");
     match directives::find(name.as_bytes()) {
+        None if modules::is_of_module(name) => Some(unsupported(what, "it is unknown")),
         None => Some(Finding::warning(what, "Rubellite does not know it, so it is left out", "")),
         Some(Directive { effect: Effect::None(why), .. }) => {
             Some(Finding::warning(what, format!("it has no effect in Rubellite: {why}"), ""))
@@ -349,6 +397,7 @@ mod tests {
             users: users.iter().map(|line| line.as_bytes().to_vec()).collect(),
             file: ConfigFile { lines: crate::config_file::split(file.as_bytes()), ..ConfigFile::default() },
             hidden: Some(Hidden::default()),
+            ..Told::default()
         }
     }
 
@@ -391,6 +440,22 @@ mod tests {
                 "renamed or disabled commands are carried over: FLUSHALL"
             ]
         );
+    }
+
+    #[test]
+    fn the_settings_of_modules_are_carried_over_or_block() {
+        let with = |module: &str, arguments: &str| {
+            let modules = vec![(module.to_owned(), arguments.split(' ').map(Vec::from).collect())];
+            let search_options = vec![(b"MAXSEARCHRESULTS".into(), b"unlimited".into())];
+            translate(&Told { modules, search_options, ..told(&[], &[], "") })
+        };
+        let carried = with("timeseries", "DUPLICATE_POLICY LAST");
+        assert_eq!(carried.text.trim(), "search-max-search-results -1\nts-duplicate-policy last");
+        assert!(carried.findings.is_empty());
+        for arguments in ["EXTLOAD x.so", "MINSTEMLEN 3", "UPGRADE_INDEX i"] {
+            let findings = with("search", arguments).findings;
+            assert!(matches!(&findings[..], [only] if only.why.contains("setting of a module")), "{findings:?}");
+        }
     }
 
     #[test]

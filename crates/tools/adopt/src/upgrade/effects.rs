@@ -167,7 +167,7 @@ mod tests {
             settings: settings.map(|(name, value)| (name.to_owned(), value.as_bytes().to_vec())).to_vec(),
             users: vec![default, b"user app on nopass ~* +get".to_vec()],
             file: ConfigFile { lines: split(b"maxmemory 1mb\n"), ..ConfigFile::default() },
-            hidden: None,
+            ..Told::default()
         };
         assert_eq!(unsaved(&told), ["appendonly", "user app"]);
     }
