@@ -1,11 +1,13 @@
 //! A document as the value of a key. In RDB files and `DUMP` payloads it is one string field: its compact JSON text.
 
 use structures::defrag::Defrag;
-use value::extension::{DataType, Format, Invalid, Parts, Reader, Sample, SitePolicy, ValueType, Writer, loader};
+use value::extension::{
+    DataType, Extension, Format, Invalid, Parts, Reader, Sample, SitePolicy, ValueType, Writer, loader,
+};
 
 use crate::parse::parse;
 use crate::print::{PART_BYTES, Streamed};
-use crate::store::{Footprint, Node};
+use crate::store::{Footprint, Node, Numbers};
 
 pub static TYPE: ValueType = ValueType {
     name: "ReJSON-RL",
@@ -58,7 +60,29 @@ impl DataType for Document {
             .map_err(|_| Invalid("JSON document that is malformed or nests too deeply"))
     }
 
+    /// RedisJSON rounds some floats differently, and reorders the members of an object when one is deleted.
+    fn resembles(&self, other: &Extension) -> bool {
+        other.get::<Document>().is_some_and(|other| self.0.get().equals(other.0.get(), Numbers::Rounded))
+    }
+
     fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         defrag.each(self.0.units(), |defrag, unit| self.0.defrag(unit, defrag));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use value::Value;
+
+    #[test]
+    fn documents_resemble_each_other_apart_from_order_and_rounding() {
+        let resembles = |a: &str, b: &str| match [a, b].map(|text| crate::read::document(text.as_bytes())) {
+            [Some(Value::Extension(a)), Some(Value::Extension(b))] => a.resembles(&b),
+            _ => panic!("not JSON"),
+        };
+        assert!(resembles(r#"{"lat":31.027624349349594,"n":1}"#, r#"{"n":1,"lat":31.02762434934959}"#));
+        assert!(!resembles("31.027624349349594", "31.0276243493"));
+        assert!(!resembles("9007199254740993", "9007199254740992"));
+        assert!(!resembles("[1,2]", "[2,1]"));
     }
 }

@@ -2,12 +2,15 @@
 
 use structures::defrag::Defrag;
 use value::digest::Digest;
-use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
+use value::extension::{DataType, Extension, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
 
 use crate::format;
 use crate::sample::MAX_TIME;
 use crate::scan::Direction;
 use crate::series::{Series, Settings};
+
+/// How much later than its primary a replica may have run a command.
+const REPLICATION_LAG_MS: u64 = 10_000;
 
 pub static TYPE: ValueType = ValueType {
     name: "TSDB-TYPE",
@@ -87,6 +90,23 @@ impl DataType for Series {
         }
     }
 
+    /// Redis replicates `TS.INCRBY` without its time, so each server stamps, and merges, the samples by its own clock. Such series
+    /// have other timestamps, which are close, and end with the same value.
+    fn resembles(&self, other: &Extension) -> bool {
+        let Some(other) = other.get::<Series>() else { return false };
+        let times = |it: &Series| Vec::from_iter(it.samples().scan(0..=MAX_TIME, Direction::Forward).map(|it| it.time));
+        let (own, theirs) = (times(self), times(other));
+        let is_near = |time: &u64, others: &[u64]| {
+            let first = others.partition_point(|other| other + REPLICATION_LAG_MS < *time);
+            others.get(first).is_some_and(|other| other.abs_diff(*time) <= REPLICATION_LAG_MS)
+        };
+        // Retention frees whole chunks, so the oldest samples that are left differ.
+        let oldest = self.view().oldest.max(other.view().oldest);
+        let are_near = |times: &[u64], others| times.iter().filter(|it| **it >= oldest).all(|it| is_near(it, others));
+        let end = |it: &Series| it.samples().last().map(|last| last.value);
+        own != theirs && end(self) == end(other) && are_near(&own, &theirs) && are_near(&theirs, &own)
+    }
+
     fn links(&self, report: &mut dyn FnMut(&[u8])) {
         self.source.iter().chain(self.rules().iter().map(|rule| &rule.destination)).for_each(|name| report(name));
     }
@@ -110,5 +130,31 @@ impl DataType for Series {
 
     fn terms(&self, report: &mut dyn FnMut(&[u8])) {
         self.labels.all().iter().for_each(|label| report(label.term()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use value::Value;
+
+    use super::*;
+    use crate::sample::DuplicatePolicy;
+
+    #[test]
+    fn counters_resemble_each_other_if_only_their_clocks_differ() {
+        let series = |samples: &[(u64, f64)]| {
+            let mut series = Series::default();
+            for &(time, value) in samples {
+                series.add(crate::sample::Sample { time, value }, DuplicatePolicy::Last).unwrap();
+            }
+            series
+        };
+        let primary = series(&[(1000, 1.0), (1001, 2.0), (60_000, 3.0)]);
+        let resembles =
+            |samples| matches!(Value::extension(series(samples)), Value::Extension(it) if primary.resembles(&it));
+        assert!(resembles(&[(1002, 2.0), (60_001, 3.0)]));
+        assert!(!resembles(&[(1002, 2.0), (60_001, 4.0)]));
+        assert!(!resembles(&[(60_000, 3.0)]));
+        assert!(!resembles(&[(1000, 9.0), (1001, 2.0), (60_000, 3.0)]));
     }
 }

@@ -17,6 +17,7 @@ use client::{Address, Value};
 use inspect::text::shown_bytes;
 use rdb::{Acceptance, Content};
 use value::digest::Digest;
+use value::extension::Extension;
 use value::{Limits, ValueType};
 
 use crate::work::{Link, Work};
@@ -265,7 +266,11 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
 /// Compares values of a type that has a descriptor: by their decoded payloads, and then by replies. Equal content may be stored
 /// differently, for example in other chunks.
 fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], is_large: bool) -> Result<bool, String> {
-    if !is_large && digest(old, key)?.zip(digest(ours, key)?).is_some_and(|(theirs, mine)| theirs == mine) {
+    if !is_large
+        && decoded(old, key)?
+            .zip(decoded(ours, key)?)
+            .is_some_and(|(theirs, mine)| digest(&theirs) == digest(&mine) || theirs.resembles(&mine))
+    {
         return Ok(true);
     }
     let size = of.size.map(|size| size.words.iter().map(|word| word.as_bytes()).chain([key]).collect());
@@ -279,14 +284,18 @@ fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], i
     Ok(is_large || !reads.is_empty())
 }
 
-fn digest(link: &mut Link, key: &[u8]) -> Result<Option<Digest>, String> {
+fn decoded(link: &mut Link, key: &[u8]) -> Result<Option<Extension>, String> {
     let payload = link.ask(&[b"DUMP".as_slice(), key])?;
     let content =
         rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true);
     let Ok(Content::Value(value::Value::Extension(value))) = content else { return Ok(None) };
+    Ok(Some(value))
+}
+
+fn digest(value: &Extension) -> Digest {
     let mut digest = Digest::default();
     value.digest(&mut digest);
-    Ok(Some(digest))
+    digest
 }
 
 /// Members, or fields with their values, in an order of their own.

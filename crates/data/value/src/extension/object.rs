@@ -62,6 +62,12 @@ pub trait DataType: Clone + Debug + Send + Sync + 'static {
         assert!(saved.is_ready(), "a save pauses only in its writer");
     }
 
+    /// Whether a replica that got the same commands may hold `other`, although its digest differs. Redis replicates some writes
+    /// with their input, not with their result.
+    fn resembles(&self, _other: &Extension) -> bool {
+        false
+    }
+
     /// Its own undo log, if that is cheaper than a clone.
     fn recorder(&mut self) -> Option<&mut dyn Record> {
         None
@@ -165,6 +171,7 @@ forward! {
     fn write_effort(&self) -> usize;
     fn sizes(&self, report: &mut dyn FnMut(usize));
     fn digest(&self, digest: &mut Digest);
+    fn resembles(&self, other: &Extension) -> bool;
     fn links(&self, report: &mut dyn FnMut(&[u8]));
     fn terms(&self, report: &mut dyn FnMut(&[u8]));
     --

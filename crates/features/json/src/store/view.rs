@@ -37,6 +37,8 @@ pub enum Kind {
 pub enum Numbers {
     ByValue,
     ByTypeAndValue,
+    /// Floats may differ in their last bits, as the results of two parsers do.
+    Rounded,
 }
 
 #[derive(Clone, Copy)]
@@ -115,6 +117,9 @@ impl<'a> Ref<'a> {
             (View::Null, View::Null) => true,
             (View::Bool(a), View::Bool(b)) => a == b,
             (View::Number(a), View::Number(b)) if numbers == Numbers::ByValue => a.compare(b).is_eq(),
+            (View::Number(Number::Float(a)), View::Number(Number::Float(b))) if numbers == Numbers::Rounded => {
+                a.to_bits().abs_diff(b.to_bits()) <= 4
+            }
             (View::Number(a), View::Number(b)) => a == b,
             (View::String(a), View::String(b)) => a.len() == b.len() && a.bytes() == b.bytes(),
             (View::Array(a), View::Array(b)) => {

@@ -9,7 +9,7 @@
 //! The padding of the first entry holds the number of additions. Redis ignores it, and any value is valid.
 
 use structures::defrag::Defrag;
-use value::extension::{DataType, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
+use value::extension::{DataType, Extension, Format, Invalid, Reader, Sample, SitePolicy, ValueType, Writer, loader};
 
 use super::keeper::{Entry, TopK};
 use crate::grid::Grid;
@@ -54,6 +54,12 @@ impl DataType for TopK {
 
     fn elements(&self) -> usize {
         self.heap().len()
+    }
+
+    /// Redis decays counts at random, so only the parameters are comparable.
+    fn resembles(&self, other: &Extension) -> bool {
+        let parameters = |it: &TopK| (it.heap().len(), it.grid, it.decay);
+        other.get().map(parameters) == Some(parameters(self))
     }
 
     async fn save(&self, out: &mut Writer<'_>) {
