@@ -21,6 +21,9 @@ use crate::work::Link;
 /// Commands that are named.
 const NAMED: usize = 8;
 
+/// Redis' command for moving slots. Only operators run it, and Rubellite has its own.
+const SLOT_MIGRATION: &str = "cluster|migration";
+
 /// Commands without which nobody can be adopted.
 const NEEDED: [&str; 3] = ["CONFIG GET *", "INFO all", "CLIENT LIST"];
 
@@ -97,7 +100,7 @@ fn commands(server: &Server) -> Vec<Finding> {
     });
     // Redis 8 has a module whose commands are in capitals there.
     let used = used.map(|(name, _)| name.to_ascii_lowercase());
-    let missing: Vec<String> = used.filter(|name| !known.contains(name.as_str())).collect();
+    let missing: Vec<String> = used.filter(|name| !known.contains(name.as_str()) && name != SLOT_MIGRATION).collect();
     if missing.is_empty() {
         return Vec::new();
     }
@@ -284,7 +287,7 @@ mod tests {
     fn commands_that_are_not_here_are_named() {
         let mut server = Server::new(Address::tcp("h", 1), String::new());
         server.info = Fields::of_lines(
-            "cmdstat_get:calls=5,usec=1\ncmdstat_VADD:calls=1\ncmdstat_config|get:calls=1\ncmdstat_ft.hybrid:calls=2\ncmdstat_nosuch:calls=1,failed_calls=1\n\
+            "cmdstat_get:calls=5,usec=1\ncmdstat_VADD:calls=1\ncmdstat_config|get:calls=1\ncmdstat_cluster|migration:calls=1\ncmdstat_ft.hybrid:calls=2\ncmdstat_nosuch:calls=1,failed_calls=1\n\
              cmdstat_later:calls=3,rejected_calls=0,failed_calls=1",
         );
         let found: Vec<String> = commands(&server).into_iter().map(|finding| finding.what).collect();

@@ -42,7 +42,14 @@ pub fn lead(work: &mut Work, side: Side) -> Result<(), String> {
                 return Err(moving(&open.to_string()));
             }
             Ok(match next(&members, side) {
-                Next::HandOver(from, to) => Seen::Is(Some((from.clone(), to.clone()))),
+                Next::HandOver(from, to) => {
+                    match members.iter().find(|it| it.leads() && !would_vote(work, it, from, to)) {
+                        Some(voter) => {
+                            Seen::NotYet(format!("{} does not yet know {} as a replica", voter.address, to.address))
+                        }
+                        None => Seen::Is(Some((from.clone(), to.clone()))),
+                    }
+                }
                 Next::Done => Seen::Is(None),
                 Next::Lacks(what) => Seen::NotYet(what),
             })
@@ -50,6 +57,15 @@ pub fn lead(work: &mut Work, side: Side) -> Result<(), String> {
         let Some((from, to)) = next else { return Ok(()) };
         take_over(work, &from, &to)?;
     }
+}
+
+/// A primary refuses its vote to a node that it still takes for a primary, and a failed election delays the next one. One that
+/// does not answer is not waited for.
+fn would_vote(work: &Work, voter: &Member, from: &Member, to: &Member) -> bool {
+    let nodes = work.connect(&voter.address).and_then(|mut link| members::nodes(&mut link));
+    nodes.map_or(true, |nodes| {
+        nodes.iter().any(|node| node.id == to.node.id && node.primary.as_ref() == Some(&from.node.id))
+    })
 }
 
 /// Why nothing is done while slots are on their way.
