@@ -93,7 +93,7 @@ pub trait ShadowOwner: Send + Sync {
 pub trait CatalogOwner: Send + Sync {
     /// What a snapshot stores.
     fn save(&self) -> StoredCatalog;
-    /// Whether [`CatalogOwner::restore`] can use a record.
+    /// Whether [`CatalogOwner::restore`] can use all of a record. It leaves out what it cannot.
     fn check(&self, record: &AuxRecord) -> Result<(), Error>;
     /// The data were replaced by a snapshot with these definitions.
     fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog);

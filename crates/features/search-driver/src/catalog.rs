@@ -102,7 +102,8 @@ impl Catalog {
         out
     }
 
-    pub fn load(epoch: u64, record: Option<&AuxRecord>) -> Result<Catalog, Error> {
-        Ok(Catalog::of(epoch, record.map_or(Ok(Vec::new()), |record| stored::load(record.fields.clone()))?))
+    /// Leaves out the indexes that cannot be used.
+    pub fn load(epoch: u64, record: Option<&AuxRecord>) -> Catalog {
+        Catalog::of(epoch, record.map_or(Vec::new(), |record| stored::load(record.fields.clone()).0))
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::RwLock;
 use persistence::StoredCatalog;
 use platform::Platform;
 use resp::Error;
-use search::engine::Definition;
+use search::engine::{Definition, stored};
 use value::extension::AuxRecord;
 
 use crate::announcer::Announcer;
@@ -178,16 +178,13 @@ impl CatalogOwner for Search {
     }
 
     fn check(&self, record: &AuxRecord) -> Result<(), Error> {
-        Catalog::load(0, Some(record)).map(drop)
+        let reasons = Vec::from_iter(stored::load(record.fields.clone()).1.iter().map(Error::to_string));
+        if reasons.is_empty() { Ok(()) } else { Err(Error::foreign(reasons.join("; ").as_bytes())) }
     }
 
     fn restore(&self, space: &mut Space<'_>, stored: &StoredCatalog) {
         self.install(space, Catalog::default(), false);
-        self.install(
-            space,
-            Catalog::load(stored.epoch, stored.record.as_ref()).expect("the loader has checked it"),
-            true,
-        );
+        self.install(space, Catalog::load(stored.epoch, stored.record.as_ref()), true);
         let _exclusive = self.installed.write();
         self.has_loaded.store(true, Relaxed);
     }

@@ -229,8 +229,9 @@ impl Loader {
                 }
                 Event::AuxRecord(record) => match server.check_catalog(&record) {
                     Ok(()) => self.summary.catalog.record = Some(record),
-                    Err(_) if server.config().snapshot.rdb_unsupported_data == UnsupportedData::Skip => {
-                        self.summary.leave_out(platform, &log_text::snapshot::skipped_notes(record.of.name));
+                    Err(error) if server.config().snapshot.rdb_unsupported_data == UnsupportedData::Skip => {
+                        self.summary.leave_out(platform, &format!("Loading RDB, skipping search indexes: {error}"));
+                        self.summary.catalog.record = Some(record);
                     }
                     Err(error) => return Err(SnapshotError::Catalog(error)),
                 },

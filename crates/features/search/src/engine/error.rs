@@ -102,6 +102,10 @@ pub(crate) fn too_deep(text: &[u8], offset: usize) -> Error {
     at("Syntax error: nesting is too deep", text, offset)
 }
 
+pub(crate) fn in_index(error: &Error, name: &[u8]) -> Error {
+    Error::composed(&[format!("{error}, in the index {}", quoted(name).escape_ascii()).as_bytes()])
+}
+
 pub(crate) fn exceeds(what: &str, limit: usize) -> Error {
     Error::composed(&[format!("{what} exceeds maximum of {limit}").as_bytes()])
 }

@@ -57,13 +57,13 @@ pub fn definition(bytes: &[u8]) {
             .or_else(|| crate::engine::arguments::parse(line).map(Field::Double))
             .unwrap_or(Field::String([line, b"\0"].concat()))
     };
-    let mut all = stored::load(lines(bytes).into_iter().map(field).collect()).unwrap_or_default();
+    let mut all = stored::load(lines(bytes).into_iter().map(field).collect()).0;
     all.extend(Definition::parse(b"i", &lines(bytes)).map(|it| Stored { definition: it.into(), aliases: Vec::new() }));
     if let Ok(parsed) = Definition::parse(b"i", &lines(bytes)) {
         let arguments = parsed.arguments();
         assert_eq!(Definition::parse(b"i", &Vec::from_iter(arguments.iter().map(Vec::as_slice))), Ok(parsed));
     }
-    assert_eq!(stored::load(stored::save(&all)).as_ref(), Ok(&all));
+    assert_eq!(stored::load(stored::save(&all)), (all.clone(), Vec::new()));
     all.into_iter().for_each(|stored| drop(filled(stored.definition)));
 }
 

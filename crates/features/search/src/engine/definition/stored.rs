@@ -3,7 +3,7 @@
 //! ```text
 //!   record = count, index…
 //!   index  = name, flags, count, field…, HASH | JSON, count, prefix…, filter?, language field?, score field?, payload field?,
-//!            score, language, [count, stop word…], lifetime, count, alias…
+//!            score, language, [count, stop word…], [synonyms], lifetime, count, alias…
 //!   field  = name, path?, type, flags, number among the sortable fields, options of the type
 //! ```
 //!
@@ -24,18 +24,20 @@ use crate::engine::error::{self, INVALID_RECORD};
 /// The hints whose bit is set when the option is absent.
 const INVERTED_HINTS: u64 = 0b101_0011;
 const HAS_STOP_WORDS: u64 = 1 << 3;
+const HAS_SYNONYMS: u64 = 1 << 8;
 const SKIPS_INITIAL_SCAN: u64 = 1 << 12;
 const HAS_ALIASED_FIELD: u64 = 1 << 14;
 const HAS_VECTORS: u64 = 1 << 15;
 const HAS_TERMS: u64 = 1 << 19;
 const UNSUPPORTED: &[(&str, u64)] =
-    &[("synonyms", 1 << 8), ("TEMPORARY", 1 << 9), ("PHONETIC", 1 << 10), ("GEOSHAPE", 1 << 18)];
+    &[("synonyms", HAS_SYNONYMS), ("TEMPORARY", 1 << 9), ("PHONETIC", 1 << 10), ("GEOSHAPE", 1 << 18)];
 
 const TEXT: u64 = 1;
 const NUMERIC: u64 = 2;
 const GEO: u64 = 4;
 const TAG: u64 = 8;
 const VECTOR: u64 = 16;
+const GEOSHAPE: u64 = 32;
 
 const TAG_FLAGS: u64 = 6;
 const FLAT: u64 = 0;
@@ -59,12 +61,23 @@ pub fn save(indexes: &[Stored]) -> Vec<Item> {
     out.0
 }
 
-/// The end mark is optional.
-pub fn load(items: Vec<Item>) -> Result<Vec<Stored>, Error> {
-    let mut input = Reader(items.into_iter());
-    let indexes =
-        input.list(|it| Ok(Stored { definition: it.definition()?.into(), aliases: it.list(Reader::name)? }))?;
-    if matches!(input.0.as_slice(), [] | [Item::End]) { Ok(indexes) } else { Err(INVALID_RECORD) }
+/// The indexes that can be used, and why each of the others cannot. Nothing is read after damage or an unknown layout. The end
+/// mark is optional.
+pub fn load(items: Vec<Item>) -> (Vec<Stored>, Vec<Error>) {
+    let (mut input, mut indexes, mut errors) = (Reader(items.into_iter()), Vec::new(), Vec::new());
+    let mut read = || {
+        for _ in 0..input.number()? {
+            let name = input.name()?;
+            match (input.definition(name.clone())?, input.list(Reader::name)?) {
+                (Ok(definition), aliases) => indexes.push(Stored { definition: definition.into(), aliases }),
+                (Err(error), _) => errors.push(error::in_index(&error, &name)),
+            }
+        }
+        if matches!(input.0.as_slice(), [] | [Item::End]) { Ok(()) } else { Err(INVALID_RECORD) }
+    };
+    let damage = read().err();
+    errors.extend(damage);
+    (indexes, errors)
 }
 
 struct Writer(Vec<Item>);
@@ -152,17 +165,16 @@ impl Writer {
 struct Reader(std::vec::IntoIter<Item>);
 
 impl Reader {
-    fn definition(&mut self) -> Result<Definition, Error> {
-        let (name, flags) = (self.name()?, self.number()?);
-        if let Some((feature, _)) = UNSUPPORTED.iter().find(|feature| flags & feature.1 != 0) {
-            return Err(error::unsupported(format!("{feature}, in the index {}", name.escape_ascii())));
-        }
-        let fields = self.list(Reader::field)?;
+    /// The inner error is that of a definition which was read to its end, and cannot be used.
+    fn definition(&mut self, name: Vec<u8>) -> Result<Result<Definition, Error>, Error> {
+        let (flags, fields) = (self.number()?, self.list(Reader::field)?);
+        let is_json = lookup(&[("HASH", false), ("JSON", true)], &self.name()?).ok_or(INVALID_RECORD)?;
+        let (prefixes, filter) = (self.list(Reader::name)?, self.optional()?);
         let mut definition = Definition {
             name,
-            is_json: lookup(&[("HASH", false), ("JSON", true)], &self.name()?).ok_or(INVALID_RECORD)?,
-            prefixes: self.list(Reader::name)?,
-            filter: self.optional()?.map(|text| Filter::parse(&text)).transpose()?,
+            is_json,
+            prefixes,
+            filter: None,
             language_field: self.optional()?,
             score_field: self.optional()?,
             payload_field: self.optional()?,
@@ -173,12 +185,25 @@ impl Reader {
             skips_initial_scan: flags & SKIPS_INITIAL_SCAN != 0,
             fields: Vec::new(),
         };
+        if flags & HAS_SYNONYMS != 0 {
+            self.list(|it| it.name().and_then(|_| it.list(Reader::name)))?;
+        }
         self.skip_numbers(1)?;
-        fields.into_iter().try_for_each(|field| definition.add_field(field))?;
-        definition.validated()
+        let complete = || {
+            if let Some((feature, _)) = UNSUPPORTED.iter().find(|feature| flags & feature.1 != 0) {
+                return Err(error::unsupported(feature));
+            }
+            definition.filter = filter.map(|text| Filter::parse(&text)).transpose()?;
+            fields
+                .into_iter()
+                .try_for_each(|field| definition.add_field(field.ok_or_else(|| error::unsupported("GEOSHAPE"))?))?;
+            definition.validated()
+        };
+        Ok(complete())
     }
 
-    fn field(&mut self) -> Result<Field, Error> {
+    /// `None` for a `GEOSHAPE` field.
+    fn field(&mut self) -> Result<Option<Field>, Error> {
         let (name, path, kind, flags) = (self.name()?, self.optional()?, self.number()?, self.number()?);
         self.skip_numbers(if matches!(kind, TEXT | VECTOR) { 2 } else { 1 })?;
         let kind = match kind {
@@ -190,10 +215,11 @@ impl Reader {
             NUMERIC => Kind::Numeric,
             GEO => Kind::Geo,
             VECTOR => self.vector()?,
+            GEOSHAPE => return self.skip_numbers(1).map(|()| None),
             _ => return Err(INVALID_RECORD),
         };
         let flags = FLAGS.iter().map(|flag| flag.1 as u64 & flags).sum();
-        Ok(Field { path: path.unwrap_or_else(|| name.clone()), name, kind, flags })
+        Ok(Some(Field { path: path.unwrap_or_else(|| name.clone()), name, kind, flags }))
     }
 
     fn vector(&mut self) -> Result<Kind, Error> {
@@ -245,5 +271,24 @@ impl Reader {
 
     fn list<T>(&mut self, item: impl Fn(&mut Reader) -> Result<T, Error>) -> Result<Vec<T>, Error> {
         (0..self.number()?).map(|_| item(self)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unsupported_index_leaves_the_others() {
+        let index = |name: &[u8]| Stored {
+            definition: Definition::parse(name, &[b"SCHEMA", b"a", b"TEXT"]).unwrap().into(),
+            aliases: Vec::new(),
+        };
+        let mut items = save(&[index(b"people"), index(b"orders")]);
+        let Item::Unsigned(flags) = &mut items[2] else { panic!("the flags follow the name") };
+        *flags |= 1 << 10;
+        let (indexes, errors) = load(items);
+        assert_eq!(indexes, [index(b"orders")]);
+        assert_eq!(errors[0].to_string(), "Unsupported search feature: PHONETIC, in the index people");
     }
 }
