@@ -114,6 +114,16 @@ impl Search {
         self.installed().indexes.iter().map(|(name, (_, live))| (name.clone(), live.status())).collect()
     }
 
+    /// The commands that define each index and each alias.
+    pub fn definitions(&self) -> Vec<Vec<Vec<u8>>> {
+        let catalog = &self.installed().catalog;
+        let indexes =
+            catalog.indexes.iter().map(|(name, it)| [vec![b"FT.CREATE".into(), name.clone()], it.arguments()].concat());
+        let aliases =
+            catalog.aliases.iter().map(|(alias, index)| vec![b"FT.ALIASADD".into(), alias.clone(), index.clone()]);
+        indexes.chain(aliases).collect()
+    }
+
     /// The number of open cursors.
     pub fn open_cursors(&self) -> usize {
         self.cursors.count(None)

@@ -1,4 +1,4 @@
-//! Writes restored keys into a running deployment with `RESTORE`.
+//! Writes restored keys into a running deployment with `RESTORE`, and creates the missing indexes and functions.
 //!
 //! They are ordinary writes, so they reach replicas, the archive and other active-active sites. Each key is written atomically, but
 //! the restore as a whole is not. It can be repeated.
@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use archive::Error;
+use client::Value;
 use service::drive::restore::{Dumped, Restore};
 
 use super::job::Job;
@@ -25,6 +26,8 @@ pub struct Writer<'a> {
     router: Router<'a>,
     /// The shards that are written. A new plan, after a damaged object, skips them.
     done: BTreeSet<String>,
+    /// The indexes, aliases and libraries that were handled. All shards have the same.
+    defined: BTreeSet<String>,
     written: u64,
     existing: u64,
     expired: u64,
@@ -35,7 +38,16 @@ impl<'a> Writer<'a> {
     /// A wrong address or password fails here, before any download.
     pub fn connect(options: &'a Options) -> Result<Self, Error> {
         let router = Router::connect(&options.server).map_err(|error| Error::Local(error.to_string()))?;
-        Ok(Writer { options, router, done: BTreeSet::new(), written: 0, existing: 0, expired: 0, refused: 0 })
+        Ok(Writer {
+            options,
+            router,
+            done: BTreeSet::new(),
+            defined: BTreeSet::new(),
+            written: 0,
+            existing: 0,
+            expired: 0,
+            refused: 0,
+        })
     }
 
     pub fn restore(&mut self, job: &Job<'_>) -> Result<(), Error> {
@@ -45,7 +57,9 @@ impl<'a> Writer<'a> {
             let name = job.plan.shards[index].name;
             if !self.done.contains(name) {
                 replayer.run(index, &work, |restore| {
-                    replayer.change_ttls(index, restore).and_then(|()| self.write(restore))
+                    replayer.change_ttls(index, restore)?;
+                    self.write(restore)?;
+                    self.define(restore)
                 })?;
                 self.done.insert(name.to_owned());
             }
@@ -92,6 +106,49 @@ impl<'a> Writer<'a> {
             }
         }
         self.send(&batch)
+    }
+
+    /// Creates the indexes, aliases and libraries that the server lacks. One that exists stays as it is. A partial restore only
+    /// names them.
+    fn define(&mut self, restore: &Restore<'_>) -> Result<(), Error> {
+        let options = self.options;
+        let indexes = restore.indexes().into_iter().map(|words| {
+            let kind = if words[0] == b"FT.CREATE" { "index" } else { "index alias" };
+            (format!("{kind} '{}'", words[1].escape_ascii()), words)
+        });
+        let libraries = restore.libraries().into_iter().map(|(name, code)| {
+            (format!("function library '{}'", name.escape_ascii()), vec!["FUNCTION".into(), "LOAD".into(), code])
+        });
+        for (what, words) in indexes.chain(libraries) {
+            if !self.defined.insert(what.clone()) {
+                continue;
+            }
+            if !options.selection.is_everything() {
+                say(format_args!("Left out the {what}, because only some keys are restored"));
+            } else if words[0] == b"FUNCTION" && self.is_cluster()? {
+                say(format_args!("Left out the {what}: each primary of a cluster needs its own FUNCTION LOAD"));
+            } else if options.is_dry_run {
+                say(format_args!("Would create the {what}, unless it exists"));
+            } else {
+                match self.call(words)?.as_error().map(String::from_utf8_lossy) {
+                    None => say(format_args!("Created the {what}")),
+                    Some(error) if error.contains("already exists") => {}
+                    Some(error) => complain(format_args!("Cannot create the {what}: {error}")),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_cluster(&mut self) -> Result<bool, Error> {
+        let info = self.call(vec!["INFO".into(), "cluster".into()])?;
+        Ok(String::from_utf8_lossy(info.as_bytes().unwrap_or_default()).contains("cluster_enabled:1"))
+    }
+
+    fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Value, Error> {
+        let mut answer = Value::Null;
+        let sent = self.router.send(&[Command { db: 0, words }], |_, reply| answer = reply.clone());
+        sent.map(|()| answer).map_err(|error| Error::Local(error.to_string()))
     }
 
     fn send(&mut self, batch: &[Command]) -> Result<(), Error> {

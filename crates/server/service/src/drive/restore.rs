@@ -89,6 +89,17 @@ impl<'s> Restore<'s> {
         self.executor.lease.all_shards().map(count).sum()
     }
 
+    /// The commands that define the search indexes and their aliases.
+    pub fn indexes(&self) -> Vec<Vec<Vec<u8>>> {
+        search_driver::Search::of(&self.executor.server.features).definitions()
+    }
+
+    /// The name and the code of each library of functions.
+    pub fn libraries(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let codes = self.executor.server.functions.codes();
+        codes.iter().map(|code| (script::Library::name_in(code).unwrap_or_default(), code.to_vec())).collect()
+    }
+
     /// Deletes the keys of a slot. Returns them if they are `wanted`.
     pub fn remove_slot(&mut self, slot: Slot, wanted: bool) -> Result<Vec<MovedKey>, String> {
         let (mut moved, mut removals) = (Vec::new(), Vec::new());

@@ -303,3 +303,15 @@ fn a_private_authority_needs_no_system_certificates() {
     let error = archive.run(&["archive", "list", "s3://bucket"]).stderr;
     assert!(error.contains("cannot read") && !error.contains("UnknownIssuer"), "{error}");
 }
+
+#[test]
+fn indexes_and_functions_are_created_or_named() {
+    let library = "FUNCTION LOAD \"#!lua name=shop\\nredis.register_function('one', function() return 1 end)\"";
+    let (archive, _source) = archived(&[], &["FT.CREATE i SCHEMA n TAG", "FT.ALIASADD a i", "HSET d n 1", library]);
+    let server = Server::start(&[]);
+    says(into(&archive, &server, &["--match", "d"]), 0, "Left out the index 'i'");
+    says(into(&archive, &server, &[]), 0, "Created the function library 'shop'");
+    assert_eq!(server.run("FT.SEARCH a * LIMIT 0 0").items()[0].integer(), 1);
+    assert_eq!(server.run("FCALL one 0").integer(), 1);
+    assert_eq!(into(&archive, &server, &[]).stderr, "");
+}
