@@ -1,6 +1,7 @@
 //! Sends a cluster node's catalog to the other primaries, whenever the catalog or the set of primaries has changed.
 //!
-//! So a new node has the indexes before it has keys, and a node that missed a change catches up without a query.
+//! So a new node has the indexes before it has keys, and a node that missed a change catches up without a query. A node that was
+//! flushed gets them back only after a delay, in which a client can flush the other shards too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,11 +10,14 @@ use cluster::NodeId;
 use cluster_driver::fanout::peers;
 use node::handle::Handle;
 use parking_lot::Mutex;
+use platform::sockets::PeerReply;
 
 use crate::catalog::{Catalog, Stamp};
 
 /// A request that has failed is repeated after this time.
 const RETRY_MS: u64 = 1000;
+/// How long a flushed node is left without the indexes, unless a command needs them.
+const FLUSH_GRACE_MS: u64 = 10_000;
 
 #[derive(Default)]
 pub struct Announcer(Arc<Mutex<BTreeMap<NodeId, Sent>>>);
@@ -23,11 +27,24 @@ struct Sent {
     /// The catalog, and whether the node owned slots.
     subject: (Stamp, bool),
     at_ms: u64,
-    /// `None` while it is in flight.
-    is_delivered: Option<bool>,
+    outcome: Outcome,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Outcome {
+    InFlight,
+    Delivered,
+    Failed,
+    /// The node has kept a lower catalog of the same epoch, as a flush leaves it.
+    Declined,
 }
 
 impl Announcer {
+    /// Some node has an older catalog, so earlier deliveries no longer count.
+    pub fn repeat(&self) {
+        self.0.lock().retain(|_, sent| sent.outcome != Outcome::Delivered);
+    }
+
     pub fn tick(&self, server: &Handle<'_>, catalog: &Catalog, stamp: &Stamp) {
         let (control, now) = (server.control.load(), server.monotonic_ms());
         let Some(view) = control.cluster.as_ref().filter(|_| *catalog != Catalog::default() && !control.loading) else {
@@ -41,22 +58,29 @@ impl Announcer {
         self.0.lock().retain(|id, _| others().any(|node| node.id == *id));
         for node in others() {
             let subject = (stamp.clone(), owners.iter().any(|owner| view.node(*owner).id == node.id));
-            let is_due = self.0.lock().get(&node.id).is_none_or(|sent| match sent.is_delivered {
-                None => false,
-                Some(true) => sent.subject != subject,
-                Some(false) => now >= sent.at_ms + RETRY_MS,
+            let (is_due, insists) = self.0.lock().get(&node.id).map_or((true, false), |sent| match sent.outcome {
+                Outcome::InFlight => (false, false),
+                Outcome::Failed => (now >= sent.at_ms + RETRY_MS, false),
+                _ if sent.subject != subject => (true, false),
+                Outcome::Delivered => (false, false),
+                Outcome::Declined => (now >= sent.at_ms + FLUSH_GRACE_MS, true),
             });
             if is_due {
-                self.0.lock().insert(node.id, Sent { subject, at_ms: now, is_delivered: None });
-                let (all, id) = (self.0.clone(), node.id);
-                let request = peers::request(&control, node, &[b"FT._SYNC", &catalog.encode()], 0);
-                server.host.ask(
-                    request,
-                    Box::new(move |reply| {
-                        let is_delivered = reply.is_ok_and(|reply| reply.as_error().is_none());
-                        all.lock().entry(id).and_modify(|sent| sent.is_delivered = Some(is_delivered));
-                    }),
-                );
+                self.0.lock().insert(node.id, Sent { subject, at_ms: now, outcome: Outcome::InFlight });
+                let (all, id, stamp) = (self.0.clone(), node.id, stamp.clone());
+                // The base is above the stamps of all earlier epochs, and below those of this one.
+                let words: [&[u8]; 3] = [b"FT._SYNC", &catalog.encode(), &catalog.epoch.to_be_bytes()];
+                let done = move |reply: PeerReply| {
+                    let outcome =
+                        match reply.as_ref().ok().filter(|it| it.as_error().is_none()).and_then(|it| it.as_bytes()) {
+                            Some(theirs) if *theirs < *stamp => Outcome::Declined,
+                            Some(_) => Outcome::Delivered,
+                            None => Outcome::Failed,
+                        };
+                    all.lock().entry(id).and_modify(|sent| sent.outcome = outcome);
+                };
+                let request = peers::request(&control, node, &words[..if insists { 2 } else { 3 }], 0);
+                server.host.ask(request, Box::new(done));
             }
         }
     }

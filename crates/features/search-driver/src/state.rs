@@ -76,7 +76,7 @@ pub struct Search {
     has_loaded: AtomicBool,
     pub(crate) cursors: Arc<Cursors>,
     linker: Linker,
-    announcer: Announcer,
+    pub(crate) announcer: Announcer,
 }
 
 /// Whether this node's shard owns slots. Only the catalogs of such nodes count in a cluster.
@@ -209,13 +209,9 @@ impl CatalogOwner for Search {
     }
 
     fn flush(&self, space: &mut Space<'_>, cluster: Option<&ClusterView>) {
-        // The empty catalog must outrank the one that nodes have which are flushed later.
-        let old = &self.installed().catalog;
-        let epoch = if cluster.is_some_and(has_slots) {
-            old.epoch.saturating_add(u64::from(!old.indexes.is_empty()))
-        } else {
-            0
-        };
+        // The other shards still have documents. With the same epoch the empty catalog ranks below theirs, so this node gets
+        // the indexes back, unless all shards are flushed.
+        let epoch = if cluster.is_some_and(has_slots) { self.installed().catalog.epoch } else { 0 };
         self.install(space, Catalog { epoch, ..Catalog::default() }, false);
     }
 }

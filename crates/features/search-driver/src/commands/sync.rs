@@ -90,7 +90,7 @@ pub async fn newest_writable(caller: &Caller) -> Result<Arc<Installed>, Error> {
 pub async fn publish(caller: &Caller, mut catalog: Catalog, base: &Stamp) -> Result<bool, Error> {
     let (control, view) = peers::current(&caller.task).await?;
     let now = caller.task.locked(Lock::Nothing, |call| call.server.engine.now()).await;
-    // A flush adds 1. The time lets a change outrank one that a failover has lost.
+    // A flush on release 0.4.0 adds 1. The time lets a change outrank one that a failover has lost.
     catalog.epoch = catalog.epoch.saturating_add(2).max(now.0 as u64);
     let owners = peers::owners(&view);
     let (first, others) = owners.split_first().ok_or(resp::error::cluster::NOT_SERVED)?;
@@ -130,6 +130,9 @@ async fn accept(caller: &Caller, catalog: Catalog, base: Option<Stamp>) -> Stamp
         let (own, control) = (search(call).installed().stamp.clone(), call.control());
         let is_newer = own < stamp && base.is_none_or(|base| own <= base);
         if !obeys && !is_newer && control.cluster.as_deref().is_some_and(has_slots) {
+            if stamp < own {
+                search(call).announcer.repeat();
+            }
             return own;
         }
         call.propagate(DbIndex(0), &[b"FT._SYNC", &catalog.encode()]);

@@ -102,7 +102,7 @@ fn results_are_whole_while_slots_move() {
 }
 
 #[test]
-fn concurrent_changes_are_ordered_and_a_flush_is_final() {
+fn concurrent_changes_are_ordered_and_a_flush_of_all_shards_is_final() {
     let Some([one, other, _]) = pair(&[]) else { return };
     for [first, second] in [[&one, &other], [&other, &one]] {
         let create = |node: &Server| {
@@ -112,10 +112,21 @@ fn concurrent_changes_are_ordered_and_a_flush_is_final() {
             [first, second].map(|node| scope.spawn(move || create(node))).map(|it| it.join().unwrap())
         });
         assert_eq!((created[0] + created[1], second.run("FT._LIST").items().len()), (10, 10));
-        for flushed in [first, second] {
-            ok(flushed, "FLUSHALL");
-            [second, first].iter().for_each(|node| fails(&mut node.connect(), "FT.SEARCH i0 *", "no such index"));
-        }
+        [first, second].iter().for_each(|node| ok(node, "FLUSHALL"));
+        [second, first].iter().for_each(|node| fails(&mut node.connect(), "FT.SEARCH i0 *", "no such index"));
+    }
+}
+
+#[test]
+fn a_flush_of_one_shard_keeps_the_indexes() {
+    let Some([one, other, proxy]) = pair(&[]) else { return };
+    move_slots(&one, &other, "1 8000");
+    ok(&proxy, CREATE);
+    for [flushed, kept] in [[&one, &other], [&other, &one]] {
+        fill(&proxy, 60);
+        ok(flushed, "FLUSHALL");
+        let left = kept.run("DBSIZE").integer();
+        assert_eq!([count(flushed, "i", "*"), count(kept, "i", "*")], [left; 2]);
     }
 }
 
