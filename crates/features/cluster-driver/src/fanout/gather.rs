@@ -1,7 +1,10 @@
 //! The coordinator: asks nodes for parts until every slot is covered.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use cluster::{NodeIndex, Slot, SlotSet, View};
 use node::run::task::Task;
@@ -13,6 +16,8 @@ use crate::fanout::{error, peers};
 /// How long a query waits for a slot that is between two owners.
 const PATIENCE_MS: u64 = 5000;
 const MAX_PAUSE_MS: u64 = 50;
+/// How often a query that waits for a node checks whether the cluster has marked it as failed.
+const CHECK_MS: u64 = 100;
 
 /// The request for a part: `command scope args...`.
 pub struct Query<'a> {
@@ -91,7 +96,7 @@ where
             replies.push((view.me().id, local(scope).await?));
         }
         for (node, request) in requests {
-            replies.push((node, request.await?));
+            replies.push((node, unless_failed(task, node, request).await?));
         }
         // Every coordinator merges in the same order, so that pages of a result fit together.
         replies.sort_by_key(|(node, _)| *node);
@@ -110,5 +115,28 @@ where
         }
         task.sleep(pause_ms).await;
         pause_ms = (2 * pause_ms + 1).min(MAX_PAUSE_MS);
+    }
+}
+
+/// Waits for a reply. The request's own timeout allows for a long query, and so is much longer than the node timeout.
+async fn unless_failed(
+    task: &Task,
+    node: cluster::NodeId,
+    reply: impl Future<Output = Result<Vec<u8>, Error>>,
+) -> Result<Vec<u8>, Error> {
+    let mut reply = pin!(reply);
+    loop {
+        let mut pause = pin!(task.sleep(CHECK_MS));
+        let first = poll_fn(|context| match reply.as_mut().poll(context) {
+            Poll::Ready(reply) => Poll::Ready(Some(reply)),
+            Poll::Pending => pause.as_mut().poll(context).map(|()| None),
+        });
+        if let Some(reply) = first.await {
+            return reply;
+        }
+        let (_, view) = peers::current(task).await?;
+        if view.find(&node).is_some_and(|index| view.node(index).failed) {
+            return Err(resp::error::cluster::DOWN);
+        }
     }
 }
