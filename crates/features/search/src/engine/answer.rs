@@ -1,5 +1,7 @@
 //! The result of a query, and its replies in RESP2 and RESP3. A cursor is an answer that is written in batches.
 
+use std::borrow::Cow;
+
 use resp::Reply;
 
 use crate::engine::datum::{Datum, Row, row_bytes};
@@ -116,7 +118,7 @@ fn write_fields(columns: &[Column], row: &[Datum], reply: &mut Reply) {
 }
 
 fn write_value(value: &Datum, reply: &mut Reply) {
-    match (value, value.to_text()) {
+    match (value, value.array().map(Cow::from).or_else(|| value.to_text())) {
         (Datum::List(items), _) => {
             reply.array(items.len());
             items.iter().for_each(|item| write_value(item, reply));

@@ -19,11 +19,24 @@ pub enum Datum {
     Number(f64),
     Text(Arc<[u8]>),
     List(Arc<[Datum]>),
+    /// What a JSONPath selects from dialect 3 on: steps use the first value, and the reply shows the array of all.
+    Matches(Arc<(Datum, Box<[u8]>)>),
 }
 
 impl Datum {
     pub fn text(bytes: &[u8]) -> Datum {
         Datum::Text(bytes.into())
+    }
+
+    /// The value that steps work with.
+    #[inline]
+    pub fn plain(&self) -> &Datum {
+        if let Datum::Matches(matches) = self { &matches.0 } else { self }
+    }
+
+    /// The text of [`Datum::Matches`].
+    pub fn array(&self) -> Option<&[u8]> {
+        if let Datum::Matches(matches) = self { Some(&matches.1) } else { None }
     }
 
     pub fn is_null(&self) -> bool {
@@ -36,12 +49,13 @@ impl Datum {
             Datum::Number(number) => *number != 0.0,
             Datum::Text(text) => !text.is_empty(),
             Datum::List(items) => !items.is_empty(),
+            Datum::Matches(_) => self.plain().is_true(),
         }
     }
 
     #[inline]
     pub fn to_number(&self) -> Option<f64> {
-        match self {
+        match self.plain() {
             Datum::Number(number) => Some(*number),
             Datum::Text(text) => float(text),
             _ => None,
@@ -49,7 +63,7 @@ impl Datum {
     }
 
     pub fn to_text(&self) -> Option<Cow<'_, [u8]>> {
-        match self {
+        match self.plain() {
             Datum::Number(number) => Some(format_number(*number).into()),
             Datum::Text(text) => Some(Cow::Borrowed(text)),
             _ => None,
@@ -75,7 +89,7 @@ impl Datum {
     #[inline]
     pub fn sort_order(&self, other: &Datum, is_descending: bool) -> Ordering {
         let order = self.cmp(other);
-        if is_descending && !self.is_null() && !other.is_null() { order.reverse() } else { order }
+        if is_descending && !self.plain().is_null() && !other.plain().is_null() { order.reverse() } else { order }
     }
 
     pub fn heap_bytes(&self) -> usize {
@@ -83,6 +97,7 @@ impl Datum {
             Datum::Null | Datum::Number(_) => 0,
             Datum::Text(text) => arc_size(text.len()),
             Datum::List(items) => arc_size(0) + row_bytes(items),
+            Datum::Matches(it) => arc_size(size_of_val(&**it)) + it.0.heap_bytes() + it.1.len(),
         }
     }
 
@@ -93,6 +108,10 @@ impl Datum {
             Datum::Number(number) => out.extend(number.to_le_bytes()),
             Datum::Text(text) => varint::write_bytes(out, text),
             Datum::List(items) => encode_row(items, out),
+            Datum::Matches(it) => {
+                it.0.encode(out);
+                varint::write_bytes(out, &it.1);
+            }
         }
     }
 
@@ -102,6 +121,10 @@ impl Datum {
             1 => Datum::text(varint::read_bytes(input)?),
             2 if depth < MAX_ENCODED_DEPTH => Datum::List(decode_row(input, depth + 1)?.into()),
             3 => Datum::Null,
+            4 if depth < MAX_ENCODED_DEPTH => {
+                let first = Datum::decode(input, MAX_ENCODED_DEPTH)?;
+                Datum::Matches(Arc::new((first, varint::read_bytes(input)?.into())))
+            }
             _ => return None,
         })
     }
@@ -113,6 +136,7 @@ impl Datum {
             Datum::Text(_) => 1,
             Datum::List(_) => 2,
             Datum::Null => 3,
+            Datum::Matches(_) => 4,
         }
     }
 }
@@ -136,6 +160,9 @@ impl Ord for Datum {
             (Datum::Number(a), Datum::Number(b)) => a.partial_cmp(b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan())),
             (Datum::Text(a), Datum::Text(b)) => a.cmp(b),
             (Datum::List(a), Datum::List(b)) => a.cmp(b),
+            (Datum::Matches(_), _) | (_, Datum::Matches(_)) => {
+                self.plain().cmp(other.plain()).then_with(|| self.array().cmp(&other.array()))
+            }
             _ => self.tag().cmp(&other.tag()),
         }
     }

@@ -87,6 +87,7 @@ impl Request {
                 Origin::IndexedIfPlain(field) if plan.definition.is_json => {
                     source.get(path(*field), plan.json_format, now_ms)
                 }
+                Origin::Whole(field) => source.whole(path(*field)),
                 Origin::Text(field) => source.first_text(path(*field), now_ms),
                 Origin::WholeDocument => source.all(plan.json_format, now_ms),
                 _ => return None,
@@ -107,7 +108,7 @@ fn indexed_value(origin: &Origin, hit: Hit, view: View<'_>, found: &Found) -> Da
         Origin::Score => Datum::Number(hit.score.into()),
         Origin::Distance(clause) => found.distance(clause, hit.doc),
         Origin::Indexed(field) => view.cell(hit.doc, field).item(0).clone(),
-        Origin::IndexedIfPlain(field) => view.cell(hit.doc, field).into_owned(),
+        Origin::IndexedIfPlain(field) | Origin::Whole(field) => view.cell(hit.doc, field).into_owned(),
         Origin::Text(_) | Origin::Stored(_) | Origin::WholeDocument => Datum::List(Arc::default()),
         Origin::Computed => Datum::Null,
     }

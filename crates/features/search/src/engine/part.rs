@@ -3,7 +3,7 @@
 //! ```text
 //!   part  = format, whether the expansion limit was hit, total, skipped, row…        varints
 //!   row   = count, datum…
-//!   datum = 0 double | 1 length bytes | 2 row | 3 (null)
+//!   datum = 0 double | 1 length bytes | 2 row | 3 (null) | 4 datum length bytes
 //! ```
 
 use structures::varint;

@@ -21,6 +21,8 @@ pub enum JsonFormat {
     Typed,
     /// All matches as a JSON array, as from dialect 3 on.
     Array { max_bytes: usize },
+    /// The same in the reply, and the first match in steps.
+    TypedArray { max_bytes: usize },
 }
 
 impl<'a> Source<'a> {
@@ -42,17 +44,30 @@ impl<'a> Source<'a> {
         let Ok(path) = Path::parse(path) else { return Ok(Datum::Null) };
         let matches = read::select(&path, root)?;
         let Some(&first) = matches.first() else { return Ok(Datum::Null) };
-        Ok(match (first.view(), format) {
-            (_, JsonFormat::Array { max_bytes }) => json_array(&matches, max_bytes)?,
-            (View::Null, _) => Datum::Null,
-            (View::Bool(truth), _) => truth.into(),
-            (View::String(text), _) => Datum::text(&text.bytes()),
-            (View::Number(number), JsonFormat::Typed) => Datum::Number(number.to_f64()),
+        let single = |is_typed| match first.view() {
+            View::Null => Datum::Null,
+            View::Bool(truth) => truth.into(),
+            View::String(text) => Datum::text(&text.bytes()),
+            View::Number(number) if is_typed => Datum::Number(number.to_f64()),
             _ => {
                 let text = read::compact(first);
                 Datum::text(text.strip_suffix(b".0").unwrap_or(&text))
             }
+        };
+        Ok(match format {
+            JsonFormat::Text => single(false),
+            JsonFormat::Typed => single(true),
+            JsonFormat::Array { max_bytes } => Datum::text(&json_array(&matches, max_bytes)?),
+            JsonFormat::TypedArray { max_bytes } => {
+                Datum::Matches((single(true), json_array(&matches, max_bytes)?.into()).into())
+            }
         })
+    }
+
+    /// The group key of a JSON field that is not one string or number: its whole value as text.
+    pub(crate) fn whole(self, path: &[u8]) -> Result<Datum, Error> {
+        let (Source::Json(root), path) = (self, Path::parse(path)?) else { return Ok(Datum::Null) };
+        Ok(read::select(&path, root)?.first().map_or(Datum::Null, |value| Datum::text(&read::compact(*value))))
     }
 
     /// The sort key of a text field: its first string, also within an array.
@@ -68,6 +83,9 @@ impl<'a> Source<'a> {
 
     /// The whole document, as a list of alternating names and values.
     pub(crate) fn all(self, format: JsonFormat, now_ms: i64) -> Result<Datum, Error> {
+        // No step reads it.
+        let format =
+            if let JsonFormat::TypedArray { max_bytes } = format { JsonFormat::Array { max_bytes } } else { format };
         Ok(match self {
             Source::Hash(hash) => {
                 let items = hash.alive(now_ms).iter().flat_map(|view| [view.field, view.value]);
@@ -78,7 +96,7 @@ impl<'a> Source<'a> {
     }
 }
 
-fn json_array(values: &[Ref<'_>], max_bytes: usize) -> Result<Datum, Error> {
+fn json_array(values: &[Ref<'_>], max_bytes: usize) -> Result<Vec<u8>, Error> {
     let mut text = Vec::new();
     for value in values {
         text.push(if text.is_empty() { b'[' } else { b',' });
@@ -88,5 +106,5 @@ fn json_array(values: &[Ref<'_>], max_bytes: usize) -> Result<Datum, Error> {
         }
     }
     text.push(b']');
-    Ok(Datum::text(&text))
+    Ok(text)
 }

@@ -146,3 +146,26 @@ fn expressions() {
         );
     }
 }
+
+#[test]
+fn dialect_3_keeps_types_until_the_reply() {
+    let documents = [r#"{"n":9,"t":["a","b"]}"#, r#"{"n":100,"t":["a"]}"#, r#"{"n":20,"t":["a","b"]}"#];
+    let store = Store::new("ON JSON SCHEMA $.n AS n NUMERIC $.t[*] AS t TAG", &documents);
+    for (steps, reply) in [
+        ("LOAD 1 @n GROUPBY 0 REDUCE SUM 1 @n AS s", "[1 [s 129]]"),
+        ("LOAD 1 @n FILTER @n>10 APPLY @n*2 AS d SORTBY 2 @n DESC", "[2 [n [100] d 200] [n [20] d 40]]"),
+        ("LOAD 3 $.n AS m GROUPBY 1 @m SORTBY 1 @m", "[3 [m [9]] [m [20]] [m [100]]]"),
+        ("LOAD 1 @t FILTER @t=='a' GROUPBY 1 @t REDUCE COUNT 0 AS c", r#"[2 [t ["a","b"] c 2] [t ["a"] c 1]]"#),
+    ] {
+        assert_eq!(store.aggregate(&format!("* {steps} DIALECT 3")), reply, "{steps}");
+    }
+}
+
+#[test]
+fn an_array_is_one_group_key() {
+    let store = Store::new(
+        "ON JSON SCHEMA $.t AS t TAG",
+        &[r#"{"t":["a","b"]}"#, r#"{"t":["a"]}"#, r#"{"t":"a"}"#, r#"{"t":true}"#],
+    );
+    assert_eq!(store.aggregate("* GROUPBY 1 @t"), r#"[4 [t ["a","b"]] [t ["a"]] [t a] [t true]]"#);
+}

@@ -45,7 +45,7 @@ impl Expression {
     pub fn evaluate(&self, row: &[Datum], meter: &Meter<'_>) -> Result<Datum, Failure> {
         let value = match self {
             Expression::Constant(value) => value.clone(),
-            Expression::Property(at) => row[*at].clone(),
+            Expression::Property(at) => row[*at].plain().clone(),
             Expression::Not(inner) => (!inner.evaluate(row, meter)?.is_true()).into(),
             Expression::Chain(first, rest) => {
                 let mut left = first.evaluate(row, meter)?;

@@ -1,6 +1,7 @@
 //! The arguments of `FT.AGGREGATE`. Steps name the distances of the query, which depends on later options, so they are read first
 //! and resolved afterwards.
 
+use json::read::{Path, is_multi_valued};
 use resp::Error;
 
 use super::columns::without_at;
@@ -8,7 +9,7 @@ use super::options::limit;
 use super::{Column, Columns, CursorOptions, Options, Origin, Shape};
 use crate::engine::arguments::{Arguments, keyword};
 use crate::engine::context::Settings;
-use crate::engine::definition::Definition;
+use crate::engine::definition::{Definition, Flag};
 use crate::engine::error;
 use crate::engine::expression::Expression;
 use crate::engine::pipeline::{Arrange, Group, Reducer, SortKey, Step};
@@ -171,6 +172,19 @@ impl Builder<'_> {
         self.columns.show(name, origin.filter(|_| self.stages.is_empty()).ok_or_else(|| error::no_property(name))?)
     }
 
+    /// A JSON array that is indexed as one value, such as `$.tags`, is one key. Only a sortable field stands for its first element.
+    fn group_key(&mut self, name: &[u8]) -> Result<usize, Error> {
+        let column = self.resolve(name)?;
+        let Origin::Indexed(id) = self.columns.0[column].origin else { return Ok(column) };
+        let field = self.definition.field(id);
+        let is_single = || Path::parse(&field.path).is_ok_and(|path| !is_multi_valued(&path));
+        let is_replaced = self.steps.iter().any(|step| matches!(step, Step::Apply(_, target) if *target == column));
+        if self.definition.is_json && !field.has(Flag::Sortable) && !is_replaced && is_single() {
+            return self.columns.hide(Origin::Whole(id));
+        }
+        Ok(column)
+    }
+
     fn sort_keys(&mut self, mut words: Arguments<'_>) -> Result<Vec<SortKey>, Error> {
         let mut keys: Vec<SortKey> = Vec::new();
         while let Some(word) = words.next() {
@@ -187,7 +201,7 @@ impl Builder<'_> {
         let (mut group, mut next) = (Group { keys: Vec::new(), reducers: Vec::new(), width: 0 }, Columns::default());
         for key in keys {
             let name = key.strip_prefix(b"@").ok_or_else(|| error::group_property(key))?;
-            group.keys.push(self.resolve(name)?);
+            group.keys.push(self.group_key(name)?);
             next.add_unique(name, Origin::Computed)?;
         }
         for Reduce { function, args, alias } in reducers {

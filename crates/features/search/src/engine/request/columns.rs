@@ -26,6 +26,8 @@ pub enum Origin {
     Indexed(FieldId),
     /// The index's column if it has one plain value, and otherwise the document.
     IndexedIfPlain(FieldId),
+    /// As a group key: the index's column if it has one plain value, and otherwise the JSON array as text.
+    Whole(FieldId),
     /// The first value in the document, of a text field whose column has only a prefix.
     Text(FieldId),
     /// A hash field or JSONPath.

@@ -86,7 +86,8 @@ impl Request {
         };
         let (dialect, timeout_ms, scorer) = (options.syntax.dialect, options.timeout_ms, options.scorer());
         let json_format = match command {
-            _ if dialect >= 3 => JsonFormat::Array { max_bytes: settings.max_bytes },
+            Command::Search if dialect >= 3 => JsonFormat::Array { max_bytes: settings.max_bytes },
+            Command::Aggregate if dialect >= 3 => JsonFormat::TypedArray { max_bytes: settings.max_bytes },
             Command::Search => JsonFormat::Text,
             Command::Aggregate => JsonFormat::Typed,
         };
