@@ -54,11 +54,13 @@ pub fn quoted_len(text: &[u8], quote: u8) -> Option<usize> {
     Some(at)
 }
 
-/// Removes the backslashes before punctuation and white space.
+/// Removes the backslashes before ASCII punctuation, including `_`, and white space. It applies alike to bare and quoted tags and
+/// to parameters.
 pub fn unescape(mut text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
     while let Some(byte) = text.split_off_first() {
-        let is_escape = *byte == b'\\' && text.first().is_some_and(|next| !is_word_byte(*next));
+        let is_escape =
+            *byte == b'\\' && text.first().is_some_and(|next| next.is_ascii() && !next.is_ascii_alphanumeric());
         plain.extend(if is_escape { text.split_off_first() } else { Some(byte) });
     }
     plain

@@ -169,3 +169,28 @@ fn an_array_is_one_group_key() {
     );
     assert_eq!(store.aggregate("* GROUPBY 1 @t"), r#"[4 [t ["a","b"]] [t ["a"]] [t a] [t true]]"#);
 }
+
+#[test]
+fn escapes_mean_the_same_in_every_form_of_a_tag() {
+    let store = Store::new("SCHEMA t TAG a TEXT", &[r"t user_42-a a one\-word", r"t c:\dir"]);
+    for (tag, key) in [(r"user\_42\-a", "1"), (r"user_42\-a", "1"), (r"c\:\dir", "2"), (r"c\:\\dir", "2")] {
+        for query in [format!("@t:{{{tag}}}"), format!("@t:{{\"{tag}\"}}"), format!("@t:{{$p}} PARAMS 2 p {tag}")] {
+            assert_eq!(store.keys(&query), key, "{query}");
+        }
+    }
+    assert_eq!(store.keys(r"$p PARAMS 2 p one\-word"), "1");
+}
+
+#[test]
+fn a_parameter_may_be_an_excluded_bound() {
+    let store = Store::new("SCHEMA n NUMERIC", &["n 5", "n 6"]);
+    assert_eq!(store.keys("`@n:[$low 9]` PARAMS 2 low (5"), "2");
+}
+
+#[test]
+fn stop_words_are_no_filter_for_knn() {
+    let store = Store::new("SCHEMA a TEXT v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2", &["a parcel v 0"]);
+    for filter in ["(~@a:(is|it))", "(-the)", "(the)"] {
+        assert_eq!(store.search(&format!("`{filter}=>[KNN 3 @v $q]` NOCONTENT PARAMS 2 q 1 DIALECT 2")), "[1 1]");
+    }
+}

@@ -90,7 +90,7 @@ impl Parser<'_> {
         }
         let mut operators = ["==", "!=", ">=", "<=", ">", "<"].into_iter();
         let Some(operator) = operators.find(|it| !self.is_dialect_1() && self.accept(it)) else { return Ok(None) };
-        let bound = (self.number()?, operator.len() == 1);
+        let bound = (self.signed(float)?, operator.len() == 1);
         Ok(self.resolve(mention, "NUMERIC")?.map(|field| match operator {
             "==" => range(field, bound, bound),
             "!=" => Node::Not(range(field, bound, bound).into()),
@@ -111,17 +111,27 @@ impl Parser<'_> {
             return Ok(Node::Geo(field, Circle::parse([value()?, value()?, value()?, value()?])?));
         }
         let field = self.resolve(mention, "NUMERIC")?;
-        let low = (self.accept("("), self.number()?);
+        let low = self.bound()?;
         self.accept(",");
-        let is_single = !low.0 && !self.is_dialect_1() && self.rest().trim_ascii_start().starts_with(b"]");
-        let high = if is_single { low } else { (self.accept("("), self.number()?) };
-        Ok(field.map_or(Node::Nothing, |field| range(field, (low.1, low.0), (high.1, high.0))))
+        let is_single = !low.1 && !self.is_dialect_1() && self.rest().trim_ascii_start().starts_with(b"]");
+        let high = if is_single { low } else { self.bound()? };
+        Ok(field.map_or(Node::Nothing, |field| range(field, low, high)))
+    }
+
+    /// The `(` of an excluded bound may also be in its parameter.
+    fn bound(&mut self) -> Result<Bound, Error> {
+        let mut is_excluded = self.accept("(");
+        let number = self.signed(|text| {
+            is_excluded |= text.starts_with(b"(");
+            float(text.strip_prefix(b"(").unwrap_or(text))
+        })?;
+        Ok((number, is_excluded))
     }
 
     /// A sign may also precede a parameter.
-    fn number(&mut self) -> Result<f64, Error> {
+    fn signed(&mut self, convert: impl FnOnce(&[u8]) -> Option<f64>) -> Result<f64, Error> {
         let is_negative = !self.accept("+") && self.accept("-");
-        self.converted(float).map(|number| if is_negative { -number } else { number })
+        self.converted(convert).map(|number| if is_negative { -number } else { number })
     }
 
     fn tags(&mut self, mention: Mention) -> Result<Node, Error> {
@@ -152,7 +162,7 @@ impl Parser<'_> {
         let is_open = self.adjoins("*");
         let tag = match self.quoted()? {
             Some(quoted) => unescape(quoted),
-            None => self.parameter()?.map_or_else(|| self.bare_tag(), |value| Ok(value.to_vec()))?,
+            None => self.parameter()?.map_or_else(|| self.bare_tag(), |value| Ok(unescape(value)))?,
         };
         Ok(self.affix(is_open, fold(tag)))
     }

@@ -24,10 +24,14 @@ type Rule<'a> = fn(&mut Parser<'a>, &Scope) -> Result<Node, Error>;
 impl Query {
     pub fn parse(text: &[u8], definition: &Definition, syntax: &Syntax<'_>) -> Result<Query, Error> {
         let mut parser = Parser::new(text, definition, syntax)?;
-        let root =
+        let mut root =
             if parser.skip_separators().is_empty() { Node::Nothing } else { parser.expression(&syntax.scope)? };
         if !parser.is_dialect_1() && parser.accept_all(&["=>", "["]) {
             parser.knn()?;
+            // Stop words are left out, and then there is no filter.
+            if matches!(root, Node::StopWord) {
+                root = Node::All;
+            }
         }
         if parser.skip_separators().is_empty() {
             Ok(Query { root, vectors: parser.vectors })

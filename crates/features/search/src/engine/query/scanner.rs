@@ -7,7 +7,7 @@ use resp::Error;
 use super::{Syntax, VectorClause};
 use crate::engine::definition::Definition;
 use crate::engine::error;
-use crate::engine::tokenizer::{is_word_byte, quoted_len, read_word};
+use crate::engine::tokenizer::{is_word_byte, quoted_len, read_word, unescape};
 
 /// Of a query with its parameters filled in.
 const MAX_BYTES: usize = 4 << 20;
@@ -124,7 +124,7 @@ impl<'a> Parser<'a> {
     }
 
     pub fn word_or_parameter(&mut self) -> Result<Vec<u8>, Error> {
-        self.parameter()?.map_or_else(|| self.word(), |value| Ok(value.to_vec()))
+        self.parameter()?.map_or_else(|| self.word(), |value| Ok(unescape(value)))
     }
 
     /// A number, a name or a parameter, between brackets or in an attribute.

@@ -72,10 +72,11 @@ impl Element {
     /// The sum of the squared differences, or of the products.
     #[inline]
     fn sum<const IS_L2: bool>(self, a: &[u8], b: &[u8]) -> f64 {
+        let brain = |half| f32::from_bits(u32::from(u16::from_le_bytes(half)) << 16);
         match self {
-            Element::Float32 => sum::<IS_L2, _, _>(a, b, f32::from_le_bytes),
+            Element::Float32 => widened_if_needed::<IS_L2, _>(a, b, f32::from_le_bytes),
             Element::Float64 => sum::<IS_L2, _, _>(a, b, f64::from_le_bytes),
-            Element::BFloat16 => sum::<IS_L2, _, _>(a, b, |it| f32::from_bits(u32::from(u16::from_le_bytes(it)) << 16)),
+            Element::BFloat16 => widened_if_needed::<IS_L2, _>(a, b, brain),
             Element::Float16 => sum::<IS_L2, _, _>(a, b, finite_half),
             // 32,768 dimensions of 255² fit in 31 bits.
             Element::Int8 => sum::<IS_L2, _, _>(a, b, |[byte]: [u8; 1]| i32::from(byte as i8)),
@@ -127,6 +128,17 @@ fn finite_half(bytes: [u8; 2]) -> f32 {
     const EXPONENT_OFFSET: f32 = (1u128 << (127 - 15)) as f32;
     let bits = u32::from(u16::from_le_bytes(bytes));
     f32::from_bits((bits & 0x8000) << 16 | (bits & 0x7fff) << 13) * EXPONENT_OFFSET
+}
+
+/// The squares of finite 32-bit floats can overflow, but not in 64 bits.
+#[inline]
+fn widened_if_needed<const IS_L2: bool, const WIDTH: usize>(
+    a: &[u8],
+    b: &[u8],
+    decode: impl Fn([u8; WIDTH]) -> f32 + Copy,
+) -> f64 {
+    let narrow = sum::<IS_L2, _, _>(a, b, decode);
+    if narrow.is_finite() { narrow } else { sum::<IS_L2, _, _>(a, b, |bytes| f64::from(decode(bytes))) }
 }
 
 #[inline(never)]

@@ -100,3 +100,9 @@ fn every_element_type_gives_the_textbook_distances() {
         }
     }
 }
+
+#[test]
+fn large_components_do_not_overflow() {
+    let space = Space { metric: Metric::Cosine, ..SPACE };
+    assert_eq!(space.distance(&encode(space, &[1e30; 8]).unwrap(), &encode(space, &[-1e30; 8]).unwrap()), 2.0);
+}
