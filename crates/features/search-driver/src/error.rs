@@ -3,6 +3,8 @@
 use resp::Error;
 
 pub const EXISTS: Error = Error::fixed("Index already exists");
+/// Redis OM for Node.js drops an index before it creates it, and goes on only after this exact text.
+pub const NOTHING_TO_DROP: Error = Error::fixed("Unknown Index name");
 pub const ALIAS_EXISTS: Error = Error::fixed("Alias already exists");
 pub const ALIAS_IS_INDEX: Error = Error::fixed("Alias conflicts with an existing index name");
 pub const NO_ALIAS: Error = Error::fixed("Alias does not exist");

@@ -61,7 +61,7 @@ impl Change {
                 scans = !altered.skips_scan;
                 new.insert(Arc::new(altered.definition));
             }
-            Change::Drop if !exists => return unchanged(error::no_index(name)),
+            Change::Drop if !exists => return unchanged(error::NOTHING_TO_DROP),
             Change::Drop => {
                 let index = permitted(name)?.name();
                 new.indexes.remove(index);
@@ -127,7 +127,7 @@ pub async fn drop_index(caller: Arc<Caller>, deletes_by_default: bool) -> Answer
             return Err(resp::error::site::unsupported("ft.dropindex dd"));
         }
         // Nothing is deleted unless all shards accept writes.
-        sync::newest_writable(&caller).await?;
+        sync::newest_writable(&caller).await?.catalog.resolve(caller.arg(1)).map_err(|_| error::NOTHING_TO_DROP)?;
         sync::on_index(&caller, 1, |target| parts::collect(caller.clone(), target, Operation::Delete)).await?;
     }
     change(caller, Change::Drop).await

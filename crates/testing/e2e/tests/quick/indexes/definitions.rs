@@ -100,3 +100,11 @@ fn a_site_has_its_own_and_indexes_the_writes_of_others() {
     fails(&mut us.connect(), "FT.INFO i", "no such index");
     fails(&mut eu.connect(), "FT.DROPINDEX i DD", "active-active");
 }
+
+#[test]
+fn dropping_a_missing_index_has_the_error_of_redis_stack() {
+    let Some(server) = start(&[]) else { return };
+    for line in ["FT.DROPINDEX i", "FT.DROPINDEX i DD"] {
+        fails(&mut server.connect(), line, "Unknown Index name");
+    }
+}
