@@ -143,10 +143,9 @@ impl Terms {
         self.terms.get(id).and_then(Option::as_ref).expect("the term is in use")
     }
 
-    /// In byte order.
-    pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a [u8], TermId)> {
-        let words = words_from(&self.dictionary, prefix).take_while(|word| word.text.starts_with(prefix));
-        words.map(|word| (&*word.text, word.term))
+    /// The terms from this text on, in byte order.
+    pub fn starting_at<'a>(&'a self, text: &[u8]) -> impl Iterator<Item = (&'a [u8], TermId)> + use<'a> {
+        words_from(&self.dictionary, text).map(|word| (&*word.text, word.term))
     }
 
     /// The terms with this stem, including the stem itself.

@@ -1,5 +1,7 @@
 //! Bad input, limits and memory.
 
+use std::cell::Cell;
+
 use search::engine::{Command, Definition, Failure};
 use search::index::Language;
 use structures::random::Random;
@@ -60,7 +62,7 @@ fn nesting_is_limited_and_length_is_not_nesting() {
 fn expansions_rows_and_time_are_limited() {
     let mut store = numbered(3000);
     assert_eq!(store.search("word* LIMIT 0 0"), "[200]");
-    for query in ["%%%other%%%", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]`"] {
+    for query in ["*other*|*else*", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]`"] {
         let outcome = store.run(Command::Search, &format!("{query} LIMIT 0 0"), 1, &|| true);
         assert!(matches!(outcome, Err(Failure::Stopped)), "{query}");
     }
@@ -70,6 +72,18 @@ fn expansions_rows_and_time_are_limited() {
     for line in ["* LOAD *".into(), format!("@t:{{tag1}} {doubling}")] {
         assert!(store.aggregate(&line).starts_with("Query needs too much memory"));
     }
+}
+
+/// How often a query asks whether to stop, which is a measure of its work.
+fn polls(store: &Store, command: Command, line: &str) -> usize {
+    let polls = Cell::new(0);
+    store.run(command, line, 1, &|| polls.replace(polls.get() + 1) == usize::MAX).unwrap();
+    polls.get()
+}
+
+#[test]
+fn a_fuzzy_word_skips_most_terms() {
+    assert_eq!(polls(&numbered(10_000), Command::Search, "%ward77ing%"), 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::hits::{Hit, Union};
 use super::{Among, Matcher};
 use crate::engine::definition::{FieldId, Flag};
 use crate::engine::index::Lookup;
-use crate::engine::query::{Pattern, Scope};
+use crate::engine::query::{Fuzzy, Pattern, Scope, Verdict};
 
 /// The most hits to allocate room for before any is found.
 const MAX_RESERVED: usize = 1 << 16;
@@ -86,11 +86,20 @@ impl Matcher<'_> {
         if let Some(forms) = look_up(terms, pattern) {
             return Ok(forms);
         }
-        let mut forms = Vec::new();
-        for (text, term) in terms.with_prefix(pattern.prefix()) {
+        let fuzzy = if let Pattern::Fuzzy(word, distance) = pattern { Some(Fuzzy::new(word, *distance)) } else { None };
+        let (mut forms, prefix) = (Vec::new(), pattern.prefix());
+        let mut candidates = terms.starting_at(prefix);
+        while let Some((text, term)) = candidates.next().filter(|(text, _)| text.starts_with(prefix)) {
             self.budget.spend(pattern.cost(text))?;
-            if !pattern.matches(text) {
-                continue;
+            match fuzzy.as_ref().map(|fuzzy| fuzzy.check(text)) {
+                None if pattern.matches(text) => {}
+                Some(Verdict::Match) => {}
+                None | Some(Verdict::Miss) => continue,
+                Some(Verdict::SkipTo(next)) => {
+                    candidates = terms.starting_at(&next);
+                    continue;
+                }
+                Some(Verdict::End) => break,
             }
             let postings = &terms.term(term).postings;
             if !postings.iter().any(|posting| scope.contains(posting.field())) {

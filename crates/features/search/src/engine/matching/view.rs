@@ -66,7 +66,7 @@ impl Index {
         }
         let Lookup::Tags(terms) = self.0.lookup(id) else { return Ok(Vec::new()) };
         let (view, budget, mut tags) = (View::new(self, context), Budget::new(context.should_stop), Vec::new());
-        for (tag, term) in terms.with_prefix(b"") {
+        for (tag, term) in terms.starting_at(b"") {
             for posting in terms.term(term).postings.iter() {
                 budget.spend(8)?;
                 if view.shows(posting.doc) && view.is_alive(posting.doc, id) {

@@ -2,6 +2,7 @@
 
 mod explain;
 mod fields;
+mod fuzzy;
 mod parse;
 mod pattern;
 mod scanner;
@@ -14,6 +15,7 @@ use crate::index::vectors::{Goal, Vector};
 use structures::hash::Map;
 
 pub use self::fields::range;
+pub use self::fuzzy::{Fuzzy, Verdict};
 pub use self::pattern::Pattern;
 use crate::engine::definition::FieldId;
 use crate::engine::geo::Circle;

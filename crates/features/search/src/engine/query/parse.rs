@@ -9,14 +9,13 @@
 use resp::Error;
 
 use super::scanner::Parser;
-use super::{Node, Pattern, Proximity, Query, Scope, Syntax};
+use super::{Node, Pattern, Proximity, Query, Scope, Syntax, fuzzy};
 use crate::engine::arguments::{self, float, keyword, lookup};
 use crate::engine::context::MAX_DEPTH;
 use crate::engine::definition::{Definition, Flag, Kind};
 use crate::engine::error;
 use crate::engine::tokenizer::{fold_case, for_each_term};
 
-const MAX_FUZZY_DISTANCE: usize = 3;
 const BOOLEANS: &[(&str, bool)] = &[("true", true), ("false", false), ("1", true), ("0", false)];
 
 type Rule<'a> = fn(&mut Parser<'a>, &Scope) -> Result<Node, Error>;
@@ -125,7 +124,7 @@ impl<'a> Parser<'a> {
         if let Some(pattern) = self.wildcard()? {
             return Ok(text(Pattern::Wildcard(fold_case(pattern))));
         }
-        let distance = (0..MAX_FUZZY_DISTANCE).take_while(|_| self.adjoins("%")).count();
+        let distance = (0..fuzzy::MAX_DISTANCE).take_while(|_| self.adjoins("%")).count();
         if distance > 0 {
             let word = fold_case(self.word_or_parameter()?);
             (0..distance).try_for_each(|_| self.expect("%"))?;

@@ -2,6 +2,8 @@
 
 use memchr::memmem;
 
+use super::fuzzy::split_char;
+
 #[derive(Debug)]
 pub enum Pattern {
     Exact(Vec<u8>),
@@ -32,27 +34,21 @@ impl Pattern {
     pub fn cost(&self, term: &[u8]) -> usize {
         match self {
             Pattern::Wildcard(text) => 2 + text.len() * term.len() / 16,
-            Pattern::Fuzzy(_, distance) => (2 + term.len() / 8) << distance,
+            Pattern::Fuzzy(..) => 16 + 2 * term.len(),
             _ => 2 + term.len() / 16,
         }
     }
 
-    /// The other forms of a stemmed word are looked up instead.
+    /// The other forms of a stemmed word are looked up instead, and those of a fuzzy one are found by [`super::Fuzzy`].
     pub fn matches(&self, term: &[u8]) -> bool {
         match self {
-            Pattern::Exact(word) | Pattern::Stemmed { word, .. } => term == word,
+            Pattern::Exact(word) | Pattern::Stemmed { word, .. } | Pattern::Fuzzy(word, _) => term == word,
             Pattern::Prefix(text) => term.starts_with(text),
             Pattern::Suffix(text) => term.ends_with(text),
             Pattern::Infix(text) => memmem::find(term, text).is_some(),
             Pattern::Wildcard(text) => matches_wildcard(text, term),
-            Pattern::Fuzzy(word, distance) => is_within_edits(word, term, *distance),
         }
     }
-}
-
-/// The first UTF-8 character, and the rest.
-fn split_char(text: &[u8]) -> (&[u8], &[u8]) {
-    text.split_at(text.first().map_or(0, |byte| (byte.leading_ones() as usize).clamp(1, text.len())))
 }
 
 fn matches_wildcard(mut pattern: &[u8], mut text: &[u8]) -> bool {
@@ -68,19 +64,4 @@ fn matches_wildcard(mut pattern: &[u8], mut text: &[u8]) -> bool {
         };
     }
     pattern.iter().all(|byte| *byte == b'*')
-}
-
-/// Tries each edit at the first difference: at most 27 paths, of which most end at once.
-fn is_within_edits(mut a: &[u8], mut b: &[u8], edits: usize) -> bool {
-    if edits == 0 {
-        return a == b;
-    }
-    while !a.is_empty() || !b.is_empty() {
-        let ((a_first, a_rest), (b_first, b_rest)) = (split_char(a), split_char(b));
-        if a_first != b_first {
-            return [(a_rest, b_rest), (a_rest, b), (a, b_rest)].iter().any(|(a, b)| is_within_edits(a, b, edits - 1));
-        }
-        (a, b) = (a_rest, b_rest);
-    }
-    true
 }
