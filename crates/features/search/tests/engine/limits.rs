@@ -87,6 +87,24 @@ fn a_fuzzy_word_skips_most_terms() {
 }
 
 #[test]
+fn a_broad_knn_filter_is_checked_only_near_the_vector() {
+    let mut store = Store::new(
+        "ON JSON SCHEMA $.n AS n NUMERIC $.v AS v VECTOR HNSW 10 TYPE UINT8 DIM 2 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 20",
+        &[],
+    );
+    for key in 0..10_000 {
+        let text = format!(r#"{{"n":{},"v":[{},{}]}}"#, key % 3, key % 100, key / 100);
+        store.set(key, json::read::document(text.as_bytes()).unwrap(), None);
+    }
+    while let Some(plan) = store.index.plan_link() {
+        store.index.apply_link(plan);
+    }
+    let line = "`@n:[1 2]=>[KNN 2 @v $q AS d]` RETURN 1 d PARAMS 2 q 00 DIALECT 2";
+    assert_eq!(store.run(Command::Search, line, 1, &|| false).unwrap().matches("[d 1]").count(), 2);
+    assert_eq!(polls(&store, Command::Search, line), 0);
+}
+
+#[test]
 fn what_is_left_out_is_refused_by_name() {
     for (schema, name) in [
         ("SCHEMA s GEOSHAPE", "GEOSHAPE"),

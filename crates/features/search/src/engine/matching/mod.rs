@@ -9,7 +9,7 @@ mod scorer;
 mod terms;
 mod view;
 
-use crate::index::vectors::{Neighbour, Probe};
+use crate::index::vectors::{Goal, Neighbour, Probe};
 use crate::index::{Budget, DocId, Stopped};
 
 pub use self::hits::Hit;
@@ -17,13 +17,16 @@ use self::hits::{Union, join};
 pub use self::scorer::Scorer;
 pub use self::view::View;
 use crate::engine::datum::{Datum, ordered_bits};
-use crate::engine::definition::FieldId;
+use crate::engine::definition::{FieldId, Kind};
 use crate::engine::geo::Point;
 use crate::engine::index::Lookup;
 use crate::engine::query::{Node, Proximity, Query};
 
 /// A range with more entries counts as unselective.
 const MAX_COUNTED_ENTRIES: usize = 8192;
+
+/// A filter is evaluated for all documents, unless it may match so many for each neighbour that is wanted.
+const BROAD_FILTER_RATIO: usize = 200;
 
 /// The only documents that a clause needs to consider, if an earlier one has narrowed them down.
 type Among<'a> = Option<&'a [Hit]>;
@@ -55,7 +58,7 @@ pub fn find(
     let mut hits = match (query.knn(), &query.root) {
         (Some((at, _)), Node::All) => matcher.near(at, None)?,
         (Some((at, _)), filter) => {
-            let candidates = matcher.evaluate(filter, None)?;
+            let candidates = matcher.candidates(at, filter)?;
             add_scores(matcher.near(at, Some(&candidates))?, &candidates)
         }
         (None, root) => matcher.evaluate(root, None)?,
@@ -221,18 +224,39 @@ impl Matcher<'_> {
         Ok(hits)
     }
 
+    /// Matches of a KNN clause's filter, among which are its nearest. If the filter is broad, enough of the nearest of all
+    /// documents pass it, and no others need to be checked.
+    fn candidates(&mut self, at: usize, filter: &Node) -> Result<Vec<Hit>, Stopped> {
+        let (clause, contents) = (&self.query.vectors[at], self.view.contents);
+        let has_graph = matches!(contents.definition.field(clause.field).kind, Kind::Vector { hnsw: Some(_), .. });
+        if let (Goal::Nearest { k, ef }, true) = (clause.goal, has_graph && !clause.is_exact) {
+            let (estimate, wanted) = (self.estimate(filter)?, k.max(ef));
+            let mut width = wanted.saturating_mul(2);
+            while estimate >= contents.ids.count() / 4 && width < estimate / BROAD_FILTER_RATIO {
+                let nearest = self.search(at, Goal::Nearest { k: width, ef }, None)?;
+                let passed = self.evaluate(filter, Some(&nearest))?;
+                if passed.len() >= wanted {
+                    return Ok(passed);
+                }
+                if passed.len() < width / 8 {
+                    break;
+                }
+                width = 3 * width * wanted / (2 * passed.len()).max(1);
+            }
+        }
+        self.evaluate(filter, None)
+    }
+
     fn near(&mut self, at: usize, among: Among<'_>) -> Result<Vec<Hit>, Stopped> {
+        self.search(at, self.query.vectors[at].goal, among)
+    }
+
+    fn search(&mut self, at: usize, goal: Goal, among: Among<'_>) -> Result<Vec<Hit>, Stopped> {
         let (view, clause) = (self.view, &self.query.vectors[at]);
         let Lookup::Vectors(vectors) = view.contents.lookup(clause.field) else { return Ok(Vec::new()) };
         let among = among.map(|hits| Vec::from_iter(hits.iter().map(|hit| hit.doc)));
         let accepts = &|doc| view.shows(doc) && view.is_alive(doc, clause.field);
-        let probe = Probe {
-            vector: &clause.vector,
-            goal: clause.goal,
-            is_exact: clause.is_exact,
-            among: among.as_deref(),
-            accepts,
-        };
+        let probe = Probe { vector: &clause.vector, goal, is_exact: clause.is_exact, among: among.as_deref(), accepts };
         self.found.distances[at] = vectors.search(&probe, self.budget)?;
         Ok(self.found.distances[at].iter().map(|&(doc, _)| Hit { doc, score: 0.0 }).collect())
     }
