@@ -1,4 +1,4 @@
-//! The open cursors of `FT.AGGREGATE`. Each holds the remaining rows of a finished query.
+//! The open cursors of `FT.AGGREGATE`. Each holds the matches, or the finished rows, that it has yet to return.
 
 use std::collections::BTreeMap;
 

@@ -117,7 +117,7 @@ impl Live {
     pub fn clear(&self, scans: bool) {
         let old = self.update(|state| {
             (state.scan, state.moved) = (scans.then(Scan::default), VecDeque::new());
-            let empty = Index::new(state.index.definition().clone());
+            let empty = state.index.emptied();
             std::mem::replace(&mut state.index, empty)
         });
         if !old.is_empty() {
@@ -222,9 +222,9 @@ impl Live {
         (state.scan.is_none() && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
     }
 
-    /// Whether a document is as it was in the version that gave it this stamp.
-    pub fn is_unchanged(&self, key: &[u8], stamp: u64) -> bool {
-        self.state.lock().index.stamp(key) == Some(stamp)
+    /// The number of a document's last update.
+    pub fn stamp(&self, key: &[u8]) -> Option<u64> {
+        self.state.lock().index.stamp(key)
     }
 
     /// Links or unlinks one vector. False if there was none.

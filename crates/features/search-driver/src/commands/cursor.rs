@@ -11,6 +11,7 @@ use search::engine::{Answer, CursorOptions};
 use structures::number::parse_i64;
 
 use super::caller::{Answered, Caller};
+use super::read::Reader;
 use super::sync::on_index;
 use crate::cursors::{Cursor, may_belong_to};
 use crate::error;
@@ -59,6 +60,18 @@ pub async fn open(caller: &Arc<Caller>, index: &[u8], answer: Answer, options: C
         .await
 }
 
+/// Builds the rows that the next read of a cursor lacks. The argument `at` names the index.
+pub async fn fill(caller: &Arc<Caller>, at: usize, answer: &mut Answer, count: usize) -> Result<(), Error> {
+    let Some(missing) = &answer.missing(count) else { return Ok(()) };
+    let page = on_index(caller, at, |target| async move {
+        if !target.definition.extends(missing.0.definition()) {
+            return Err(error::NO_CURSOR);
+        }
+        Arc::new(Reader { caller: caller.clone(), target, scope: None }).page(missing.clone()).await
+    });
+    page.await.map(|(part, remaining)| answer.append(part, remaining))
+}
+
 async fn read(caller: &Caller, id: u64, mut cursor: Cursor, mut reply: Reply) -> Answered {
     let (cursors, now_ms) = (caller.cursors.clone(), caller.task.millis());
     let written = caller.task.compute(cursor.answer.memory() > INLINE_BYTES, move || {
@@ -76,12 +89,18 @@ async fn read(caller: &Caller, id: u64, mut cursor: Cursor, mut reply: Reply) ->
 }
 
 /// Runs the action whose arguments begin at `at` on a cursor of this node.
-async fn act(caller: &Caller, at: usize, mut reply: Reply) -> Answered {
+async fn act(caller: &Arc<Caller>, at: usize, mut reply: Reply) -> Answered {
     let (action, id) = parse(&caller.args_from(at))?;
     let index = on_index(caller, at + 1, |target| async move { Ok(target.definition) }).await?;
     match (action, caller.cursors.take(id, index.name())) {
-        (Action::Read { count }, Some(cursor)) => {
-            read(caller, id, Cursor { count: count.unwrap_or(cursor.count), ..cursor }, reply).await
+        (Action::Read { count }, Some(mut cursor)) => {
+            cursor.count = count.unwrap_or(cursor.count);
+            if let Err(error) = fill(caller, at + 1, &mut cursor.answer, cursor.count).await {
+                // The read can be repeated.
+                caller.cursors.put(id, cursor, caller.task.millis());
+                return Err(error);
+            }
+            read(caller, id, cursor, reply).await
         }
         (Action::Read { .. }, None) => Err(error::NO_CURSOR),
         (Action::Delete, None) => Err(error::NO_CURSOR_TO_DELETE),

@@ -3,13 +3,14 @@
 //! ```text
 //!   define, query, cursor, settings     the commands of clients
 //!   parts                               an operation on this server's documents, or on those of all shards
-//!   read       versions, and loading the documents of a result        sync     the catalog of a cluster
+//!   read       a query on one version        documents     those that it loads        sync     the catalog of a cluster
 //!   caller     the arguments, settings and permissions of one command
 //! ```
 
 mod caller;
 mod cursor;
 mod define;
+mod documents;
 mod parts;
 mod query;
 mod read;

@@ -14,7 +14,8 @@ use search::engine::{Command, Definition, Index, Request};
 use structures::frames;
 
 use super::caller::{Answered, Caller};
-use super::read::{BATCH, Budget, INLINE_ROWS, Moment, Reader, timeout_ms};
+use super::documents::BATCH;
+use super::read::{Budget, INLINE_ROWS, Moment, Reader, timeout_ms};
 use super::sync::Target;
 use crate::error;
 

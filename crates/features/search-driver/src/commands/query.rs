@@ -55,7 +55,12 @@ async fn query(caller: &Arc<Caller>, target: Target, command: Command) -> Answer
 async fn answer(caller: &Arc<Caller>, target: Target, command: Command, request: Request) -> Result<Answer, Error> {
     let (task, millis) = (&caller.task, timeout_ms(caller, &request));
     if !caller.is_cluster_wide() {
-        let (part, rows, _) = Arc::new(Reader { caller: caller.clone(), target, scope: None }).query(&request).await?;
+        let reader = Arc::new(Reader { caller: caller.clone(), target, scope: None });
+        if let Some(options) = request.cursor().filter(|_| request.is_pageable()) {
+            let mut answer = Answer::paged(request.clone(), reader.open(&request).await?);
+            return cursor::fill(caller, 1, &mut answer, options.count).await.map(|()| answer);
+        }
+        let (part, rows, _) = reader.query(&request).await?;
         let budget = Budget::new(task, millis);
         return task
             .compute(rows > INLINE_ROWS, move || budget.run(None, |context| request.merge(vec![part], context)))

@@ -1,41 +1,34 @@
 //! Runs a query on this server, as if at one instant, without holding a lock meanwhile.
 //!
 //! ```text
-//!   take a version ─► match (here for 1 ms, then on another thread) ─► lock and load the documents of the result
+//!   take a version ─► match (here for 1 ms, then on another thread) ─► lock and load the documents, batch by batch
 //!         ▲                                                                   │ one has changed since the version
-//!         └── with those documents, loaded under the same locks ◄─────────────┘
+//!         └── with the documents that have changed, under the same locks ◄────┘
 //! ```
 //!
-//! So documents that change all the time cost one more run. If the result keeps having other documents that change, the last run
-//! holds the global lock.
+//! A later run keeps the documents that were loaded, so it needs no others unless the result has gained some. If those keep changing
+//! too, the last run holds the global lock.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use cluster::Slot;
 use cluster_driver::fanout::{Coverage, Scope};
 use keyspace::{DbIndex, ShardId};
 use node::run::feature_call::FeatureCall;
 use node::run::task::{Lock, Task};
 use resp::Error;
-use resp::args::OwnedArgs;
-use search::engine::{Context, Definition, Failure, Index, Loaded, Matches, Part, Request};
+use search::engine::{Context, Definition, Failure, Index, Matches, Part, Remaining, Request};
 
 use super::caller::{Caller, search};
+use super::documents::Documents;
 use super::sync::Target;
 use crate::error;
-use crate::live::{Live, source};
+use crate::live::Live;
 
 /// How long a query may run on its I/O thread.
 const INLINE_NANOS: u64 = 1_000_000;
 /// More rows than this are processed on another thread.
 pub const INLINE_ROWS: usize = 1000;
-/// Documents per lock acquisition.
-pub const BATCH: usize = 128;
-/// A result that loads more documents takes their current values, because loading them at one instant would stall other clients.
-const MAX_ISOLATED: usize = 10_000;
 const UNLOCKED_RUNS: usize = 4;
 const BUILD_POLL_MS: u64 = 5;
 
@@ -58,9 +51,6 @@ enum Taken<R> {
     NeedsShards(Vec<ShardId>),
     Building,
 }
-
-/// Documents as they were when a version was taken.
-type Pinned = BTreeMap<Vec<u8>, Option<Loaded>>;
 
 /// The time that a query has left.
 #[derive(Clone)]
@@ -130,13 +120,13 @@ pub fn timeout_ms(caller: &Caller, request: &Request) -> u64 {
 }
 
 impl Reader {
-    /// Takes a version, and calls `then` in the same atomic operation, which also has the shards of `keys`.
+    /// Takes a version, and calls `then` in the same atomic operation, which also has the shards that are needed.
     async fn version_with<R: Send + 'static>(
         self: &Arc<Self>,
         needs: Needs,
         then: impl FnOnce(&mut FeatureCall<'_, '_>, Index, Arc<Moment>) -> R + Clone + Send + 'static,
     ) -> Result<R, Error> {
-        let (task, mut shards, needs) = (&self.caller.task, Vec::new(), Arc::new(needs));
+        let (task, mut shards, needs) = (&self.caller.task, needs.shards.clone(), Arc::new(needs));
         let deadline = task.millis() + u64::from(self.caller.control.config.search.build_wait);
         loop {
             let lock = match shards.is_empty() {
@@ -170,7 +160,7 @@ impl Reader {
         let found = installed.indexes.get(definition.name()).filter(|(own, _)| !is_newer && is_same(own));
         let live = found.ok_or(error::STALE)?.1.clone();
         let mut shards: Vec<_> = self.scope.iter().flat_map(|scope| scope.shards(&control, map)).collect();
-        shards.extend(needs.keys.iter().map(|key| map.of_key(key)));
+        shards.extend(&needs.shards);
         if shards.iter().any(|id| lease.shard(*id).is_none()) {
             return Ok(Taken::NeedsShards(shards));
         }
@@ -183,6 +173,7 @@ impl Reader {
         } else {
             server.engine.now().0
         };
+        let now_ms = needs.now_ms.unwrap_or(now_ms);
         let coverage =
             self.scope.as_ref().map(|scope| scope.cover(&control, &space, |key| definition.covers(key))).transpose()?;
         drop(space);
@@ -200,47 +191,74 @@ impl Reader {
         self.version_with(Needs { accepts_incomplete, ..Needs::default() }, |_, index, moment| (index, moment)).await
     }
 
-    /// This server's part of the result, and its number of rows.
+    /// This server's part of the result, and a measure of its size.
     pub async fn query(self: &Arc<Self>, request: &Request) -> Result<(Part, usize, Arc<Moment>), Error> {
-        let (matches, moment, budget) = self.matches(request).await?;
+        let (runner, is_whole) = (request.clone(), self.scope.is_none());
+        let (matches, moment, budget) =
+            self.matches(request, move |index, context| runner.run(index, context, is_whole)).await?;
         moment.live.uses.fetch_add(1, Relaxed);
-        let rows = matches.len();
+        let rows = matches.work();
         let finish = move || Ok((budget.run(Some(&moment), |context| matches.finish(context))?, rows, moment));
         self.caller.task.compute(rows > INLINE_ROWS, finish).await
     }
 
-    async fn matches(self: &Arc<Self>, request: &Request) -> Result<(Matches, Arc<Moment>, Budget), Error> {
-        let (task, is_whole, millis) = (&self.caller.task, self.scope.is_none(), timeout_ms(&self.caller, request));
-        let mut keys = Arc::<Vec<Vec<u8>>>::default();
+    /// The matches of a pageable request.
+    pub async fn open(self: &Arc<Self>, request: &Request) -> Result<Remaining, Error> {
+        let (index, moment) = self.version_with(Needs::default(), |_, index, moment| (index, moment)).await?;
+        moment.live.uses.fetch_add(1, Relaxed);
+        let (budget, request) = (Budget::new(&self.caller.task, timeout_ms(&self.caller, request)), request.clone());
+        budget.run_anywhere(moment, move |context| request.open(&index, context)).await
+    }
+
+    /// The next rows of a cursor, and what remains after them.
+    pub async fn page(
+        self: &Arc<Self>,
+        (request, remaining, count): (Request, Remaining, usize),
+    ) -> Result<(Part, Remaining), Error> {
+        let runner = request.clone();
+        let (matches, _, budget) =
+            self.matches(&request, move |index, context| runner.resume(index, context, &remaining, count)).await?;
+        let remaining = matches.remaining();
+        Ok((budget.run(None, |context| matches.finish(context))?, remaining))
+    }
+
+    /// What `start` finds on one version, with the documents as they were in that version.
+    async fn matches(
+        self: &Arc<Self>,
+        request: &Request,
+        start: impl Fn(&Index, &Context<'_>) -> Result<Matches, Failure> + Clone + Send + 'static,
+    ) -> Result<(Matches, Arc<Moment>, Budget), Error> {
+        let (task, millis) = (&self.caller.task, timeout_ms(&self.caller, request));
+        let (documents, mut needs) = (Documents::new(request, self.caller.settings().max_bytes), Needs::default());
         for _ in 0..UNLOCKED_RUNS {
-            let (loader, runner, names) = (request.clone(), request.clone(), keys.clone());
+            documents.catch_up(task).await;
+            let (kept, start) = (documents.clone(), start.clone());
             let version =
-                self.version_with(Needs { keys: keys.clone(), ..Needs::default() }, move |call, index, moment| {
-                    let pinned: Pinned =
-                        names.iter().map(|key| (key.clone(), load(call, &loader, key, &moment))).collect();
-                    (index, moment, pinned)
+                self.version_with(Needs { shards: documents.shards(), ..needs.clone() }, move |call, index, moment| {
+                    kept.begin_run(call, &moment.live, &index, moment.now_ms);
+                    (index, moment)
                 });
-            let (index, moment, pinned) = version.await?;
+            let (index, moment) = version.await?;
+            // What was loaded has the fields that were alive at that time.
+            needs.now_ms = Some(moment.now_ms);
             let budget = Budget::new(task, millis);
-            let matches = budget
-                .clone()
-                .run_anywhere(moment.clone(), move |context| runner.run(&index, context, is_whole))
-                .await?;
-            let fetch =
-                Fetch { request: request.clone(), moment, pinned, matches, has_changed: false }.run(&budget).await?;
-            if !fetch.has_changed {
-                return Ok((fetch.matches, fetch.moment, budget));
+            let matches = budget.clone().run_anywhere(moment.clone(), move |context| start(&index, context)).await?;
+            if let Some(matches) = complete(matches, &documents, &moment, &budget).await? {
+                return Ok((matches, moment, budget));
             }
-            Arc::make_mut(&mut keys)
-                .extend((0..fetch.matches.wanted().min(MAX_ISOLATED)).map(|at| fetch.matches.key(at).to_vec()));
         }
-        let (request, task) = (request.clone(), task.clone());
-        let locked = self.version_with(Needs { global_lock: true, ..Needs::default() }, move |call, index, moment| {
+        let task = task.clone();
+        let locked = self.version_with(Needs { global_lock: true, ..needs }, move |call, index, moment| {
+            documents.begin_run(call, &moment.live, &index, moment.now_ms);
             let budget = Budget::new(&task, millis);
-            let mut matches = budget.run(Some(&moment), |context| request.run(&index, context, is_whole))?;
-            for at in 0..matches.wanted() {
-                matches.fill(at, load(call, &request, matches.key(at), &moment));
-            }
+            let matches = budget.run(Some(&moment), |context| {
+                let mut matches = start(&index, context)?;
+                while let wanted @ 1.. = matches.wanted() {
+                    documents.fill(call, &mut matches, 0..wanted);
+                    matches.advance(context)?;
+                }
+                Ok(matches)
+            })?;
             Ok((matches, moment, budget))
         });
         locked.await?
@@ -248,70 +266,38 @@ impl Reader {
 }
 
 /// How a version is taken.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Needs {
-    /// Their shards are locked.
-    keys: Arc<Vec<Vec<u8>>>,
+    shards: Vec<ShardId>,
     global_lock: bool,
     accepts_incomplete: bool,
+    /// In place of the present time.
+    now_ms: Option<i64>,
 }
 
-fn load(call: &mut FeatureCall<'_, '_>, request: &Request, name: &[u8], moment: &Moment) -> Option<Loaded> {
-    let map = call.server.engine.map;
-    let key = map.key(name);
-    let view = call.lease().shard(map.of(key.hash)).expect("the step has locked it").db(DbIndex(0)).get(&key)?;
-    Some(request.load(source(&view)?, moment.now_ms))
-}
-
-/// Loads the documents of a result.
-struct Fetch {
-    request: Request,
-    moment: Arc<Moment>,
-    pinned: Pinned,
-    matches: Matches,
-    has_changed: bool,
-}
-
-impl Fetch {
-    async fn run(mut self, budget: &Budget) -> Result<Fetch, Error> {
-        let wanted = self.matches.wanted();
-        for start in (0..wanted).step_by(BATCH) {
-            if start > 0 && budget.is_spent() {
-                return Err(search::engine::error::TIMEOUT);
-            }
-            let batch = start..wanted.min(start + BATCH);
-            let words: Vec<&[u8]> =
-                std::iter::once(&b"exists"[..]).chain(batch.clone().map(|at| self.matches.key(at))).collect();
-            self = budget
-                .task
-                .locked(Lock::Like(OwnedArgs::from_slices(&words)), move |call| self.load_batch(call, batch))
-                .await;
-            if self.has_changed {
-                break;
-            }
+/// Loads and advances the batches to the end. `None` if a document has changed. The others are then still loaded, for the next run.
+async fn complete(
+    mut matches: Matches,
+    documents: &Documents,
+    moment: &Arc<Moment>,
+    budget: &Budget,
+) -> Result<Option<Matches>, Error> {
+    let mut is_first = true;
+    while matches.wanted() > 0 {
+        if !std::mem::take(&mut is_first) && budget.is_spent() {
+            return Err(search::engine::error::TIMEOUT);
         }
-        Ok(self)
+        matches = documents.load_batch(&budget.task, matches).await;
+        if documents.have_changed() && !documents.are_all_kept() {
+            return Ok(None);
+        }
+        let (runner, moment, is_long) = (budget.clone(), moment.clone(), matches.work() > INLINE_ROWS);
+        let advance = move || runner.run(Some(&moment), |context| matches.advance(context)).map(|()| matches);
+        matches = match budget.task.compute(is_long, advance).await {
+            // The error may come from a document that no longer matches.
+            Err(error) if documents.have_changed() && !is_timeout(&error) => return Ok(None),
+            result => result?,
+        };
     }
-
-    fn load_batch(mut self, call: &mut FeatureCall<'_, '_>, batch: Range<usize>) -> Fetch {
-        let (control, is_isolated) = (call.control(), self.matches.wanted() <= MAX_ISOLATED);
-        for at in batch {
-            let key = self.matches.key(at);
-            let loaded = self.pinned.remove(key).unwrap_or_else(|| {
-                let loaded = load(call, &self.request, key, &self.moment);
-                let may_have_moved =
-                    |view: &cluster::View| !view.is_mine(Slot::of(key)) || view.migrating_to(Slot::of(key)).is_some();
-                self.has_changed |= match loaded {
-                    None => is_isolated || control.cluster.as_deref().is_some_and(may_have_moved),
-                    Some(_) => is_isolated && !self.moment.live.is_unchanged(key, self.matches.stamp(at)),
-                };
-                loaded
-            });
-            self.matches.fill(at, loaded);
-        }
-        if !is_isolated {
-            call.hold_reply();
-        }
-        self
-    }
+    Ok((!documents.have_changed()).then_some(matches))
 }

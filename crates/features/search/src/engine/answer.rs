@@ -1,19 +1,27 @@
-//! The result of a query, and its replies in RESP2 and RESP3. A cursor is an answer that is written in batches.
+//! The result of a query, merged from the parts of all shards, and its replies in RESP2 and RESP3. A cursor is an answer that is written in batches, and that
+//! may get its rows in batches too.
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 
 use resp::Reply;
 
+use crate::engine::context::{Context, Failure, Meter};
 use crate::engine::datum::{Datum, Row, row_bytes};
-use crate::engine::pipeline::Table;
+use crate::engine::error;
+use crate::engine::matches::Remaining;
+use crate::engine::part::Part;
+use crate::engine::pipeline::{Arrange, SortKey, Step, Table};
 use crate::engine::request::{Column, Header, Origin, Request};
 
-pub const EXPANSION_WARNING: &str = "Max prefix expansions limit was reached";
+const EXPANSION_WARNING: &str = "Max prefix expansions limit was reached";
 const TIMEOUT_WARNING: &str = "Timeout limit was reached";
 
 pub struct Answer {
     request: Request,
-    rows: std::vec::IntoIter<Row>,
+    rows: VecDeque<Row>,
+    /// The matches of a cursor that have no rows yet.
+    remaining: Remaining,
     total: usize,
     warning: Option<&'static str>,
     bytes: usize,
@@ -24,21 +32,75 @@ impl Request {
     pub fn timed_out(&self) -> Answer {
         Answer::new(self.clone(), Table::default(), Some(TIMEOUT_WARNING))
     }
+
+    /// The parts must cover disjoint sets of documents.
+    pub fn merge(&self, mut parts: Vec<Part>, context: &Context<'_>) -> Result<Answer, Failure> {
+        let (plan, seed) = (&*self.0, context.now_ms as u64);
+        let meter = Meter::new(context.should_stop, plan.settings.max_bytes);
+        let (started, remaining) = plan.split_steps();
+        let width =
+            if let Some(Step::Group(group)) = started.last() { group.partial_width() } else { plan.inputs().len() };
+        if parts.iter().flat_map(|part| &part.table.rows).any(|row| row.len() != width) {
+            return Err(error::INVALID_PART.into());
+        }
+        let warning = parts.iter().any(|part| part.hit_expansion_limit).then_some(EXPANSION_WARNING);
+        // Ties between shards must not depend on which answered first.
+        parts.sort_by(|a, b| a.table.rows.first().cmp(&b.table.rows.first()));
+        let knn = plan.knn().filter(|_| parts.len() > 1);
+        let mut table = parts.into_iter().map(|part| part.table).reduce(concatenate).unwrap_or_default();
+        if let Some((column, k)) = knn {
+            let nearest = Arrange { keys: vec![SortKey { column, is_descending: false }], offset: 0, count: Some(k) };
+            nearest.keep_best(&mut table, &meter)?;
+            table.total = table.rows.len();
+        }
+        if let Some(step) = started.last() {
+            step.complete(&mut table, seed, &meter)?;
+        }
+        for step in remaining {
+            step.start(&mut table, &meter)?;
+            step.complete(&mut table, seed, &meter)?;
+        }
+        Ok(Answer::new(self.clone(), table, warning))
+    }
+}
+
+fn concatenate(mut all: Table, next: Table) -> Table {
+    all.rows.extend(next.rows);
+    all.total += next.total;
+    all
 }
 
 impl Answer {
-    pub(crate) fn new(request: Request, table: Table, warning: Option<&'static str>) -> Answer {
-        let bytes =
-            table.rows.capacity() * size_of::<Row>() + table.rows.iter().map(|row| row_bytes(row)).sum::<usize>();
-        Answer { request, rows: table.rows.into_iter(), total: table.total, warning, bytes }
+    fn new(request: Request, table: Table, warning: Option<&'static str>) -> Answer {
+        let bytes = table.rows.iter().map(|row| row_bytes(row)).sum();
+        Answer { request, rows: table.rows.into(), remaining: Remaining::default(), total: table.total, warning, bytes }
+    }
+
+    /// The answer of a cursor that has yet to build its rows.
+    pub fn paged(request: Request, remaining: Remaining) -> Answer {
+        Answer { total: remaining.total.unwrap_or(0), remaining, ..Answer::new(request, Table::default(), None) }
+    }
+
+    /// The arguments of [`Request::resume`], if rows are missing for a read of `count`.
+    pub fn missing(&self, count: usize) -> Option<(Request, Remaining, usize)> {
+        (self.rows.len() < count && !self.remaining.is_empty())
+            .then(|| (self.request.clone(), self.remaining.clone(), count - self.rows.len()))
+    }
+
+    /// Takes the result of [`Request::resume`].
+    pub fn append(&mut self, Part { table, hit_expansion_limit }: Part, remaining: Remaining) {
+        self.total += if remaining.total.is_some() { 0 } else { table.total };
+        self.bytes += table.rows.iter().map(|row| row_bytes(row)).sum::<usize>();
+        self.rows.extend(table.rows);
+        (self.warning, self.remaining) = (hit_expansion_limit.then_some(EXPANSION_WARNING), remaining);
     }
 
     pub fn is_exhausted(&self) -> bool {
-        self.rows.len() == 0
+        self.rows.is_empty() && self.remaining.is_empty()
     }
 
     pub fn memory(&self) -> usize {
-        self.bytes
+        self.bytes + self.rows.capacity() * size_of::<Row>() + self.remaining.memory()
     }
 
     /// Writes the next rows as one reply, and drops them.
@@ -57,7 +119,7 @@ impl Answer {
             reply.array(1 + count * entries);
             reply.length(self.total);
         }
-        for row in self.rows.by_ref().take(count) {
+        for row in self.rows.drain(..count) {
             self.bytes -= row_bytes(&row);
             if reply.overflows() {
                 return;

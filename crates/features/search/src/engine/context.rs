@@ -82,6 +82,14 @@ impl<'a> Meter<'a> {
         Meter { budget: Budget::new(should_stop), bytes_left: Cell::new(max_bytes) }
     }
 
+    pub fn bytes_left(&self) -> usize {
+        self.bytes_left.get()
+    }
+
+    pub fn release(&self, bytes: usize) {
+        self.bytes_left.set(self.bytes_left.get().saturating_add(bytes));
+    }
+
     pub fn allocate(&self, bytes: usize) -> Result<(), Failure> {
         self.bytes_left.set(self.bytes_left.get().checked_sub(bytes).ok_or(error::TOO_LARGE)?);
         Ok(self.budget.spend(4 + bytes / 16)?)

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use structures::footprint::arc_size;
@@ -181,6 +182,18 @@ impl PartialEq for Datum {
 }
 
 impl Eq for Datum {}
+
+impl Hash for Datum {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Datum::Null => {}
+            Datum::Number(number) => state.write_u64(if number.is_nan() { 0 } else { ordered_bits(*number) }),
+            Datum::Text(text) => state.write(text),
+            Datum::List(items) => items.hash(state),
+            Datum::Matches(matches) => state.write(&matches.1),
+        }
+    }
+}
 
 pub type Row = Vec<Datum>;
 

@@ -9,7 +9,9 @@ use value::extension::Field;
 
 use crate::engine::stored::{self, Stored};
 use crate::engine::tokenizer::fold_case;
-use crate::engine::{Command, Context, Definition, Failure, Index, Part, Request, Settings, Source, Statistics};
+use crate::engine::{
+    Command, Context, Definition, Failure, Index, Matches, Part, Request, Settings, Source, Statistics,
+};
 use crate::index::Language;
 
 const SCHEMA: &str = "ON JSON SCHEMA $.a AS a TEXT INDEXEMPTY $.b AS b TEXT NOSTEM SORTABLE $.t AS t TAG INDEXMISSING \
@@ -88,11 +90,21 @@ fn answer(
     request.explain();
     let polls = Cell::new(0);
     let context = Context { now_ms: 0, visible: None, should_stop: &|| polls.replace(polls.get() + 1) > 100 };
-    let mut matches = request.run(index, &context, false)?;
-    for at in 0..matches.wanted() {
-        let source = Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])]);
-        matches.fill(at, source.map(|source| request.load(source, 0)));
+    let loaded = |mut matches: Matches| {
+        while matches.wanted() > 0 {
+            for at in 0..matches.wanted() {
+                let source = Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])]);
+                matches.fill(at, source.map(|source| request.load(source, 0)));
+            }
+            matches.advance(&context)?;
+        }
+        Ok::<_, Failure>(matches)
+    };
+    if request.is_pageable() {
+        loaded(request.resume(index, &context, &request.open(index, &context)?, 1)?)?.finish(&context)?;
     }
+    loaded(request.run(index, &context, true)?)?;
+    let matches = loaded(request.run(index, &context, false)?)?;
     let own = matches.finish(&context)?;
     let mut answer = request.merge(other(&own).into_iter().chain([own]).collect(), &context)?;
     answer.write(1, &mut Reply::new(Proto::Resp2));

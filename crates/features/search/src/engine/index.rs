@@ -37,6 +37,8 @@ pub struct Contents {
     pub total_length: u64,
     /// The documents ever added.
     pub arrivals: u64,
+    /// Whether a number may have been reused, so that the documents are not in the order of their arrival.
+    pub is_shuffled: bool,
     pub failures: Failures,
     entry_bytes: usize,
 }
@@ -130,6 +132,20 @@ impl Index {
     /// What the latest [`Index::apply`] of an indexed key passed.
     pub fn stamp(&self, key: &[u8]) -> Option<u64> {
         self.0.find(key).map(|doc| self.0.entry(doc).stamp)
+    }
+
+    /// The keys whose stamps differ from those in an older version, with the new stamps. It reads only the pages that were written.
+    pub fn changed_since<'a>(&'a self, older: &'a Index) -> impl Iterator<Item = (&'a Arc<[u8]>, u64)> {
+        let entry = |index: &'a Index, doc| index.0.entries.get(doc)?.as_ref().map(|it| (&it.key, it.stamp));
+        let written = self.0.entries.written_since(&older.0.entries);
+        written.filter_map(move |doc| entry(self, doc).filter(|new| entry(older, doc) != Some(*new)))
+    }
+
+    /// An index without documents. To an open cursor, all that it gets are later arrivals.
+    pub fn emptied(&self) -> Index {
+        let mut empty = Index::new(self.definition().clone());
+        Arc::make_mut(&mut empty.0).arrivals = self.0.arrivals;
+        empty
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
@@ -227,6 +243,7 @@ impl Contents {
             Some(doc) => (doc, self.entry(doc).key.clone()),
             None => {
                 let doc = self.ids.allocate();
+                self.is_shuffled = self.ids.count() > 1 && (self.is_shuffled || doc + 1 < self.ids.end());
                 self.by_key.insert((hash::hash(key) as u32, doc));
                 self.arrivals += 1;
                 self.entry_bytes += arc_size(key.len());

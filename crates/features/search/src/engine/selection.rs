@@ -3,60 +3,137 @@
 
 use std::cmp::Ordering;
 
-use crate::index::{Budget, Stopped};
-
+use crate::engine::datum::{Datum, ordered_bits};
+use crate::engine::definition::{FieldId, Kind};
+use crate::engine::index::Lookup;
 use crate::engine::matching::{Found, Hit, View};
 use crate::engine::pipeline::Step;
 use crate::engine::request::{Origin, Plan};
+use crate::index::{Budget, DocId, Stopped};
 
-/// The hits, in the order that later sorts keep for ties, and how many of the offset are already left out.
-pub fn select(
-    plan: &Plan,
-    view: View<'_>,
-    found: &Found,
-    is_whole: bool,
-    budget: &Budget<'_>,
-) -> Result<(Vec<Hit>, usize), Stopped> {
-    let mut selector = Selector {
-        view,
-        hits: &found.hits,
-        reverses_ties: plan.shape.reverses_ties,
-        end: usize::MAX,
-        keeps_ties: false,
-        budget,
-    };
-    let knn = plan.query.knn();
-    let arrange = match plan.shape.steps.first() {
-        Some(Step::Arrange(arrange)) if is_whole || knn.is_none() => Some(arrange),
-        Some(Step::Group(_)) if knn.is_none() => return Ok((found.hits.clone(), 0)),
-        _ => None,
-    };
-    let first = arrange.and_then(|arrange| arrange.keys.first());
-    let is_descending = first.is_some_and(|key| key.is_descending);
-    let nearest = knn.map(|(clause, _)| Origin::Distance(clause));
-    let origin = first.map(|key| &plan.inputs()[key.column].origin).or(nearest.as_ref());
-    if let Some(arrange) = arrange {
-        (selector.end, selector.keeps_ties) = (arrange.end(), arrange.keys.len() > 1);
+/// What the index knows of the order of a result.
+pub struct Order {
+    key: Key,
+    is_descending: bool,
+    reverses_ties: bool,
+    /// The rows that can be left out before the result, and how many of the best are needed.
+    offset: usize,
+    end: usize,
+    /// The key is only a part of the order, so whatever ties with the last hit may still beat it.
+    pub keeps_ties: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Key {
+    /// The order does not matter.
+    Any,
+    Arrival,
+    Score,
+    Distance(usize),
+    Field(FieldId),
+}
+
+impl Order {
+    /// `APPLY` drops no row, so it can run after a `SORTBY` or `LIMIT` that follows it.
+    pub fn of(plan: &Plan, is_whole: bool) -> Order {
+        let (steps, knn) = (&plan.shape.steps, plan.query.knn());
+        let mut others = steps.iter().enumerate().filter(|(_, step)| !matches!(step, Step::Apply(..)));
+        let mut order = Order {
+            key: knn.map_or(Key::Arrival, |(clause, _)| Key::Distance(clause)),
+            is_descending: false,
+            reverses_ties: plan.shape.reverses_ties,
+            offset: 0,
+            end: usize::MAX,
+            keeps_ties: false,
+        };
+        let (at, arrange) = match others.next() {
+            Some((at, Step::Arrange(arrange))) if is_whole || knn.is_none() => (at, arrange),
+            Some((0, Step::Group(_))) if knn.is_none() => return Order { key: Key::Any, ..order },
+            _ => return order,
+        };
+        order.end = match others.next() {
+            Some((_, Step::Arrange(limit))) if limit.keys.is_empty() => {
+                arrange.end().min(arrange.offset.saturating_add(limit.end()))
+            }
+            _ => arrange.end(),
+        };
+        if let Some(first) = arrange.keys.first() {
+            let is_computed = steps[..at].iter().any(|step| matches!(step, Step::Apply(_, it) if *it == first.column));
+            let (key, is_complete) = match plan.inputs()[first.column].origin {
+                _ if is_computed => (Key::Arrival, false),
+                Origin::Score if first.is_descending => (Key::Score, true),
+                Origin::Distance(clause) => (Key::Distance(clause), true),
+                Origin::Indexed(field) => (Key::Field(field), true),
+                Origin::IndexedIfPlain(field) if !plan.definition.is_json => (Key::Field(field), true),
+                Origin::Text(field) => (Key::Field(field), false),
+                _ => (Key::Arrival, false),
+            };
+            (order.key, order.is_descending) = (key, first.is_descending);
+            order.keeps_ties = !is_complete || arrange.keys.len() > 1;
+        }
+        order.offset = if is_whole && !order.keeps_ties { arrange.offset } else { 0 };
+        order
     }
-    let mut hits = match origin {
-        Some(Origin::Score) if is_descending => selector.best(|hit| hit.score, |a, b| b.total_cmp(a)),
-        Some(&Origin::Distance(at)) => {
-            selector.best(|hit| found.distance(at, hit.doc), |a, b| a.sort_order(b, is_descending))
+
+    /// Whether the result has all documents in the order of their numbers.
+    pub fn is_by_number(&self, view: View<'_>) -> bool {
+        self.end == usize::MAX && self.offset == 0 && self.follows_numbers(view)
+    }
+
+    fn follows_numbers(&self, view: View<'_>) -> bool {
+        self.key == Key::Any || self.key == Key::Arrival && !self.keeps_ties && !view.contents.is_shuffled
+    }
+
+    /// For a query that matches everything: a few documents among which the best are, if they can be found without reading all.
+    pub fn shortlist(&self, view: View<'_>, budget: &Budget<'_>) -> Result<Option<Vec<DocId>>, Stopped> {
+        let contents = view.contents;
+        let field = match self.key {
+            _ if self.end > contents.ids.count() / 2 => return Ok(None),
+            _ if self.end == 0 || self.follows_numbers(view) => {
+                return Ok(Some(contents.docs().take(self.end).collect()));
+            }
+            Key::Field(field) if contents.definition.field(field).kind == Kind::Numeric => field,
+            _ => return Ok(None),
+        };
+        let Lookup::Range { entries, .. } = contents.lookup(field) else { return Ok(None) };
+        let entries: &mut dyn Iterator<Item = _> =
+            if self.is_descending { &mut entries.iter_back() } else { &mut entries.iter() };
+        let (mut docs, mut last) = (Vec::new(), 0);
+        for &(bits, doc) in entries {
+            budget.spend(4)?;
+            if docs.len() >= self.end && bits != last {
+                return Ok(Some(docs));
+            }
+            // A document sorts by the first of its values.
+            if matches!(view.cell(doc, field).item(0), Datum::Number(first) if ordered_bits(*first) == bits) {
+                docs.push(doc);
+                last = bits;
+            }
         }
-        Some(origin @ &(Origin::Indexed(field) | Origin::Text(field) | Origin::IndexedIfPlain(field)))
-            if !(plan.definition.is_json && matches!(origin, Origin::IndexedIfPlain(_))) =>
-        {
-            selector.keeps_ties |= matches!(origin, Origin::Text(_));
-            selector.best(|hit| view.cell(hit.doc, field), |a, b| a.item(0).sort_order(b.item(0), is_descending))
-        }
-        _ => {
-            selector.keeps_ties = origin.is_some();
-            selector.best(|_| (), |(), ()| Ordering::Equal)
-        }
-    }?;
-    let skipped = arrange.filter(|_| is_whole && !selector.keeps_ties).map_or(0, |it| it.offset.min(hits.len()));
-    hits.drain(..skipped);
-    Ok((hits, skipped))
+        // Documents without the field come next.
+        Ok(None)
+    }
+
+    /// The hits, in the order that later sorts keep for ties, and how many of the offset are already left out.
+    pub fn select(&self, view: View<'_>, found: &mut Found, budget: &Budget<'_>) -> Result<(Vec<Hit>, usize), Stopped> {
+        let (all, &Order { is_descending, reverses_ties, end, keeps_ties, .. }) =
+            (std::mem::take(&mut found.hits), self);
+        let selector = Selector { view, hits: &all, reverses_ties, end, keeps_ties, budget };
+        let mut hits = match self.key {
+            _ if self.is_by_number(view) => return Ok((all, 0)),
+            Key::Any | Key::Arrival => selector.best(|_| (), |(), ()| Ordering::Equal),
+            Key::Score => selector.best(|hit| hit.score, |a, b| b.total_cmp(a)),
+            Key::Distance(at) => {
+                selector.best(|hit| found.distance(at, hit.doc), |a, b| a.sort_order(b, is_descending))
+            }
+            Key::Field(field) => {
+                selector.best(|hit| view.cell(hit.doc, field), |a, b| a.item(0).sort_order(b.item(0), is_descending))
+            }
+        }?;
+        let skipped = self.offset.min(hits.len());
+        hits.drain(..skipped);
+        Ok((hits, skipped))
+    }
 }
 
 struct Selector<'a> {
@@ -64,7 +141,6 @@ struct Selector<'a> {
     hits: &'a [Hit],
     reverses_ties: bool,
     end: usize,
-    /// The key is only a part of the order, so whatever ties with the last hit may still beat it.
     keeps_ties: bool,
     budget: &'a Budget<'a>,
 }

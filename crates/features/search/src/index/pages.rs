@@ -72,6 +72,17 @@ impl<T: Clone + Default> Pages<T> {
         &mut Arc::make_mut(page)[(row % self.rows_per_page) as usize * self.width..][..self.width]
     }
 
+    /// The rows of the pages that were written since `older` was cloned.
+    pub fn written_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = u32> {
+        let tables = self.tables.iter().enumerate();
+        let tables = tables.filter(|(at, table)| !older.tables.get(*at).is_some_and(|old| Arc::ptr_eq(old, table)));
+        let pages = tables.flat_map(|(at, _)| at * TABLE_PAGES..(at + 1) * TABLE_PAGES);
+        let pages = pages.filter(|at| {
+            self.page(*at).is_some_and(|page| !older.page(*at).is_some_and(|old| std::ptr::eq(old, page)))
+        });
+        pages.flat_map(|at| at as u32 * self.rows_per_page..(at as u32 + 1) * self.rows_per_page)
+    }
+
     /// Frees the pages that hold no row below `rows`.
     pub fn truncate(&mut self, rows: u32) {
         let end = rows.div_ceil(self.rows_per_page) as usize;

@@ -98,6 +98,14 @@ impl<T: Clone + Ord> Sorted<T> {
         std::iter::successors(Some(self.leaf_from(is_before)), next).take_while(|leaf| !leaf.is_empty())
     }
 
+    /// From the greatest item down.
+    pub fn iter_back(&self) -> impl Iterator<Item = &T> {
+        let before = |end: Option<&T>| self.root.as_ref().map_or(&[][..], |root| root.leaf_before(end));
+        let leaves =
+            std::iter::successors(Some(before(None)), move |leaf| leaf.first().map(|first| before(Some(first))));
+        leaves.flat_map(|leaf| leaf.iter().rev())
+    }
+
     pub fn iter_from(&self, is_before: impl Fn(&T) -> bool) -> Iter<'_, T> {
         Iter { set: self, leaf: self.leaf_from(is_before) }
     }
@@ -162,6 +170,19 @@ impl<T: Clone + Ord> Node<T> {
         match self {
             Node::Leaf(items) => &items[items.len() - 1],
             Node::Branch(children) => &children[children.len() - 1].0,
+        }
+    }
+
+    /// The last leaf that has items below `end`, up to that. `None` is above all items.
+    fn leaf_before(&self, end: Option<&T>) -> &[T] {
+        let is_before = |item: &T| end.is_none_or(|end| item < end);
+        match self {
+            Node::Leaf(items) => &items[..items.partition_point(is_before)],
+            Node::Branch(children) => {
+                let reached = children.partition_point(|child| is_before(&child.0)).min(children.len() - 1);
+                let mut leaves = children[..=reached].iter().rev().map(|child| child.1.leaf_before(end));
+                leaves.find(|leaf| !leaf.is_empty()).unwrap_or_default()
+            }
         }
     }
 
@@ -324,6 +345,7 @@ mod tests {
             }
             for (set, model, from) in versions {
                 prop_assert!(set.iter().eq(&model) && set.len() == model.len());
+                prop_assert!(set.iter_back().eq(model.iter().rev()));
                 let mut rest = set.iter();
                 rest.seek(|item| *item < from);
                 prop_assert!(rest.eq(model.range(from..)));

@@ -105,6 +105,38 @@ fn a_broad_knn_filter_is_checked_only_near_the_vector() {
 }
 
 #[test]
+fn a_limit_ends_the_work() {
+    let mut store = numbered(10_000);
+    for steps in ["APPLY upper(@a) AS b", "FILTER @n%2==0", "APPLY 1 AS b SORTBY 2 @n DESC APPLY 2 AS c"] {
+        assert_eq!(polls(&store, Command::Aggregate, &format!("* LOAD * {steps} LIMIT 0 10")), 0, "{steps}");
+        assert!(store.loads.take() <= 30, "{steps}");
+    }
+    assert_eq!(polls(&store, Command::Search, "* SORTBY n DESC"), 0);
+    assert_eq!(store.aggregate("* FILTER @n%2==0 LIMIT 0 0"), "[5000]");
+    assert!(
+        store
+            .run(Command::Aggregate, "* FILTER @n%2==0 LIMIT 0 1 WITHCOUNT", 1, &|| false)
+            .unwrap()
+            .starts_with("[5000 ")
+    );
+    store.settings.max_bytes = 2_000_000;
+    assert_eq!(store.aggregate("* LOAD * GROUPBY 0 REDUCE COUNT_DISTINCT 1 @g AS r"), "[1 [r 80]]");
+}
+
+#[test]
+fn a_cursor_builds_its_rows_from_the_documents_of_each_read() {
+    let mut store = numbered(6);
+    let mut answer = store.open("`@n:[0 9]` LOAD 2 @n @a APPLY strlen(@a) AS a");
+    assert_eq!((store.read(&mut answer, 2), store.loads.get()), ("[6 [n 0 a 15] [n 1 a 15]]".into(), 2));
+    store.set(2, hash("n 20").into(), None);
+    store.remove(3);
+    store.set(30, hash("n 3").into(), None);
+    store.set(4, hash("n 9 a new").into(), None);
+    assert_eq!(store.read(&mut answer, 5), "[6 [n 9 a 3] [n 5 a 15]]");
+    assert!(answer.is_exhausted());
+}
+
+#[test]
 fn what_is_left_out_is_refused_by_name() {
     for (schema, name) in [
         ("SCHEMA s GEOSHAPE", "GEOSHAPE"),

@@ -1,9 +1,10 @@
 //! A keyspace with one index.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use resp::{Decoder, Proto, Reply};
-use search::engine::{Command, Context, Definition, Failure, Index, Part, Request, Settings, Source};
+use search::engine::{Answer, Command, Context, Definition, Failure, Index, Matches, Part, Request, Settings, Source};
 use value::{Hash, Limits, Value};
 
 #[derive(Clone)]
@@ -11,6 +12,8 @@ pub struct Store {
     pub index: Index,
     pub now_ms: i64,
     pub settings: Settings,
+    /// How many documents the queries have read.
+    pub loads: Cell<usize>,
     values: BTreeMap<Vec<u8>, Value>,
 }
 
@@ -35,7 +38,8 @@ impl Store {
     /// The documents are hashes or JSON texts, with the keys 1, 2 and so on.
     pub fn new(schema: &str, documents: &[&str]) -> Store {
         let index = Index::new(Definition::parse(b"i", &words(schema)).unwrap().into());
-        let mut store = Store { index, now_ms: 0, settings: Settings::default(), values: BTreeMap::new() };
+        let mut store =
+            Store { index, now_ms: 0, settings: Settings::default(), loads: Cell::new(0), values: BTreeMap::new() };
         for (text, key) in documents.iter().zip(1..) {
             store.set(key, json::read::document(text.as_bytes()).unwrap_or_else(|| hash(text).into()), None);
         }
@@ -87,20 +91,56 @@ impl Store {
         should_stop: &dyn Fn() -> bool,
     ) -> Result<String, Failure> {
         let request = Request::parse(command, self.index.definition(), &words(line), &self.settings)?;
-        let (context, mut parts) = (Context { now_ms: self.now_ms, visible: None, should_stop }, Vec::new());
+        let (context, mut parts) = (Context { should_stop, ..self.context() }, Vec::new());
         for shard in 0..shards {
             let owns = |slot: u16, _: &[u8]| slot % shards == shard;
             let context = if shards == 1 { context } else { Context { visible: Some(&owns), ..context } };
-            let mut matches = request.run(&self.index, &context, shards == 1)?;
-            for at in 0..matches.wanted() {
-                matches.fill(at, Source::of(&self.values[matches.key(at)]).map(|it| request.load(it, self.now_ms)));
-            }
+            let matches = self.load(&request, request.run(&self.index, &context, shards == 1)?, &context)?;
             parts.push(Part::decode(&matches.finish(&context)?.encode()).unwrap());
         }
-        let mut reply = Reply::new(Proto::Resp2);
-        request.merge(parts, &context)?.write(usize::MAX, &mut reply);
-        Ok(show(&Decoder::new(Default::default()).decode(&reply.bytes.into_vec()).unwrap().1.unwrap()))
+        Ok(write(&mut request.merge(parts, &context)?, usize::MAX))
     }
+
+    /// The answer of a cursor that builds its rows read by read.
+    pub fn open(&self, line: &str) -> Answer {
+        let request =
+            Request::parse(Command::Aggregate, self.index.definition(), &words(line), &self.settings).unwrap();
+        assert!(request.is_pageable(), "{line}");
+        Answer::paged(request.clone(), request.open(&self.index, &self.context()).unwrap())
+    }
+
+    pub fn read(&self, answer: &mut Answer, count: usize) -> String {
+        if let Some((request, remaining, missing)) = answer.missing(count) {
+            let context = &self.context();
+            let matches = self
+                .load(&request, request.resume(&self.index, context, &remaining, missing).unwrap(), context)
+                .unwrap();
+            let remaining = matches.remaining();
+            answer.append(matches.finish(context).unwrap(), remaining);
+        }
+        write(answer, count)
+    }
+
+    fn context(&self) -> Context<'static> {
+        Context { now_ms: self.now_ms, visible: None, should_stop: &|| false }
+    }
+
+    fn load(&self, request: &Request, mut matches: Matches, context: &Context<'_>) -> Result<Matches, Failure> {
+        while matches.wanted() > 0 {
+            self.loads.set(self.loads.get() + matches.wanted());
+            for at in 0..matches.wanted() {
+                matches.fill(at, Source::of(&self.values[&**matches.key(at)]).map(|it| request.load(it, self.now_ms)));
+            }
+            matches.advance(context)?;
+        }
+        Ok(matches)
+    }
+}
+
+fn write(answer: &mut Answer, count: usize) -> String {
+    let mut reply = Reply::new(Proto::Resp2);
+    answer.write(count, &mut reply);
+    show(&Decoder::new(Default::default()).decode(&reply.bytes.into_vec()).unwrap().1.unwrap())
 }
 
 fn show(value: &resp::Value) -> String {

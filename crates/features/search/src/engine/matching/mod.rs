@@ -31,10 +31,11 @@ const BROAD_FILTER_RATIO: usize = 200;
 /// The only documents that a clause needs to consider, if an earlier one has narrowed them down.
 type Among<'a> = Option<&'a [Hit]>;
 
+#[derive(Default)]
 pub struct Found {
     pub hits: Vec<Hit>,
     /// For each vector clause, by document.
-    distances: Vec<Vec<Neighbour>>,
+    pub distances: Vec<Vec<Neighbour>>,
     pub hit_expansion_limit: bool,
 }
 
@@ -45,11 +46,13 @@ impl Found {
     }
 }
 
+/// `among` restricts a query without KNN to these documents.
 pub fn find(
     view: View<'_>,
     query: &Query,
     scorer: Scorer,
     max_expansions: usize,
+    among: Option<Vec<DocId>>,
     budget: &Budget<'_>,
 ) -> Result<Found, Stopped> {
     let found =
@@ -61,7 +64,7 @@ pub fn find(
             let candidates = matcher.candidates(at, filter)?;
             add_scores(matcher.near(at, Some(&candidates))?, &candidates)
         }
-        (None, root) => matcher.evaluate(root, None)?,
+        (None, root) => matcher.evaluate(root, among.map(sorted_hits).as_deref())?,
     };
     if !view.shows_all() {
         budget.spend(hits.len())?;

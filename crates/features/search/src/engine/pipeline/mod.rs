@@ -3,7 +3,7 @@
 mod group;
 mod reducer;
 
-pub use self::group::Group;
+pub use self::group::{Group, Groups};
 pub use self::reducer::Reducer;
 use crate::engine::context::{Failure, Meter};
 use crate::engine::datum::Row;
@@ -47,23 +47,36 @@ impl Step {
         matches!(self, Step::Apply(..) | Step::Filter(_))
     }
 
+    /// Runs a row-wise step on one row, and returns whether the row stays. Other steps do nothing.
+    #[inline]
+    pub fn pass(&self, row: &mut Row, meter: &Meter<'_>) -> Result<bool, Failure> {
+        match self {
+            Step::Apply(expression, column) => {
+                row[*column] = expression.evaluate(row, meter)?;
+                meter.allocate(row[*column].heap_bytes()).map(|()| true)
+            }
+            Step::Filter(expression) => Ok(expression.evaluate(row, meter)?.is_true()),
+            Step::Arrange(_) | Step::Group(_) => Ok(true),
+        }
+    }
+
     /// The share of the work that a shard can do with its own rows. That is all of it for a row-wise step.
     pub fn start(&self, table: &mut Table, meter: &Meter<'_>) -> Result<(), Failure> {
         match self {
-            Step::Apply(expression, column) => {
-                for row in &mut table.rows {
-                    row[*column] = expression.evaluate(row, meter)?;
-                    meter.allocate(row[*column].heap_bytes())?;
+            Step::Apply(..) | Step::Filter(_) => {
+                for mut row in std::mem::take(&mut table.rows) {
+                    table.rows.extend(self.pass(&mut row, meter)?.then_some(row));
                 }
-            }
-            Step::Filter(expression) => {
-                for row in std::mem::take(&mut table.rows) {
-                    table.rows.extend(expression.evaluate(&row, meter)?.is_true().then_some(row));
+                if let Step::Filter(_) = self {
+                    table.total = table.rows.len();
                 }
-                table.total = table.rows.len();
             }
             Step::Arrange(arrange) => arrange.keep_best(table, meter)?,
-            Step::Group(group) => table.rows = group.reduce(&table.rows, meter)?,
+            Step::Group(group) => {
+                let mut groups = Groups::default();
+                table.rows.iter().try_for_each(|row| group.add(&mut groups, row, meter))?;
+                table.rows = group.export(groups);
+            }
         }
         Ok(())
     }

@@ -43,6 +43,8 @@ pub struct Plan {
     pub query: Query,
     pub scorer: Scorer,
     pub json_format: JsonFormat,
+    /// `WITHCOUNT`: the rows that pass a `FILTER` are counted also beyond the `LIMIT`.
+    pub counts_all: bool,
     pub shape: Shape,
 
     timeout_ms: Option<u64>,
@@ -91,8 +93,8 @@ impl Request {
             Command::Search => JsonFormat::Text,
             Command::Aggregate => JsonFormat::Typed,
         };
-        let (definition, settings) = (definition.clone(), *settings);
-        Ok(Request(Arc::new(Plan { definition, settings, query, scorer, json_format, shape, timeout_ms })))
+        let (counts_all, definition, settings) = (options.counts_all, definition.clone(), *settings);
+        Ok(Request(Arc::new(Plan { definition, settings, query, scorer, json_format, counts_all, shape, timeout_ms })))
     }
 
     /// The `TIMEOUT` argument, where 0 means no limit.
@@ -102,6 +104,10 @@ impl Request {
 
     pub fn cursor(&self) -> Option<CursorOptions> {
         self.0.shape.cursor
+    }
+
+    pub fn definition(&self) -> &Arc<Definition> {
+        &self.0.definition
     }
 
     pub fn explain(&self) -> Vec<u8> {

@@ -16,6 +16,7 @@ pub struct Options<'a> {
     pub definition: &'a Definition,
     pub syntax: Syntax<'a>,
     pub timeout_ms: Option<u64>,
+    pub counts_all: bool,
     /// Intersected with the query.
     pub filters: Vec<Node>,
     text: &'a [u8],
@@ -28,7 +29,16 @@ impl<'a> Options<'a> {
         let (dialect, min_prefix) = (settings.default_dialect, settings.min_prefix);
         let syntax = Syntax { dialect, min_prefix, language: definition.language, ..Syntax::default() };
         let scorer = Scorer::default();
-        Options { definition, syntax, timeout_ms: None, filters: Vec::new(), text, scorer, tanh_factor: None }
+        Options {
+            definition,
+            syntax,
+            timeout_ms: None,
+            counts_all: false,
+            filters: Vec::new(),
+            text,
+            scorer,
+            tanh_factor: None,
+        }
     }
 
     pub fn parse(&mut self, word: &[u8], args: &mut Arguments<'a>) -> Result<(), Error> {
@@ -67,8 +77,7 @@ impl<'a> Options<'a> {
                 self.scorer = lookup(Scorer::NAMES, name).ok_or_else(|| error::scorer(name))?;
             }
             "BM25STD_TANH_FACTOR" => self.tanh_factor = Some(args.number(option)?),
-            // Counts are always exact.
-            "WITHCOUNT" | "WITHOUTCOUNT" => {}
+            "WITHCOUNT" | "WITHOUTCOUNT" => self.counts_all = option == "WITHCOUNT",
             "FORMAT" if args.accept("STRING") => {}
             "HIGHLIGHT" | "SUMMARIZE" | "EXPLAINSCORE" | "EXPANDER" | "PAYLOAD" | "FORMAT" | "WITHSCHEMA" => {
                 return Err(error::unsupported(option));

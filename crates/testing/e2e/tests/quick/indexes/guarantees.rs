@@ -37,6 +37,27 @@ fn a_query_never_sees_half_a_transaction() {
 }
 
 #[test]
+fn a_large_result_is_that_of_one_instant() {
+    const DOCUMENTS: usize = 11_000;
+    let Some(server) = start(&[]) else { return };
+    ok(&server, CREATE);
+    fill(&server, DOCUMENTS);
+    let (mut reader, mut writer, mut turn) = (server.connect(), server.connect(), 0);
+    let read = || {
+        for _ in 0..3 {
+            let reply = reader.run("FT.AGGREGATE i * LOAD 1 @balance GROUPBY 0 REDUCE SUM 1 @balance AS sum");
+            assert_eq!(field(&reply.items()[1], "sum").unwrap().text(), "0");
+        }
+    };
+    during(read, || {
+        turn += 7;
+        let (from, to) = (turn % DOCUMENTS, DOCUMENTS - 1 - turn % DOCUMENTS);
+        let lines = format!("MULTI;HINCRBY d:{from} balance -{turn};HINCRBY d:{to} balance {turn};EXEC");
+        writer.pipeline(&Vec::from_iter(lines.split(';').map(|line| Vec::from_iter(line.split(' '))))).unwrap();
+    });
+}
+
+#[test]
 fn an_expired_document_is_not_found_before_it_is_deleted() {
     let Some(server) = start(&["--enable-debug-command", "yes"]) else { return };
     [CREATE, "DEBUG SET-ACTIVE-EXPIRE 0"].iter().for_each(|line| ok(&server, line));
@@ -175,7 +196,9 @@ fn cursors_evict_nothing_and_their_memory_is_bounded() {
     let Some(server) = start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]) else { return };
     ok(&server, CREATE);
     server.run("EVAL \"for n = 1, 500 do redis.call('HSET', 'd:' .. n, 'blob', string.rep('x', 10000)) end\" 0");
-    let open = "FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1";
+    (0..3).for_each(|_| assert_ne!(server.run("FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1").items()[1].integer(), 0));
+    // A sort by a loaded value needs all rows.
+    let open = "FT.AGGREGATE i * LOAD 1 @blob SORTBY 1 @blob WITHCURSOR COUNT 1";
     assert_ne!(server.run(open).items()[1].integer(), 0);
     fails(&mut server.connect(), open, "open cursors would exceed");
     assert_eq!(count(&server, "i", "*"), 500);
