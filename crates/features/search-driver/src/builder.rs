@@ -47,7 +47,8 @@ impl<'s> Builder<'s> {
             let Some(id) = live.next_shard() else { continue };
             // The keys that a long script holds may be rolled back.
             let Some(shard) = background.try_lock(id, &mut naps).filter(|shard| shard.kept.is_empty()) else { break };
-            live.build(id, &shard);
+            // The definitions cannot change while the shard is locked, but may have before.
+            self.search.installed().build(live, id, &shard);
             has_advanced = true;
         }
         self.next_slice_ms = Some(self.server.monotonic_ms() + u64::from(!has_advanced));

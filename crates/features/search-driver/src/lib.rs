@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `catalog` | The definitions and aliases, as one immutable value |
 //! | `live` | The contents of one index, and the keys that it has yet to read |
+//! | `routes`, `scan` | The indexes of a key; a pass over the keys |
 //! | `cursors` | The open cursors of `FT.AGGREGATE` |
 //! | `state` | A server's indexes, which follow the change feed |
 //! | `linker`, `announcer`, `builder` | Background work: HNSW graphs, the catalog of a cluster, scans |
@@ -18,6 +19,8 @@ mod cursors;
 mod error;
 mod linker;
 mod live;
+mod routes;
+mod scan;
 mod state;
 
 pub use self::builder::Builder;

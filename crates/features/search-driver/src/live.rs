@@ -9,20 +9,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use keyspace::{Account, Db, DbIndex, Ledger, Shard, ShardId, ShardMap, View};
+use keyspace::{Account, Db, Ledger, ShardId, ShardMap, View};
 use parking_lot::Mutex;
 use platform::Platform;
 use search::engine::{Definition, Index, Source};
 use structures::entry::Payload;
 
-/// A step of a build ends after about so many documents, or so many buckets.
-const STEP_DOCUMENTS: usize = 8;
-const STEP_BUCKETS: usize = 64;
+use crate::scan::{STEP_DOCUMENTS, Scan};
 
 /// Writers wait while they are further ahead of the linker than so many vectors.
 const MAX_LEAD: usize = 256;
 /// A larger lead is not counted, so that no writer waits for long after a bulk change.
 const COUNTED_LEAD: usize = 4 * MAX_LEAD;
+
+/// A key, with its entry if it exists.
+pub type Change<'v> = (&'v [u8], Option<View<'v>>);
 
 /// What an index needs of its server.
 #[derive(Clone)]
@@ -35,7 +36,7 @@ pub struct Resources {
 }
 
 pub struct Live {
-    resources: Resources,
+    pub resources: Resources,
     state: Mutex<State>,
     /// The queries that it has served.
     pub uses: AtomicU64,
@@ -51,16 +52,20 @@ struct State {
     declared: usize,
     /// The work for the linker that writes have added, less what it has done since. A build adds none.
     lead: usize,
-    scan: Option<Scan>,
+    scan: Option<Arc<Scan>>,
     /// The keys of slots that were added or removed as a whole.
     moved: VecDeque<(u16, Vec<Box<[u8]>>)>,
     build_nanos: u64,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Scan {
-    shard: u16,
-    position: u64,
+impl State {
+    /// The scan that has yet to end.
+    fn scan(&mut self) -> Option<&Arc<Scan>> {
+        if let Some(ended) = self.scan.take_if(|scan| scan.next_shard().is_none()) {
+            self.build_nanos += ended.nanos();
+        }
+        self.scan.as_ref()
+    }
 }
 
 /// The figures of one index on this server.
@@ -84,8 +89,8 @@ pub fn source<'v>(view: &View<'v>) -> Option<Source<'v>> {
 }
 
 impl Live {
-    pub fn new(resources: Resources, definition: Arc<Definition>, scans: bool) -> Live {
-        let (index, scan) = (Index::new(definition), scans.then(Scan::default));
+    pub fn new(resources: Resources, definition: Arc<Definition>, scan: Option<Arc<Scan>>) -> Live {
+        let index = Index::new(definition);
         let state = State { index, stamp: 0, declared: 0, lead: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
         Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0), has_long_queries: AtomicBool::new(false) }
     }
@@ -106,17 +111,17 @@ impl Live {
     }
 
     /// Takes a definition with more fields.
-    pub fn alter(&self, definition: Arc<Definition>, scans: bool) {
+    pub fn alter(&self, definition: Arc<Definition>, scan: Option<Arc<Scan>>) {
         self.update(|state| {
             state.index.alter(definition);
-            state.scan = scans.then(Scan::default).or(state.scan);
+            state.scan = scan.or(state.scan.take());
         });
     }
 
     /// Forgets all documents.
-    pub fn clear(&self, scans: bool) {
+    pub fn clear(&self, scan: Option<Arc<Scan>>) {
         let old = self.update(|state| {
-            (state.scan, state.moved) = (scans.then(Scan::default), VecDeque::new());
+            (state.scan, state.moved) = (scan, VecDeque::new());
             let empty = state.index.emptied();
             std::mem::replace(&mut state.index, empty)
         });
@@ -130,17 +135,15 @@ impl Live {
         self.state.lock().lead > MAX_LEAD
     }
 
-    /// Indexes the present state of keys that were written, or that a build has found.
-    pub fn apply(&self, definition: &Definition, changes: &[(&[u8], Option<View<'_>>)], is_write: bool) {
-        let mut covered: Vec<_> = changes.iter().filter(|(key, _)| definition.covers(key)).collect();
-        if covered.is_empty() {
-            return;
-        }
-        covered.sort_unstable_by_key(|(key, _)| *key);
-        covered.dedup_by_key(|(key, _)| *key);
+    /// Indexes the present state of covered keys that were written, or that a build has found.
+    pub fn apply<'c, 'v: 'c>(
+        &self,
+        definition: &Definition,
+        changes: impl Iterator<Item = &'c Change<'v>>,
+        is_write: bool,
+    ) {
         let extract = |view: &View<'_>| definition.extract(view.key(), source(view)?, view.expire().map(|at| at.0));
-        let documents: Vec<_> =
-            covered.into_iter().map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
+        let documents: Vec<_> = changes.map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
         self.update(|state| {
             state.stamp += 1;
             let backlog = state.index.backlog();
@@ -164,51 +167,32 @@ impl Live {
         }
     }
 
-    /// The shard that the next [`Live::build`] needs, if there is anything to do.
-    pub fn next_shard(&self) -> Option<ShardId> {
-        let state = self.state.lock();
-        let moved = state.moved.front().map(|(slot, _)| self.resources.map.of_slot(*slot));
-        state.scan.map(|scan| ShardId(scan.shard)).or(moved)
+    /// The scan that it waits for.
+    pub fn scan(&self) -> Option<Arc<Scan>> {
+        self.state.lock().scan().cloned()
     }
 
-    /// Reads a few keys of a shard, and returns how many it has seen.
-    pub fn build(&self, id: ShardId, shard: &Shard) -> usize {
-        if self.next_shard() != Some(id) {
-            return 0;
-        }
-        let (Resources { platform, map, .. }, db) = (&self.resources, shard.db(DbIndex(0)));
-        let state = self.state.lock();
-        let (definition, began) = (state.index.definition().clone(), platform.clock.nanos());
-        let Some(mut scan) = state.scan else {
-            let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
-            drop(state);
-            self.apply(&definition, &keys.iter().map(|key| (&**key, db.get(&map.key(key)))).collect::<Vec<_>>(), false);
-            let moved = &mut self.state.lock().moved;
-            match moved[0].1.len() - keys.len() {
-                0 => drop(moved.pop_front()),
-                left => moved[0].1.truncate(left),
-            }
-            return keys.len();
-        };
-        drop(state);
-        let (mut found, mut seen) = (Vec::new(), 0);
-        for _ in 0..STEP_BUCKETS {
-            scan.position = db.scan_all(scan.position, |view| {
-                seen += 1;
-                if definition.covers(view.key()) {
-                    found.push((view.key(), Some(view)));
-                }
-            });
-            if scan.position == 0 || found.len() >= STEP_DOCUMENTS {
-                break;
-            }
-        }
-        self.apply(&definition, &found, false);
-        scan.shard += u16::from(scan.position == 0);
+    /// The shard that the next step of its scan or of [`Live::reread`] needs, if there is anything to do.
+    pub fn next_shard(&self) -> Option<ShardId> {
         let mut state = self.state.lock();
-        state.scan = (usize::from(scan.shard) < map.shards()).then_some(scan);
-        state.build_nanos += platform.clock.nanos() - began;
-        seen
+        let moved = state.moved.front().map(|(slot, _)| self.resources.map.of_slot(*slot));
+        state.scan().and_then(|scan| scan.next_shard()).or(moved)
+    }
+
+    /// Reads a few keys of the first moved slot, whose shard is locked. Returns their number.
+    pub fn reread(&self, db: &Db) -> usize {
+        let state = self.state.lock();
+        let definition = state.index.definition().clone();
+        let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
+        drop(state);
+        let changes = Vec::from_iter(keys.iter().map(|key| (&**key, db.get(&self.resources.map.key(key)))));
+        self.apply(&definition, changes.iter(), false);
+        let moved = &mut self.state.lock().moved;
+        match moved[0].1.len() - keys.len() {
+            0 => drop(moved.pop_front()),
+            left => moved[0].1.truncate(left),
+        }
+        keys.len()
     }
 
     /// The contents as they are now, complete or not.
@@ -218,8 +202,8 @@ impl Live {
 
     /// The same if the index has read all keys of the wanted slots.
     pub fn complete_version(&self, is_wanted: impl Fn(u16) -> bool) -> Option<Index> {
-        let state = self.state.lock();
-        (state.scan.is_none() && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
+        let mut state = self.state.lock();
+        (state.scan().is_none() && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
     }
 
     /// The number of a document's last update.
@@ -238,14 +222,15 @@ impl Live {
     }
 
     pub fn status(&self) -> Status {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        let scan = state.scan().cloned();
         Status {
             documents: state.index.len(),
             memory: state.declared,
             failures: state.index.failures(),
             pending_vectors: state.index.backlog(),
-            progress: state.scan.map(|scan| f64::from(scan.shard) / self.resources.map.shards() as f64),
-            build_nanos: state.build_nanos,
+            progress: scan.as_ref().map(|scan| scan.progress()),
+            build_nanos: state.build_nanos + scan.map_or(0, |scan| scan.nanos()),
         }
     }
 }

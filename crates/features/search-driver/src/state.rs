@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use cluster::{Slot, View as ClusterView};
 use engine::Engine;
 use keyspace::feed::Observer;
-use keyspace::{Db, Space, View};
+use keyspace::{Db, DbIndex, Shard, ShardId, Space};
 use node::feature::{CatalogOwner, Event, Feature, Features};
 use node::handle::Handle;
 use parking_lot::RwLock;
@@ -21,22 +21,27 @@ use crate::announcer::Announcer;
 use crate::catalog::{Catalog, Stamp};
 use crate::cursors::Cursors;
 use crate::linker::Linker;
-use crate::live::{Live, Resources, Status};
+use crate::live::{Change, Live, Resources, Status};
+use crate::routes::Routes;
+use crate::scan::Scan;
 
 /// So many keys are scanned at once under the global lock, so that an index on little data never has to be waited for.
 const KEYS_AT_ONCE: usize = 256;
+
+type Entry = (Arc<Definition>, Arc<Live>);
 
 /// A catalog with the contents of its indexes.
 pub(crate) struct Installed {
     pub catalog: Catalog,
     pub stamp: Stamp,
-    pub indexes: BTreeMap<Vec<u8>, (Arc<Definition>, Arc<Live>)>,
+    pub indexes: BTreeMap<Vec<u8>, Entry>,
+    routes: Routes<Entry>,
 }
 
 impl Installed {
     /// A catalog without contents.
     pub fn bare(catalog: Catalog) -> Installed {
-        Installed { stamp: catalog.stamp(), catalog, indexes: BTreeMap::new() }
+        Installed { stamp: catalog.stamp(), catalog, indexes: BTreeMap::new(), routes: Routes::new(Vec::new()) }
     }
 
     pub fn contents(&self) -> impl Iterator<Item = &Arc<Live>> {
@@ -48,19 +53,51 @@ impl Installed {
         let mut seen = 0;
         for live in self.contents() {
             while let Some(id) = live.next_shard().filter(|_| seen <= KEYS_AT_ONCE) {
-                seen += live.build(id, space.shard_ref(id).expect("the global lock holds every shard"));
+                seen += self.build(live, id, space.shard_ref(id).expect("the global lock holds every shard"));
+            }
+        }
+    }
+
+    /// Reads a few keys of a locked shard, for an index and for the others that share its scan. Returns how many it has seen.
+    pub fn build(&self, live: &Live, id: ShardId, shard: &Shard) -> usize {
+        if live.next_shard() != Some(id) {
+            return 0;
+        }
+        let (db, clock) = (shard.db(DbIndex(0)), &live.resources.platform.clock);
+        let (Some(scan), began) = (live.scan(), clock.nanos()) else { return live.reread(db) };
+        scan.step(
+            db,
+            |key| self.routes.of(key).next().is_some(),
+            |found| {
+                self.apply(found, false, |live| live.scan().is_some_and(|own| Arc::ptr_eq(&own, &scan)));
+                clock.nanos() - began
+            },
+        )
+    }
+
+    /// Passes each of the wanted indexes all its keys at once.
+    fn apply(&self, changes: &[Change<'_>], is_write: bool, is_wanted: impl Fn(&Live) -> bool) {
+        let routed = changes.iter().flat_map(|change| self.routes.of(change.0).map(move |index| (index, change)));
+        let (mut routed, identity) = (Vec::from_iter(routed), |index: &Entry| Arc::as_ptr(&index.1));
+        routed.sort_unstable_by_key(|(index, change)| (identity(index), change.0));
+        routed.dedup_by_key(|(index, change)| (identity(index), change.0));
+        for own in routed.chunk_by(|a, b| identity(a.0) == identity(b.0)) {
+            let (definition, live) = own[0].0;
+            if is_wanted(live) {
+                live.apply(definition, own.iter().map(|(_, change)| *change), is_write);
             }
         }
     }
 }
 
 impl Observer for Installed {
-    fn committed(&self, changes: &[(&[u8], Option<View<'_>>)]) {
-        self.indexes.values().for_each(|(definition, live)| live.apply(definition, changes, true));
+    fn committed(&self, changes: &[Change<'_>]) {
+        self.apply(changes, true, |_| true);
     }
 
     fn replaced(&self) {
-        self.contents().for_each(|live| live.clear(true));
+        let scan = self.contents().next().map(|live| Arc::new(Scan::new(live.resources.map)));
+        self.contents().for_each(|live| live.clear(scan.clone()));
     }
 
     fn slot_moved(&self, slot: u16, content: &Db) {
@@ -137,22 +174,25 @@ impl Search {
     pub(crate) fn install(&self, space: &mut Space<'_>, catalog: Catalog, scans: bool) {
         space.publish_changes();
         let (mut old, mut new) = (self.installed().indexes.clone(), Installed::bare(catalog));
+        let (scan, mut prefixes) = (scans.then(|| Arc::new(Scan::new(self.resources.map))), Vec::new());
         for (name, definition) in &new.catalog.indexes {
             let is_kept = old.get(name).is_some_and(|(was, _)| was == definition || definition.extends(was));
             let live = match is_kept.then(|| old.remove(name)).flatten() {
                 Some((was, live)) if was == *definition => live,
                 Some((_, live)) => {
-                    live.alter(definition.clone(), scans);
+                    live.alter(definition.clone(), scan.clone());
                     live
                 }
-                None => Arc::new(Live::new(self.resources.clone(), definition.clone(), scans)),
+                None => Arc::new(Live::new(self.resources.clone(), definition.clone(), scan.clone())),
             };
+            prefixes.extend(definition.prefixes().iter().map(|it| (it.clone(), (definition.clone(), live.clone()))));
             new.indexes.insert(name.clone(), (definition.clone(), live));
         }
         for (name, (_, live)) in old {
-            live.clear(false);
+            live.clear(None);
             self.cursors.close_all(&name);
         }
+        new.routes = Routes::new(prefixes);
         new.build_briefly(space);
         let new = Arc::new(new);
         let observer: Arc<dyn Observer> = new.clone();
@@ -201,7 +241,7 @@ impl CatalogOwner for Search {
 
     fn delays_write(&self, key: &[u8]) -> bool {
         let installed = self.installed();
-        let waits = installed.indexes.values().any(|(definition, live)| definition.covers(key) && live.is_lagging());
+        let waits = installed.routes.of(key).any(|(_, live)| live.is_lagging());
         if waits {
             self.linker.start(&self.resources.platform, installed.contents());
         }
