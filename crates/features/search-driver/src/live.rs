@@ -53,6 +53,8 @@ struct State {
     /// The work for the linker that writes have added, less what it has done since. A build adds none.
     lead: usize,
     scan: Option<Arc<Scan>>,
+    /// During the scan that follows `FT.ALTER`: how many fields are complete.
+    old_fields: Option<usize>,
     /// The keys of slots that were added or removed as a whole.
     moved: VecDeque<(u16, Vec<Box<[u8]>>)>,
     build_nanos: u64,
@@ -91,7 +93,16 @@ pub fn source<'v>(view: &View<'v>) -> Option<Source<'v>> {
 impl Live {
     pub fn new(resources: Resources, definition: Arc<Definition>, scan: Option<Arc<Scan>>) -> Live {
         let index = Index::new(definition);
-        let state = State { index, stamp: 0, declared: 0, lead: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
+        let state = State {
+            index,
+            stamp: 0,
+            declared: 0,
+            lead: 0,
+            scan,
+            old_fields: None,
+            moved: VecDeque::new(),
+            build_nanos: 0,
+        };
         Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0), has_long_queries: AtomicBool::new(false) }
     }
 
@@ -113,6 +124,9 @@ impl Live {
     /// Takes a definition with more fields.
     pub fn alter(&self, definition: Arc<Definition>, scan: Option<Arc<Scan>>) {
         self.update(|state| {
+            if state.scan().is_none() {
+                state.old_fields = Some(state.index.definition().field_names().len());
+            }
             state.index.alter(definition);
             state.scan = scan.or(state.scan.take());
         });
@@ -121,7 +135,7 @@ impl Live {
     /// Forgets all documents.
     pub fn clear(&self, scan: Option<Arc<Scan>>) {
         let old = self.update(|state| {
-            (state.scan, state.moved) = (scan, VecDeque::new());
+            (state.scan, state.old_fields, state.moved) = (scan, None, VecDeque::new());
             let empty = state.index.emptied();
             std::mem::replace(&mut state.index, empty)
         });
@@ -200,10 +214,15 @@ impl Live {
         self.state.lock().index.clone()
     }
 
-    /// The same if the index has read all keys of the wanted slots.
-    pub fn complete_version(&self, is_wanted: impl Fn(u16) -> bool) -> Option<Index> {
+    /// The same if the index has read all keys of the wanted slots, for the fields that are used.
+    pub fn complete_version(
+        &self,
+        is_wanted: impl Fn(u16) -> bool,
+        uses_fields_from: impl Fn(usize) -> bool,
+    ) -> Option<Index> {
         let mut state = self.state.lock();
-        (state.scan().is_none() && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
+        let has_fields = state.scan().is_none() || state.old_fields.is_some_and(|count| !uses_fields_from(count));
+        (has_fields && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
     }
 
     /// The number of a document's last update.

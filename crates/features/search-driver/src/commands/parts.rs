@@ -15,7 +15,7 @@ use structures::frames;
 
 use super::caller::{Answered, Caller};
 use super::documents::BATCH;
-use super::read::{Budget, INLINE_ROWS, Moment, Reader, timeout_ms};
+use super::read::{Budget, INLINE_ROWS, Moment, Reader, Uses, timeout_ms};
 use super::sync::Target;
 use crate::error;
 
@@ -103,7 +103,7 @@ async fn part(reader: Arc<Reader>, operation: Operation) -> Result<Vec<u8>, Erro
             (task.compute(rows > INLINE_ROWS, move || part.encode()).await, moment)
         }
         Operation::TagValues(field) => {
-            let (index, moment) = reader.version(false).await?;
+            let (index, moment) = reader.version(Uses::Field(field.clone())).await?;
             let budget = Budget::new(task, control.config.search.timeout.into());
             (
                 budget
@@ -113,7 +113,7 @@ async fn part(reader: Arc<Reader>, operation: Operation) -> Result<Vec<u8>, Erro
             )
         }
         Operation::Info => {
-            let (_, moment) = reader.version(true).await?;
+            let (_, moment) = reader.version(Uses::Nothing).await?;
             // The progress comes first, so that the statistics of a finished build are complete.
             let (status, live) = (moment.live.status(), &moment.live);
             let open = [Some(reader.target.definition.name()), None].map(|index| cursors.count(index) as f64);
@@ -127,7 +127,7 @@ async fn part(reader: Arc<Reader>, operation: Operation) -> Result<Vec<u8>, Erro
             (frames::join([live.version().statistics().encode(), numbers.map(f64::to_le_bytes).concat()]), moment)
         }
         Operation::Delete => {
-            let (index, moment) = reader.version(false).await?;
+            let (index, moment) = reader.version(Uses::Everything).await?;
             delete(task, index, moment.clone()).await?;
             (Vec::new(), moment)
         }

@@ -177,18 +177,25 @@ impl Reader {
         let coverage =
             self.scope.as_ref().map(|scope| scope.cover(&control, &space, |key| definition.covers(key))).transpose()?;
         drop(space);
-        let index = match live.complete_version(|slot| coverage.as_ref().is_none_or(|it| it.has_slot(slot))) {
+        let uses_fields_from = |first| match &needs.uses {
+            Uses::Nothing | Uses::Everything => true,
+            Uses::Field(name) => definition.field_names().skip(first).any(|new| new == name),
+            Uses::Query(request) => request.uses_fields_from(first),
+        };
+        let index = match live
+            .complete_version(|slot| coverage.as_ref().is_none_or(|it| it.has_slot(slot)), uses_fields_from)
+        {
             Some(index) => index,
-            None if needs.accepts_incomplete => live.version(),
+            None if matches!(needs.uses, Uses::Nothing) => live.version(),
             None => return Ok(Taken::Building),
         };
         call.hold_reply();
         Ok(Taken::Yes(then(call, index, Arc::new(Moment { live, now_ms, coverage }))))
     }
 
-    /// A version with every acknowledged write. It waits for a build, unless it `accepts_incomplete` contents.
-    pub async fn version(self: &Arc<Self>, accepts_incomplete: bool) -> Result<(Index, Arc<Moment>), Error> {
-        self.version_with(Needs { accepts_incomplete, ..Needs::default() }, |_, index, moment| (index, moment)).await
+    /// A version with every acknowledged write. It waits until what the command `uses` is built.
+    pub async fn version(self: &Arc<Self>, uses: Uses) -> Result<(Index, Arc<Moment>), Error> {
+        self.version_with(Needs { uses, ..Needs::default() }, |_, index, moment| (index, moment)).await
     }
 
     /// This server's part of the result, and a measure of its size.
@@ -204,7 +211,7 @@ impl Reader {
 
     /// The matches of a pageable request.
     pub async fn open(self: &Arc<Self>, request: &Request) -> Result<Remaining, Error> {
-        let (index, moment) = self.version_with(Needs::default(), |_, index, moment| (index, moment)).await?;
+        let (index, moment) = self.version(Uses::Query(request.clone())).await?;
         moment.live.uses.fetch_add(1, Relaxed);
         let (budget, request) = (Budget::new(&self.caller.task, timeout_ms(&self.caller, request)), request.clone());
         budget.run_anywhere(moment, move |context| request.open(&index, context)).await
@@ -229,7 +236,8 @@ impl Reader {
         start: impl Fn(&Index, &Context<'_>) -> Result<Matches, Failure> + Clone + Send + 'static,
     ) -> Result<(Matches, Arc<Moment>, Budget), Error> {
         let (task, millis) = (&self.caller.task, timeout_ms(&self.caller, request));
-        let (documents, mut needs) = (Documents::new(request, self.caller.settings().max_bytes), Needs::default());
+        let documents = Documents::new(request, self.caller.settings().max_bytes);
+        let mut needs = Needs { uses: Uses::Query(request.clone()), ..Needs::default() };
         for _ in 0..UNLOCKED_RUNS {
             documents.catch_up(task).await;
             let (kept, start) = (documents.clone(), start.clone());
@@ -265,12 +273,22 @@ impl Reader {
     }
 }
 
+/// What must be complete in a version.
+#[derive(Clone, Default)]
+pub enum Uses {
+    Nothing,
+    #[default]
+    Everything,
+    Field(Vec<u8>),
+    Query(Request),
+}
+
 /// How a version is taken.
 #[derive(Clone, Default)]
 struct Needs {
     shards: Vec<ShardId>,
     global_lock: bool,
-    accepts_incomplete: bool,
+    uses: Uses,
     /// In place of the present time.
     now_ms: Option<i64>,
 }

@@ -123,6 +123,11 @@ impl Definition {
         self.skips_initial_scan
     }
 
+    /// In the order of the schema.
+    pub fn field_names(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.fields.iter().map(|field| &field.name[..])
+    }
+
     /// Whether `FT.ALTER` can turn `older` into this definition.
     pub fn extends(&self, older: &Definition) -> bool {
         self.fields.starts_with(&older.fields) && Definition { fields: older.fields.clone(), ..self.clone() } == *older

@@ -17,7 +17,7 @@ use structures::hash::Map;
 pub use self::fields::range;
 pub use self::fuzzy::{Fuzzy, Verdict};
 pub use self::pattern::Pattern;
-use crate::engine::definition::FieldId;
+use crate::engine::definition::{Definition, FieldId, Kind};
 use crate::engine::geo::Circle;
 
 #[derive(Debug)]
@@ -90,6 +90,25 @@ impl Query {
     pub fn knn(&self) -> Option<(usize, usize)> {
         let Goal::Nearest { k, .. } = self.vectors.last()?.goal else { return None };
         Some((self.vectors.len() - 1, k))
+    }
+}
+
+impl Node {
+    /// Whether it searches one of the fields from `first` on. Text without a field name is in every text field.
+    pub fn uses_fields_from(&self, first: FieldId, definition: &Definition) -> bool {
+        let uses = |node: &Node| node.uses_fields_from(first, definition);
+        match self {
+            Node::All | Node::Nothing | Node::StopWord | Node::Keys(_) | Node::VectorRange(_) => false,
+            Node::Text(scope, _) => {
+                let mut fields = (0..).zip(&definition.fields).skip(first.into());
+                fields.any(|(id, field)| matches!(field.kind, Kind::Text { .. }) && scope.contains(id))
+            }
+            Node::Tags(field, _) | Node::Range(field, ..) | Node::Geo(field, _) | Node::Missing(field) => {
+                *field >= first
+            }
+            Node::And(nodes, _) | Node::Or(nodes) => nodes.iter().any(uses),
+            Node::Not(inner) | Node::Optional(inner) | Node::Weighted(inner, _) => uses(inner),
+        }
     }
 }
 

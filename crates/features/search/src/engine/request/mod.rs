@@ -14,7 +14,7 @@ pub use self::columns::{Column, Origin};
 use self::options::Options;
 use crate::engine::arguments::Arguments;
 use crate::engine::context::Settings;
-use crate::engine::definition::Definition;
+use crate::engine::definition::{Definition, FieldId};
 use crate::engine::error;
 use crate::engine::matching::Scorer;
 use crate::engine::pipeline::Step;
@@ -108,6 +108,18 @@ impl Request {
 
     pub fn definition(&self) -> &Arc<Definition> {
         &self.0.definition
+    }
+
+    /// Whether it needs the index to have one of the fields from the position `first` on.
+    pub fn uses_fields_from(&self, first: usize) -> bool {
+        let (plan, first) = (&*self.0, first as FieldId);
+        let is_indexed = |column: &Column| {
+            use Origin::{Indexed, IndexedIfPlain, Text, Whole};
+            matches!(column.origin, Indexed(id) | IndexedIfPlain(id) | Text(id) | Whole(id) if id >= first)
+        };
+        plan.query.root.uses_fields_from(first, &plan.definition)
+            || plan.query.vectors.iter().any(|clause| clause.field >= first)
+            || plan.inputs().iter().any(is_indexed)
     }
 
     pub fn explain(&self) -> Vec<u8> {

@@ -203,3 +203,24 @@ fn cursors_evict_nothing_and_their_memory_is_bounded() {
     fails(&mut server.connect(), open, "open cursors would exceed");
     assert_eq!(count(&server, "i", "*"), 500);
 }
+
+#[test]
+fn an_added_field_stops_only_the_queries_that_use_it() {
+    let Some(server) = start(&[]) else { return };
+    ok(&server, CREATE);
+    fill(&server, 3000);
+    // No build goes on during a transaction, so each query would fail if it had to wait.
+    let mut client = server.connect();
+    let lines = [
+        "MULTI",
+        "FT.ALTER i SCHEMA ADD n AS digits TAG",
+        "FT.SEARCH i word7",
+        "FT.TAGVALS i tag",
+        "FT.SEARCH i @digits:{7}",
+        "FT.SEARCH i * SORTBY digits",
+    ];
+    lines.iter().for_each(|line| assert!(!client.run(line).is_error()));
+    let failed = Vec::from_iter(client.run("EXEC").items().iter().map(|reply| reply.is_error()));
+    assert_eq!(failed, [false, false, false, true, true]);
+    assert_eq!(count(&server, "i", "@digits:{7}"), 1);
+}
