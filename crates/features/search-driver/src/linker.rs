@@ -1,4 +1,4 @@
-//! Links vectors into their HNSW graphs on one background thread. Until then queries compare them exactly.
+//! Links vectors into their HNSW graphs in the background. Until then queries compare them exactly.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};

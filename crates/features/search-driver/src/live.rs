@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use keyspace::{Account, Db, Ledger, ShardId, ShardMap, View};
 use parking_lot::Mutex;
 use platform::Platform;
+use platform::background::map_in_parallel;
 use search::engine::{Definition, Index, Source};
 use structures::entry::Payload;
 
@@ -21,6 +22,10 @@ use crate::scan::{STEP_DOCUMENTS, Scan};
 const MAX_LEAD: usize = 256;
 /// A larger lead is not counted, so that no writer waits for long after a bulk change.
 const COUNTED_LEAD: usize = 4 * MAX_LEAD;
+
+/// The threads wait for each other after so many vectors each. The links of all are stored under one hold of the mutex.
+const LINKS_PER_THREAD: usize = 4;
+const MAX_PARALLEL_LINKS: usize = 64;
 
 /// A key, with its entry if it exists.
 pub type Change<'v> = (&'v [u8], Option<View<'v>>);
@@ -52,6 +57,9 @@ struct State {
     declared: usize,
     /// The work for the linker that writes have added, less what it has done since. A build adds none.
     lead: usize,
+    /// The work for the linker that builds have added, and how much of it is left.
+    built: usize,
+    unlinked: usize,
     scan: Option<Arc<Scan>>,
     /// During the scan that follows `FT.ALTER`: how many fields are complete.
     old_fields: Option<usize>,
@@ -80,7 +88,7 @@ pub struct Status {
     pub failures: u64,
     /// Vectors that wait to be linked into a graph, or unlinked.
     pub pending_vectors: usize,
-    /// From 0 to 1 while the keys are scanned.
+    /// From 0 to 1 while the keys are scanned and their vectors are linked.
     pub progress: Option<f64>,
     pub(crate) build_nanos: u64,
 }
@@ -98,6 +106,8 @@ impl Live {
             stamp: 0,
             declared: 0,
             lead: 0,
+            built: 0,
+            unlinked: 0,
             scan,
             old_fields: None,
             moved: VecDeque::new(),
@@ -111,6 +121,10 @@ impl Live {
         let was_lagging = state.lead > MAX_LEAD;
         let result = change(&mut state);
         state.lead = state.lead.min(state.index.backlog()).min(COUNTED_LEAD);
+        state.unlinked = state.unlinked.min(state.index.backlog());
+        if state.unlinked == 0 && state.scan().is_none() {
+            state.built = 0;
+        }
         match (was_lagging, state.lead > MAX_LEAD) {
             (false, true) => _ = self.resources.lagging.fetch_add(1, Relaxed),
             (true, false) => _ = self.resources.lagging.fetch_sub(1, Relaxed),
@@ -162,8 +176,11 @@ impl Live {
             state.stamp += 1;
             let backlog = state.index.backlog();
             documents.into_iter().for_each(|(key, document)| state.index.apply(key, document, state.stamp));
+            let added = state.index.backlog().saturating_sub(backlog);
             if is_write {
-                state.lead += state.index.backlog().saturating_sub(backlog);
+                state.lead += added;
+            } else {
+                (state.built, state.unlinked) = (state.built + added, state.unlinked + added);
             }
         });
     }
@@ -230,25 +247,31 @@ impl Live {
         self.state.lock().index.stamp(key)
     }
 
-    /// Links or unlinks one vector. False if there was none.
+    /// Links a few vectors, on as many threads as are free, or unlinks one. False if there was none.
     pub fn link(&self) -> bool {
-        let Some(plan) = self.version().plan_link() else { return false };
+        let (host, version) = (&*self.resources.platform.host, self.version());
+        let steps = version.parallel_links().min(MAX_PARALLEL_LINKS).min(LINKS_PER_THREAD * host.parallelism().threads);
+        let plans = Vec::from_iter(map_in_parallel(host, 0..steps, |nth| version.plan_link(nth)).into_iter().flatten());
+        drop(version);
         self.update(|state| {
-            state.lead = state.lead.saturating_sub(1);
-            state.index.apply_link(plan);
+            (state.lead, state.unlinked) = (state.lead.saturating_sub(steps), state.unlinked.saturating_sub(steps));
+            state.index.apply_links(plans);
         });
-        true
+        steps > 0
     }
 
     pub fn status(&self) -> Status {
         let mut state = self.state.lock();
         let scan = state.scan().cloned();
+        let scanned = scan.as_ref().map_or(1.0, |scan| scan.progress());
+        // Queries compare a few vectors exactly as fast as through a graph.
+        let unlinked = if state.built > MAX_LEAD { state.unlinked as f64 / state.built as f64 } else { 0.0 };
         Status {
             documents: state.index.len(),
             memory: state.declared,
             failures: state.index.failures(),
             pending_vectors: state.index.backlog(),
-            progress: scan.as_ref().map(|scan| scan.progress()),
+            progress: Some(scanned * (1.0 - unlinked / 2.0)).filter(|progress| *progress < 1.0),
             build_nanos: state.build_nanos + scan.map_or(0, |scan| scan.nanos()),
         }
     }

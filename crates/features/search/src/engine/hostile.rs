@@ -125,8 +125,8 @@ fn filled(definition: Arc<Definition>) -> Index {
     for (key, value) in (0..).zip(&*DOCUMENTS) {
         index.apply(&[key], Source::of(value).and_then(|source| definition.extract(&[key], source, None)), 0);
     }
-    while let Some(plan) = index.plan_link() {
-        index.apply_link(plan);
+    while let Some(plan) = index.plan_link(0) {
+        index.apply_links(vec![plan]);
     }
     index
 }

@@ -157,18 +157,22 @@ impl Index {
         self.0.vector_fields().map(|(_, vectors)| vectors.backlog()).sum()
     }
 
-    /// The slow half of a step of the backlog. Drop this version before [`Index::apply_link`], which then copies no pages.
-    pub fn plan_link(&self) -> Option<LinkPlan> {
-        let (field, vectors) = self.0.vector_fields().max_by_key(|(_, vectors)| vectors.backlog())?;
-        Some(LinkPlan { field, plan: vectors.plan()? })
+    /// How many steps of the backlog [`Index::plan_link`] can prepare side by side.
+    pub fn parallel_links(&self) -> usize {
+        self.0.busiest_graph().map_or(0, |(_, vectors)| vectors.parallel_steps())
     }
 
-    /// Ignores a plan that is out of date.
-    pub fn apply_link(&mut self, LinkPlan { field, plan }: LinkPlan) {
-        if let Some(Lookup::Vectors(vectors)) =
-            Arc::make_mut(&mut self.0).fields.get_mut(field).map(|it| &mut it.lookup)
-        {
-            Arc::make_mut(vectors).apply(plan);
+    /// The slow half of the `nth` of those steps. Drop this version before [`Index::apply_links`], which then copies no pages.
+    pub fn plan_link(&self, nth: usize) -> Option<LinkPlan> {
+        let (field, vectors) = self.0.busiest_graph()?;
+        Some(LinkPlan { field, plan: vectors.plan(nth)? })
+    }
+
+    /// Takes plans from one version, and ignores those that are out of date.
+    pub fn apply_links(&mut self, plans: Vec<LinkPlan>) {
+        let field = plans.first().and_then(|first| Arc::make_mut(&mut self.0).fields.get_mut(first.field));
+        if let Some(Lookup::Vectors(vectors)) = field.map(|it| &mut it.lookup) {
+            Arc::make_mut(vectors).apply(plans.into_iter().map(|it| it.plan));
         }
     }
 
@@ -229,6 +233,10 @@ impl Contents {
     pub fn table_bytes(&self) -> usize {
         let deadlines = self.deadlines.memory() + self.deadlines_by_doc.memory();
         self.ids.memory() + self.entries.memory() + self.ranks.memory() + deadlines + self.entry_bytes
+    }
+
+    fn busiest_graph(&self) -> Option<(usize, &Vectors)> {
+        self.vector_fields().max_by_key(|(_, vectors)| vectors.backlog())
     }
 
     fn vector_fields(&self) -> impl Iterator<Item = (usize, &Vectors)> {

@@ -96,8 +96,8 @@ fn a_broad_knn_filter_is_checked_only_near_the_vector() {
         let text = format!(r#"{{"n":{},"v":[{},{}]}}"#, key % 3, key % 100, key / 100);
         store.set(key, json::read::document(text.as_bytes()).unwrap(), None);
     }
-    while let Some(plan) = store.index.plan_link() {
-        store.index.apply_link(plan);
+    while let Some(plan) = store.index.plan_link(0) {
+        store.index.apply_links(vec![plan]);
     }
     let line = "`@n:[1 2]=>[KNN 2 @v $q AS d]` RETURN 1 d PARAMS 2 q 00 DIALECT 2";
     assert_eq!(store.run(Command::Search, line, 1, &|| false).unwrap().matches("[d 1]").count(), 2);

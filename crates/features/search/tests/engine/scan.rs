@@ -170,9 +170,9 @@ proptest! {
         let mut versions = Vec::new();
         for removal_percent in [0, 20, 95, 10] {
             for step in 0..2 * KEYS {
-                let plan = if step % 8 == 0 { store.index.plan_link() } else { None };
+                let plan = if step % 8 == 0 { store.index.plan_link(0) } else { None };
                 write(&mut random, &mut store, &mut model, removal_percent);
-                plan.into_iter().for_each(|plan| store.index.apply_link(plan));
+                plan.into_iter().for_each(|plan| store.index.apply_links(vec![plan]));
             }
             versions.push((store.clone(), model.clone()));
         }

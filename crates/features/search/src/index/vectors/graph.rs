@@ -8,7 +8,7 @@
 //! a node's level depends only on its number.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use structures::footprint::arc_size;
@@ -114,6 +114,26 @@ impl Graph {
         }
         let highest = || (0..nodes.ids.end()).filter(is_other).max_by_key(|other| self.level(*other));
         Edit { entry: self.entry.filter(is_other).or_else(highest), lists: planner.lists }
+    }
+
+    /// Corrects an insertion for those that were planned on the same version and applied since. `written` are their lists.
+    pub fn rebase(
+        &self,
+        nodes: &Nodes,
+        id: NodeId,
+        vector: &Vector,
+        edit: Edit,
+        written: &mut BTreeSet<(NodeId, usize)>,
+    ) -> Edit {
+        let conflicts =
+            Vec::from_iter(edit.lists.keys().copied().filter(|list| !written.insert(*list) && list.0 != id));
+        let mut planner = Planner { graph: self, nodes, id, vector, lists: edit.lists };
+        for (from, level) in conflicts {
+            planner.lists.remove(&(from, level));
+            planner.extend(from, level, &[id]);
+        }
+        let is_highest = Some(self.level(id)) > self.entry.map(|entry| self.level(entry));
+        Edit { entry: if is_highest { Some(id) } else { self.entry }, lists: planner.lists }
     }
 
     pub fn apply(&mut self, edit: Edit) {

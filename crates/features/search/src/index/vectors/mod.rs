@@ -9,6 +9,8 @@ mod space;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 pub use self::graph::Hnsw;
 use self::graph::{Edit, Graph};
 use self::nodes::{Node, NodeId, Nodes, State};
@@ -19,6 +21,8 @@ use crate::index::{Budget, DocId, Pages, Sorted, Stopped};
 const ALWAYS_EXACT: usize = 1000;
 /// The distances that a graph search computes per unit of `ef`, roughly.
 const DISTANCES_PER_EF: usize = 24;
+/// Vectors that are linked at the same time do not find each other, so the graph needs so many nodes for each of them.
+const NODES_PER_PARALLEL_STEP: usize = 64;
 /// The `ef` with which a range query starts.
 const RANGE_EF: usize = 64;
 
@@ -57,6 +61,8 @@ pub struct Vectors {
     removed: Sorted<NodeId>,
     /// Counts the edits of the graph.
     revision: u64,
+    /// One for each insertion that has overtaken a deletion.
+    deletions_due: usize,
 }
 
 /// The linking or unlinking of one vector.
@@ -70,7 +76,15 @@ pub struct Plan {
 impl Vectors {
     pub fn new(space: Space, hnsw: Option<Hnsw>) -> Vectors {
         let (heads, tail, removed) = Default::default();
-        Vectors { nodes: Nodes::new(space), heads, graph: hnsw.map(Graph::new), tail, removed, revision: 0 }
+        Vectors {
+            nodes: Nodes::new(space),
+            heads,
+            graph: hnsw.map(Graph::new),
+            tail,
+            removed,
+            revision: 0,
+            deletions_due: 0,
+        }
     }
 
     /// Replaces the vectors of a document.
@@ -113,10 +127,20 @@ impl Vectors {
         self.tail.len() + self.removed.len()
     }
 
-    /// Prepares one step of the backlog. Insertions and deletions take turns.
-    pub fn plan(&self) -> Option<Plan> {
-        let (graph, added, removed) = (self.graph.as_ref()?, self.tail.iter().next(), self.removed.iter().next());
-        let id = *if self.revision.is_multiple_of(2) { added.or(removed) } else { removed.or(added) }?;
+    /// How many steps of the backlog can be planned side by side: one deletion, or several insertions. The two take turns.
+    pub fn parallel_steps(&self) -> usize {
+        let linked = self.nodes.ids.count() - self.tail.len();
+        if self.deletes_next() { 1 } else { self.tail.len().min(1 + linked / NODES_PER_PARALLEL_STEP) }
+    }
+
+    fn deletes_next(&self) -> bool {
+        !self.removed.is_empty() && (self.tail.is_empty() || self.deletions_due > 0)
+    }
+
+    /// Prepares the `nth` of those steps.
+    pub fn plan(&self, nth: usize) -> Option<Plan> {
+        let graph = self.graph.as_ref().filter(|_| nth < self.parallel_steps())?;
+        let id = *if self.deletes_next() { &self.removed } else { &self.tail }.iter().nth(nth)?;
         let node = self.nodes.rows.get(id)?.clone();
         let edit = match node.state {
             State::Removed => graph.plan_deletion(&self.nodes, id, &node.vector),
@@ -125,19 +149,25 @@ impl Vectors {
         Some(Plan { revision: self.revision, id, node, edit })
     }
 
-    /// Ignores a plan if the graph or its vector has changed since.
-    pub fn apply(&mut self, plan: Plan) {
-        let is_same = |node: &Node| node.vector.bytes.as_ptr() == plan.node.vector.bytes.as_ptr();
-        let is_current = plan.revision == self.revision && self.nodes.rows.get(plan.id).is_some_and(is_same);
-        let Some(graph) = self.graph.as_mut().filter(|_| is_current) else { return };
-        self.revision += 1;
-        graph.apply(plan.edit);
-        if self.removed.remove(&plan.id) {
-            self.nodes.free(plan.id);
-            graph.free(plan.id, self.nodes.ids.end());
-        } else {
-            self.tail.remove(&plan.id);
-            self.nodes.rows.get_mut(plan.id).state = State::Linked;
+    /// Takes plans from one version. Ignores one if the graph or its vector has changed since.
+    pub fn apply(&mut self, plans: impl IntoIterator<Item = Plan>) {
+        let (revision, mut written) = (self.revision, BTreeSet::new());
+        for Plan { revision: planned, id, node, edit } in plans {
+            let is_same = |own: &Node| own.vector.bytes.as_ptr() == node.vector.bytes.as_ptr();
+            let is_current = planned == revision && self.nodes.rows.get(id).is_some_and(is_same);
+            let Some(graph) = self.graph.as_mut().filter(|_| is_current) else { continue };
+            self.revision += 1;
+            if self.removed.remove(&id) {
+                graph.apply(edit);
+                self.nodes.free(id);
+                graph.free(id, self.nodes.ids.end());
+                self.deletions_due = self.deletions_due.saturating_sub(1);
+            } else {
+                graph.apply(graph.rebase(&self.nodes, id, &node.vector, edit, &mut written));
+                self.tail.remove(&id);
+                self.nodes.rows.get_mut(id).state = State::Linked;
+                self.deletions_due = (self.deletions_due + 1).min(self.removed.len());
+            }
         }
     }
 

@@ -17,8 +17,9 @@ fn draw(random: &mut Random) -> Vector {
 }
 
 fn settle(vectors: &mut Vectors) {
-    while let Some(plan) = vectors.plan() {
-        vectors.apply(plan);
+    while vectors.backlog() > 0 {
+        let plans = Vec::from_iter((0..16).map_while(|nth| vectors.plan(nth)));
+        vectors.apply(plans);
     }
 }
 
@@ -76,9 +77,9 @@ fn copies_of_one_vector_do_not_trap_searches() {
 fn a_plan_for_a_replaced_vector_is_ignored() {
     let (mut random, mut vectors) = (Random::new(3), Vectors::new(SPACE, Some(HNSW)));
     vectors.set(0, vec![draw(&mut random)]);
-    let plan = vectors.plan().unwrap();
+    let plan = vectors.plan(0).unwrap();
     vectors.set(0, vec![draw(&mut random)]);
-    vectors.apply(plan);
+    vectors.apply([plan]);
     assert_eq!(vectors.backlog(), 1);
 }
 

@@ -224,3 +224,12 @@ fn an_added_field_stops_only_the_queries_that_use_it() {
     assert_eq!(failed, [false, false, false, true, true]);
     assert_eq!(count(&server, "i", "@digits:{7}"), 1);
 }
+
+#[test]
+fn a_build_ends_when_its_vectors_are_in_the_graph() {
+    let Some(server) = start(&[]) else { return };
+    server.run("EVAL \"for n = 1, 2000 do redis.call('HSET', 'd:' .. n, 'v', struct.pack('<f', n)) end\" 0");
+    ok(&server, CREATE);
+    wait::until("the build has ended", || field(&server.run("FT.INFO i"), "indexing").unwrap().integer() == 0);
+    assert_eq!(field(&server.run("FT.INFO i"), "vector_backlog").unwrap().integer(), 0);
+}
