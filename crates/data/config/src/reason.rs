@@ -81,7 +81,6 @@ pub const NOT_INTEGER: Reason = Reason::fixed(wire::NOT_INTEGER);
 pub const NOT_IN_RANGE: Reason = Reason::fixed("argument must be a number within the allowed range");
 pub const COMPACTION_POLICY: Reason =
     Reason::fixed("rules must be aggregator:duration:retention[:alignment], separated by semicolons");
-pub const NOT_SUPPORTED: Reason = Reason::fixed("only the default value is supported");
 pub const NOT_OCTAL: Reason = Reason::fixed(wire::NOT_OCTAL);
 pub const NOT_MEMORY: Reason = Reason::fixed(wire::NOT_MEMORY);
 pub const NOT_MEMORY_OR_PERCENT: Reason = Reason::fixed(wire::NOT_MEMORY_OR_PERCENT);

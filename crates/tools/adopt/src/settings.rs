@@ -450,9 +450,9 @@ mod tests {
             translate(&Told { modules, search_options, ..told(&[], &[], "") })
         };
         let carried = with("timeseries", "DUPLICATE_POLICY LAST");
-        assert_eq!(carried.text.trim(), "search-max-search-results -1\nts-duplicate-policy last");
+        assert!(carried.text.contains("search-max-search-results -1\nts-duplicate-policy last"), "{}", carried.text);
         assert!(carried.findings.is_empty());
-        for arguments in ["EXTLOAD x.so", "MINSTEMLEN 3", "UPGRADE_INDEX i"] {
+        for arguments in ["EXTLOAD x.so", "DEFAULT_SCORER OWN", "UPGRADE_INDEX i"] {
             let findings = with("search", arguments).findings;
             assert!(matches!(&findings[..], [only] if only.why.contains("setting of a module")), "{findings:?}");
         }

@@ -2,14 +2,8 @@
 
 use super::{INT_MAX, LONG_MAX};
 use crate::kind::{anything, choice, int, text};
-use crate::reason::{self, Reason};
 
 const TUNING: &str = "It tunes the internals of Redis' search module.";
-const FIXED: &str = "It would change results, so any value but the default is refused.";
-
-fn only(default: &str, value: &[u8]) -> Result<(), Reason> {
-    if value.eq_ignore_ascii_case(default.as_bytes()) { Ok(()) } else { Err(reason::NOT_SUPPORTED) }
-}
 
 choice! {
     /// The reply to a query that exceeds its time.
@@ -18,6 +12,28 @@ choice! {
         Fail = "fail",
         /// An empty result.
         Return = "return",
+    }
+}
+
+choice! {
+    /// The ranking of a query without `SCORER`.
+    DefaultScorer {
+        /// BM25.
+        Bm25Std = "BM25STD",
+        /// BM25, divided by the best score.
+        Bm25StdNorm = "BM25STD.NORM",
+        /// BM25, bounded by the hyperbolic tangent.
+        Bm25StdTanh = "BM25STD.TANH",
+        /// BM25 without the length of the document.
+        Bm25 = "BM25",
+        /// TF-IDF, divided by the document's highest term frequency.
+        TfIdf = "TFIDF",
+        /// TF-IDF, divided by the length of the document.
+        TfIdfDocNorm = "TFIDF.DOCNORM",
+        /// The sum of the terms' frequencies, and the best branch of a union.
+        DisMax = "DISMAX",
+        /// The document's own score.
+        DocScore = "DOCSCORE",
     }
 }
 
@@ -47,23 +63,21 @@ section! {
     cursor_max_idle: u32 = 300_000 => "search-cursor-max-idle", int(1, INT_MAX);
     /// The most open cursors of one index on one server.
     index_cursor_limit: u32 = 128 => "search-index-cursor-limit", int(0, INT_MAX);
-
-    /// The fewest bytes of a word that is stemmed.
-    min_stem_len: Vec<u8> = b"4".into() => "search-min-stem-len", text(|it| only("4", it)), accepted FIXED;
+    /// The fewest bytes of a word that is found through its stem.
+    min_stem_len: u32 = 4 => "search-min-stem-len", int(2, INT_MAX);
     /// The scorer of a query without `SCORER`.
-    default_scorer: Vec<u8> = b"BM25STD".into() => "search-default-scorer", text(|it| only("BM25STD", it)), accepted FIXED;
+    default_scorer: DefaultScorer = DefaultScorer::Bm25Std => "search-default-scorer", choice();
     /// The factor of `BM25STD.TANH` in a query that gives none.
-    bm25std_tanh_factor: Vec<u8> = b"4".into() => "search-bm25std-tanh-factor", text(|it| only("4", it)), accepted FIXED;
-    /// A library that extends Redis' search module.
-    ext_load: Vec<u8> = Vec::new() => "search-ext-load", text(|it| only("", it)), accepted FIXED;
+    bm25std_tanh_factor: u16 = 4 => "search-bm25std-tanh-factor", int(1, 10_000);
+
     /// A dictionary for Chinese.
-    friso_ini: Vec<u8> = Vec::new() => "search-friso-ini", text(|it| only("", it)), accepted FIXED;
+    friso_ini: Vec<u8> = Vec::new() => "search-friso-ini", text(anything), accepted "Chinese is not supported.";
     /// Threads for queries.
     workers: Vec<u8> = b"0".into() => "search-workers", text(anything), accepted TUNING;
     /// Threads of a cluster's coordinator.
-    threads: Vec<u8> = b"20".into() => "search-threads", text(anything), accepted TUNING;
+    coordinator_threads: Vec<u8> = b"20".into() => "search-threads", text(anything), accepted TUNING;
     /// I/O threads of a cluster's coordinator.
-    io_threads: Vec<u8> = b"1".into() => "search-io-threads", text(anything), accepted TUNING;
+    coordinator_io_threads: Vec<u8> = b"1".into() => "search-io-threads", text(anything), accepted TUNING;
     /// Threads for indexing.
     index_threads: Vec<u8> = b"8".into() => "search-index-threads", text(anything), accepted TUNING;
     /// Threads while data are loaded.

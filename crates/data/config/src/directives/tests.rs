@@ -149,6 +149,11 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "close",
         "return",
         "normal 1mb 2mb 3",
+        "TFIDF",
+        "last",
+        "0.5",
+        "max:1m:1h",
+        "uncompressed",
     ];
     for text in words.iter().chain(&names) {
         let mut config = Config::default();

@@ -16,6 +16,11 @@ pub struct Settings {
     /// The most terms that a prefix, wildcard or fuzzy term stands for.
     pub max_expansions: usize,
     pub min_prefix: usize,
+    /// The fewest bytes of a word that is found through its stem.
+    pub min_stemmed: usize,
+    /// The name of the scorer of a query without `SCORER`.
+    pub scorer: &'static str,
+    pub tanh_factor: u16,
     /// The most results that `FT.SEARCH` can page through.
     pub max_results: usize,
     /// The greatest count in a `LIMIT` of `FT.AGGREGATE`.
@@ -32,6 +37,9 @@ impl Default for Settings {
             default_dialect: 1,
             max_expansions: 200,
             min_prefix: 2,
+            min_stemmed: 4,
+            scorer: "BM25STD",
+            tanh_factor: 4,
             max_results: 1_000_000,
             max_aggregate_results: usize::MAX,
             cursor_count: 1000,

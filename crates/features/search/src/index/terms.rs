@@ -17,9 +17,6 @@ pub use crate::index::sequence::TermId;
 use crate::index::sequence::{Sequence, Token};
 use crate::index::{DocId, Ids, Language, Pages, Sorted};
 
-/// Redis' default for `MINSTEMLEN`.
-const MIN_STEMMED_BYTES: usize = 4;
-
 /// The terms of one document, in order.
 #[derive(Clone, Default)]
 pub struct Tokens {
@@ -285,7 +282,7 @@ impl Term {
 }
 
 fn stem_entry(text: &[u8], id: TermId, language: Language) -> Option<Word> {
-    (text.len() >= MIN_STEMMED_BYTES).then(|| language.stem(text))?.map(|stem| Word::new(stem.into(), id))
+    language.stem(text).map(|stem| Word::new(stem.into(), id))
 }
 
 fn frequencies(tokens: &[Token<TermId>]) -> Vec<Frequency> {

@@ -62,3 +62,14 @@ fn a_rewrite_overrides_a_module_argument() {
     assert_eq!(server.run("CONFIG GET ts-duplicate-policy").items()[1].text(), "block");
     assert_eq!(server.run("FT.CONFIG GET MAXSEARCHRESULTS").items()[0].items()[1].text(), "10000");
 }
+
+#[test]
+fn stemming_and_ranking_follow_their_settings() {
+    let Some(server) = start() else { return };
+    ["FT.CREATE i SCORE 0.5 SCHEMA a TEXT", "HSET d a try"]
+        .iter()
+        .for_each(|line| assert!(!server.run(line).is_error()));
+    assert_eq!(server.run("FT.SEARCH i tries").items()[0].integer(), 0);
+    server.connect().expect("CONFIG SET search-min-stem-len 3 search-default-scorer DOCSCORE", "OK");
+    assert_eq!(server.run("FT.SEARCH i tries WITHSCORES").items()[2].text(), "0.5");
+}

@@ -25,8 +25,9 @@ fn look_up(terms: &Terms, pattern: &Pattern) -> Option<Vec<Form>> {
     let (Pattern::Exact(word) | Pattern::Stemmed { word, .. }) = pattern else { return None };
     let exact = terms.find(word);
     let mut forms = Vec::from_iter(exact.map(|term| Form { term, is_inflection: false }));
-    if let Pattern::Stemmed { stem, .. } = pattern {
-        let others = terms.with_stem(stem).filter(|term| Some(*term) != exact);
+    if let Pattern::Stemmed { stem, min_bytes, .. } = pattern {
+        let is_stemmed = |text: &[u8]| text.len() >= *min_bytes || text == stem;
+        let others = terms.with_stem(stem).filter(|term| Some(*term) != exact && is_stemmed(&terms.term(*term).text));
         forms.extend(others.map(|term| Form { term, is_inflection: true }));
     }
     Some(forms)

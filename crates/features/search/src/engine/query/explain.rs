@@ -102,7 +102,7 @@ fn pattern(pattern: &Pattern) -> String {
     let show = String::from_utf8_lossy;
     match pattern {
         Pattern::Exact(word) => show(word).into(),
-        Pattern::Stemmed { word, stem } => format!("UNION {{{} +{}(expanded)}}", show(word), show(stem)),
+        Pattern::Stemmed { word, stem, .. } => format!("UNION {{{} +{}(expanded)}}", show(word), show(stem)),
         Pattern::Prefix(text) => format!("PREFIX{{{}*}}", show(text)),
         Pattern::Suffix(text) => format!("SUFFIX{{*{}}}", show(text)),
         Pattern::Infix(text) => format!("INFIX{{*{}*}}", show(text)),

@@ -38,6 +38,7 @@ pub struct Syntax<'a> {
     pub scope: Scope,
     pub proximity: Proximity,
     pub min_prefix: usize,
+    pub min_stemmed: usize,
 }
 
 #[derive(Debug)]

@@ -140,7 +140,8 @@ impl<'a> Parser<'a> {
         Ok(match self.affix(is_open, fold_case(word)) {
             Some(Pattern::Exact(word)) if is_literal && self.is_stop_word(&word) => Node::StopWord,
             Some(Pattern::Exact(word)) if !self.syntax.is_verbatim => {
-                text(Pattern::Stemmed { stem: self.syntax.language.stem(&word).unwrap_or_else(|| word.clone()), word })
+                let stem = self.syntax.language.stem(&word).unwrap_or_else(|| word.clone());
+                text(Pattern::Stemmed { stem, word, min_bytes: self.syntax.min_stemmed })
             }
             pattern => pattern.map_or(Node::Nothing, text),
         })

@@ -10,6 +10,8 @@ pub enum Pattern {
     Stemmed {
         word: Vec<u8>,
         stem: Vec<u8>,
+        /// Shorter words with that stem do not match, except the stem itself.
+        min_bytes: usize,
     },
     Prefix(Vec<u8>),
     Suffix(Vec<u8>),

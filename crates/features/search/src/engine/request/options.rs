@@ -21,14 +21,14 @@ pub struct Options<'a> {
     pub filters: Vec<Node>,
     text: &'a [u8],
     scorer: Scorer,
-    tanh_factor: Option<NonZeroU16>,
+    tanh_factor: u16,
 }
 
 impl<'a> Options<'a> {
     pub fn new(text: &'a [u8], definition: &'a Definition, settings: &Settings) -> Options<'a> {
-        let (dialect, min_prefix) = (settings.default_dialect, settings.min_prefix);
-        let syntax = Syntax { dialect, min_prefix, language: definition.language, ..Syntax::default() };
-        let scorer = Scorer::default();
+        let Settings { default_dialect: dialect, min_prefix, min_stemmed, tanh_factor, .. } = *settings;
+        let syntax = Syntax { dialect, min_prefix, min_stemmed, language: definition.language, ..Syntax::default() };
+        let scorer = lookup(Scorer::NAMES, settings.scorer.as_bytes()).unwrap_or_default();
         Options {
             definition,
             syntax,
@@ -37,7 +37,7 @@ impl<'a> Options<'a> {
             filters: Vec::new(),
             text,
             scorer,
-            tanh_factor: None,
+            tanh_factor,
         }
     }
 
@@ -76,7 +76,7 @@ impl<'a> Options<'a> {
                 let name = args.value(option)?;
                 self.scorer = lookup(Scorer::NAMES, name).ok_or_else(|| error::scorer(name))?;
             }
-            "BM25STD_TANH_FACTOR" => self.tanh_factor = Some(args.number(option)?),
+            "BM25STD_TANH_FACTOR" => self.tanh_factor = args.number::<NonZeroU16>(option)?.get(),
             "WITHCOUNT" | "WITHOUTCOUNT" => self.counts_all = option == "WITHCOUNT",
             "FORMAT" if args.accept("STRING") => {}
             "HIGHLIGHT" | "SUMMARIZE" | "EXPLAINSCORE" | "EXPANDER" | "PAYLOAD" | "FORMAT" | "WITHSCHEMA" => {
@@ -88,9 +88,9 @@ impl<'a> Options<'a> {
     }
 
     pub fn scorer(&self) -> Scorer {
-        match (self.scorer, self.tanh_factor) {
-            (Scorer::Bm25Tanh(_), Some(factor)) => Scorer::Bm25Tanh(factor.get().into()),
-            (scorer, _) => scorer,
+        match self.scorer {
+            Scorer::Bm25Tanh(_) => Scorer::Bm25Tanh(self.tanh_factor.into()),
+            scorer => scorer,
         }
     }
 
