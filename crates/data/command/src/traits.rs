@@ -30,6 +30,8 @@ bits! {
         WRAPS_COMMANDS = 8, "";
         /// Its outcome depends on how the current time compares with a time that is stored in its key.
         COMPARES_TIME = 9, "";
+        /// Replies with one element for each key, so the proxy may split it by slot. Unlike a tip, this is not told to clients.
+        SPLITS_BY_SLOT = 10, "";
     }
 }
 

@@ -3,6 +3,7 @@
 use command::keyspec::{KeyFlags as K, KeySpec};
 use command::row::arg::{block, double, integer, key, oneof, string, word};
 use command::row::{Arg, Categories, Flags as F, Group, Row};
+use command::traits::Traits;
 
 pub const JSON: Categories = Categories::of_family(0);
 
@@ -87,6 +88,7 @@ pub static ROWS: &[Row] = &[
     row("json.mget", "1.0.0", -3, "Read one path of several JSON documents")
         .complexity(BY_MATCHES)
         .flags(&[F::READONLY])
+        .traits(Traits::SPLITS_BY_SLOT)
         .keys(&[KeySpec::at(1).range(-2, 1, 0).flags(&[K::RO, K::ACCESS])])
         .args(&[KEY.multiple(), PATH]),
     add("json.mset", "2.6.0", -4, "Write values in several JSON documents, all or none")

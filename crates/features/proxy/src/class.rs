@@ -3,6 +3,7 @@
 //! Keys, flags and the `request_policy` and `response_policy` tips decide. A command is named here only if the proxy
 //! implements it, or if it is an exception to the rule that administrative commands are refused.
 
+use command::traits::Traits;
 use command::{Flags, Group, Row};
 
 /// How the replies of several nodes become one.
@@ -146,6 +147,7 @@ fn class(row: &Row) -> Class {
         _ if row.group == Group::Cluster => Class::Refused,
         _ if row.has(Flags::BLOCKING) => Class::Blocking,
         _ if row.args.get(1).is_some_and(|arg| arg.name == "cursor") => Class::ScanKey,
+        _ if row.is(Traits::SPLITS_BY_SLOT) => Class::Split(Merge::Concat),
         _ => by_tips(row),
     }
 }

@@ -175,7 +175,7 @@ pub static ROWS: &[Row] = &[
         .summary("Add samples to existing time series")
         .complexity("That of TS.ADD for each sample.")
         .flags(&[F::WRITE, F::DENYOOM])
-        .traits(ADDS)
+        .traits(ADDS.union(Traits::SPLITS_BY_SLOT))
         .keys(&[KeySpec::at(1).range(-1, 3, 0).flags(&[K::RW, K::UPDATE])])
         .args(&[block("sample", &[KEY, string("timestamp"), double("value")]).multiple()]),
     row("ts.mget", "1.0.0", -3)

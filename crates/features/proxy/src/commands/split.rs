@@ -42,8 +42,8 @@ impl<'a> Split<'a> {
             return Err(if is_counted { common::SYNTAX } else { common::wrong_arity(row.fullname) });
         }
         // A condition is about all keys together.
-        if args.from(end).iter().any(|option| option.eq_ignore_ascii_case(b"nx") || option.eq_ignore_ascii_case(b"xx"))
-        {
+        let is_condition = |option: &[u8]| option.eq_ignore_ascii_case(b"nx") || option.eq_ignore_ascii_case(b"xx");
+        if is_counted && args.from(end).iter().any(is_condition) {
             return Err(forward::cross_slot(router, cross.0, cross.1, false));
         }
         let mut keys: SmallVec<_> =

@@ -454,6 +454,14 @@ fn both_slot_migrations_and_the_proxy() {
     migration::migrate(&other, &one, one.run("CLUSTER KEYSLOT {t}").integer() as u16, || {});
     change(&proxy);
     assert_eq!((read(&proxy), dataset::digest(&one)), state_after(2));
+
+    for line in ["JSON.SET a $ 1", "JSON.SET b $ 2", "TS.CREATE c", "TS.CREATE d"] {
+        proxy.connect().expect(line, "OK");
+    }
+    let documents = Vec::from_iter(proxy.run("JSON.MGET a b a $").items().iter().map(|it| it.text()));
+    assert_eq!(documents, ["[1]", "[2]", "[1]"]);
+    let times = Vec::from_iter(proxy.run("TS.MADD d 5 1 c 6 1 d 7 1").items().iter().map(|it| it.integer()));
+    assert_eq!(times, [5, 6, 7]);
 }
 
 #[test]
