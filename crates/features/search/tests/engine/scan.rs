@@ -7,8 +7,10 @@ use structures::random::Random;
 
 use crate::store::{Store, hash};
 
-const SCHEMA: &str = "SCHEMA a TEXT b TEXT NOSTEM t TAG INDEXMISSING n NUMERIC g GEO id NUMERIC \
+const HASH_SCHEMA: &str = "SCHEMA a TEXT b TEXT NOSTEM t TAG INDEXMISSING n NUMERIC g GEO id NUMERIC \
     v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2";
+const JSON_SCHEMA: &str = "ON JSON SCHEMA $.a AS a TEXT $.b AS b TEXT NOSTEM $.t AS t TAG INDEXMISSING \
+    $.n AS n NUMERIC $.g AS g GEO $.id AS id NUMERIC $.v AS v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2";
 /// With their stems.
 const WORDS: [(&str, &str); 7] = [
     ("fox", "fox"),
@@ -24,6 +26,7 @@ const NOW_MS: i64 = 100;
 
 /// The fields that have not expired.
 type Fields = BTreeMap<&'static str, String>;
+type Model = BTreeMap<usize, Fields>;
 type Test = Box<dyn Fn(&Fields) -> bool>;
 
 fn word(random: &mut Random) -> &'static str {
@@ -39,7 +42,17 @@ fn distance(vector: &str) -> usize {
     vector.bytes().map(|byte| usize::from(byte - b'0').pow(2)).sum()
 }
 
-fn write(random: &mut Random, store: &mut Store, model: &mut BTreeMap<usize, Fields>, removal_percent: usize) {
+fn document(fields: &Fields) -> value::Value {
+    let member = |(name, value): (&&str, &String)| match *name {
+        "n" | "id" if value != "invalid" => format!("{name:?}:{value}"),
+        "t" => format!("{name:?}:{:?}", Vec::from_iter(value.split(','))),
+        "v" => format!("{name:?}:{:?}", value.as_bytes()),
+        _ => format!("{name:?}:{value:?}"),
+    };
+    json::read::document(format!("{{{}}}", Vec::from_iter(fields.iter().map(member)).join(",")).as_bytes()).unwrap()
+}
+
+fn write(random: &mut Random, store: &mut Store, model: &mut Model, is_json: bool, removal_percent: usize) {
     let key = random.below(KEYS);
     let old = model.remove(&key).unwrap_or_default();
     if random.below(100) < removal_percent {
@@ -58,12 +71,12 @@ fn write(random: &mut Random, store: &mut Store, model: &mut BTreeMap<usize, Fie
     let mut hash = hash(&String::from_iter(fields.iter().map(|(name, value)| format!("{name} `{value}` "))));
     let mut deadline = || [NOW_MS - 1, NOW_MS].get(random.below(20)).copied();
     fields.retain(|name, _| {
-        let at = deadline().filter(|_| *name != "id");
+        let at = deadline().filter(|_| !is_json && *name != "id");
         hash.set_expire(name.as_bytes(), at);
         at.is_none_or(|at| at >= NOW_MS)
     });
     let at = deadline();
-    store.set(key, hash.into(), at);
+    store.set(key, if is_json { document(&fields) } else { hash.into() }, at);
     model.extend((is_valid && at.is_none_or(|at| at >= NOW_MS)).then_some((key, fields)));
 }
 
@@ -99,9 +112,15 @@ fn text_query(random: &mut Random) -> (String, Test) {
     (format!("{scope}{text}"), Box::new(in_any))
 }
 
-fn query(random: &mut Random, depth: usize) -> (String, Test) {
+fn query(random: &mut Random, dialect: usize, depth: usize) -> (String, Test) {
+    let (text, test) = clause(random, dialect, depth);
+    // In dialect 1, a field name or a minus sign applies to all that follows.
+    (if dialect == 1 { format!("({text})") } else { text }, test)
+}
+
+fn clause(random: &mut Random, dialect: usize, depth: usize) -> (String, Test) {
     if depth > 0 && random.below(4) > 0 {
-        let ((a, is_a), (b, is_b)) = (query(random, depth - 1), query(random, depth - 1));
+        let ((a, is_a), (b, is_b)) = (query(random, dialect, depth - 1), query(random, dialect, depth - 1));
         return match random.below(6) {
             0 | 1 => (format!("({a} {b})"), Box::new(move |it| is_a(it) && is_b(it))),
             2 | 3 => (format!("({a} | {b})"), Box::new(move |it| is_a(it) || is_b(it))),
@@ -118,8 +137,8 @@ fn query(random: &mut Random, depth: usize) -> (String, Test) {
         ),
         // A degree of latitude is 111 km.
         2 => (format!("@g:[7 {span} 250 km]"), field("g", move |g| span.abs_diff(g[2..].parse().unwrap()) <= 2)),
-        3 => (format!("@v:[VECTOR_RANGE {span} $q]"), field("v", move |v| distance(v) <= span as usize)),
-        4 => ("ismissing(@t)".into(), Box::new(|fields| !fields.contains_key("t"))),
+        3 if dialect > 1 => (format!("@v:[VECTOR_RANGE {span} $q]"), field("v", move |v| distance(v) <= span as usize)),
+        4 if dialect > 1 => ("ismissing(@t)".into(), Box::new(|fields| !fields.contains_key("t"))),
         _ => text_query(random),
     }
 }
@@ -128,56 +147,93 @@ fn reply(total: usize, rows: impl Iterator<Item = String>) -> String {
     format!("[{total}{}]", String::from_iter(rows.map(|row| format!(" {row}"))))
 }
 
-fn check(random: &mut Random, store: &Store, model: &BTreeMap<usize, Fields>) {
-    const OPTIONS: &str = "PARAMS 2 q 00 DIALECT 2";
-    let ((query, test), offset) = (query(random, 3), random.below(8));
+fn check(random: &mut Random, store: &Store, model: &Model, is_json: bool) {
+    let dialect = 1 + random.below(4);
+    let options = format!("PARAMS 2 q 00 DIALECT {dialect} WITHCOUNT");
+    let (query, test) = if random.below(8) == 0 {
+        ("*".into(), Box::new(|_: &Fields| true) as Test)
+    } else {
+        query(random, dialect, 3)
+    };
+    let offset = random.below(8);
     let mut matches = Vec::from_iter(model.values().filter(|fields| test(fields)));
+    let search = |rest: &str| store.search(&format!("`{query}` {rest} {options}"));
+    let aggregate = |steps: &str| store.aggregate(&format!("`{query}` {steps} {options}"));
+    let expect = |found: String, expected: String| assert_eq!(found, expected, "{query} in dialect {dialect}");
+    // From dialect 3 on, a loaded JSON field is shown as the array of its matches.
+    let (open, close) = if is_json && dialect >= 3 { ("[", "]") } else { ("", "") };
+    let loaded = |fields: &Fields, names: &[&str]| {
+        let pairs = names.iter().filter_map(|name| Some(format!("{name} {open}{}{close}", fields.get(name)?)));
+        format!("[{}]", Vec::from_iter(pairs).join(" "))
+    };
 
     let keys = reply(matches.len(), matches.iter().skip(offset).map(|fields| fields["id"].clone()));
-    assert_eq!(
-        store.search(&format!("`{query}` NOCONTENT SORTBY id LIMIT {offset} {KEYS} {OPTIONS}")),
-        keys,
-        "{query}"
-    );
+    expect(search(&format!("NOCONTENT SORTBY id LIMIT {offset} {KEYS}")), keys);
+
+    let newest = matches.iter().rev().take(10).map(|fields| format!("{} {}", fields["id"], loaded(fields, &["n"])));
+    expect(search("RETURN 1 n SORTBY id DESC"), reply(matches.len(), newest));
+
+    let number = |fields: &Fields, name| fields.get(name).map(|value| value.parse::<i64>().unwrap());
+    let kept = Vec::from_iter(matches.iter().filter(|it| number(it, "n").is_some_and(|n| n * 2 > offset as i64)));
+    let steps = format!("LOAD 2 @n @id FILTER exists(@n) FILTER @n*2>{offset} SORTBY 1 @id LIMIT 1 20");
+    expect(aggregate(&steps), reply(kept.len(), kept.iter().skip(1).take(20).map(|it| loaded(it, &["n", "id"]))));
+
+    let (mut cursor, mut read) = (store.open(&format!("`{query}` LOAD 1 @id {options}")), Vec::new());
+    while !cursor.is_exhausted() {
+        let page = store.read(&mut cursor, 7 + offset * 20);
+        read.extend(page.split("[id ").skip(1).map(|id| id.trim_matches(['[', ']', ' ']).parse::<i64>().ok()));
+    }
+    read.sort_unstable();
+    assert_eq!(read, Vec::from_iter(matches.iter().map(|fields| number(fields, "id"))), "{query}");
 
     matches.sort_by_key(|fields| std::cmp::Reverse(fields.get("a")));
     let row = |it: &&Fields| format!("[{}id {}]", it.get("a").map_or(String::new(), |a| format!("a {a} ")), it["id"]);
     let page = reply(matches.len(), matches.iter().skip(offset).take(5).map(row));
-    assert_eq!(store.aggregate(&format!("`{query}` SORTBY 3 @a DESC @id LIMIT {offset} 5 {OPTIONS}")), page, "{query}");
+    expect(aggregate(&format!("SORTBY 3 @a DESC @id LIMIT {offset} 5")), page);
 
-    let mut sums = BTreeMap::<i64, usize>::new();
+    let mut sums = BTreeMap::new();
     for fields in matches.iter().filter(|fields| fields.contains_key("n")) {
-        *sums.entry(fields["n"].parse().unwrap()).or_default() += fields["id"].parse::<usize>().unwrap();
+        *sums.entry(number(fields, "n").unwrap()).or_insert(0) += number(fields, "id").unwrap();
     }
     let groups = reply(sums.len(), sums.iter().map(|(n, sum)| format!("[n {n} s {sum}]")));
-    let steps = "FILTER exists(@n) GROUPBY 1 @n REDUCE SUM 1 @id AS s SORTBY 1 @n";
-    assert_eq!(store.aggregate(&format!("`{query}` {steps} {OPTIONS}")), groups, "{query}");
+    expect(aggregate("FILTER exists(@n) GROUPBY 1 @n REDUCE SUM 1 @id AS s SORTBY 1 @n"), groups);
 
-    let mut distances = Vec::from_iter(matches.iter().filter_map(|fields| Some(distance(fields.get("v")?))));
-    distances.sort_unstable();
-    distances.truncate(offset);
-    let nearest = reply(distances.len(), distances.iter().map(|distance| format!("[d {distance}]")));
-    assert_eq!(store.aggregate(&format!("`({query})=>[KNN {offset} @v $q AS d]` {OPTIONS}")), nearest, "{query}");
+    if dialect > 1 {
+        let mut distances = Vec::from_iter(matches.iter().filter_map(|fields| Some(distance(fields.get("v")?))));
+        distances.sort_unstable();
+        distances.truncate(offset);
+        let nearest = reply(distances.len(), distances.iter().map(|distance| format!("[d {distance}]")));
+        expect(store.aggregate(&format!("`({query})=>[KNN {offset} @v $q AS d]` {options}")), nearest);
+    }
+}
+
+fn run(seed: u64, is_json: bool) {
+    let mut store = Store::new(if is_json { JSON_SCHEMA } else { HASH_SCHEMA }, &[]);
+    store.now_ms = NOW_MS;
+    let (mut random, mut model, mut versions) = (Random::new(seed), Model::new(), Vec::new());
+    for removal_percent in [0, 20, 95, 10] {
+        for step in 0..2 * KEYS {
+            let plan = if step % 8 == 0 { store.index.plan_link(0) } else { None };
+            write(&mut random, &mut store, &mut model, is_json, removal_percent);
+            plan.into_iter().for_each(|plan| store.index.apply_links(vec![plan]));
+        }
+        versions.push((store.clone(), model.clone()));
+    }
+    for (store, model) in &versions {
+        (0..30).for_each(|_| check(&mut random, store, model, is_json));
+    }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 3, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
+    #![proptest_config(ProptestConfig { cases: 2, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn queries_equal_a_scan(seed: u64) {
-        let (mut random, mut store, mut model) = (Random::new(seed), Store::new(SCHEMA, &[]), BTreeMap::new());
-        store.now_ms = NOW_MS;
-        let mut versions = Vec::new();
-        for removal_percent in [0, 20, 95, 10] {
-            for step in 0..2 * KEYS {
-                let plan = if step % 8 == 0 { store.index.plan_link(0) } else { None };
-                write(&mut random, &mut store, &mut model, removal_percent);
-                plan.into_iter().for_each(|plan| store.index.apply_links(vec![plan]));
-            }
-            versions.push((store.clone(), model.clone()));
-        }
-        for (store, model) in &versions {
-            (0..30).for_each(|_| check(&mut random, store, model));
-        }
+    fn queries_of_hashes_equal_a_scan(seed: u64) {
+        run(seed, false);
+    }
+
+    #[test]
+    fn queries_of_json_equal_a_scan(seed: u64) {
+        run(seed, true);
     }
 }
