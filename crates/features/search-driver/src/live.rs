@@ -9,20 +9,26 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use keyspace::{Account, Db, DbIndex, Ledger, Shard, ShardId, ShardMap, View};
+use keyspace::{Account, Db, Ledger, ShardId, ShardMap, View};
 use parking_lot::Mutex;
 use platform::Platform;
+use platform::background::map_in_parallel;
 use search::engine::{Definition, Index, Source};
 use structures::entry::Payload;
 
-/// A step of a build ends after about so many documents, or so many buckets.
-const STEP_DOCUMENTS: usize = 8;
-const STEP_BUCKETS: usize = 64;
+use crate::scan::{STEP_DOCUMENTS, Scan};
 
 /// Writers wait while they are further ahead of the linker than so many vectors.
 const MAX_LEAD: usize = 256;
 /// A larger lead is not counted, so that no writer waits for long after a bulk change.
 const COUNTED_LEAD: usize = 4 * MAX_LEAD;
+
+/// The threads wait for each other after so many vectors each. The links of all are stored under one hold of the mutex.
+const LINKS_PER_THREAD: usize = 4;
+const MAX_PARALLEL_LINKS: usize = 64;
+
+/// A key, with its entry if it exists.
+pub type Change<'v> = (&'v [u8], Option<View<'v>>);
 
 /// What an index needs of its server.
 #[derive(Clone)]
@@ -35,7 +41,7 @@ pub struct Resources {
 }
 
 pub struct Live {
-    resources: Resources,
+    pub resources: Resources,
     state: Mutex<State>,
     /// The queries that it has served.
     pub uses: AtomicU64,
@@ -51,16 +57,25 @@ struct State {
     declared: usize,
     /// The work for the linker that writes have added, less what it has done since. A build adds none.
     lead: usize,
-    scan: Option<Scan>,
+    /// The work for the linker that builds have added, and how much of it is left.
+    built: usize,
+    unlinked: usize,
+    scan: Option<Arc<Scan>>,
+    /// During the scan that follows `FT.ALTER`: how many fields are complete.
+    old_fields: Option<usize>,
     /// The keys of slots that were added or removed as a whole.
     moved: VecDeque<(u16, Vec<Box<[u8]>>)>,
     build_nanos: u64,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Scan {
-    shard: u16,
-    position: u64,
+impl State {
+    /// The scan that has yet to end.
+    fn scan(&mut self) -> Option<&Arc<Scan>> {
+        if let Some(ended) = self.scan.take_if(|scan| scan.next_shard().is_none()) {
+            self.build_nanos += ended.nanos();
+        }
+        self.scan.as_ref()
+    }
 }
 
 /// The figures of one index on this server.
@@ -73,7 +88,7 @@ pub struct Status {
     pub failures: u64,
     /// Vectors that wait to be linked into a graph, or unlinked.
     pub pending_vectors: usize,
-    /// From 0 to 1 while the keys are scanned.
+    /// From 0 to 1 while the keys are scanned and their vectors are linked.
     pub progress: Option<f64>,
     pub(crate) build_nanos: u64,
 }
@@ -84,9 +99,20 @@ pub fn source<'v>(view: &View<'v>) -> Option<Source<'v>> {
 }
 
 impl Live {
-    pub fn new(resources: Resources, definition: Arc<Definition>, scans: bool) -> Live {
-        let (index, scan) = (Index::new(definition), scans.then(Scan::default));
-        let state = State { index, stamp: 0, declared: 0, lead: 0, scan, moved: VecDeque::new(), build_nanos: 0 };
+    pub fn new(resources: Resources, definition: Arc<Definition>, scan: Option<Arc<Scan>>) -> Live {
+        let index = Index::new(definition);
+        let state = State {
+            index,
+            stamp: 0,
+            declared: 0,
+            lead: 0,
+            built: 0,
+            unlinked: 0,
+            scan,
+            old_fields: None,
+            moved: VecDeque::new(),
+            build_nanos: 0,
+        };
         Live { resources, state: Mutex::new(state), uses: AtomicU64::new(0), has_long_queries: AtomicBool::new(false) }
     }
 
@@ -95,6 +121,10 @@ impl Live {
         let was_lagging = state.lead > MAX_LEAD;
         let result = change(&mut state);
         state.lead = state.lead.min(state.index.backlog()).min(COUNTED_LEAD);
+        state.unlinked = state.unlinked.min(state.index.backlog());
+        if state.unlinked == 0 && state.scan().is_none() {
+            state.built = 0;
+        }
         match (was_lagging, state.lead > MAX_LEAD) {
             (false, true) => _ = self.resources.lagging.fetch_add(1, Relaxed),
             (true, false) => _ = self.resources.lagging.fetch_sub(1, Relaxed),
@@ -106,18 +136,21 @@ impl Live {
     }
 
     /// Takes a definition with more fields.
-    pub fn alter(&self, definition: Arc<Definition>, scans: bool) {
+    pub fn alter(&self, definition: Arc<Definition>, scan: Option<Arc<Scan>>) {
         self.update(|state| {
+            if state.scan().is_none() {
+                state.old_fields = Some(state.index.definition().field_names().len());
+            }
             state.index.alter(definition);
-            state.scan = scans.then(Scan::default).or(state.scan);
+            state.scan = scan.or(state.scan.take());
         });
     }
 
     /// Forgets all documents.
-    pub fn clear(&self, scans: bool) {
+    pub fn clear(&self, scan: Option<Arc<Scan>>) {
         let old = self.update(|state| {
-            (state.scan, state.moved) = (scans.then(Scan::default), VecDeque::new());
-            let empty = Index::new(state.index.definition().clone());
+            (state.scan, state.old_fields, state.moved) = (scan, None, VecDeque::new());
+            let empty = state.index.emptied();
             std::mem::replace(&mut state.index, empty)
         });
         if !old.is_empty() {
@@ -130,23 +163,24 @@ impl Live {
         self.state.lock().lead > MAX_LEAD
     }
 
-    /// Indexes the present state of keys that were written, or that a build has found.
-    pub fn apply(&self, definition: &Definition, changes: &[(&[u8], Option<View<'_>>)], is_write: bool) {
-        let mut covered: Vec<_> = changes.iter().filter(|(key, _)| definition.covers(key)).collect();
-        if covered.is_empty() {
-            return;
-        }
-        covered.sort_unstable_by_key(|(key, _)| *key);
-        covered.dedup_by_key(|(key, _)| *key);
+    /// Indexes the present state of covered keys that were written, or that a build has found.
+    pub fn apply<'c, 'v: 'c>(
+        &self,
+        definition: &Definition,
+        changes: impl Iterator<Item = &'c Change<'v>>,
+        is_write: bool,
+    ) {
         let extract = |view: &View<'_>| definition.extract(view.key(), source(view)?, view.expire().map(|at| at.0));
-        let documents: Vec<_> =
-            covered.into_iter().map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
+        let documents: Vec<_> = changes.map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
         self.update(|state| {
             state.stamp += 1;
             let backlog = state.index.backlog();
             documents.into_iter().for_each(|(key, document)| state.index.apply(key, document, state.stamp));
+            let added = state.index.backlog().saturating_sub(backlog);
             if is_write {
-                state.lead += state.index.backlog().saturating_sub(backlog);
+                state.lead += added;
+            } else {
+                (state.built, state.unlinked) = (state.built + added, state.unlinked + added);
             }
         });
     }
@@ -164,51 +198,32 @@ impl Live {
         }
     }
 
-    /// The shard that the next [`Live::build`] needs, if there is anything to do.
-    pub fn next_shard(&self) -> Option<ShardId> {
-        let state = self.state.lock();
-        let moved = state.moved.front().map(|(slot, _)| self.resources.map.of_slot(*slot));
-        state.scan.map(|scan| ShardId(scan.shard)).or(moved)
+    /// The scan that it waits for.
+    pub fn scan(&self) -> Option<Arc<Scan>> {
+        self.state.lock().scan().cloned()
     }
 
-    /// Reads a few keys of a shard, and returns how many it has seen.
-    pub fn build(&self, id: ShardId, shard: &Shard) -> usize {
-        if self.next_shard() != Some(id) {
-            return 0;
-        }
-        let (Resources { platform, map, .. }, db) = (&self.resources, shard.db(DbIndex(0)));
-        let state = self.state.lock();
-        let (definition, began) = (state.index.definition().clone(), platform.clock.nanos());
-        let Some(mut scan) = state.scan else {
-            let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
-            drop(state);
-            self.apply(&definition, &keys.iter().map(|key| (&**key, db.get(&map.key(key)))).collect::<Vec<_>>(), false);
-            let moved = &mut self.state.lock().moved;
-            match moved[0].1.len() - keys.len() {
-                0 => drop(moved.pop_front()),
-                left => moved[0].1.truncate(left),
-            }
-            return keys.len();
-        };
-        drop(state);
-        let (mut found, mut seen) = (Vec::new(), 0);
-        for _ in 0..STEP_BUCKETS {
-            scan.position = db.scan_all(scan.position, |view| {
-                seen += 1;
-                if definition.covers(view.key()) {
-                    found.push((view.key(), Some(view)));
-                }
-            });
-            if scan.position == 0 || found.len() >= STEP_DOCUMENTS {
-                break;
-            }
-        }
-        self.apply(&definition, &found, false);
-        scan.shard += u16::from(scan.position == 0);
+    /// The shard that the next step of its scan or of [`Live::reread`] needs, if there is anything to do.
+    pub fn next_shard(&self) -> Option<ShardId> {
         let mut state = self.state.lock();
-        state.scan = (usize::from(scan.shard) < map.shards()).then_some(scan);
-        state.build_nanos += platform.clock.nanos() - began;
-        seen
+        let moved = state.moved.front().map(|(slot, _)| self.resources.map.of_slot(*slot));
+        state.scan().and_then(|scan| scan.next_shard()).or(moved)
+    }
+
+    /// Reads a few keys of the first moved slot, whose shard is locked. Returns their number.
+    pub fn reread(&self, db: &Db) -> usize {
+        let state = self.state.lock();
+        let definition = state.index.definition().clone();
+        let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
+        drop(state);
+        let changes = Vec::from_iter(keys.iter().map(|key| (&**key, db.get(&self.resources.map.key(key)))));
+        self.apply(&definition, changes.iter(), false);
+        let moved = &mut self.state.lock().moved;
+        match moved[0].1.len() - keys.len() {
+            0 => drop(moved.pop_front()),
+            left => moved[0].1.truncate(left),
+        }
+        keys.len()
     }
 
     /// The contents as they are now, complete or not.
@@ -216,36 +231,48 @@ impl Live {
         self.state.lock().index.clone()
     }
 
-    /// The same if the index has read all keys of the wanted slots.
-    pub fn complete_version(&self, is_wanted: impl Fn(u16) -> bool) -> Option<Index> {
-        let state = self.state.lock();
-        (state.scan.is_none() && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
+    /// The same if the index has read all keys of the wanted slots, for the fields that are used.
+    pub fn complete_version(
+        &self,
+        is_wanted: impl Fn(u16) -> bool,
+        uses_fields_from: impl Fn(usize) -> bool,
+    ) -> Option<Index> {
+        let mut state = self.state.lock();
+        let has_fields = state.scan().is_none() || state.old_fields.is_some_and(|count| !uses_fields_from(count));
+        (has_fields && !state.moved.iter().any(|(slot, _)| is_wanted(*slot))).then(|| state.index.clone())
     }
 
-    /// Whether a document is as it was in the version that gave it this stamp.
-    pub fn is_unchanged(&self, key: &[u8], stamp: u64) -> bool {
-        self.state.lock().index.stamp(key) == Some(stamp)
+    /// The number of a document's last update.
+    pub fn stamp(&self, key: &[u8]) -> Option<u64> {
+        self.state.lock().index.stamp(key)
     }
 
-    /// Links or unlinks one vector. False if there was none.
+    /// Links a few vectors, on as many threads as are free, or unlinks one. False if there was none.
     pub fn link(&self) -> bool {
-        let Some(plan) = self.version().plan_link() else { return false };
+        let (host, version) = (&*self.resources.platform.host, self.version());
+        let steps = version.parallel_links().min(MAX_PARALLEL_LINKS).min(LINKS_PER_THREAD * host.parallelism().threads);
+        let plans = Vec::from_iter(map_in_parallel(host, 0..steps, |nth| version.plan_link(nth)).into_iter().flatten());
+        drop(version);
         self.update(|state| {
-            state.lead = state.lead.saturating_sub(1);
-            state.index.apply_link(plan);
+            (state.lead, state.unlinked) = (state.lead.saturating_sub(steps), state.unlinked.saturating_sub(steps));
+            state.index.apply_links(plans);
         });
-        true
+        steps > 0
     }
 
     pub fn status(&self) -> Status {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
+        let scan = state.scan().cloned();
+        let scanned = scan.as_ref().map_or(1.0, |scan| scan.progress());
+        // Queries compare a few vectors exactly as fast as through a graph.
+        let unlinked = if state.built > MAX_LEAD { state.unlinked as f64 / state.built as f64 } else { 0.0 };
         Status {
             documents: state.index.len(),
             memory: state.declared,
             failures: state.index.failures(),
             pending_vectors: state.index.backlog(),
-            progress: state.scan.map(|scan| f64::from(scan.shard) / self.resources.map.shards() as f64),
-            build_nanos: state.build_nanos,
+            progress: Some(scanned * (1.0 - unlinked / 2.0)).filter(|progress| *progress < 1.0),
+            build_nanos: state.build_nanos + scan.map_or(0, |scan| scan.nanos()),
         }
     }
 }

@@ -23,6 +23,8 @@ pub struct ValueType {
     pub redis_since: (u8, u8),
     /// What an active-active site does with it.
     pub site: SitePolicy,
+    /// Whether its values report [terms](super::DataType::terms), so that the keyspace indexes them.
+    pub has_terms: bool,
     /// How tools ask for the size of a value; without it they show only its memory.
     pub size: Option<SizeCommand>,
     /// Commands for the tests that every type must pass.
@@ -34,8 +36,10 @@ pub struct ValueType {
 pub enum Format {
     /// As the value of a Redis module: a sequence of tagged fields.
     Module {
-        /// The encoding version that is written. No other is read.
+        /// The encoding version that is written, and the newest that is read.
         version: u16,
+        /// The oldest that is read.
+        oldest: u16,
         /// `loader::<T>`.
         load: fn(Reader) -> Loading,
     },

@@ -13,10 +13,11 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a vector set",
     plural: "vector sets",
-    format: Format::Module { version: 0, load: loader::<VectorSet> },
+    format: Format::Module { version: 0, oldest: 0, load: loader::<VectorSet> },
     capability: "vector-sets",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: Some(SizeCommand { words: &["VCARD"], unit: "members" }),
     sample: Sample {
         create: &["VADD KEY VALUES 2 1 0 a", r#"VADD KEY VALUES 2 0 1 b SETATTR '{"n":1}'"#],

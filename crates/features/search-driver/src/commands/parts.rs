@@ -14,7 +14,8 @@ use search::engine::{Command, Definition, Index, Request};
 use structures::frames;
 
 use super::caller::{Answered, Caller};
-use super::read::{BATCH, Budget, INLINE_ROWS, Moment, Reader, timeout_ms};
+use super::documents::BATCH;
+use super::read::{Budget, INLINE_ROWS, Moment, Reader, Uses, timeout_ms};
 use super::sync::Target;
 use crate::error;
 
@@ -78,10 +79,10 @@ pub async fn serve(caller: Arc<Caller>) -> Answered {
         Request::parse(command, &definition, args, &search::engine::Settings { default_dialect, ..caller.settings() })
     };
     let operation = match (caller.arg(3), &caller.args_from(5)[..]) {
-        (b"search", [[dialect @ (1 | 2)], args @ ..]) if !args.is_empty() => {
+        (b"search", [[dialect @ 1..=4], args @ ..]) if !args.is_empty() => {
             Operation::Search(parse(Command::Search, *dialect, args)?)
         }
-        (b"aggregate", [[dialect @ (1 | 2)], args @ ..]) if !args.is_empty() => {
+        (b"aggregate", [[dialect @ 1..=4], args @ ..]) if !args.is_empty() => {
             Operation::Aggregate(parse(Command::Aggregate, *dialect, args)?)
         }
         (b"tagvals", [field]) => Operation::TagValues(field.to_vec()),
@@ -102,7 +103,7 @@ async fn part(reader: Arc<Reader>, operation: Operation) -> Result<Vec<u8>, Erro
             (task.compute(rows > INLINE_ROWS, move || part.encode()).await, moment)
         }
         Operation::TagValues(field) => {
-            let (index, moment) = reader.version(false).await?;
+            let (index, moment) = reader.version(Uses::Field(field.clone())).await?;
             let budget = Budget::new(task, control.config.search.timeout.into());
             (
                 budget
@@ -112,7 +113,7 @@ async fn part(reader: Arc<Reader>, operation: Operation) -> Result<Vec<u8>, Erro
             )
         }
         Operation::Info => {
-            let (_, moment) = reader.version(true).await?;
+            let (_, moment) = reader.version(Uses::Nothing).await?;
             // The progress comes first, so that the statistics of a finished build are complete.
             let (status, live) = (moment.live.status(), &moment.live);
             let open = [Some(reader.target.definition.name()), None].map(|index| cursors.count(index) as f64);
@@ -126,7 +127,7 @@ async fn part(reader: Arc<Reader>, operation: Operation) -> Result<Vec<u8>, Erro
             (frames::join([live.version().statistics().encode(), numbers.map(f64::to_le_bytes).concat()]), moment)
         }
         Operation::Delete => {
-            let (index, moment) = reader.version(false).await?;
+            let (index, moment) = reader.version(Uses::Everything).await?;
             delete(task, index, moment.clone()).await?;
             (Vec::new(), moment)
         }

@@ -16,8 +16,17 @@ pub struct Settings {
     /// The most terms that a prefix, wildcard or fuzzy term stands for.
     pub max_expansions: usize,
     pub min_prefix: usize,
-    /// The greatest `offset + limit` of `FT.SEARCH`.
+    /// The fewest bytes of a word that is found through its stem.
+    pub min_stemmed: usize,
+    /// The name of the scorer of a query without `SCORER`.
+    pub scorer: &'static str,
+    pub tanh_factor: u16,
+    /// The most results that `FT.SEARCH` can page through.
     pub max_results: usize,
+    /// The greatest count in a `LIMIT` of `FT.AGGREGATE`.
+    pub max_aggregate_results: usize,
+    /// The rows of each read of a cursor without `COUNT`.
+    pub cursor_count: usize,
     /// The memory for the rows of one phase of a query.
     pub max_bytes: usize,
 }
@@ -28,7 +37,12 @@ impl Default for Settings {
             default_dialect: 1,
             max_expansions: 200,
             min_prefix: 2,
+            min_stemmed: 4,
+            scorer: "BM25STD",
+            tanh_factor: 4,
             max_results: 1_000_000,
+            max_aggregate_results: usize::MAX,
+            cursor_count: 1000,
             max_bytes: 512 << 20,
         }
     }
@@ -74,6 +88,14 @@ pub struct Meter<'a> {
 impl<'a> Meter<'a> {
     pub fn new(should_stop: &'a dyn Fn() -> bool, max_bytes: usize) -> Self {
         Meter { budget: Budget::new(should_stop), bytes_left: Cell::new(max_bytes) }
+    }
+
+    pub fn bytes_left(&self) -> usize {
+        self.bytes_left.get()
+    }
+
+    pub fn release(&self, bytes: usize) {
+        self.bytes_left.set(self.bytes_left.get().saturating_add(bytes));
     }
 
     pub fn allocate(&self, bytes: usize) -> Result<(), Failure> {

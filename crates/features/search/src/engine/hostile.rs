@@ -8,7 +8,11 @@ use value::Value;
 use value::extension::Field;
 
 use crate::engine::stored::{self, Stored};
-use crate::engine::{Command, Context, Definition, Failure, Index, Part, Request, Settings, Source, Statistics};
+use crate::engine::tokenizer::fold_case;
+use crate::engine::{
+    Command, Context, Definition, Failure, Index, Matches, Part, Request, Settings, Source, Statistics,
+};
+use crate::index::Language;
 
 const SCHEMA: &str = "ON JSON SCHEMA $.a AS a TEXT INDEXEMPTY $.b AS b TEXT NOSTEM SORTABLE $.t AS t TAG INDEXMISSING \
     $.n AS n NUMERIC $.g AS g GEO $.v AS v VECTOR HNSW 6 TYPE UINT8 DIM 2 DISTANCE_METRIC COSINE";
@@ -30,6 +34,23 @@ pub fn query(bytes: &[u8]) {
     }
 }
 
+/// An expression, in `APPLY` and `FILTER` on the values of each dialect.
+pub fn expression(bytes: &[u8]) {
+    let index = sample();
+    for dialect in [b"2", b"3"] {
+        let load: &[&[u8]] = &[b"*", b"DIALECT", dialect, b"LOAD", b"3", b"@t", b"@n", b"@g"];
+        let steps: &[&[u8]] = &[b"APPLY", bytes, b"AS", b"r", b"FILTER", bytes, b"SORTBY", b"1", b"@r"];
+        let _ = answer(&index, Command::Aggregate, &[load, steps].concat(), |_| None);
+    }
+}
+
+/// A word, as it is and in lower case, in every language.
+pub fn stemmer(bytes: &[u8]) {
+    for word in [bytes.to_vec(), fold_case(bytes.to_vec())] {
+        Language::all().for_each(|language| drop(language.stem(&word)));
+    }
+}
+
 /// The arguments of `FT.CREATE`; a definition survives its RDB record. And such a record, with numbers as text.
 pub fn definition(bytes: &[u8]) {
     let field = |line: &[u8]| {
@@ -38,13 +59,13 @@ pub fn definition(bytes: &[u8]) {
             .or_else(|| crate::engine::arguments::parse(line).map(Field::Double))
             .unwrap_or(Field::String([line, b"\0"].concat()))
     };
-    let mut all = stored::load(lines(bytes).into_iter().map(field).collect()).unwrap_or_default();
+    let mut all = stored::load(lines(bytes).into_iter().map(field).collect()).0;
     all.extend(Definition::parse(b"i", &lines(bytes)).map(|it| Stored { definition: it.into(), aliases: Vec::new() }));
     if let Ok(parsed) = Definition::parse(b"i", &lines(bytes)) {
         let arguments = parsed.arguments();
         assert_eq!(Definition::parse(b"i", &Vec::from_iter(arguments.iter().map(Vec::as_slice))), Ok(parsed));
     }
-    assert_eq!(stored::load(stored::save(&all)).as_ref(), Ok(&all));
+    assert_eq!(stored::load(stored::save(&all)), (all.clone(), Vec::new()));
     all.into_iter().for_each(|stored| drop(filled(stored.definition)));
 }
 
@@ -69,11 +90,21 @@ fn answer(
     request.explain();
     let polls = Cell::new(0);
     let context = Context { now_ms: 0, visible: None, should_stop: &|| polls.replace(polls.get() + 1) > 100 };
-    let mut matches = request.run(index, &context, false)?;
-    for at in 0..matches.wanted() {
-        let source = Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])]);
-        matches.fill(at, source.map(|source| request.load(source, 0)));
+    let loaded = |mut matches: Matches| {
+        while matches.wanted() > 0 {
+            for at in 0..matches.wanted() {
+                let source = Source::of(&DOCUMENTS[usize::from(matches.key(at)[0])]);
+                matches.fill(at, source.map(|source| request.load(source, 0)));
+            }
+            matches.advance(&context)?;
+        }
+        Ok::<_, Failure>(matches)
+    };
+    if request.is_pageable() {
+        loaded(request.resume(index, &context, &request.open(index, &context)?, 1)?)?.finish(&context)?;
     }
+    loaded(request.run(index, &context, true)?)?;
+    let matches = loaded(request.run(index, &context, false)?)?;
     let own = matches.finish(&context)?;
     let mut answer = request.merge(other(&own).into_iter().chain([own]).collect(), &context)?;
     answer.write(1, &mut Reply::new(Proto::Resp2));
@@ -94,8 +125,8 @@ fn filled(definition: Arc<Definition>) -> Index {
     for (key, value) in (0..).zip(&*DOCUMENTS) {
         index.apply(&[key], Source::of(value).and_then(|source| definition.extract(&[key], source, None)), 0);
     }
-    while let Some(plan) = index.plan_link() {
-        index.apply_link(plan);
+    while let Some(plan) = index.plan_link(0) {
+        index.apply_links(vec![plan]);
     }
     index
 }

@@ -37,6 +37,8 @@ pub struct Contents {
     pub total_length: u64,
     /// The documents ever added.
     pub arrivals: u64,
+    /// Whether a number may have been reused, so that the documents are not in the order of their arrival.
+    pub is_shuffled: bool,
     pub failures: Failures,
     entry_bytes: usize,
 }
@@ -132,6 +134,20 @@ impl Index {
         self.0.find(key).map(|doc| self.0.entry(doc).stamp)
     }
 
+    /// The keys whose stamps differ from those in an older version, with the new stamps. It reads only the pages that were written.
+    pub fn changed_since<'a>(&'a self, older: &'a Index) -> impl Iterator<Item = (&'a Arc<[u8]>, u64)> {
+        let entry = |index: &'a Index, doc| index.0.entries.get(doc)?.as_ref().map(|it| (&it.key, it.stamp));
+        let written = self.0.entries.written_since(&older.0.entries);
+        written.filter_map(move |doc| entry(self, doc).filter(|new| entry(older, doc) != Some(*new)))
+    }
+
+    /// An index without documents. To an open cursor, all that it gets are later arrivals.
+    pub fn emptied(&self) -> Index {
+        let mut empty = Index::new(self.definition().clone());
+        Arc::make_mut(&mut empty.0).arrivals = self.0.arrivals;
+        empty
+    }
+
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.0.docs().map(|doc| &*self.0.entry(doc).key)
     }
@@ -141,18 +157,22 @@ impl Index {
         self.0.vector_fields().map(|(_, vectors)| vectors.backlog()).sum()
     }
 
-    /// The slow half of a step of the backlog. Drop this version before [`Index::apply_link`], which then copies no pages.
-    pub fn plan_link(&self) -> Option<LinkPlan> {
-        let (field, vectors) = self.0.vector_fields().max_by_key(|(_, vectors)| vectors.backlog())?;
-        Some(LinkPlan { field, plan: vectors.plan()? })
+    /// How many steps of the backlog [`Index::plan_link`] can prepare side by side.
+    pub fn parallel_links(&self) -> usize {
+        self.0.busiest_graph().map_or(0, |(_, vectors)| vectors.parallel_steps())
     }
 
-    /// Ignores a plan that is out of date.
-    pub fn apply_link(&mut self, LinkPlan { field, plan }: LinkPlan) {
-        if let Some(Lookup::Vectors(vectors)) =
-            Arc::make_mut(&mut self.0).fields.get_mut(field).map(|it| &mut it.lookup)
-        {
-            Arc::make_mut(vectors).apply(plan);
+    /// The slow half of the `nth` of those steps. Drop this version before [`Index::apply_links`], which then copies no pages.
+    pub fn plan_link(&self, nth: usize) -> Option<LinkPlan> {
+        let (field, vectors) = self.0.busiest_graph()?;
+        Some(LinkPlan { field, plan: vectors.plan(nth)? })
+    }
+
+    /// Takes plans from one version, and ignores those that are out of date.
+    pub fn apply_links(&mut self, plans: Vec<LinkPlan>) {
+        let field = plans.first().and_then(|first| Arc::make_mut(&mut self.0).fields.get_mut(first.field));
+        if let Some(Lookup::Vectors(vectors)) = field.map(|it| &mut it.lookup) {
+            Arc::make_mut(vectors).apply(plans.into_iter().map(|it| it.plan));
         }
     }
 
@@ -215,6 +235,10 @@ impl Contents {
         self.ids.memory() + self.entries.memory() + self.ranks.memory() + deadlines + self.entry_bytes
     }
 
+    fn busiest_graph(&self) -> Option<(usize, &Vectors)> {
+        self.vector_fields().max_by_key(|(_, vectors)| vectors.backlog())
+    }
+
     fn vector_fields(&self) -> impl Iterator<Item = (usize, &Vectors)> {
         self.fields.iter().enumerate().filter_map(|(at, field)| match &field.lookup {
             Lookup::Vectors(vectors) => Some((at, &**vectors)),
@@ -227,6 +251,7 @@ impl Contents {
             Some(doc) => (doc, self.entry(doc).key.clone()),
             None => {
                 let doc = self.ids.allocate();
+                self.is_shuffled = self.ids.count() > 1 && (self.is_shuffled || doc + 1 < self.ids.end());
                 self.by_key.insert((hash::hash(key) as u32, doc));
                 self.arrivals += 1;
                 self.entry_bytes += arc_size(key.len());

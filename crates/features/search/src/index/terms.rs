@@ -17,9 +17,6 @@ pub use crate::index::sequence::TermId;
 use crate::index::sequence::{Sequence, Token};
 use crate::index::{DocId, Ids, Language, Pages, Sorted};
 
-/// Redis' default for `MINSTEMLEN`.
-const MIN_STEMMED_BYTES: usize = 4;
-
 /// The terms of one document, in order.
 #[derive(Clone, Default)]
 pub struct Tokens {
@@ -143,10 +140,9 @@ impl Terms {
         self.terms.get(id).and_then(Option::as_ref).expect("the term is in use")
     }
 
-    /// In byte order.
-    pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a [u8], TermId)> {
-        let words = words_from(&self.dictionary, prefix).take_while(|word| word.text.starts_with(prefix));
-        words.map(|word| (&*word.text, word.term))
+    /// The terms from this text on, in byte order.
+    pub fn starting_at<'a>(&'a self, text: &[u8]) -> impl Iterator<Item = (&'a [u8], TermId)> + use<'a> {
+        words_from(&self.dictionary, text).map(|word| (&*word.text, word.term))
     }
 
     /// The terms with this stem, including the stem itself.
@@ -286,7 +282,7 @@ impl Term {
 }
 
 fn stem_entry(text: &[u8], id: TermId, language: Language) -> Option<Word> {
-    (text.len() >= MIN_STEMMED_BYTES).then(|| language.stem(text))?.map(|stem| Word::new(stem.into(), id))
+    language.stem(text).map(|stem| Word::new(stem.into(), id))
 }
 
 fn frequencies(tokens: &[Token<TermId>]) -> Vec<Frequency> {

@@ -1,5 +1,7 @@
 //! Bad input, limits and memory.
 
+use std::cell::Cell;
+
 use search::engine::{Command, Definition, Failure};
 use search::index::Language;
 use structures::random::Random;
@@ -60,7 +62,7 @@ fn nesting_is_limited_and_length_is_not_nesting() {
 fn expansions_rows_and_time_are_limited() {
     let mut store = numbered(3000);
     assert_eq!(store.search("word* LIMIT 0 0"), "[200]");
-    for query in ["%%%other%%%", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]`"] {
+    for query in ["*other*|*else*", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]`"] {
         let outcome = store.run(Command::Search, &format!("{query} LIMIT 0 0"), 1, &|| true);
         assert!(matches!(outcome, Err(Failure::Stopped)), "{query}");
     }
@@ -70,6 +72,68 @@ fn expansions_rows_and_time_are_limited() {
     for line in ["* LOAD *".into(), format!("@t:{{tag1}} {doubling}")] {
         assert!(store.aggregate(&line).starts_with("Query needs too much memory"));
     }
+}
+
+/// How often a query asks whether to stop, which is a measure of its work.
+fn polls(store: &Store, command: Command, line: &str) -> usize {
+    let polls = Cell::new(0);
+    store.run(command, line, 1, &|| polls.replace(polls.get() + 1) == usize::MAX).unwrap();
+    polls.get()
+}
+
+#[test]
+fn a_fuzzy_word_skips_most_terms() {
+    assert_eq!(polls(&numbered(10_000), Command::Search, "%ward77ing%"), 0);
+}
+
+#[test]
+fn a_broad_knn_filter_is_checked_only_near_the_vector() {
+    let mut store = Store::new(
+        "ON JSON SCHEMA $.n AS n NUMERIC $.v AS v VECTOR HNSW 10 TYPE UINT8 DIM 2 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 20",
+        &[],
+    );
+    for key in 0..10_000 {
+        let text = format!(r#"{{"n":{},"v":[{},{}]}}"#, key % 3, key % 100, key / 100);
+        store.set(key, json::read::document(text.as_bytes()).unwrap(), None);
+    }
+    while let Some(plan) = store.index.plan_link(0) {
+        store.index.apply_links(vec![plan]);
+    }
+    let line = "`@n:[1 2]=>[KNN 2 @v $q AS d]` RETURN 1 d PARAMS 2 q 00 DIALECT 2";
+    assert_eq!(store.run(Command::Search, line, 1, &|| false).unwrap().matches("[d 1]").count(), 2);
+    assert_eq!(polls(&store, Command::Search, line), 0);
+}
+
+#[test]
+fn a_limit_ends_the_work() {
+    let mut store = numbered(10_000);
+    for steps in ["APPLY upper(@a) AS b", "FILTER @n%2==0", "APPLY 1 AS b SORTBY 2 @n DESC APPLY 2 AS c"] {
+        assert_eq!(polls(&store, Command::Aggregate, &format!("* LOAD * {steps} LIMIT 0 10")), 0, "{steps}");
+        assert!(store.loads.take() <= 30, "{steps}");
+    }
+    assert_eq!(polls(&store, Command::Search, "* SORTBY n DESC"), 0);
+    assert_eq!(store.aggregate("* FILTER @n%2==0 LIMIT 0 0"), "[5000]");
+    assert!(
+        store
+            .run(Command::Aggregate, "* FILTER @n%2==0 LIMIT 0 1 WITHCOUNT", 1, &|| false)
+            .unwrap()
+            .starts_with("[5000 ")
+    );
+    store.settings.max_bytes = 2_000_000;
+    assert_eq!(store.aggregate("* LOAD * GROUPBY 0 REDUCE COUNT_DISTINCT 1 @g AS r"), "[1 [r 80]]");
+}
+
+#[test]
+fn a_cursor_builds_its_rows_from_the_documents_of_each_read() {
+    let mut store = numbered(6);
+    let mut answer = store.open("`@n:[0 9]` LOAD 2 @n @a APPLY strlen(@a) AS a");
+    assert_eq!((store.read(&mut answer, 2), store.loads.get()), ("[6 [n 0 a 15] [n 1 a 15]]".into(), 2));
+    store.set(2, hash("n 20").into(), None);
+    store.remove(3);
+    store.set(30, hash("n 3").into(), None);
+    store.set(4, hash("n 9 a new").into(), None);
+    assert_eq!(store.read(&mut answer, 5), "[6 [n 9 a 3] [n 5 a 15]]");
+    assert!(answer.is_exhausted());
 }
 
 #[test]
@@ -104,5 +168,11 @@ fn a_word_of_any_script_is_found_in_every_language() {
 
 #[test]
 fn a_document_in_a_language_without_a_stemmer_is_indexed() {
-    assert_eq!(Store::new("LANGUAGE_FIELD l SCHEMA a TEXT", &["l greek a αντιθετε"]).keys("ΑΝΤΙΘΕΤΕ"), "1");
+    assert_eq!(Store::new("LANGUAGE_FIELD l SCHEMA a TEXT", &["l chinese a 東京"]).keys("東京"), "1");
+}
+
+#[test]
+fn greek_is_stemmed() {
+    let store = Store::new("LANGUAGE greek SCHEMA a TEXT", &["a αντιθετε", "a άνθρωπος"]);
+    assert_eq!([store.keys("ΑΝΤΙΘΕΤΕ"), store.keys("ανθρώπων")], ["1", "2"]);
 }

@@ -146,3 +146,51 @@ fn expressions() {
         );
     }
 }
+
+#[test]
+fn dialect_3_keeps_types_until_the_reply() {
+    let documents = [r#"{"n":9,"t":["a","b"]}"#, r#"{"n":100,"t":["a"]}"#, r#"{"n":20,"t":["a","b"]}"#];
+    let store = Store::new("ON JSON SCHEMA $.n AS n NUMERIC $.t[*] AS t TAG", &documents);
+    for (steps, reply) in [
+        ("LOAD 1 @n GROUPBY 0 REDUCE SUM 1 @n AS s", "[1 [s 129]]"),
+        ("LOAD 1 @n FILTER @n>10 APPLY @n*2 AS d SORTBY 2 @n DESC", "[2 [n [100] d 200] [n [20] d 40]]"),
+        ("LOAD 3 $.n AS m GROUPBY 1 @m SORTBY 1 @m", "[3 [m [9]] [m [20]] [m [100]]]"),
+        ("LOAD 1 @t FILTER @t=='a' GROUPBY 1 @t REDUCE COUNT 0 AS c", r#"[2 [t ["a","b"] c 2] [t ["a"] c 1]]"#),
+    ] {
+        assert_eq!(store.aggregate(&format!("* {steps} DIALECT 3")), reply, "{steps}");
+    }
+}
+
+#[test]
+fn an_array_is_one_group_key() {
+    let store = Store::new(
+        "ON JSON SCHEMA $.t AS t TAG",
+        &[r#"{"t":["a","b"]}"#, r#"{"t":["a"]}"#, r#"{"t":"a"}"#, r#"{"t":true}"#],
+    );
+    assert_eq!(store.aggregate("* GROUPBY 1 @t"), r#"[4 [t ["a","b"]] [t ["a"]] [t a] [t true]]"#);
+}
+
+#[test]
+fn escapes_mean_the_same_in_every_form_of_a_tag() {
+    let store = Store::new("SCHEMA t TAG a TEXT", &[r"t user_42-a a one\-word", r"t c:\dir"]);
+    for (tag, key) in [(r"user\_42\-a", "1"), (r"user_42\-a", "1"), (r"c\:\dir", "2"), (r"c\:\\dir", "2")] {
+        for query in [format!("@t:{{{tag}}}"), format!("@t:{{\"{tag}\"}}"), format!("@t:{{$p}} PARAMS 2 p {tag}")] {
+            assert_eq!(store.keys(&query), key, "{query}");
+        }
+    }
+    assert_eq!(store.keys(r"$p PARAMS 2 p one\-word"), "1");
+}
+
+#[test]
+fn a_parameter_may_be_an_excluded_bound() {
+    let store = Store::new("SCHEMA n NUMERIC", &["n 5", "n 6"]);
+    assert_eq!(store.keys("`@n:[$low 9]` PARAMS 2 low (5"), "2");
+}
+
+#[test]
+fn stop_words_are_no_filter_for_knn() {
+    let store = Store::new("SCHEMA a TEXT v VECTOR FLAT 6 TYPE UINT8 DIM 1 DISTANCE_METRIC L2", &["a parcel v 0"]);
+    for filter in ["(~@a:(is|it))", "(-the)", "(the)"] {
+        assert_eq!(store.search(&format!("`{filter}=>[KNN 3 @v $q]` NOCONTENT PARAMS 2 q 1 DIALECT 2")), "[1 1]");
+    }
+}

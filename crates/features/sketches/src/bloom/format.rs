@@ -22,10 +22,11 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a Bloom filter",
     plural: "Bloom filters",
-    format: Format::Module { version: 4, load: loader::<Filter<Chain>> },
+    format: Format::Module { version: 4, oldest: 4, load: loader::<Filter<Chain>> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: Some(SizeCommand { words: &["BF.CARD"], unit: "items" }),
     sample: Sample {
         create: &["BF.RESERVE KEY 0.001 2", "BF.MADD KEY a b c"],
@@ -94,7 +95,7 @@ impl Shape for Chain {
         self.items
     }
 
-    fn grown(&self, _obey: bool) -> Result<Option<Self>, Error> {
+    fn grown(&self, _most: u32) -> Result<Option<Self>, Error> {
         let is_last = |layer: &Layer| layer.error_rate / 2.0 == 0.0 || self.layers.len() as u64 == MOST_LAYERS;
         if self.scales && self.layers.last().is_some_and(is_last) {
             return Err(bloom::MOST_EXPANSIONS);

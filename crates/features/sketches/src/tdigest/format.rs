@@ -18,10 +18,11 @@ pub static TYPE: ValueType = ValueType {
     encoding: "raw",
     singular: "a t-digest",
     plural: "t-digests",
-    format: Format::Module { version: 0, load: loader::<TDigest> },
+    format: Format::Module { version: 0, oldest: 0, load: loader::<TDigest> },
     capability: "sketches",
     redis_since: (8, 0),
     site: SitePolicy::Refuse,
+    has_terms: false,
     size: None,
     sample: Sample {
         create: &["TDIGEST.CREATE KEY", "TDIGEST.ADD KEY 3 1 2"],

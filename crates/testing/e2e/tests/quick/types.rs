@@ -454,6 +454,14 @@ fn both_slot_migrations_and_the_proxy() {
     migration::migrate(&other, &one, one.run("CLUSTER KEYSLOT {t}").integer() as u16, || {});
     change(&proxy);
     assert_eq!((read(&proxy), dataset::digest(&one)), state_after(2));
+
+    for line in ["JSON.SET a $ 1", "JSON.SET b $ 2", "TS.CREATE c", "TS.CREATE d"] {
+        proxy.connect().expect(line, "OK");
+    }
+    let documents = Vec::from_iter(proxy.run("JSON.MGET a b a $").items().iter().map(|it| it.text()));
+    assert_eq!(documents, ["[1]", "[2]", "[1]"]);
+    let times = Vec::from_iter(proxy.run("TS.MADD d 5 1 c 6 1 d 7 1").items().iter().map(|it| it.integer()));
+    assert_eq!(times, [5, 6, 7]);
 }
 
 #[test]
@@ -603,4 +611,36 @@ fn families_appear_as_modules() {
         assert!(user.run("GET k").to_string().contains("NOPERM"));
     }
     assert_eq!(listed.items().len(), family::all().count());
+}
+
+#[test]
+fn a_long_script_increments_a_series_beside_other_clients() {
+    let Some(_) = types() else { return };
+    let server = start(&[]);
+    let (mut scripts, mut other) = (server.connect(), server.connect());
+    std::thread::scope(|scope| {
+        let worker = scope.spawn(move || {
+            for keys in ["0", "1 hits"].repeat(3) {
+                let reply = scripts
+                    .run(&format!("EVAL \"for i = 1, 1e6 do end return redis.call('TS.INCRBY', 'hits', 1)\" {keys}"));
+                assert!(!reply.is_error(), "{keys}: {reply}");
+            }
+        });
+        while !worker.is_finished() {
+            other.run("TS.INCRBY hits 1");
+        }
+    });
+}
+
+#[test]
+fn a_label_query_adds_no_memory() {
+    let Some(_) = types() else { return };
+    let server = start(&["--enable-debug-command", "yes"]);
+    let fill = "EVAL \"for n = 1, 500 do redis.call('TS.CREATE', 's' .. n, 'LABELS', 'kind', 'cpu', 'id', n) end\" 0";
+    for line in [fill, "DEBUG RELOAD", "SWAPDB 0 1", "SWAPDB 0 1"] {
+        assert!(!server.run(line).is_error());
+        let before = number(&server, "mem_keyspace");
+        assert_eq!(server.run("TS.QUERYINDEX kind=cpu id=5").items().len(), server.run("EXISTS s5").integer() as usize);
+        assert_eq!(number(&server, "mem_keyspace"), before, "{line}");
+    }
 }

@@ -9,14 +9,13 @@
 use resp::Error;
 
 use super::scanner::Parser;
-use super::{Node, Pattern, Proximity, Query, Scope, Syntax};
+use super::{Node, Pattern, Proximity, Query, Scope, Syntax, fuzzy};
 use crate::engine::arguments::{self, float, keyword, lookup};
 use crate::engine::context::MAX_DEPTH;
 use crate::engine::definition::{Definition, Flag, Kind};
 use crate::engine::error;
 use crate::engine::tokenizer::{fold_case, for_each_term};
 
-const MAX_FUZZY_DISTANCE: usize = 3;
 const BOOLEANS: &[(&str, bool)] = &[("true", true), ("false", false), ("1", true), ("0", false)];
 
 type Rule<'a> = fn(&mut Parser<'a>, &Scope) -> Result<Node, Error>;
@@ -24,10 +23,14 @@ type Rule<'a> = fn(&mut Parser<'a>, &Scope) -> Result<Node, Error>;
 impl Query {
     pub fn parse(text: &[u8], definition: &Definition, syntax: &Syntax<'_>) -> Result<Query, Error> {
         let mut parser = Parser::new(text, definition, syntax)?;
-        let root =
+        let mut root =
             if parser.skip_separators().is_empty() { Node::Nothing } else { parser.expression(&syntax.scope)? };
         if !parser.is_dialect_1() && parser.accept_all(&["=>", "["]) {
             parser.knn()?;
+            // Stop words are left out, and then there is no filter.
+            if matches!(root, Node::StopWord) {
+                root = Node::All;
+            }
         }
         if parser.skip_separators().is_empty() {
             Ok(Query { root, vectors: parser.vectors })
@@ -121,7 +124,7 @@ impl<'a> Parser<'a> {
         if let Some(pattern) = self.wildcard()? {
             return Ok(text(Pattern::Wildcard(fold_case(pattern))));
         }
-        let distance = (0..MAX_FUZZY_DISTANCE).take_while(|_| self.adjoins("%")).count();
+        let distance = (0..fuzzy::MAX_DISTANCE).take_while(|_| self.adjoins("%")).count();
         if distance > 0 {
             let word = fold_case(self.word_or_parameter()?);
             (0..distance).try_for_each(|_| self.expect("%"))?;
@@ -137,7 +140,8 @@ impl<'a> Parser<'a> {
         Ok(match self.affix(is_open, fold_case(word)) {
             Some(Pattern::Exact(word)) if is_literal && self.is_stop_word(&word) => Node::StopWord,
             Some(Pattern::Exact(word)) if !self.syntax.is_verbatim => {
-                text(Pattern::Stemmed { stem: self.syntax.language.stem(&word).unwrap_or_else(|| word.clone()), word })
+                let stem = self.syntax.language.stem(&word).unwrap_or_else(|| word.clone());
+                text(Pattern::Stemmed { stem, word, min_bytes: self.syntax.min_stemmed })
             }
             pattern => pattern.map_or(Node::Nothing, text),
         })

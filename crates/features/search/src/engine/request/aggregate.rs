@@ -1,20 +1,21 @@
 //! The arguments of `FT.AGGREGATE`. Steps name the distances of the query, which depends on later options, so they are read first
 //! and resolved afterwards.
 
+use json::read::{Path, is_multi_valued};
 use resp::Error;
 
 use super::columns::without_at;
 use super::options::limit;
 use super::{Column, Columns, CursorOptions, Options, Origin, Shape};
 use crate::engine::arguments::{Arguments, keyword};
-use crate::engine::definition::Definition;
+use crate::engine::context::Settings;
+use crate::engine::definition::{Definition, Flag};
 use crate::engine::error;
 use crate::engine::expression::Expression;
 use crate::engine::pipeline::{Arrange, Group, Reducer, SortKey, Step};
 use crate::engine::query::Query;
 
 const MAX_STEPS: usize = 1024;
-const DEFAULT_CURSOR_COUNT: usize = 1000;
 
 type Words<'a> = &'a [&'a [u8]];
 
@@ -34,7 +35,11 @@ struct Reduce<'a> {
     alias: Option<&'a [u8]>,
 }
 
-pub fn parse<'a>(args: &mut Arguments<'a>, options: &mut Options<'a>) -> Result<(Query, Shape), Error> {
+pub fn parse<'a>(
+    args: &mut Arguments<'a>,
+    options: &mut Options<'a>,
+    settings: &Settings,
+) -> Result<(Query, Shape), Error> {
     let (mut clauses, mut cursor, mut adds_scores) = (Vec::new(), None, false);
     while let Some(word) = args.next() {
         let option = &*keyword(word);
@@ -45,9 +50,14 @@ pub fn parse<'a>(args: &mut Arguments<'a>, options: &mut Options<'a>) -> Result<
             "FILTER" => clauses.push(Clause::Filter(args.value(option)?)),
             "SORTBY" => clauses
                 .push(Clause::Sort(args.list(option)?, args.accept("MAX").then(|| args.number("MAX")).transpose()?)),
-            "LIMIT" => clauses.push(Clause::Limit(limit(args)?)),
+            "LIMIT" => match limit(args)? {
+                (_, count) if count > settings.max_aggregate_results => {
+                    return Err(error::exceeds(option, settings.max_aggregate_results));
+                }
+                limit => clauses.push(Clause::Limit(limit)),
+            },
             "GROUPBY" => clauses.push(Clause::Group(args.list(option)?, reducers(args)?)),
-            "WITHCURSOR" => cursor = Some(cursor_options(args)?),
+            "WITHCURSOR" => cursor = Some(cursor_options(args, settings.cursor_count)?),
             "ADDSCORES" => adds_scores = true,
             _ => options.parse(word, args)?,
         }
@@ -79,8 +89,8 @@ fn reducers<'a>(args: &mut Arguments<'a>) -> Result<Vec<Reduce<'a>>, Error> {
     Ok(all)
 }
 
-fn cursor_options(args: &mut Arguments<'_>) -> Result<CursorOptions, Error> {
-    let mut cursor = CursorOptions { count: DEFAULT_CURSOR_COUNT, max_idle_ms: None };
+fn cursor_options(args: &mut Arguments<'_>, count: usize) -> Result<CursorOptions, Error> {
+    let mut cursor = CursorOptions { count, max_idle_ms: None };
     while let Some(option) = ["COUNT", "MAXIDLE"].into_iter().find(|option| args.accept(option)) {
         match (option, args.number::<u32>(option)?) {
             (_, 0) => return Err(error::out_of_bounds(option)),
@@ -162,6 +172,19 @@ impl Builder<'_> {
         self.columns.show(name, origin.filter(|_| self.stages.is_empty()).ok_or_else(|| error::no_property(name))?)
     }
 
+    /// A JSON array that is indexed as one value, such as `$.tags`, is one key. Only a sortable field stands for its first element.
+    fn group_key(&mut self, name: &[u8]) -> Result<usize, Error> {
+        let column = self.resolve(name)?;
+        let Origin::Indexed(id) = self.columns.0[column].origin else { return Ok(column) };
+        let field = self.definition.field(id);
+        let is_single = || Path::parse(&field.path).is_ok_and(|path| !is_multi_valued(&path));
+        let is_replaced = self.steps.iter().any(|step| matches!(step, Step::Apply(_, target) if *target == column));
+        if self.definition.is_json && !field.has(Flag::Sortable) && !is_replaced && is_single() {
+            return self.columns.hide(Origin::Whole(id));
+        }
+        Ok(column)
+    }
+
     fn sort_keys(&mut self, mut words: Arguments<'_>) -> Result<Vec<SortKey>, Error> {
         let mut keys: Vec<SortKey> = Vec::new();
         while let Some(word) = words.next() {
@@ -178,7 +201,7 @@ impl Builder<'_> {
         let (mut group, mut next) = (Group { keys: Vec::new(), reducers: Vec::new(), width: 0 }, Columns::default());
         for key in keys {
             let name = key.strip_prefix(b"@").ok_or_else(|| error::group_property(key))?;
-            group.keys.push(self.resolve(name)?);
+            group.keys.push(self.group_key(name)?);
             next.add_unique(name, Origin::Computed)?;
         }
         for Reduce { function, args, alias } in reducers {

@@ -14,7 +14,7 @@ pub use self::columns::{Column, Origin};
 use self::options::Options;
 use crate::engine::arguments::Arguments;
 use crate::engine::context::Settings;
-use crate::engine::definition::Definition;
+use crate::engine::definition::{Definition, FieldId};
 use crate::engine::error;
 use crate::engine::matching::Scorer;
 use crate::engine::pipeline::Step;
@@ -43,6 +43,8 @@ pub struct Plan {
     pub query: Query,
     pub scorer: Scorer,
     pub json_format: JsonFormat,
+    /// `WITHCOUNT`: the rows that pass a `FILTER` are counted also beyond the `LIMIT`.
+    pub counts_all: bool,
     pub shape: Shape,
 
     timeout_ms: Option<u64>,
@@ -82,16 +84,17 @@ impl Request {
         let mut options = Options::new(args.next().ok_or(error::NO_QUERY)?, definition, settings);
         let (query, shape) = match command {
             Command::Search => search::parse(&mut args, &mut options, settings)?,
-            Command::Aggregate => aggregate::parse(&mut args, &mut options)?,
+            Command::Aggregate => aggregate::parse(&mut args, &mut options, settings)?,
         };
         let (dialect, timeout_ms, scorer) = (options.syntax.dialect, options.timeout_ms, options.scorer());
         let json_format = match command {
-            _ if dialect >= 3 => JsonFormat::Array { max_bytes: settings.max_bytes },
+            Command::Search if dialect >= 3 => JsonFormat::Array { max_bytes: settings.max_bytes },
+            Command::Aggregate if dialect >= 3 => JsonFormat::TypedArray { max_bytes: settings.max_bytes },
             Command::Search => JsonFormat::Text,
             Command::Aggregate => JsonFormat::Typed,
         };
-        let (definition, settings) = (definition.clone(), *settings);
-        Ok(Request(Arc::new(Plan { definition, settings, query, scorer, json_format, shape, timeout_ms })))
+        let (counts_all, definition, settings) = (options.counts_all, definition.clone(), *settings);
+        Ok(Request(Arc::new(Plan { definition, settings, query, scorer, json_format, counts_all, shape, timeout_ms })))
     }
 
     /// The `TIMEOUT` argument, where 0 means no limit.
@@ -101,6 +104,22 @@ impl Request {
 
     pub fn cursor(&self) -> Option<CursorOptions> {
         self.0.shape.cursor
+    }
+
+    pub fn definition(&self) -> &Arc<Definition> {
+        &self.0.definition
+    }
+
+    /// Whether it needs the index to have one of the fields from the position `first` on.
+    pub fn uses_fields_from(&self, first: usize) -> bool {
+        let (plan, first) = (&*self.0, first as FieldId);
+        let is_indexed = |column: &Column| {
+            use Origin::{Indexed, IndexedIfPlain, Text, Whole};
+            matches!(column.origin, Indexed(id) | IndexedIfPlain(id) | Text(id) | Whole(id) if id >= first)
+        };
+        plan.query.root.uses_fields_from(first, &plan.definition)
+            || plan.query.vectors.iter().any(|clause| clause.field >= first)
+            || plan.inputs().iter().any(is_indexed)
     }
 
     pub fn explain(&self) -> Vec<u8> {

@@ -37,6 +37,27 @@ fn a_query_never_sees_half_a_transaction() {
 }
 
 #[test]
+fn a_large_result_is_that_of_one_instant() {
+    const DOCUMENTS: usize = 11_000;
+    let Some(server) = start(&[]) else { return };
+    ok(&server, CREATE);
+    fill(&server, DOCUMENTS);
+    let (mut reader, mut writer, mut turn) = (server.connect(), server.connect(), 0);
+    let read = || {
+        for _ in 0..3 {
+            let reply = reader.run("FT.AGGREGATE i * LOAD 1 @balance GROUPBY 0 REDUCE SUM 1 @balance AS sum");
+            assert_eq!(field(&reply.items()[1], "sum").unwrap().text(), "0");
+        }
+    };
+    during(read, || {
+        turn += 7;
+        let (from, to) = (turn % DOCUMENTS, DOCUMENTS - 1 - turn % DOCUMENTS);
+        let lines = format!("MULTI;HINCRBY d:{from} balance -{turn};HINCRBY d:{to} balance {turn};EXEC");
+        writer.pipeline(&Vec::from_iter(lines.split(';').map(|line| Vec::from_iter(line.split(' '))))).unwrap();
+    });
+}
+
+#[test]
 fn an_expired_document_is_not_found_before_it_is_deleted() {
     let Some(server) = start(&["--enable-debug-command", "yes"]) else { return };
     [CREATE, "DEBUG SET-ACTIVE-EXPIRE 0"].iter().for_each(|line| ok(&server, line));
@@ -175,8 +196,40 @@ fn cursors_evict_nothing_and_their_memory_is_bounded() {
     let Some(server) = start(&["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"]) else { return };
     ok(&server, CREATE);
     server.run("EVAL \"for n = 1, 500 do redis.call('HSET', 'd:' .. n, 'blob', string.rep('x', 10000)) end\" 0");
-    let open = "FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1";
+    (0..3).for_each(|_| assert_ne!(server.run("FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1").items()[1].integer(), 0));
+    // A sort by a loaded value needs all rows.
+    let open = "FT.AGGREGATE i * LOAD 1 @blob SORTBY 1 @blob WITHCURSOR COUNT 1";
     assert_ne!(server.run(open).items()[1].integer(), 0);
     fails(&mut server.connect(), open, "open cursors would exceed");
     assert_eq!(count(&server, "i", "*"), 500);
+}
+
+#[test]
+fn an_added_field_stops_only_the_queries_that_use_it() {
+    let Some(server) = start(&[]) else { return };
+    ok(&server, CREATE);
+    fill(&server, 3000);
+    // No build goes on during a transaction, so each query would fail if it had to wait.
+    let mut client = server.connect();
+    let lines = [
+        "MULTI",
+        "FT.ALTER i SCHEMA ADD n AS digits TAG",
+        "FT.SEARCH i word7",
+        "FT.TAGVALS i tag",
+        "FT.SEARCH i @digits:{7}",
+        "FT.SEARCH i * SORTBY digits",
+    ];
+    lines.iter().for_each(|line| assert!(!client.run(line).is_error()));
+    let failed = Vec::from_iter(client.run("EXEC").items().iter().map(|reply| reply.is_error()));
+    assert_eq!(failed, [false, false, false, true, true]);
+    assert_eq!(count(&server, "i", "@digits:{7}"), 1);
+}
+
+#[test]
+fn a_build_ends_when_its_vectors_are_in_the_graph() {
+    let Some(server) = start(&[]) else { return };
+    server.run("EVAL \"for n = 1, 2000 do redis.call('HSET', 'd:' .. n, 'v', struct.pack('<f', n)) end\" 0");
+    ok(&server, CREATE);
+    wait::until("the build has ended", || field(&server.run("FT.INFO i"), "indexing").unwrap().integer() == 0);
+    assert_eq!(field(&server.run("FT.INFO i"), "vector_backlog").unwrap().integer(), 0);
 }
