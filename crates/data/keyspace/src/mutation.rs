@@ -110,7 +110,9 @@ impl Space<'_> {
     /// Remembers what comes into the key's database: who is sent a copy of it must know it.
     pub fn note_features(&mut self, key: &Key<'_>, features: RdbFeatures) {
         let db = self.db;
-        if features != RdbFeatures::NONE && !self.shard(key).dbs[db.index()].features.has(features) {
+        if features != RdbFeatures::NONE
+            && features.without(self.shard(key).dbs[db.index()].features) != RdbFeatures::NONE
+        {
             self.shard(key).index_terms(features);
             self.shard(key).dbs[db.index()].features |= features;
         }

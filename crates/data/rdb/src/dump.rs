@@ -33,12 +33,17 @@ pub fn write_for(
     content: Payload<'_, Value>,
 ) -> Result<(), TooNew> {
     let start = out.len();
-    // An array has one form, whoever is to read it. Only Redis' form of a stream has room for its producers.
-    let has_producers = matches!(content, Payload::Value(Value::Stream(it)) if it.producers.as_ref().is_some_and(|all| !all.is_empty()));
-    let form = if is_array(content) || has_producers { Form { version: Version::REDIS_8_8, ..form } } else { form };
+    // An array has one form, whoever is to read it.
+    let form = if is_array(content) { Form { version: Version::REDIS_8_8, ..form } } else { form };
     form.typed(out, subject, content)?;
     seal(out, start, form.version_for(content));
     Ok(())
+}
+
+/// The form for `DUMP` and `MIGRATE`. Only Redis' form of a stream has room for its producers.
+pub fn for_transfer(form: Form, content: Payload<'_, Value>) -> Form {
+    let has_producers = matches!(content, Payload::Value(Value::Stream(it)) if it.producers.as_ref().is_some_and(|all| !all.is_empty()));
+    if has_producers { Form { version: Version::REDIS_8_8, ..form } } else { form }
 }
 
 /// Appends the footer of the payload that begins at `start`.

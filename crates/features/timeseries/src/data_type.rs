@@ -104,7 +104,16 @@ impl DataType for Series {
         let oldest = self.view().oldest.max(other.view().oldest);
         let are_near = |times: &[u64], others| times.iter().filter(|it| **it >= oldest).all(|it| is_near(it, others));
         let end = |it: &Series| it.samples().last().map(|last| last.value);
-        own != theirs && end(self) == end(other) && are_near(&own, &theirs) && are_near(&theirs, &own)
+        let shape = |it: &Series| {
+            let labels =
+                Vec::from_iter(it.labels.all().iter().map(|label| [label.name(), label.value()].map(Vec::from)));
+            (it.settings.retention_ms, labels, Vec::from_iter(it.rules().iter().map(|rule| rule.destination.clone())))
+        };
+        shape(self) == shape(other)
+            && own != theirs
+            && end(self) == end(other)
+            && are_near(&own, &theirs)
+            && are_near(&theirs, &own)
     }
 
     fn links(&self, report: &mut dyn FnMut(&[u8])) {

@@ -123,19 +123,28 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
     let users = link.try_ask(&["ACL", "LIST"])?;
     let users = users.as_array().unwrap_or_default().iter().map(bytes).collect();
     let mut told = Told { settings: settings.collect(), users, hidden: renames::hidden(link)?, ..Told::default() };
+    if is_here {
+        told.file = ConfigFile::read(link.info()?.text("config_file"), told.dir());
+    }
     for module in link.try_ask(&["MODULE", "LIST"])?.as_array().unwrap_or_default() {
         let field = |name: &[u8]| module.pairs().find(|(known, _)| known.as_bytes() == Some(name)).map(|pair| pair.1);
-        let arguments = field(b"args").and_then(Value::as_array).unwrap_or_default().iter().map(bytes).collect();
-        let family = field(b"name").and_then(|name| Family::named(&bytes(name)));
-        told.modules.extend(family.map(|family| (family.module.to_owned(), arguments)));
+        let Some(family) = field(b"name").and_then(|name| Family::named(&bytes(name))) else { continue };
+        let arguments = match field(b"args").and_then(Value::as_array) {
+            Some(arguments) => arguments.iter().map(bytes).collect(),
+            // Before Redis 7 only the configuration file has them.
+            None => {
+                let mut lines = told.file.arguments("loadmodule").filter_map(<[_]>::split_first);
+                let line =
+                    lines.find(|(path, _)| Family::of_library(path).is_some_and(|it| it.module == family.module));
+                line.map(|(_, arguments)| arguments.to_vec()).unwrap_or_default()
+            }
+        };
+        told.modules.push((family.module.to_owned(), arguments));
     }
     if told.modules.iter().any(|(name, _)| name == SEARCH) && told.setting("search-timeout").is_none() {
         let options = link.try_ask(&["FT.CONFIG", "GET", "*"])?;
         let pairs = options.as_array().unwrap_or_default().iter().flat_map(Value::pairs);
         told.search_options = pairs.map(|(name, value)| (bytes(name), bytes(value))).collect();
-    }
-    if is_here {
-        told.file = ConfigFile::read(link.info()?.text("config_file"), told.dir());
     }
     Ok(told)
 }

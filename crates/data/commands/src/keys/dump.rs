@@ -16,6 +16,7 @@ pub(super) fn dump(ctx: &mut Context<'_, '_>) -> Done {
     match ctx.space.find(&key) {
         None => ctx.reply.null(),
         Some(view) => {
+            let form = dump::for_transfer(form, view.payload());
             match dump::write_for(form, &mut payload, Subject { key: key.bytes, keeps_links: false }, view.payload()) {
                 Ok(()) => ctx.reply.bulk(&payload),
                 // No server is told to write versions that cannot hold what it holds.

@@ -18,7 +18,9 @@ fn restored(payload: &[u8]) -> Content<'_> {
 
 fn dumped(payload: &[u8], version: Version) -> Vec<u8> {
     let mut again = Vec::new();
-    dump::write(Form { version, compress: false }, &mut again, entry(b"k", restored(payload), None).payload()).unwrap();
+    let made = entry(b"k", restored(payload), None);
+    let form = dump::for_transfer(Form { version, compress: false }, made.payload());
+    dump::write(form, &mut again, made.payload()).unwrap();
     again
 }
 

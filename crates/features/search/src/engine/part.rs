@@ -12,7 +12,7 @@ use crate::engine::datum::{decode_row, encode_row};
 use crate::engine::pipeline::Table;
 
 /// Changes with the encoding, with the columns that a request compiles to, and with the states of reducers.
-const FORMAT: usize = 1;
+const FORMAT: usize = 2;
 
 #[derive(Clone, Debug)]
 pub struct Part {

@@ -20,10 +20,10 @@ pub struct New<S> {
 }
 
 impl<S: Shape> New<S> {
-    /// Checks its size. Replicas get the explicit command, unless the defaults are the built-in ones.
+    /// Checks its size. Replicas and the AOF get the explicit command, because they may be read with other defaults.
     fn create(self, ctx: &mut Context<'_, '_>, key: &Key<'_>) -> Result<Filter<S>, Error> {
         limit::check_new(ctx, self.shape.size())?;
-        if ctx.env.defaults.filters != FilterDefaults::default() {
+        if ctx.effects.is_logged() {
             let words =
                 [self.command.as_bytes(), key.bytes].into_iter().chain(self.options.split(' ').map(str::as_bytes));
             ctx.effects.rewrite(ctx.space.db, &Vec::from_iter(words));

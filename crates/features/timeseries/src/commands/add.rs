@@ -45,16 +45,23 @@ pub fn madd(ctx: &mut Context<'_, '_>) -> Done {
         return Err(wrong_arity(ctx.row.fullname).into());
     }
     ctx.reply.array(ctx.args.len() / 3);
+    let mut refused = Vec::new();
     for at in (1..ctx.args.len()).step_by(3) {
         let write = |sample| Write { sample, is_relative: false, policy: None, options: None, event: "ts.add" };
         match sample_at(ctx, at + 1).and_then(|sample| store(ctx, &ctx.key(at), write(sample))) {
             Ok(time) => ctx.reply.integer(time as i64),
-            Err(error) => ctx.reply.error(&error),
+            Err(error) => {
+                ctx.reply.error(&error);
+                refused.push(at);
+            }
         }
     }
     let uses_clock = ctx.args.iter().skip(2).step_by(3).any(|time| time == b"*");
-    propagate(ctx, uses_clock, |args, now| {
-        args.iter_mut().skip(2).step_by(3).filter(|time| **time == b"*").for_each(|time| *time = now)
+    // A replica with another default policy would accept a duplicate that was refused here.
+    propagate(ctx, uses_clock || !refused.is_empty(), |args, now| {
+        args.iter_mut().skip(2).step_by(3).filter(|time| **time == b"*").for_each(|time| *time = now);
+        let mut samples = std::iter::once(0).chain((1..).step_by(3).flat_map(|at| [at; 3]));
+        args.retain(|_| samples.next().is_some_and(|at| refused.binary_search(&at).is_err()));
     });
     Ok(())
 }
@@ -130,13 +137,12 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, write: Write<'_>) -> Result<u
     Ok(ignored.unwrap_or(sample.time))
 }
 
-/// Propagates the command after those that the defaults have added. If it `uses_clock`, `edit` puts in the time of the operation.
-fn propagate(ctx: &mut Context<'_, '_>, uses_clock: bool, edit: impl for<'w> FnOnce(&mut Vec<&'w [u8]>, &'w [u8])) {
-    if (uses_clock || ctx.effects.propagate == Propagate::Rewritten) && ctx.effects.dirty > 0 && ctx.effects.is_logged()
-    {
+/// Propagates the command after those that the defaults have added. If it `differs`, `edit` changes it, and gets the time of the operation.
+fn propagate(ctx: &mut Context<'_, '_>, differs: bool, edit: impl for<'w> FnOnce(&mut Vec<&'w [u8]>, &'w [u8])) {
+    if (differs || ctx.effects.propagate == Propagate::Rewritten) && ctx.effects.dirty > 0 && ctx.effects.is_logged() {
         let now = number::int(ctx.now().0);
         let mut args: Vec<&[u8]> = std::iter::once(ctx.logged_name()).chain(ctx.args.iter().skip(1)).collect();
-        if uses_clock {
+        if differs {
             edit(&mut args, now.as_bytes());
         }
         ctx.effects.rewrite(ctx.space.db, &args);

@@ -42,9 +42,7 @@ pub fn keep_policy(ctx: &mut Context<'_, '_>, key: &Key<'_>, policy: DuplicatePo
 pub fn insert(ctx: &mut Context<'_, '_>, key: &Key<'_>, mut series: Series, with_rules: bool) {
     let env = ctx.env;
     let rules = if with_rules { &env.defaults.rules[..] } else { &[] };
-    if !rules.is_empty() || env.defaults.series != Default::default() {
-        propagate_creation(ctx, key, &series);
-    }
+    propagate_creation(ctx, key, &series);
     for rule in rules {
         let name = rule.destination(key.bytes);
         let destination = ctx.linked_key(key, &name).filter(|it| ctx.space.find_to_write(it).is_none());
@@ -76,7 +74,11 @@ fn text(number: u64) -> Vec<u8> {
     number.to_string().into_bytes()
 }
 
+/// Also the built-in defaults are spelled out, because a replica, or this server after a restart, may have others.
 fn propagate_creation(ctx: &mut Context<'_, '_>, key: &Key<'_>, series: &Series) {
+    if !ctx.effects.is_logged() {
+        return;
+    }
     let Settings { retention_ms, chunk_size, encoding, duplicates, ignore_ms, ignore_value } = series.settings;
     let (encoding, policy) =
         (encoding.name(), duplicates.map(|it| format!("DUPLICATE_POLICY {} ", it.name())).unwrap_or_default());

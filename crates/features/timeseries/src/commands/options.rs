@@ -43,17 +43,20 @@ impl<'a> Arguments<'a> {
         while let Some(word) = words.next() {
             let (mut options, mut rest) = (all.options, words.clone());
             let was_given = options.read(word, own, ctx.args.len() - words.len(), &mut rest);
+            let is_valid = || {
+                let mut alone = Options::default();
+                alone.read(word, own, 0, &mut words.clone());
+                alone.are_valid()
+            };
             let is_option = match was_given {
                 None => false,
                 Some(_) if all.labels.is_none() => true,
                 // Clients send options in capitals, so a label may be named `encoding` or `retention`. In an AOF of an earlier
                 // release it may even be named `ENCODING`.
                 Some(was_given) if word.iter().any(u8::is_ascii_lowercase) => {
-                    !was_given
-                        && words::keyword(word, &["DUPLICATE_POLICY", "ON_DUPLICATE"]).is_some()
-                        && options.are_valid()
+                    !was_given && words::keyword(word, &["DUPLICATE_POLICY", "ON_DUPLICATE"]).is_some() && is_valid()
                 }
-                Some(was_given) => !was_given && (!ctx.env.obey || options.are_valid()),
+                Some(was_given) => !was_given && (!ctx.env.obey || is_valid()),
             };
             match &mut all.labels {
                 _ if is_option => (all.options, words) = (options, rest),

@@ -33,7 +33,9 @@ const KEYWORDS: &[&str] = &[
 ];
 
 pub fn queryindex(ctx: &mut Context<'_, '_>) -> Done {
-    if let Some(found) = find(ctx, &Filter::parse(ctx.args.from(1).iter())?, Wanted::Name, false)? {
+    if let Some(mut found) = find(ctx, &Filter::parse(ctx.args.from(1).iter())?, Wanted::Name, false)? {
+        // A match would reveal the labels.
+        found.retain(|one| ctx.may_read(&one.name));
         ctx.reply.set(found.len());
         found.iter().for_each(|one| ctx.reply.bulk(&one.name));
     }

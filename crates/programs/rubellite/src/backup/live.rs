@@ -32,6 +32,8 @@ pub struct Writer<'a> {
     existing: u64,
     expired: u64,
     refused: u64,
+    /// Indexes, aliases and libraries that the server has refused.
+    undefined: usize,
 }
 
 impl<'a> Writer<'a> {
@@ -47,6 +49,7 @@ impl<'a> Writer<'a> {
             existing: 0,
             expired: 0,
             refused: 0,
+            undefined: 0,
         })
     }
 
@@ -58,8 +61,9 @@ impl<'a> Writer<'a> {
             if !self.done.contains(name) {
                 replayer.run(index, &work, |restore| {
                     replayer.change_ttls(index, restore)?;
-                    self.write(restore)?;
-                    self.define(restore)
+                    // An index with SKIPINITIALSCAN sees only the keys that are written after it.
+                    self.define(restore)?;
+                    self.write(restore)
                 })?;
                 self.done.insert(name.to_owned());
             }
@@ -69,7 +73,7 @@ impl<'a> Writer<'a> {
 
     /// Reports what was written, also after a failure.
     pub fn finish(self, result: Result<(), Error>) -> Result<(), Error> {
-        let Writer { options, written, existing, expired, refused, .. } = self;
+        let Writer { options, written, existing, expired, refused, undefined, .. } = self;
         if result.is_ok() || written > 0 {
             let verb = if options.is_dry_run { "Would write" } else { "Wrote" };
             say(format_args!("{verb} {written} keys into {}", options.server.address()));
@@ -80,7 +84,11 @@ impl<'a> Writer<'a> {
         if expired > 0 {
             say(format_args!("Skipped {expired} keys that have expired; see --hold-ttls"));
         }
-        result.and(if refused == 0 { Ok(()) } else { Err(Error::Local(format!("the server refused {refused} keys"))) })
+        result.and(match (refused, undefined) {
+            (0, 0) => Ok(()),
+            (0, _) => Err(Error::Local(format!("the server refused {undefined} indexes, aliases or libraries"))),
+            _ => Err(Error::Local(format!("the server refused {refused} keys"))),
+        })
     }
 
     fn write(&mut self, restore: &mut Restore<'_>) -> Result<(), Error> {
@@ -133,7 +141,10 @@ impl<'a> Writer<'a> {
                 match self.call(words)?.as_error().map(String::from_utf8_lossy) {
                     None => say(format_args!("Created the {what}")),
                     Some(error) if error.contains("already exists") => {}
-                    Some(error) => complain(format_args!("Cannot create the {what}: {error}")),
+                    Some(error) => {
+                        self.undefined += 1;
+                        complain(format_args!("Cannot create the {what}: {error}"));
+                    }
                 }
             }
         }

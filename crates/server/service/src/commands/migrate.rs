@@ -119,6 +119,7 @@ fn encode_keys(call: &mut Call<'_, '_>, options: &Options<'_>) -> Option<Prepare
         }
         let Some(view) = space.glance(&space.key(name)).filter(|view| !view.is_expired(now)) else { continue };
         payload.clear();
+        let form = dump::for_transfer(form, view.payload());
         if dump::write_for(form, &mut payload, value::extension::Subject::stored(name), view.payload()).is_err() {
             continue;
         }

@@ -53,6 +53,39 @@ fn defaults_take_effect_also_on_a_replica_without_them() {
 }
 
 #[test]
+fn the_defaults_of_a_replica_do_not_change_what_it_replicates() {
+    let Some(replica) = start() else { return };
+    let primary = Server::start(&[]);
+    replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port()));
+    replica.wait_for_info("master_link_status", "up");
+    let mut client = primary.connect();
+    for line in [
+        "TS.CREATE plain",
+        "TS.ADD s 1 1",
+        "TS.MADD s 1 2 s 900000 7",
+        "TS.ADD s 900000 1 CHUNK_SIZE 100 LABELS a b ON_DUPLICATE SUM",
+        "BF.ADD b x",
+        "CF.ADD c x",
+    ] {
+        assert!(!client.run(line).is_error(), "{line}");
+    }
+    assert_eq!(client.run("WAIT 1 0").integer(), 1);
+    assert_eq!(primary.run("DEBUG DIGEST"), replica.run("DEBUG DIGEST"));
+}
+
+#[test]
+fn a_label_query_lists_only_series_that_the_user_may_read() {
+    let Some(server) = start() else { return };
+    let mut client = server.connect();
+    for line in
+        ["TS.CREATE own LABELS a b", "TS.CREATE other LABELS a b", "ACL SETUSER u on nopass ~own +@all", "AUTH u x"]
+    {
+        client.expect(line, "OK");
+    }
+    assert_eq!(Vec::from_iter(client.run("TS.QUERYINDEX a=b").items().iter().map(|it| it.text())), ["own"]);
+}
+
+#[test]
 fn a_rewrite_overrides_a_module_argument() {
     let Some(mut server) = start() else { return };
     ["CONFIG SET ts-duplicate-policy block", "CONFIG REWRITE"]

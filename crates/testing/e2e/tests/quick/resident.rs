@@ -72,7 +72,9 @@ fn awaited_keys_count_with_what_they_allocate_until_the_wait_ends() {
     let (mut clients, before) = ([(); 20].map(|()| server.connect()), sizes());
     for (at, client) in clients.iter_mut().enumerate() {
         let keys = (0..500).map(|n| format!("queue:{at}:{n}"));
-        client.send(&["BLPOP".into()].into_iter().chain(keys).chain(["0".into()]).collect::<Vec<_>>()).expect("it is sent");
+        client
+            .send(&["BLPOP".into()].into_iter().chain(keys).chain(["0".into()]).collect::<Vec<_>>())
+            .expect("it is sent");
     }
     server.wait_for_info("blocked_clients", "20");
     let [used, counted] = [0, 1].map(|at| sizes()[at] - before[at]);
