@@ -150,7 +150,7 @@ impl Control {
     pub fn new(config: Arc<Config>, users: Arc<Users>) -> Self {
         let env = Arc::new(env_of(&config));
         let env_no_block = Arc::new(Env { deny_blocking: true, ..(*env).clone() });
-        let env_obeying = Arc::new(Env { obey: true, ..(*env_no_block).clone() });
+        let env_obeying = obeying(&env_no_block, false);
         let guard_ms = config.replication.sentinel_guard_ms;
         Control {
             config,
@@ -191,7 +191,7 @@ impl Control {
     pub fn with_config(&self, config: Arc<Config>) -> Self {
         let env = Arc::new(env_of(&config));
         let env_no_block = Arc::new(Env { deny_blocking: true, ..(*env).clone() });
-        let env_obeying = Arc::new(Env { obey: true, ..(*env_no_block).clone() });
+        let env_obeying = obeying(&env_no_block, self.env_obeying.is_canonical);
         let mut control = Control { config, env, env_no_block, env_obeying, ..self.clone() };
         control.skip_checksums(self.env.skip_checksum);
         control.intercept(self.env.interceptor.clone());
@@ -288,6 +288,18 @@ impl Control {
     /// Whether this server follows another.
     pub fn is_replica(&self) -> bool {
         matches!(self.role, Role::Replica { .. })
+    }
+}
+
+fn obeying(env: &Env, is_canonical: bool) -> Arc<Env> {
+    let defaults = if is_canonical { Arc::default() } else { env.defaults.clone() };
+    Arc::new(Env { obey: true, is_canonical, defaults, ..env.clone() })
+}
+
+impl Control {
+    /// Says whether the commands of the primary and the AOF are Rubellite's.
+    pub fn expect_canonical_commands(&mut self, is_canonical: bool) {
+        self.env_obeying = obeying(&self.env_no_block, is_canonical);
     }
 }
 

@@ -51,6 +51,11 @@ impl Writer {
         }
     }
 
+    /// Whether the data have never been those of a Redis, so that the commands which follow are not Redis' either.
+    pub fn is_native(&self) -> bool {
+        self.format.is_some() && self.origin().is_none()
+    }
+
     /// The Redis from which the data came. Rubellite writes `redis-ver` too, but Redis always writes its own newest format, and
     /// Rubellite writes that one only for Redis.
     fn origin(&self) -> Option<RedisVersion> {

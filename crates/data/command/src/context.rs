@@ -117,6 +117,8 @@ pub struct Env {
     pub offsets_by_key: bool,
     /// Whether the command comes from our primary or from the AOF: it is obeyed, not judged.
     pub obey: bool,
+    /// The command is obeyed, and Rubellite has written it. It means what it did in every release, whatever the defaults are here.
+    pub is_canonical: bool,
     /// Whether only keys may be read that the arguments name (SORT's BY and GET): the user may not read every key.
     pub named_keys_only: bool,
     /// With `named_keys_only`: the keys that the user may read.
@@ -169,6 +171,7 @@ impl Default for Env {
             cluster: false,
             offsets_by_key: false,
             obey: false,
+            is_canonical: false,
             named_keys_only: false,
             deny_blocking: false,
             lfu: false,

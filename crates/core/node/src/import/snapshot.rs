@@ -125,4 +125,7 @@ pub fn inherit_origin(executor: &mut Executor<'_>, writer: Writer) {
     if let Some(config) = executor.server.persistence.inherit_origin(writer, &executor.control().config) {
         executor.publish_control(|control| *control = control.with_config(Arc::new(config)));
     }
+    if executor.control().env_obeying.is_canonical != writer.is_native() {
+        executor.publish_control(|control| control.expect_canonical_commands(writer.is_native()));
+    }
 }

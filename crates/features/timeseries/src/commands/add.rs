@@ -1,4 +1,5 @@
-//! TS.ADD, TS.MADD, TS.INCRBY and TS.DECRBY. They are propagated with the server's time in place of `*`.
+//! TS.ADD, TS.MADD, TS.INCRBY and TS.DECRBY. They are propagated with the server's time in place of `*`, and without the options of a new
+//! series, which gets a `TS.CREATE` of its own.
 
 use command::context::{Context, Done};
 use command::effects::{Propagate, class};
@@ -35,7 +36,14 @@ pub fn add(ctx: &mut Context<'_, '_>) -> Done {
         &ctx.key(1),
         Write { sample, is_relative: false, policy, options: Some(&arguments), event: "ts.add" },
     )?;
-    propagate(ctx, ctx.args.at(2) == b"*", |args, now| args[2] = now);
+    let (uses_clock, own) = (ctx.args.at(2) == b"*", arguments.options.own.map(|(at, _)| at));
+    propagate(ctx, uses_clock || ctx.args.len() > 4, |args, now| {
+        let policy = own.map(|at| [b"ON_DUPLICATE", args[at]]);
+        args.splice(4.., policy.into_iter().flatten());
+        if uses_clock {
+            args[2] = now;
+        }
+    });
     ctx.reply.integer(time as i64);
     Ok(())
 }
@@ -84,10 +92,11 @@ fn increase(ctx: &mut Context<'_, '_>, sign: f64, event: &'static str) -> Done {
     let write =
         Write { sample, is_relative: true, policy: Some(DuplicatePolicy::Last), options: Some(&arguments), event };
     let time = store(ctx, &ctx.key(1), write)?;
-    match arguments.options.own {
-        Some((at, word)) => propagate(ctx, word == b"*", |args, now| args[at] = now),
-        None => propagate(ctx, true, |args, now| drop(args.splice(3..3, [b"TIMESTAMP", now]))),
-    }
+    let given = arguments.options.own.filter(|(_, word)| *word != b"*").map(|(at, _)| at);
+    propagate(ctx, true, |args, now| {
+        let time = given.map_or(now, |at| args[at]);
+        args.splice(3.., [b"TIMESTAMP", time]);
+    });
     ctx.reply.integer(time as i64);
     Ok(())
 }

@@ -30,6 +30,8 @@ pub fn alter(ctx: &mut Context<'_, '_>) -> Done {
         series.labels = labels;
     }
     ctx.changed(&key, class::MODULE, "ts.alter", 1);
+    let words = [vec![ctx.logged_name(), key.bytes], arguments.canonical()].concat();
+    ctx.effects.rewrite(ctx.space.db, &words);
     ctx.reply.ok();
     Ok(())
 }

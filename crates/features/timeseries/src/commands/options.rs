@@ -40,6 +40,7 @@ impl<'a> Arguments<'a> {
     /// Reads the arguments from an index on. `own` is one more option that the command has.
     pub fn split(ctx: &Context<'a, '_>, index: usize, own: Option<&str>) -> Self {
         let (mut all, mut words) = (Arguments::default(), words::from(ctx, index));
+        let mut are_labels_over = false;
         while let Some(word) = words.next() {
             let (mut options, mut rest) = (all.options, words.clone());
             let was_given = options.read(word, own, ctx.args.len() - words.len(), &mut rest);
@@ -51,6 +52,11 @@ impl<'a> Arguments<'a> {
             let is_option = match was_given {
                 None => false,
                 Some(_) if all.labels.is_none() => true,
+                // Release 0.4.0 took only these two for options there, and later releases propagate none there.
+                Some(was_given) if ctx.env.is_canonical => {
+                    are_labels_over |= !was_given && matches!(word, b"IGNORE" | b"ON_DUPLICATE");
+                    are_labels_over
+                }
                 // Clients send options in capitals, so a label may be named `encoding` or `retention`. In an AOF of an earlier
                 // release it may even be named `ENCODING`.
                 Some(was_given) if word.iter().any(u8::is_ascii_lowercase) => {
@@ -65,6 +71,19 @@ impl<'a> Arguments<'a> {
             }
         }
         all
+    }
+
+    /// The arguments of a `TS.ALTER` with the labels last.
+    pub fn canonical(&self) -> Vec<&'a [u8]> {
+        let Options { retention, chunk_size, policy, ignore, .. } = self.options;
+        let named = [(&b"RETENTION"[..], retention), (b"CHUNK_SIZE", chunk_size), (b"DUPLICATE_POLICY", policy)];
+        let mut words = Vec::from_iter(named.into_iter().filter_map(|(name, value)| Some([name, value?])).flatten());
+        words.extend(ignore.into_iter().flat_map(|(time, value)| [b"IGNORE", time, value]));
+        if let Some(labels) = &self.labels {
+            words.push(b"LABELS");
+            words.extend(labels.iter().flat_map(|(name, value)| [*name, *value]));
+        }
+        words
     }
 
     /// An empty series with these options.

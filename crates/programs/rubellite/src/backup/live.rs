@@ -140,7 +140,10 @@ impl<'a> Writer<'a> {
             } else {
                 match self.call(words)?.as_error().map(String::from_utf8_lossy) {
                     None => say(format_args!("Created the {what}")),
-                    Some(error) if error.contains("already exists") => {}
+                    // "Function f already exists" is about another library.
+                    Some(error) if error.contains("already exists") && !error.contains("Function ") => {
+                        say(format_args!("Left out the {what}, because the server has one of that name"));
+                    }
                     Some(error) => {
                         self.undefined += 1;
                         complain(format_args!("Cannot create the {what}: {error}"));

@@ -74,6 +74,27 @@ fn the_defaults_of_a_replica_do_not_change_what_it_replicates() {
 }
 
 #[test]
+fn the_aof_of_release_0_4_keeps_its_meaning() {
+    let mut server = Server::start(&["--appendonly", "yes"]);
+    server.kill();
+    let mut aof = String::new();
+    for line in ["TS.CREATE a LABELS x y RETENTION 30", "TS.MADD a 1 1 a 1000 2", "TS.ADD b 1 1", "TS.ADD b 1000 2"] {
+        aof += &format!("*{}\r\n", line.split(' ').count());
+        aof.extend(line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
+    }
+    std::fs::write(server.file("appendonlydir/appendonly.aof.1.incr.aof"), aof).unwrap();
+    server.add_arguments(&["--ts-retention-policy", "30"]);
+    server.boot();
+    assert_eq!(["a", "b"].map(|key| server.run(&format!("TS.RANGE {key} - +")).items().len()), [2, 2]);
+
+    server.run("TS.CREATE c LABELS x y RETENTION 40");
+    server.run("TS.ALTER b LABELS x y RETENTION 5000");
+    let digest = server.run("DEBUG DIGEST");
+    server.kill_and_restart();
+    assert_eq!(server.run("DEBUG DIGEST"), digest);
+}
+
+#[test]
 fn a_label_query_lists_only_series_that_the_user_may_read() {
     let Some(server) = start() else { return };
     let mut client = server.connect();
