@@ -293,7 +293,7 @@ impl Control {
 
 fn obeying(env: &Env, is_canonical: bool) -> Arc<Env> {
     let defaults = if is_canonical { Arc::default() } else { env.defaults.clone() };
-    Arc::new(Env { obey: true, is_canonical, defaults, ..env.clone() })
+    Arc::new(Env { obey: true, is_canonical, defaults, interceptor: None, ..env.clone() })
 }
 
 impl Control {

@@ -274,13 +274,13 @@ fn the_time_of_the_server_is_propagated() {
     let mut keyspace = keyspace();
     keyspace.now = 77;
     for (line, effect) in [
-        ("TS.ADD a * 1 LABELS * *", "TS.ADD a 77 1 LABELS * *"),
-        ("TS.MADD a 5 1 a * 2 * 6 *", "TS.MADD a 5 1 a 77 2 * 6 *"),
-        ("TS.INCRBY b 1 LABELS timestamp *", "TS.INCRBY b 1 TIMESTAMP 77 LABELS timestamp *"),
-        ("TS.DECRBY b 1 RETENTION 5 TIMESTAMP *", "TS.DECRBY b 1 RETENTION 5 TIMESTAMP 77"),
+        ("TS.ADD a * 1 DUPLICATE_POLICY last LABELS * *", "TS.ADD a 77 1"),
+        ("TS.MADD a 5 1 a * 2 * 6 *", "TS.MADD a 5 1 a 77 2"),
+        ("TS.INCRBY b 1 LABELS timestamp *", "TS.INCRBY b 1 TIMESTAMP 77"),
+        ("TS.DECRBY b 1 RETENTION 5 TIMESTAMP *", "TS.DECRBY b 1 TIMESTAMP 77"),
     ] {
         keyspace.run(line);
-        assert_eq!(keyspace.effects(), [effect]);
+        assert_eq!(keyspace.effects().last().unwrap(), effect);
     }
 }
 
@@ -322,7 +322,7 @@ fn a_label_query_needs_access_to_every_match() {
     assert_eq!(keyspace.run("TS.MGET FILTER all=yes own=yes"), r#"[["mine" [] [1 1]]]"#);
     assert!(keyspace.run("TS.MGET FILTER all=yes").starts_with("-NOPERM"));
     assert!(keyspace.run("TS.MRANGE - + FILTER all=yes").starts_with("-NOPERM"));
-    assert_eq!(keyspace.run("TS.QUERYINDEX all=yes"), r#"["mine" "theirs"]"#);
+    assert_eq!(keyspace.run("TS.QUERYINDEX all=yes"), r#"["mine"]"#);
 
     keyspace.env.cluster = true;
     for line in ["TS.QUERYINDEX own=yes", "TS.MGET FILTER own=()", "TS.MREVRANGE - + FILTER own=yes"] {

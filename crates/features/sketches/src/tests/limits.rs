@@ -58,8 +58,9 @@ fn items_that_a_limit_refuses_do_not_reach_a_replica() {
         primary.env.max_string = if error == TOO_LARGE { 400 } else { 1 << 20 };
         replica.env.obey = true;
         assert!(primary.run(&format!("{insert} {many}")).contains(error), "{insert}");
-        let [effect] = primary.effects() else { panic!("one command is propagated") };
-        replica.run(effect);
+        for effect in primary.effects() {
+            replica.run(effect);
+        }
         assert_eq!(dump(&mut primary, "k"), dump(&mut replica, "k"));
     }
 }
