@@ -20,6 +20,7 @@
 //! that have been free for a while.
 
 mod defrag;
+mod huge_pages;
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
@@ -34,6 +35,7 @@ use parking_lot::Mutex;
 use tikv_jemalloc_sys as je;
 
 pub use self::defrag::DefragHeap;
+pub use self::huge_pages::use_huge_pages_if_large;
 
 /// Options that jemalloc reads when the process begins.
 ///
