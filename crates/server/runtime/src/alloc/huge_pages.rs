@@ -1,7 +1,7 @@
 //! Transparent huge pages for large data sets, where address translation costs about a tenth of a read.
 //!
-//! A background thread collapses the 2 MB ranges that are already wholly resident (`MADV_COLLAPSE`, Linux 6.1), so the process does
-//! not grow. With `MADV_HUGEPAGE` the kernel would refill released pages, and a command could wait for compaction in a page fault.
+//! A background thread collapses the 2 MB ranges that are already resident (`MADV_COLLAPSE`, Linux 6.1), so the process hardly
+//! grows. With `MADV_HUGEPAGE` the kernel would refill released pages, and a command could wait for compaction in a page fault.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,6 +16,8 @@ use super::{page, used};
 /// Below this many bytes in use, the gain is at most 3%.
 const LARGE: u64 = 1 << 30;
 const HUGE_PAGE: usize = 2 << 20;
+/// The allocator never touches the padding of large allocations, so half of all ranges lack a few pages.
+const MOST_ABSENT: usize = HUGE_PAGE / 16;
 /// `libc` defines it only for glibc.
 const MADV_COLLAPSE: libc::c_int = 25;
 
@@ -58,13 +60,14 @@ fn collapse_heap() -> io::Result<()> {
     Ok(())
 }
 
-/// The addresses of the aligned 2 MB ranges of anonymous memory in which every page is present.
+/// The addresses of the aligned 2 MB ranges of anonymous memory in which nearly every page is present.
 fn resident_ranges(maps: &str, pagemap: &File, page: usize) -> impl Iterator<Item = usize> {
     let mut entries = vec![0; HUGE_PAGE / page * 8];
-    let is_present = |entry: &[u8]| entry.try_into().is_ok_and(|entry| u64::from_ne_bytes(entry) >> 63 == 1);
+    let is_absent = |entry: &&[u8]| (*entry).try_into().is_ok_and(|entry| u64::from_ne_bytes(entry) >> 63 == 0);
     let aligned = |mapping: Range<usize>| mapping.start.div_ceil(HUGE_PAGE)..mapping.end / HUGE_PAGE;
     maps.lines().filter_map(anonymous_mapping).flat_map(aligned).map(|index| index * HUGE_PAGE).filter(move |address| {
-        pagemap.read_exact_at(&mut entries, (address / page * 8) as u64).is_ok() && entries.chunks(8).all(is_present)
+        pagemap.read_exact_at(&mut entries, (address / page * 8) as u64).is_ok()
+            && entries.chunks(8).filter(is_absent).count() * page <= MOST_ABSENT
     })
 }
 
@@ -79,14 +82,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_anonymous_ranges_without_a_released_page_are_collapsed() {
+    fn only_anonymous_ranges_that_lack_few_pages_are_collapsed() {
         let maps = "\
             00001000-00801000 rw-p 00000000 00:00 0 \n\
             00a00000-00c00000 rw-p 00000000 08:01 77 /data/dump.rdb\n\
             00c00000-00e00000 ---p 00000000 00:00 0 \n";
         let pagemap = tempfile::tempfile().unwrap();
         pagemap.write_all_at(&(1u64 << 63).to_ne_bytes().repeat(0xe00), 0).unwrap();
-        pagemap.write_all_at(&[0; 8], 0x5ff * 8).unwrap();
+        pagemap.write_all_at(&[0; 32 * 8], 0x200 * 8).unwrap();
+        pagemap.write_all_at(&[0; 33 * 8], 0x500 * 8).unwrap();
         assert_eq!(Vec::from_iter(resident_ranges(maps, &pagemap, 4096)), [0x20_0000, 0x60_0000]);
     }
 }
