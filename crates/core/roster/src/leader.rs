@@ -63,6 +63,8 @@ struct Progress {
     is_excused: bool,
     is_leaving: bool,
     has_resigned: bool,
+    /// It is the new ID of a copy that has resigned.
+    is_successor: bool,
     /// It runs a release that resigns when asked.
     can_resign: bool,
 }
@@ -144,6 +146,16 @@ impl Leader {
         self.copies.get(&copy).is_some_and(|progress| progress.has_resigned)
     }
 
+    /// The new IDs of resigned copies that have more than is committed, and so may be members from now on.
+    pub fn complete_successors(&self) -> impl Iterator<Item = CopyId> {
+        let is_complete = |it: &Progress| it.is_successor && !it.has_resigned && it.offset > self.committed;
+        self.copies
+            .iter()
+            .filter(move |(_, progress)| is_complete(progress))
+            .map(|(copy, _)| *copy)
+            .take(MOST_MEMBERS - 1)
+    }
+
     /// Whether a copy can be expected to answer a request to resign.
     pub fn can_resign(&self, now: u64, copy: CopyId, terms: Terms<'_>) -> bool {
         self.copies.get(&copy).is_some_and(|progress| progress.can_resign) && !self.is_late(now, copy, terms.timeout())
@@ -205,6 +217,7 @@ impl Leader {
         let progress = self.copies.entry(ack.copy).or_default();
         (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
         (progress.is_leaving, progress.can_resign) = (false, has_claim);
+        progress.is_successor |= ack.notice.is_some();
         // A distant replica is never level. It is as near as it gets when its delay has stopped falling.
         let is_steady = progress.owes.take_if(|owed| owed.end <= progress.offset).is_some_and(|owed| {
             let delay = at.now.saturating_sub(owed.now);

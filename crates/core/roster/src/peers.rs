@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use structures::crc64::crc64;
 
 use crate::id::WitnessId;
-use crate::placement::{Place, resilience, spread};
+use crate::placement::{Place, resilience, seating_order, spread};
 use crate::proposer::Proposer;
 use crate::roster::{MOST_WITNESSES, Roster, Seat};
 use crate::witness::{Record, Request, Step};
 
 /// With fewer, the failure of one would stop every decision.
 pub(crate) const LEAST_WITNESSES: usize = 3;
-/// A cluster can have many more nodes than a decision needs.
+/// With fewer primaries than this, replicas fill the seats up to it.
 const CLUSTER_WITNESSES: usize = 5;
 /// How many Sentinels are remembered.
 const MOST_SENTINELS: usize = 256;
@@ -39,8 +39,8 @@ struct Peer {
     electorate: usize,
     /// This Sentinel has closed its connection since its last call.
     is_disconnected: bool,
-    /// This node has become a primary since its last answer, and may deserve a seat.
-    is_promoted: bool,
+    /// This node is a primary that is to have a seat, so it is asked as often as a witness.
+    is_wanted: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +61,8 @@ pub(crate) struct Peers {
     peers: BTreeMap<String, Peer>,
     /// The number of nodes, in a cluster. There the peers are given; Sentinels are known only by their calls.
     cluster_size: Option<usize>,
+    /// The cluster's primaries, in the order in which they get seats.
+    primaries: Vec<String>,
     /// The name of this cluster node.
     own_name: String,
     /// A request has been queued.
@@ -71,11 +73,12 @@ impl Peers {
     pub fn set_nodes(&mut self, own_name: String, nodes: Vec<(String, Place)>) {
         self.own_name = own_name;
         self.cluster_size = Some(nodes.len());
+        self.primaries = seating_order(&nodes);
         let mut before = std::mem::take(&mut self.peers);
         for (name, place) in nodes {
             let peer = before.remove(&name).unwrap_or_default();
-            let is_promoted = place.is_primary && (peer.is_promoted || !peer.place.is_primary);
-            self.peers.insert(name, Peer { place, is_promoted, ..peer });
+            let is_wanted = self.primaries.iter().take(MOST_WITNESSES).any(|primary| *primary == name);
+            self.peers.insert(name, Peer { place, is_wanted, ..peer });
         }
     }
 
@@ -97,7 +100,6 @@ impl Peers {
     pub fn heard(&mut self, now: u64, name: &str, record: &Record) -> bool {
         let Some(peer) = self.peers.get_mut(name) else { return false };
         peer.answer = Some(Answer { at: now, id: record.id, newest: record.newest.clone() });
-        peer.is_promoted = false;
         true
     }
 
@@ -155,10 +157,26 @@ impl Peers {
             let is_witness = is_seated && active.is_some();
             let silence = peer.answer.as_ref().map_or(u64::MAX, |answer| now.saturating_sub(answer.at));
             let known = peer.answer.as_ref().and_then(|answer| answer.newest.as_ref());
-            let lacks = roster.is_some_and(|roster| roster.supersedes(known));
+            // A cluster node without a seat needs only a generation's first roster, and the one that has taken its seat.
+            let is_concerned = |roster: &Roster, known: &Roster| {
+                (roster.generation, roster.is_active) != (known.generation, known.is_active)
+                    || known.witnesses.iter().any(|seat| seat.name == *name)
+            };
+            let lacks = roster.is_some_and(|roster| {
+                roster.supersedes(known)
+                    && (is_seated
+                        || self.cluster_size.is_none()
+                        || known.is_none_or(|known| is_concerned(roster, known)))
+            });
             let is_due = match responsible {
                 true => {
-                    lacks || silence > if is_witness || is_short || peer.is_promoted { PROBE_MS } else { SLOW_PROBE_MS }
+                    lacks
+                        || silence
+                            > if is_witness || is_short || peer.is_wanted && (active.is_some() || is_founding) {
+                                PROBE_MS
+                            } else {
+                                SLOW_PROBE_MS
+                            }
                 }
                 // The primary may have failed right after it switched the mode off.
                 false if active.is_none() => is_seated && lacks,
@@ -192,7 +210,8 @@ impl Peers {
     }
 
     fn wanted(&self) -> usize {
-        self.cluster_size.map_or(MOST_WITNESSES, |size| size.min(CLUSTER_WITNESSES))
+        self.cluster_size
+            .map_or(MOST_WITNESSES, |size| size.min(self.primaries.len().clamp(CLUSTER_WITNESSES, MOST_WITNESSES)))
     }
 
     /// The witnesses for the version after `roster`, in which this server has led since `since`.
@@ -237,13 +256,21 @@ impl Peers {
         if seats.len() >= LEAST_WITNESSES && up > seats.len() / 2 { seats } else { roster.witnesses.clone() }
     }
 
-    /// As many of the candidates as are wanted, or only three if that keeps one zone, the replicas or one host from holding half of the seats.
+    /// As many of the candidates as are wanted; in a small cluster only three if that keeps one zone, the replicas or one host from holding half of the seats.
     fn place(&self, candidates: &[Seat]) -> BTreeSet<Seat> {
         if self.cluster_size.is_none() {
             return candidates.iter().take(self.wanted()).cloned().collect();
         }
+        // With every voting primary seated, the witnesses' majority is the cluster's.
+        if self.primaries.len() >= CLUSTER_WITNESSES {
+            let primaries = self.primaries.iter().filter_map(|name| candidates.iter().find(|seat| seat.name == *name));
+            let seats: BTreeSet<Seat> = primaries.take(MOST_WITNESSES).cloned().collect();
+            if seats.len() >= CLUSTER_WITNESSES {
+                return seats;
+            }
+        }
         let places: Vec<&Place> = candidates.iter().map(|seat| &self.peers[&seat.name].place).collect();
-        let (all, few) = (spread(&places, self.wanted()), spread(&places, LEAST_WITNESSES));
+        let (all, few) = (spread(&places, self.wanted().min(CLUSTER_WITNESSES)), spread(&places, LEAST_WITNESSES));
         let chosen = if resilience(&places, &few) > resilience(&places, &all) { few } else { all };
         chosen.into_iter().map(|at| candidates[at].clone()).collect()
     }

@@ -1,4 +1,9 @@
-//! Spreads the seats of witnesses over availability zones and hosts, and gives most of them to primaries.
+//! Spreads the seats of witnesses over availability zones and hosts, and gives most or all of them to primaries.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use structures::crc64::crc64;
 
 /// Where a possible witness runs.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
@@ -10,6 +15,27 @@ pub struct Place {
     pub zone_primaries: usize,
     /// It serves slots. A cluster works without its replicas, so the witnesses must too.
     pub is_primary: bool,
+}
+
+/// The primaries in the order in which they get seats. It is the same for every shard, so a cluster's risk of losing the witnesses of
+/// some shard does not grow with the number of shards. It takes one of each zone in turn, the larger zones first, and within a zone one
+/// of each host.
+pub(crate) fn seating_order(nodes: &[(String, Place)]) -> Vec<String> {
+    let mut primaries: Vec<_> = nodes.iter().filter(|(_, place)| place.is_primary).collect();
+    primaries.sort_by_cached_key(|(name, _)| crc64(0, name.as_bytes()));
+    interleave(&mut primaries, |place| &place.host);
+    interleave(&mut primaries, |place| &place.zone);
+    primaries.into_iter().map(|(name, _)| name.clone()).collect()
+}
+
+fn interleave(nodes: &mut Vec<&(String, Place)>, domain: fn(&Place) -> &str) {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    let mut turns = Vec::new();
+    for node in nodes.drain(..) {
+        turns.push((*counts.entry(domain(&node.1)).and_modify(|count| *count += 1).or_insert(0), node));
+    }
+    turns.sort_by_key(|(turn, (_, place))| (*turn, Reverse(counts[domain(place)])));
+    nodes.extend(turns.into_iter().map(|(_, node)| node));
 }
 
 /// Chooses up to `count` of the places, and returns their indexes. An earlier place gives way only to one that spreads the seats
@@ -32,7 +58,7 @@ fn improvement(places: &[&Place], chosen: &[usize]) -> Option<(usize, usize)> {
             let zones = others().filter(|other| other.zone == place.zone).count();
             let hosts = others().filter(|other| other.host == place.host).count();
             let needs_primary = 2 * others().filter(|other| other.is_primary).count() <= chosen.len();
-            (zones, needs_primary && !place.is_primary, hosts, std::cmp::Reverse(place.zone_primaries))
+            (zones, needs_primary && !place.is_primary, hosts, Reverse(place.zone_primaries))
         };
         let best = (0..places.len()).filter(|spare| !chosen.contains(spare)).min_by_key(|spare| cost(*spare))?;
         (cost(best) < cost(chosen[seat])).then_some((seat, best))

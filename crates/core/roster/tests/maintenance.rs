@@ -1,5 +1,7 @@
 //! Disks that are rolled back or cloned, and witnesses that are replaced.
 
+use std::collections::BTreeSet;
+
 use roster::weaken::{self, Rule};
 use roster::{Found, Member, Moment, Place, Reason, Settings, Standing, Witnesses};
 
@@ -276,5 +278,53 @@ fn a_shard_continues_when_all_replicas_of_the_cluster_stop() -> Verdict {
         model.shut_down(1)?;
         assert!(commits(&mut model, 0, 300)?, "{nodes} nodes on {hosts} hosts");
     }
+    Ok(())
+}
+
+#[test]
+fn a_failover_survives_the_loss_of_any_minority_of_the_primaries() -> Verdict {
+    for primaries in [5, 9, 15] {
+        let mut model = Model::new(1, 2, 2 * primaries, 1);
+        // The first seats were given out in a smaller cluster.
+        for count in [3, primaries] {
+            model.set_places((0..2 * primaries).map(|n| Place { is_primary: n < count, ..Place::default() }).collect());
+            model.run(5 * TIMEOUT)?;
+        }
+        assert_eq!(BTreeSet::from_iter(seats(&model)), (0..primaries).collect());
+        (0..primaries / 2).for_each(|n| model.sides[2 + n] = 1);
+        assert!(fails_over(&mut model)?);
+    }
+    Ok(())
+}
+
+#[test]
+fn all_shards_of_a_large_cluster_seat_the_same_primaries_of_every_zone() -> Verdict {
+    let zone = |n: usize| [0, 0, 0, 1, 2][n % 5];
+    let mut choices = BTreeSet::new();
+    for seed in 1..4 {
+        let mut model = Model::new(seed, 2, 30, 1);
+        model.set_places(
+            (0..30).map(|n| Place { zone: zone(n).to_string(), is_primary: true, ..Place::default() }).collect(),
+        );
+        model.run(5 * TIMEOUT)?;
+        assert_eq!([0, 1, 2].map(|of| seats(&model).into_iter().filter(|n| zone(*n) == of).count()), [5; 3]);
+        choices.insert(seats(&model));
+    }
+    assert_eq!(choices.len(), 1);
+    Ok(())
+}
+
+#[test]
+fn reseating_keeps_the_minimum_of_copies() -> Verdict {
+    let mut model = settled(2, 3, 2)?;
+    wipe_witnesses(&mut model);
+    let generation = |model: &Model| model.servers[0].member.roster().map(|roster| roster.generation);
+    for _ in 0..100 {
+        model.run(100)?;
+        if generation(&model) == Some(2) {
+            break;
+        }
+    }
+    assert_eq!((generation(&model), model.servers[0].member.roster().map(|it| it.members.len())), (Some(2), Some(2)));
     Ok(())
 }

@@ -4,8 +4,8 @@
 //!   leader                                       every other member
 //!   announces the copies that are to resign ───► takes a new copy ID, and keeps its data
 //!                                           ◄─── acknowledges, and names the former ID
-//!   decides the next generation alone
-//!   adds the new IDs as newcomers
+//!   decides the next generation alone,
+//!   with the new IDs as members
 //! ```
 //!
 //! The former witnesses may only be cut off. But once no other member exists, they have no candidate to decide for.
@@ -50,7 +50,8 @@ impl Member {
         let others: BTreeSet<CopyId> =
             members.filter(|it| *it != self.stored.copy && !leader.has_resigned(*it)).collect();
         if others.is_empty() || is_weak(Rule::Reseat) {
-            let (generation, members) = (terms.roster.generation + 1, [self.stored.copy].into());
+            let members = leader.complete_successors().chain([self.stored.copy]).collect();
+            let generation = terms.roster.generation + 1;
             let next = Roster { generation, members, witnesses, ..terms.roster.next() };
             self.warn("a majority of the witnesses is lost, and all members have agreed to replace them");
             self.learn(at, &next);
