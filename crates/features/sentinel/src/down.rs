@@ -246,8 +246,8 @@ impl Sentinel {
         let agreeing = dead && !primary.s_down
             || (group.succession.verdict == Verdict::Stale || self.cannot_lead(primary)) && !primary.o_down;
         let period = if agreeing { self.periods.ask.min(ASK_ABOUT_DEAD) } else { self.periods.ask };
-        let candidate = group.failover.in_progress();
-        let (epoch, candidate) = match candidate {
+        let wants_vote = group.failover.in_progress();
+        let (epoch, candidate) = match wants_vote {
             true => (group.failover.epoch, self.myid.clone()),
             false => (self.current_epoch, b"*".to_vec()),
         };
@@ -274,13 +274,13 @@ impl Sentinel {
                 text!(epoch),
                 candidate.clone(),
             ];
-            if self.send(other, args, Asked::IsDown, out) {
+            if self.send(other, args, Asked::IsDown(wants_vote.then_some(epoch)), out) {
                 self.instance_mut(other).info_asked = Some(now);
             }
         }
     }
 
-    pub(crate) fn is_down_answered(&mut self, id: InstanceId, value: &Value, out: &mut Outbox) {
+    pub(crate) fn is_down_answered(&mut self, id: InstanceId, asked_in: Option<u64>, value: &Value, out: &mut Outbox) {
         let now = self.now;
         let Some([Value::Integer(down), leader, Value::Integer(epoch)]) = value.as_array() else { return };
         let (Some(leader), Ok(epoch)) = (leader.as_bytes(), u64::try_from(*epoch)) else { return };
@@ -288,6 +288,10 @@ impl Sentinel {
         instance.last_answer = now;
         instance.info_asked = None;
         instance.says_down = *down == 1;
+        if let Some(asked_in) = asked_in.filter(|asked_in| instance.says_down && (epoch < *asked_in || leader == b"*"))
+        {
+            instance.refused_epoch = asked_in;
+        }
         if leader != b"*" && leader.len() <= 64 {
             let news = instance.vote_epoch != epoch;
             instance.vote = Some(leader.to_vec());

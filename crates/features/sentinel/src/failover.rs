@@ -238,9 +238,11 @@ impl Sentinel {
             if self.is_split(id, epoch) {
                 self.abort_failover(id, "-failover-abort-not-elected", out);
                 let lot = self.now + self.chance(DESYNC) as Ms;
-                let failover = &mut self.group_mut(id).failover;
-                failover.started_at = None;
-                failover.not_before = Some(lot);
+                let group = self.group_mut(id);
+                // A candidate that has our vote in a later epoch is winning, and another attempt would only stop it.
+                if group.leader_epoch <= epoch {
+                    (group.failover.started_at, group.failover.not_before) = (None, Some(lot));
+                }
             } else if self.now - group.failover.started_at.unwrap_or(self.now) > timeout {
                 self.abort_failover(id, "-failover-abort-not-elected", out);
             }
@@ -285,7 +287,10 @@ impl Sentinel {
                 self.send_replicaof(self.group(id).primary, None, out);
             }
             self.abort_failover(id, "-failover-abort-no-good-slave", out);
-            self.group_mut(id).failover.lacked = elected;
+            let failover = &mut self.group_mut(id).failover;
+            failover.lacked = elected;
+            // A manual failover that has changed nothing delays no other.
+            failover.started_at.take_if(|_| !elected);
             return;
         };
         self.notify(LogLevel::Warning, "+selected-slave", replica, "", out);
@@ -393,11 +398,14 @@ impl Sentinel {
         }
         let target = self.instance(replica).addr.clone();
         if told {
-            self.send_clients_away(primary, Some(&target), out);
-            self.send_clients_away(replica, None, out);
+            self.confirm_demotion(primary, &target, out);
+            self.confirm_promotion(replica, out);
         } else if may_live {
             // It may live, and take writes that it will lose.
             self.send_replicaof(primary, Some(&target), out);
+        }
+        if may_live {
+            self.await_sentinels(id);
         }
         self.notify(LogLevel::Warning, "+failover-state-reconf-slaves", primary, "", out);
         let from = self.instance(primary).addr.clone();
@@ -459,7 +467,8 @@ impl Sentinel {
         // The connection to the former primary ends with the failover, and takes with it what was not heard yet: that its clients
         // may go on, after a pause.
         let link = self.link(primary);
-        if link.commands.is_ready() && link.pending() > 0 && since < LAST_WORD && !timeout {
+        if link.commands.is_ready() && (link.pending() > 0 || group.awaits_sentinels()) && since < LAST_WORD && !timeout
+        {
             return;
         }
         if timeout {

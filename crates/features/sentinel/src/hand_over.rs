@@ -53,6 +53,8 @@ pub(crate) struct Plan {
     pub begun: Ms,
     /// Who asked for it prefers a loss to waiting (`FORCE`).
     pub insists: bool,
+    /// The only replica that may be promoted (`TO`).
+    pub target: Option<InstanceId>,
     /// The primary has no part in it any more.
     pub cuts_off: bool,
     /// The primary was told to hand over, and has not refused.
@@ -364,9 +366,12 @@ impl Sentinel {
     /// The same after a while, in which other replicas may have come to know more.
     fn go_on_without(&mut self, id: GroupId, why: &str, out: &mut Outbox) {
         self.log(LogLevel::Warning, text!(why, ": the failover continues without it"), out);
+        let is_gone = self.is_gone(id) && self.group(id).failover.promoted.is_some_and(|it| self.instance(it).s_down);
         let failover = &mut self.group_mut(id).failover;
         let chosen = failover.promoted.take();
         failover.plan.cuts_off = true;
+        // Without the primary and the named replica, any other is better than none.
+        failover.plan.target.take_if(|_| is_gone);
         failover.plan.heir = chosen.filter(|_| failover.plan.told);
         if let Some(chosen) = chosen {
             self.instance_mut(chosen).promoted = false;

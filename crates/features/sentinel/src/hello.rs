@@ -153,6 +153,7 @@ impl Sentinel {
         };
         self.instance_mut(id).last_hello = self.now;
         self.raise_epoch(group, hello.current_epoch, out);
+        self.note_config_epoch(group, id, hello.config_epoch);
         self.follow_config(group, id, primary, hello.config_epoch, out);
         self.ask_returned(group, out);
     }
@@ -286,6 +287,8 @@ impl Sentinel {
         self.announce_switch(group, &primary, out);
         self.switch_address(group, primary.clone(), out);
         self.schedule_reconfig_script(group, "observer", &old, &primary);
+        // The leader waits for this before it disconnects the former primary's clients.
+        self.force_hello(group);
     }
 
     pub(crate) fn announce_switch(&mut self, group: GroupId, new: &Addr, out: &mut Outbox) {

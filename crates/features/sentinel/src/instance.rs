@@ -170,6 +170,8 @@ pub(crate) struct Instance {
     pub last_answer: Ms,
     pub vote: Option<Vec<u8>>,
     pub vote_epoch: u64,
+    /// The last epoch in which it has given no vote when asked, although it sees the primary down.
+    pub refused_epoch: u64,
 }
 
 impl Instance {
@@ -226,6 +228,7 @@ impl Instance {
             last_answer: now,
             vote: None,
             vote_epoch: 0,
+            refused_epoch: 0,
         }
     }
 
@@ -301,6 +304,8 @@ pub(crate) struct Group {
     /// For whom we voted last, and in which epoch. The name is forgotten by a restart, the epoch is not.
     pub leader: Option<Vec<u8>>,
     pub leader_epoch: u64,
+    /// No vote is given in an earlier epoch: this Sentinel may have voted in it before the group was removed and added again.
+    pub first_epoch: u64,
     /// The [`crate::Action::Save`] that made our vote durable.
     pub vote_generation: u64,
     /// Until then nobody gets our vote: we have just told a primary that came back that it leads.
@@ -308,6 +313,7 @@ pub(crate) struct Group {
     /// Run IDs of processes that started empty at a member's address, newest first. They are no strangers at another address either.
     pub restarted: Vec<Vec<u8>>,
     pub failover: Failover,
+    pub stale_clients: Option<crate::stale_clients::StaleClients>,
     /// A majority has seen the primary's process dead, and we still do.
     pub dead_agreed: bool,
     /// Replication histories that the primaries of this group have had, newest last.

@@ -41,6 +41,7 @@
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
 //!   replication history only (see `select.rs`).
 //! - A manual failover of a reachable primary is coordinated and loses no write (see `hand_over.rs`).
+//! - Its clients are disconnected once the other Sentinels name the new primary (see `stale_clients.rs`).
 //! - A primary that is shutting down can ask for such a failover (see `stopping.rs`).
 //! - It is a witness for groups with `durability replicated`, and promotes only their members (see `witness.rs`).
 //! - No timer reads the wall clock, so setting it moves no deadline.
@@ -73,6 +74,7 @@ mod reset;
 mod scripts;
 mod select;
 mod settings;
+mod stale_clients;
 mod stopping;
 mod succession;
 mod text;

@@ -35,7 +35,8 @@ pub(crate) enum Asked {
     Subscribe,
     Ping,
     Info,
-    IsDown,
+    /// With the epoch, if it asks for a vote.
+    IsDown(Option<u64>),
     /// `SENTINEL MYID`, which identifies a Sentinel before anything else is sent to it.
     Myid,
     Hello,
@@ -193,6 +194,12 @@ impl Link {
 pub(crate) struct Links {
     links: BTreeMap<LinkId, Link>,
     conns: BTreeMap<ConnId, (LinkId, ConnKind, InstanceId)>,
+}
+
+impl Links {
+    pub fn count(&self) -> usize {
+        self.links.len()
+    }
 }
 
 /// How often a server that may be dead is tried again.
@@ -523,7 +530,7 @@ impl Sentinel {
                 }
             }
             (Asked::Info, Some(who)) => self.info_answered(who, &value, out),
-            (Asked::IsDown, Some(who)) => self.is_down_answered(who, &value, out),
+            (Asked::IsDown(epoch), Some(who)) => self.is_down_answered(who, epoch, &value, out),
             (Asked::Witness, Some(who)) => self.witness_answered(who, &value, out),
             (Asked::HandOver, Some(who)) => self.hand_over_answered(who, &value, out),
             // The connection is of no use; it is tried again later.

@@ -268,6 +268,7 @@ impl Sentinel {
         self.tilt.previous = None;
         self.log(LogLevel::Notice, text!("Sentinel ID is ", self.myid), out);
         for id in self.group_ids() {
+            self.group_mut(id).first_epoch = self.current_epoch;
             let group = self.group(id);
             let (primary, quorum) = (group.primary, group.quorum);
             self.notify(LogLevel::Warning, "+monitor", primary, text!(" quorum ", quorum), out);
@@ -295,6 +296,7 @@ impl Sentinel {
         let primary = group.primary;
         let others: Vec<InstanceId> = group.replicas.values().chain(group.sentinels.values()).copied().collect();
         self.judge_primary(id, out);
+        self.disconnect_stale_clients(id, out);
         self.tick_instance(primary, out);
         if self.acts(out) {
             self.check_dead(id, out);

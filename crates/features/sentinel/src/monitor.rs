@@ -94,8 +94,7 @@ impl Sentinel {
         let instance = self.instance(id);
         // A hello to a server that holds writes back would wait with them.
         let group = self.group(instance.group);
-        let paused =
-            instance.hand_over == HandOver::Running || instance.is_primary() && group.failover.holds_writes_back();
+        let paused = instance.hand_over == HandOver::Running || instance.is_primary() && group.holds_writes_back();
         if now - instance.last_pub > self.periods.publish && !paused {
             self.say_hello(id, out);
         }

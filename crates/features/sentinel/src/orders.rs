@@ -3,7 +3,7 @@
 //! ```text
 //!   REPLICAOF            [FAILOVER ABORT] · SLAVEOF … · CONFIG REWRITE · CLIENT KILL TYPE normal, pubsub
 //!   FAILOVER             CLIENT PAUSE … WRITE · FAILOVER TO … TIMEOUT …
-//!   after a hand-over    [SLAVEOF …] · CONFIG REWRITE · CLIENT KILL TYPE normal, pubsub · CLIENT UNPAUSE
+//!   after a hand-over    [SLAVEOF …] · CONFIG REWRITE, and then CLIENT KILL TYPE normal, pubsub · CLIENT UNPAUSE
 //!   given up             FAILOVER ABORT · CLIENT UNPAUSE
 //! ```
 //!
@@ -73,24 +73,32 @@ impl Sentinel {
         // A former primary stays paused until it is a replica, and the current one while it is being replaced.
         let is_settled = server.role_reported == Role::Replica
             || server.is_primary() && !group.failover.in_progress() && !self.is_overtaken(group.id);
-        let is_in_use = server.hand_over == HandOver::Running || group.failover.holds_writes_back();
+        let is_in_use = server.hand_over == HandOver::Running || group.holds_writes_back();
         if is_paused && is_settled && !is_in_use {
             self.send_unpause(id, out);
         }
     }
 
-    /// After a hand-over: clients go and ask, those that come back may write. The former primary is told whom it follows,
-    /// should it have missed that it has handed over: two must not take writes. A durable new primary keeps its clients: it
-    /// may already hold replies to their writes, and the other Sentinels are its witnesses.
-    pub(crate) fn send_clients_away(&mut self, id: InstanceId, primary: Option<&Addr>, out: &mut Outbox) {
-        let follow = primary.map(|addr| vec![self.renamed(id, "SLAVEOF"), self.names.shown(addr), text!(addr.port)]);
-        let mut orders: Vec<Vec<Vec<u8>>> = follow.into_iter().collect();
-        orders.push(self.rewrite(id));
-        if primary.is_some() || !self.is_durable(self.instance(id).group) {
-            orders.extend(self.kill(id));
-        }
+    /// After a hand-over, names the new primary to the former one, which may have missed that it has handed over.
+    pub(crate) fn confirm_demotion(&mut self, id: InstanceId, primary: &Addr, out: &mut Outbox) {
+        self.send_transaction(id, vec![self.follow(id, primary), self.rewrite(id)], Asked::Order, out);
+    }
+
+    /// After a hand-over, disconnects the new primary's clients. A durable one keeps them: it may already hold replies to their
+    /// writes, and the other Sentinels are its witnesses.
+    pub(crate) fn confirm_promotion(&mut self, id: InstanceId, out: &mut Outbox) {
+        let mut orders = vec![self.rewrite(id)];
+        orders.extend(self.kill(id).filter(|_| !self.is_durable(self.instance(id).group)));
         orders.push(self.unpause(id));
         self.send_transaction(id, orders, Asked::Order, out);
+    }
+
+    /// Disconnects a former primary's clients. With its `successor` it also ends the pause, which needs the certainty that the
+    /// server is a replica. False without a connection.
+    pub(crate) fn send_disconnect(&mut self, id: InstanceId, successor: Option<&Addr>, out: &mut Outbox) -> bool {
+        let follow = successor.map(|primary| self.follow(id, primary));
+        let orders = follow.into_iter().chain(self.kill(id)).chain(successor.map(|_| self.unpause(id))).collect();
+        self.send_transaction(id, orders, Asked::Order, out)
     }
 
     /// Ends a hand-over that is under way; with `unpause`, clients may write again. False without a connection.
@@ -106,6 +114,10 @@ impl Sentinel {
         if self.send(id, unpause, Asked::Order, out) {
             self.instance_mut(id).identity.paused_until = None;
         }
+    }
+
+    fn follow(&self, id: InstanceId, primary: &Addr) -> Vec<Vec<u8>> {
+        vec![self.renamed(id, "SLAVEOF"), self.names.shown(primary), text!(primary.port)]
     }
 
     fn pause(&self, id: InstanceId, span: Ms) -> Vec<Vec<u8>> {

@@ -68,8 +68,9 @@ impl Sentinel {
             link if link.disconnected() => link.refused.is_none_or(|(first, _)| self.now - first < RETURN_TIME),
             _ => !fresh(&replica),
         };
-        let heard = || self.reachable(id).filter(fresh).filter(|replica| self.is_linked(id, replica));
         let failover = &self.group(id).failover;
+        let is_wanted = |replica: &&Instance| failover.plan.target.is_none_or(|target| target == replica.id);
+        let heard = || self.reachable(id).filter(is_wanted).filter(fresh).filter(|replica| self.is_linked(id, replica));
         let planned = failover.is_planned() && !failover.plan.insists;
         let full = self.best(id, planned, heard().filter(|replica| !self.is_empty(id, replica)));
         let patience = if planned && full.is_none() { PLANNED_ANSWER_TIME } else { ANSWER_TIME };
@@ -85,11 +86,17 @@ impl Sentinel {
 
     /// The replica that would be promoted by what is known now; with `empty`, one that is empty too.
     pub(crate) fn candidate(&self, id: GroupId, empty: bool) -> Option<InstanceId> {
+        self.candidate_among(id, empty, None)
+    }
+
+    /// The same, where only `target` may be promoted.
+    pub(crate) fn candidate_among(&self, id: GroupId, empty: bool, target: Option<InstanceId>) -> Option<InstanceId> {
         // While the primary is down, INFO is asked for every second, otherwise once per period.
         let down = self.primary_of(id).s_down;
         let valid_for = if down { self.periods.ping * 5 } else { self.periods.info * 3 };
         let fresh = |replica: &&Instance| replica.info_refresh.is_some_and(|at| self.now - at <= valid_for);
         let heard = self.reachable(id).filter(fresh).filter(|replica| self.is_linked(id, replica));
+        let heard = heard.filter(|replica| target.is_none_or(|target| target == replica.id));
         self.best(id, !empty, heard.filter(|replica| empty || !self.is_empty(id, replica)))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   candidate                         the others, and the candidate itself
-//!   epoch := current + 1   ──ask──►   epoch newer than any I voted in, and not older than the newest I know?
+//!   epoch := current + 1   ──ask──►   epoch newer than this group's last vote and its configuration?
 //!                                       yes: my vote in this epoch is yours, now and after a crash
 //!                          ◄──────    whom I voted for, and in which epoch
 //!   leader, when max(majority of all Sentinels ever seen, quorum) voted for it in its epoch
@@ -11,6 +11,9 @@
 //! One Sentinel has one vote per epoch and group, so two leaders of one epoch would need two majorities. That holds
 //! through crashes because a vote is saved before it is told (the contract of [`crate::Action::Save`]), and our own
 //! counts for us only once its save is durable.
+//!
+//! Redis also refuses an epoch below its current one, which all groups share. When many primaries fail together, the elections of one
+//! group then keep the others from voting. Such a refusal counts as a lost vote here, so the candidate tries again.
 //!
 //! A primary that comes back may go on because we have just named it. Then nobody gets our vote for a second, in which
 //! all candidates see that it is back.
@@ -43,7 +46,7 @@ impl Sentinel {
         let group = self.group(id);
         let vouched = group.vouched_until.is_some_and(|until| self.now < until)
             && (!candidate.eq_ignore_ascii_case(&self.myid) || group.failover.mode == Mode::Elected);
-        if group.leader_epoch < epoch && self.current_epoch <= epoch && !vouched {
+        if group.leader_epoch.max(group.config_epoch) < epoch && group.first_epoch <= epoch && !vouched {
             let generation = self.next_save();
             let delay = self.chance(DESYNC) as i64;
             let (now, mine) = (self.now, candidate.eq_ignore_ascii_case(&self.myid));
@@ -104,8 +107,7 @@ impl Sentinel {
             there += 1;
             match other.vote.as_deref().filter(|_| other.vote_epoch == epoch) {
                 Some(leader) => *votes.entry(leader).or_default() += 1,
-                // Who is in a later epoch has no vote in this one.
-                None if other.vote_epoch > epoch => {}
+                None if other.vote_epoch > epoch || other.refused_epoch == epoch => {}
                 None => undecided += 1,
             }
         }

@@ -465,3 +465,42 @@ fn a_reset_after_the_promotion_keeps_the_new_primary() {
     let _ = it.sentinel(0, "reset mymaster");
     assert_eq!(it.primary_of(0, "mymaster"), promoted);
 }
+
+#[test]
+fn a_failover_promotes_the_named_replica() {
+    for target in [2, 3] {
+        let mut it = settled(46);
+        (1..=3).for_each(|number| it.server(number).knows_failover = true);
+        it.run(11_000);
+        assert!(it.sentinel(0, &format!("failover mymaster to 10.0.0.{target} 6379")).is_ok());
+        it.await_switch("mymaster", target, 20_000);
+    }
+}
+
+#[test]
+fn clients_of_the_former_primary_are_disconnected_after_the_last_sentinel_has_switched() {
+    for is_late in [false, true] {
+        let mut it = settled(46);
+        (1..=3).for_each(|number| it.server(number).knows_failover = true);
+        it.run(11_000);
+        it.latency = 20;
+        if is_late {
+            it.isolate(sentinel_at(2));
+        }
+        assert!(it.sentinel(0, "failover mymaster").is_ok());
+        it.run_until(20_000, |it| it.server(1).kills > 0);
+        assert!(!it.server(1).paused || it.server(1).primary.is_some());
+        if is_late {
+            it.run(2_000);
+            assert!(!it.server(1).paused);
+            it.heal();
+            it.run_until(20_000, |it| it.heard(2, "+switch-master", 0).is_some());
+            let kills = it.server(1).kills;
+            it.run_until(20_000, |it| it.server(1).kills > kills);
+        }
+        assert!((1..3).all(|node| it.heard(node, "+switch-master", 0).is_some()));
+        let kills = it.server(1).kills;
+        it.run(20_000);
+        assert!(it.server(1).kills <= kills + 1, "only the pubsub clients of the same order follow");
+    }
+}

@@ -6,6 +6,8 @@ pub const NO_PRIMARY: Error = Error::fixed("ERR No such master with that name");
 pub const SAVE_FAILED: Error = Error::fixed("ERR Failed to save config file. Check server logs.");
 pub const FAILOVER_UNSUPPORTED: Error = Error::fixed("NOGOODPRIMARY Primary does not support FAILOVER command");
 pub const FAILOVER_OPTION: Error = Error::fixed("ERR Unknown failover option specified");
+pub const FAILOVER_UNKNOWN_REPLICA: Error =
+    Error::fixed("ERR No replica of this master has that address. SENTINEL REPLICAS lists them");
 pub const FAILOVER_RUNNING: Error = Error::fixed("INPROG Failover already in progress");
 pub const FAILOVER_NO_REPLICA: Error = Error::fixed("NOGOODSLAVE No suitable replica to promote");
 pub const QUORUM: Error = Error::fixed("ERR Quorum must be 1 or greater.");

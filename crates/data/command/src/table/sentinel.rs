@@ -35,6 +35,7 @@ pub static ROWS: &[Row] = &[
         .args(&[
             string("primary-name"),
             oneof("mode", &[word("coordinated", "COORDINATED").since("9.0.0"), word("force", "FORCE")]).optional(),
+            block("target", &[word("to", "TO"), string("host"), integer("port")]).optional(),
         ])
         .history(&[("9.0.0", "New: `COORDINATED` option.")]),
     Row::new("sentinel|flushconfig", Group::Sentinel, "2.8.4", 2)

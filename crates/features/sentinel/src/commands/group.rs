@@ -7,7 +7,7 @@ use resp::{Error, error};
 use super::{Call, named_group, refuse_control_characters};
 use crate::address::{AddrError, literal};
 use crate::failover::Mode;
-use crate::instance::HandOver;
+use crate::instance::{GroupId, HandOver, InstanceId};
 use crate::machine::Sentinel;
 use crate::reset::CreateError;
 use crate::text::text;
@@ -61,10 +61,13 @@ pub(super) fn check_quorum(sentinel: &Sentinel, call: &mut Call<'_>) -> Result<(
 pub(super) fn failover(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(), Error> {
     let id = named_group(sentinel, call)?;
     let primary = sentinel.group(id).primary;
-    let word = call.args.get(3).unwrap_or_default();
+    let count = call.args.len();
+    let target = (count >= 6).then(|| named_replica(sentinel, id, call)).transpose()?;
+    let has_mode = matches!(count, 4 | 7);
+    let word = if has_mode { call.args.at(3) } else { b"" };
     let insists = word.eq_ignore_ascii_case(b"force");
     let mode = match word {
-        _ if call.args.len() == 3 || insists => Mode::Forced,
+        _ if !has_mode || insists => Mode::Forced,
         _ if !word.eq_ignore_ascii_case(b"coordinated") => return Err(error::sentinel::FAILOVER_OPTION),
         _ if sentinel.instance(primary).hand_over == HandOver::Unsupported => {
             return Err(error::sentinel::FAILOVER_UNSUPPORTED);
@@ -74,7 +77,7 @@ pub(super) fn failover(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(
     if sentinel.group(id).failover.in_progress() {
         return Err(error::sentinel::FAILOVER_RUNNING);
     }
-    if sentinel.candidate(id, insists).is_none() {
+    if sentinel.candidate_among(id, insists, target).is_none() {
         return Err(error::sentinel::FAILOVER_NO_REPLICA);
     }
     let name = sentinel.group(id).name.clone();
@@ -82,10 +85,23 @@ pub(super) fn failover(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(
     // For the others it is as if we had seen it down: that is how votes are asked for.
     sentinel.set_s_down(primary);
     sentinel.start_failover(id, mode, call.out);
-    sentinel.group_mut(id).failover.plan.insists = insists;
+    let plan = &mut sentinel.group_mut(id).failover.plan;
+    (plan.insists, plan.target) = (insists, target);
     sentinel.ask_others(id, true, call.out);
     call.reply.ok();
     Ok(())
+}
+
+/// The replica of `TO host port`, the last three arguments.
+fn named_replica(sentinel: &Sentinel, id: GroupId, call: &Call<'_>) -> Result<InstanceId, Error> {
+    let [keyword, host, port] = [3, 2, 1].map(|from_end| call.args.at(call.args.len() - from_end));
+    if !keyword.eq_ignore_ascii_case(b"to") {
+        return Err(error::sentinel::FAILOVER_OPTION);
+    }
+    let port = resp::integer::parse(port).ok_or(error::sentinel::INVALID_PORT)?;
+    let mut replicas = sentinel.group(id).replicas.values().map(|id| sentinel.instance(*id));
+    let named = replicas.find(|it| i64::from(it.addr.port) == port && sentinel.names.is_at(&it.addr, host));
+    named.map(|replica| replica.id).ok_or(error::sentinel::FAILOVER_UNKNOWN_REPLICA)
 }
 
 pub(super) fn monitor(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(), Error> {

@@ -55,7 +55,7 @@ fn dispatch(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(), Error> {
             exactly(6).and_then(|()| group::is_down_by_addr(sentinel, call))
         }
         "ckquorum" => exactly(3).and_then(|()| group::check_quorum(sentinel, call)),
-        "failover" => arity(&lower, count == 3 || count == 4).and_then(|()| group::failover(sentinel, call)),
+        "failover" => arity(&lower, matches!(count, 3 | 4 | 6 | 7)).and_then(|()| group::failover(sentinel, call)),
         "monitor" => exactly(6).and_then(|()| group::monitor(sentinel, call)),
         "remove" => exactly(3).and_then(|()| group::remove(sentinel, call)),
         "reset" => exactly(3).map(|()| {
