@@ -108,7 +108,7 @@ impl Bus {
             News::Connected(link, Some(stream)) => {
                 let peer = stream.peer_addr().map_or(IpAddr::from([127, 0, 0, 1]), |peer| peer.ip());
                 self.read(link, stream);
-                self.tell(Event::LinkUp { link, peer });
+                self.tell(Event::LinkUp { link, peer, local: None });
             }
             News::Connected(link, None) => self.tell(Event::LinkDown { link }),
             News::Bytes(link, bytes) => self.tell(Event::Received { link, bytes: &bytes }),

@@ -24,8 +24,10 @@ pub enum Event<'a> {
     Timer,
     /// A connection was accepted on the bus port: from this peer, on this address of ours.
     Accepted { link: LinkId, peer: IpAddr, local: IpAddr },
-    /// A connection that the machine asked for stands, to this address.
-    LinkUp { link: LinkId, peer: IpAddr },
+    /// A connection that the machine asked for is established, from this address of ours.
+    LinkUp { link: LinkId, peer: IpAddr, local: Option<IpAddr> },
+    /// A connection that the machine asked for was refused: the host is up, and nothing listens.
+    Refused { link: LinkId },
     /// A connection is gone, or never came to be. Not told for links that the machine closed itself.
     LinkDown { link: LinkId },
     /// Bytes arrived, cut anywhere: the machine finds the packets in them.
@@ -75,7 +77,7 @@ pub enum Action {
     RefreshConfig,
     /// What the data plane decides by has changed.
     ViewChanged(Arc<View>),
-    /// Open a connection to a bus port; answered by `LinkUp` or `LinkDown`.
+    /// Open a connection to a bus port; answered by `LinkUp`, `Refused` or `LinkDown`.
     Connect { link: LinkId, ip: IpAddr, port: u16 },
     /// The same, to a host name that is to be resolved first (an announced hostname, or one of `cluster-seeds`).
     ConnectName { link: LinkId, host: Vec<u8>, port: u16 },

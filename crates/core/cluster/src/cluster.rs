@@ -67,6 +67,8 @@ pub struct Cluster {
     pub(crate) seek: Seek,
     pub(crate) debug: Debug,
     pub(crate) stalled: bool,
+    /// The process is about to exit in order.
+    pub(crate) is_stopping: bool,
     /// Somebody has reached this node, and so told it its address.
     pub(crate) knows_own_ip: bool,
     pub(crate) todo: Todo,
@@ -139,6 +141,7 @@ impl Cluster {
             seek: Seek::default(),
             debug: Debug::default(),
             stalled: false,
+            is_stopping: false,
             knows_own_ip: false,
             todo: Todo::default(),
             ticks: 0,
@@ -241,7 +244,8 @@ impl Cluster {
         self.turn(now, out, |cluster, t| match event {
             Event::Timer => cluster.timer(t),
             Event::Accepted { link, peer, local } => cluster.accepted(t, link, peer, local),
-            Event::LinkUp { link, peer } => cluster.link_up(t, link, peer),
+            Event::LinkUp { link, peer, local } => cluster.link_up(t, link, peer, local),
+            Event::Refused { link } => cluster.refused(t, link),
             Event::LinkDown { link } => cluster.link_down(t, link),
             Event::Received { link, bytes } => cluster.received(t, link, bytes),
             Event::Sent { link, bytes } => cluster.sent(link, bytes),
@@ -257,7 +261,7 @@ impl Cluster {
             if !self.stalled {
                 self.tick(t);
             }
-        } else if self.election.deadline().is_some_and(|start| t.now >= start) {
+        } else if self.election.deadline().is_some_and(|due| t.now >= due) {
             self.todo.failover = true;
         }
     }
@@ -290,6 +294,12 @@ impl Cluster {
 
     pub fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Announces a clean shutdown, so that the other nodes do not take it for a crash.
+    pub fn announce_shutdown(&mut self, now: Now, out: &mut Outbox) {
+        self.is_stopping = true;
+        self.turn(now, out, |cluster, _| cluster.todo.broadcast |= cluster.nodes.myself().votes());
     }
 
     /// Takes over changed directives.

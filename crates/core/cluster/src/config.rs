@@ -12,6 +12,8 @@ use crate::node::Announced;
 pub struct Config {
     /// `cluster-node-timeout`, milliseconds.
     pub node_timeout_ms: u64,
+    /// `cluster-dead-grace-ms`; 0: no early failover.
+    pub dead_grace_ms: u32,
     /// `cluster-ping-interval`, milliseconds; 0: half the node timeout.
     pub ping_interval_ms: u64,
     /// `port`: where plain clients are served.
@@ -71,6 +73,7 @@ impl Default for Config {
     fn default() -> Self {
         Config {
             node_timeout_ms: 15000,
+            dead_grace_ms: 1000,
             ping_interval_ms: 0,
             port: 6379,
             tls_port: 0,

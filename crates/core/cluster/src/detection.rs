@@ -7,6 +7,8 @@
 //!                 only after two node timeouts in which nobody has replaced it
 //! ```
 //!
+//! A primary whose process has died is replaced sooner ([`crate::crash`]).
+//!
 //! A node at whose address another node answers is unreachable like any other: it may be serving elsewhere, and only this
 //! node's address for it may be stale. Valkey marks it FAIL at once, which can replace a healthy primary and lose its writes.
 //!
@@ -62,6 +64,7 @@ impl Cluster {
             t.verbose(|| log_text::cluster::reported(&self.called(by), &self.called(about), true));
         }
         self.agree_on_failure(t, about);
+        self.fail_crashed_primary(t, about);
     }
 
     /// How many others say now that a node cannot be reached.

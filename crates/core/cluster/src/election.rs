@@ -2,17 +2,20 @@
 //!
 //! ```text
 //!   primary failed ──► delay, by rank ──► request of votes ──► majority of the voting primaries ──► primary
-//!                                             │ nobody won within two node timeouts
-//!                                             └──► again after four
+//!                                          ▲  │ another shard has used this epoch or a later one: again, in a new epoch
+//!                                          └──┤
+//!                                             └──► not won within two node timeouts: again after four
 //! ```
 //!
 //! **The delay** lets the news of the failure spread and the replica with the newest data come first: the fixed part is
 //! a thirtieth of the node timeout (at most 500 ms) and a random part of the same size; each replica with newer data adds
-//! two such parts, each shard that failed at the same time and comes before ours adds one. A replica that knows itself to
-//! be the best (all others have said that the primary failed, so their offsets are final) does not wait.
+//! two such parts. A replica that knows itself to be the best (all others have said that the primary failed, so their offsets
+//! are final) skips that. Shards that failed together go in the order of their IDs, [`SHARD_GAP_MS`] apart.
 //!
-//! **The vote**: a primary with slots votes once per epoch, for a replica of a failed primary whose claim is not older
-//! than what the voter knows. The vote is on disk before it is sent.
+//! **A split vote.** All shards share one epoch, so simultaneous candidates take each other's [votes](crate::vote). Requests are
+//! broadcast, so a candidate sees that, and asks again. Rivals do so in the order of their shards and in different epochs, so at
+//! least one wins each round. The votes of each epoch are counted separately, and late ones still count: a repetition cannot
+//! cost an election that was being won. Redis votes for a shard only once in two node timeouts, hence the long wait.
 //!
 //! **Who may stand**: a replica that has been in sync with a primary of this shard, and not too long ago: so the shard goes on
 //! when a successor fails before the other replicas have reached it. An old primary that comes back and finds its successor failing
@@ -21,26 +24,36 @@
 //!
 //! Whoever wins takes the election's epoch for its claim to the slots, and says so to everybody.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::cluster::Cluster;
 use crate::codec::header::FORCE_ACK;
 use crate::codec::{Flags, Header, Kind, packet};
 use crate::id::Epoch;
 use crate::node::Key;
 use crate::ping::Audience;
-use crate::successor::Nomination;
 use crate::turn::Turn;
 use log_text::cluster as text;
 use newtypes::LogLevel;
 
 /// The attempt to replace this replica's primary.
-#[derive(Clone, Copy, Default, Debug)]
+#[derive(Default, Debug)]
 pub(crate) struct Election {
     /// When votes are (or were) asked for; 0: no attempt yet.
     pub start: i64,
     pub asked: bool,
     pub rank: usize,
     pub primary_rank: usize,
+    /// The last epoch in which votes were asked for.
     pub epoch: Epoch,
+    /// The voters in each epoch of this attempt.
+    votes: BTreeMap<Epoch, BTreeSet<Key>>,
+    /// The first epoch that had a majority.
+    won_in: Option<Epoch>,
+    /// The request is not repeated before this time.
+    repeat_at: i64,
+    /// The least epoch of the repetition that is due then.
+    repeat_in: Option<Epoch>,
     /// When the primary was last asked for its vote.
     reminded: i64,
     obstacle: Option<(Obstacle, i64)>,
@@ -63,6 +76,10 @@ const REMIND_MS: i64 = 200;
 const LEAST_ATTEMPT_MS: i64 = 2000;
 /// Replicas without data wait so much longer.
 const EMPTY_PENALTY_MS: i64 = 500;
+/// The time between the requests of two shards.
+const SHARD_GAP_MS: i64 = 30;
+/// How long the first request waits for votes before it may be repeated. That doubles twice.
+const REPEAT_MS: i64 = 200;
 
 impl Election {
     /// Forgets the attempt; the next one may begin at once.
@@ -72,7 +89,7 @@ impl Election {
 
     /// When something is due that is not due at a tick.
     pub fn deadline(&self) -> Option<i64> {
-        (self.start != 0 && !self.asked).then_some(self.start)
+        (self.start != 0).then_some(if self.asked { self.repeat_at } else { self.start })
     }
 }
 
@@ -108,22 +125,26 @@ impl Cluster {
         } else if age > timeout {
             self.tell_obstacle(t, Obstacle::Expired);
         } else if !self.election.asked {
-            self.ask_for_votes(t);
-        } else if self.votes() >= self.quorum() {
-            self.win(t);
+            self.ask_for_votes(t, Epoch(0));
+        } else if let Some(epoch) = self.winning_epoch() {
+            self.election.won_in = Some(epoch);
+            if !self.asks_witnesses(Some(epoch)) {
+                self.take_slots(t, epoch);
+            }
         } else {
+            self.repeat_if_split(t, manual);
             self.remind_primary(t, primary);
             self.tell_obstacle(t, Obstacle::Votes);
         }
     }
 
     /// How long an election lasts. A primary that has restarted with less data may be slow to vote.
-    fn attempt_ms(&self, is_primary_behind: bool) -> i64 {
+    pub(crate) fn attempt_ms(&self, is_primary_behind: bool) -> i64 {
         let least = if is_primary_behind { LEAST_ATTEMPT_MS * 2 } else { LEAST_ATTEMPT_MS };
         (self.config.timeout_ms() * 2).max(least)
     }
 
-    fn is_electable(&self, now: i64) -> bool {
+    pub(crate) fn is_electable(&self, now: i64) -> bool {
         let own = self.durability.own;
         let is_recent = if own.is_active { own.is_member } else { self.is_primary_behind() || !self.is_too_old(now) };
         !self.replication.hollow && !self.recovery.is_loading() && is_recent
@@ -140,7 +161,8 @@ impl Cluster {
         let offset = self.replication.offset;
         let manual = self.manual.is_running();
         let election = &mut self.election;
-        election.asked = false;
+        (election.asked, election.won_in) = (false, None);
+        election.votes.clear();
         if manual {
             (election.start, election.rank, election.primary_rank) = (t.now, 0, 0);
         } else {
@@ -148,16 +170,18 @@ impl Cluster {
             let election = &mut self.election;
             (election.rank, election.primary_rank) = (rank, primary_rank);
             election.start = t.now + unit + i64::try_from(random).unwrap_or(0);
-            election.start += units(rank) * unit * 2 + units(primary_rank) * unit;
+            election.start += units(rank) * unit * 2 + units(primary_rank) * SHARD_GAP_MS;
             if offset == 0 {
                 election.start += EMPTY_PENALTY_MS;
             }
             if self.is_best_ranked() {
-                self.election.start = t.now;
-                t.notice(|| text::BEST_RANKED.to_owned());
+                self.election.start = t.now + units(primary_rank) * SHARD_GAP_MS;
+                if primary_rank == 0 {
+                    t.notice(|| text::BEST_RANKED.to_owned());
+                }
             }
         }
-        let election = self.election;
+        let election = &self.election;
         let delay = election.start - t.now;
         t.notice(|| text::election_delayed(delay, election.rank, election.primary_rank, offset));
         // The others may have older offsets of this node, and rank themselves by them.
@@ -168,24 +192,27 @@ impl Cluster {
     fn reschedule(&mut self, t: &mut Turn<'_>) {
         let unit = self.delay_unit();
         let (rank, primary_rank) = (self.replica_rank(), self.failed_primary_rank(t.now));
-        let before = self.election;
-        if rank != before.rank {
-            let added = (units(rank) - units(before.rank)) * unit * 2;
+        let (former_rank, former_primary_rank) = (self.election.rank, self.election.primary_rank);
+        if rank != former_rank {
+            let added = (units(rank) - units(former_rank)) * unit * 2;
             self.election.start += added;
             self.election.rank = rank;
             t.notice(|| format!("Replica rank updated to #{rank}, added {added} milliseconds of delay."));
         }
-        if primary_rank != before.primary_rank {
-            let added = (units(primary_rank) - units(before.primary_rank)) * unit;
+        if primary_rank != former_primary_rank {
+            let added = (units(primary_rank) - units(former_primary_rank)) * SHARD_GAP_MS;
             self.election.start += added;
             self.election.primary_rank = primary_rank;
             t.notice(|| {
                 format!("Failed primary rank updated to #{primary_rank}, added {added} milliseconds of delay.")
             });
         }
-        if self.election.start > t.now && self.is_best_ranked() {
-            self.election.start = t.now;
-            t.notice(|| text::BECAME_BEST_RANKED.to_owned());
+        let earliest = t.now + units(primary_rank) * SHARD_GAP_MS;
+        if self.election.start > earliest && self.is_best_ranked() {
+            self.election.start = earliest;
+            if primary_rank == 0 {
+                t.notice(|| text::BECAME_BEST_RANKED.to_owned());
+            }
         }
     }
 
@@ -216,20 +243,21 @@ impl Cluster {
         before.count()
     }
 
-    /// Nobody can be better, and everybody's offset is final.
+    /// No replica of this shard has newer data, and all their offsets are final.
     fn is_best_ranked(&self) -> bool {
         let Some(primary) = self.nodes.myself().replica_of else { return false };
         self.replication.offset != 0
             && self.election.rank == 0
-            && self.election.primary_rank == 0
             && self.nodes[primary].replicas.iter().all(|key| self.nodes[*key].is(Flags::MY_PRIMARY_FAILED))
     }
 
-    fn ask_for_votes(&mut self, t: &mut Turn<'_>) {
-        self.epochs.current = self.epochs.current.next();
-        self.election.epoch = self.epochs.current;
-        self.election.asked = true;
-        self.election.reminded = t.now;
+    /// Asks in a new epoch, which is at least `least`.
+    fn ask_for_votes(&mut self, t: &mut Turn<'_>, least: Epoch) {
+        self.epochs.current = self.epochs.current.next().max(least);
+        let election = &mut self.election;
+        (election.epoch, election.asked, election.reminded) = (self.epochs.current, true, t.now);
+        (election.repeat_at, election.repeat_in) = (t.now + (REPEAT_MS << election.votes.len().min(2)), None);
+        election.votes.insert(election.epoch, BTreeSet::new());
         let config_epoch = self.nodes.epoch_of(self.nodes.me);
         t.notice(|| text::election_started(self.election.epoch.0, config_epoch.0));
         let mut header = self.header();
@@ -242,6 +270,30 @@ impl Cluster {
         self.todo.state = true;
     }
 
+    /// Asks again if the last request has lost votes to another shard, or came after a later epoch.
+    fn repeat_if_split(&mut self, t: &mut Turn<'_>, is_manual: bool) {
+        let Some(&first) = self.election.votes.keys().next().filter(|_| t.now >= self.election.repeat_at) else {
+            return;
+        };
+        let (epoch, shard) = (self.election.epoch, self.nodes.myself().shard);
+        let rivals = || self.nodes.iter().filter(|(_, node)| node.asked_in >= first);
+        let is_split = self.epochs.current > epoch || rivals().any(|(_, node)| node.asked_in == epoch);
+        // Another replica of this shard may have won. A second winner would discard its writes.
+        let yields = rivals().any(|(_, node)| node.shard == shard) && (is_manual || self.replica_rank() > 0);
+        if !is_split || yields {
+            return;
+        }
+        if self.election.repeat_in.is_none() {
+            let rank = rivals().filter(|(_, node)| node.is_replica() && node.shard < shard).count();
+            self.election.repeat_in = Some(Epoch(self.epochs.current.0.saturating_add(1 + rank as u64)));
+            self.election.repeat_at = t.now + units(rank) * SHARD_GAP_MS;
+        }
+        if let Some(least) = self.election.repeat_in.filter(|_| t.now >= self.election.repeat_at) {
+            t.notice(|| format!("The failover election for epoch {epoch} was split. Repeating it."));
+            self.ask_for_votes(t, least);
+        }
+    }
+
     /// A restarted primary does not vote in its first seconds, and a cluster of one or two shards needs its vote.
     fn remind_primary(&mut self, t: &mut Turn<'_>, primary: Key) {
         let is_due = t.now - self.election.reminded >= REMIND_MS;
@@ -250,12 +302,6 @@ impl Cluster {
             let mut header = self.header();
             header.message_flags |= FORCE_ACK;
             self.send_to(t, primary, Kind::AuthRequest, packet::bare(Kind::AuthRequest, &header));
-        }
-    }
-
-    fn win(&mut self, t: &mut Turn<'_>) {
-        if !self.asks_witnesses(Some(self.election.epoch)) {
-            self.take_slots(t, self.election.epoch);
         }
     }
 
@@ -270,99 +316,39 @@ impl Cluster {
         self.replace_primary(t);
     }
 
-    /// A vote has come.
+    /// A vote has arrived. Its header has the epoch in which it was given.
     pub(crate) fn hear_vote(&mut self, by: Key, header: &Header) {
-        if self.nodes[by].votes() && header.current_epoch >= self.election.epoch {
-            self.nodes[by].voted_in = Some(self.election.epoch);
+        if let Some(voters) = self.election.votes.get_mut(&header.current_epoch).filter(|_| self.nodes[by].votes()) {
+            voters.insert(by);
             self.todo.failover = true;
         }
     }
 
-    /// The votes in the current election. That of a primary which has since been replaced does not count: its successor may have
-    /// voted for another candidate in the same epoch.
-    fn votes(&self) -> usize {
-        self.nodes.iter().filter(|(_, node)| node.votes() && node.voted_in == Some(self.election.epoch)).count()
+    /// The votes in one epoch. That of a primary which has since been replaced does not count: its successor may have voted for
+    /// another candidate in the same epoch.
+    fn votes(&self, epoch: Epoch) -> usize {
+        let voters = self.election.votes.get(&epoch).into_iter().flatten();
+        voters.filter(|key| self.nodes.contains(**key) && self.nodes[**key].votes()).count()
     }
 
-    /// Somebody claims an epoch that makes the election under way void.
+    fn winning_epoch(&self) -> Option<Epoch> {
+        // A claim under an epoch that is not newer than the primary's would lose.
+        let newer = self.election.votes.keys().rev().filter(|epoch| **epoch > self.nodes.epoch_of(self.nodes.me));
+        self.election.won_in.or_else(|| newer.copied().find(|epoch| self.votes(*epoch) >= self.quorum()))
+    }
+
+    /// A primary claims a new epoch. If it is of this shard, that ends an election in an earlier one.
     pub(crate) fn overtake_election(&mut self, t: &mut Turn<'_>, by: Key) {
-        let claimed = self.nodes[by].config_epoch;
-        let election = &mut self.election;
-        if election.start == 0 || !election.asked || claimed < election.epoch {
+        let (claimed, epoch) = (self.nodes[by].config_epoch, self.election.epoch);
+        if self.election.start == 0 || !self.election.asked || claimed < epoch {
             return;
         }
-        let epoch = election.epoch;
-        election.reset();
-        t.warning(|| text::election_overtaken(epoch.0, &self.called(by), claimed.0));
+        self.nodes[by].asked_in = claimed;
         self.todo.failover = true;
-    }
-
-    /// A replica asks for this node's vote.
-    pub(crate) fn vote_if_right(&mut self, t: &mut Turn<'_>, candidate: Key, header: &Header) {
-        if !self.nodes.myself().votes() {
-            return;
+        if self.nodes.same_shard(by, self.nodes.me) {
+            self.election.reset();
+            t.warning(|| text::election_overtaken(epoch.0, &self.called(by), claimed.0));
         }
-        let current = self.epochs.current;
-        let node = &self.nodes[candidate];
-        let is_own = node.replica_of == Some(self.nodes.me);
-        let has_stepped_down = |primary: Key| primary == self.nodes.me && self.recovery.has_stepped_down();
-        let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].has_failed() && !has_stepped_down(key));
-        let why = if !self.health.may_vote {
-            ": it is not safe to vote in this moment".to_owned()
-        } else if header.current_epoch < current {
-            format!(": reqEpoch ({}) < curEpoch({current})", header.current_epoch)
-        } else if self.epochs.last_vote == current {
-            format!(": already voted for epoch {current}")
-        } else if node.is_primary() {
-            format!(" for epoch {}: it is a primary node", header.current_epoch)
-        } else if node.replica_of.is_none() {
-            format!(" for epoch {}: I don't know its primary", header.current_epoch)
-        } else if primary_up && header.message_flags & FORCE_ACK == 0 {
-            format!(" for epoch {}: its primary is up", header.current_epoch)
-        } else if !is_own && self.may_have_successor(t.now) {
-            format!(" for epoch {}: my own replica may have replaced me", header.current_epoch)
-        } else if self.is_outside_roster(candidate) {
-            format!(" for epoch {}: it is not a member of its shard's durability roster", header.current_epoch)
-        } else if let Some((slot, owner)) = self.newer_claim(header) {
-            let (epoch, told) = (self.nodes[owner].config_epoch, header.config_epoch);
-            t.verbose(|| text::old_slots(&self.called(candidate), &self.called(owner)));
-            // With the newer claim it can try again; without, it would never win.
-            self.send_update(t, candidate, owner);
-            format!(": slot {slot} epoch ({epoch}) > reqConfigEpoch ({told})")
-        } else {
-            self.epochs.last_vote = current;
-            if is_own {
-                let expires = t.now + self.attempt_ms(self.recovery.has_stepped_down());
-                self.nomination = Some(Nomination { replica: node.id, expires });
-            }
-            self.todo.save_surely();
-            let bytes = packet::bare(Kind::AuthAck, &self.header());
-            self.send_to(t, candidate, Kind::AuthAck, bytes);
-            t.notice(|| text::vote_granted(&self.called(candidate), current.0));
-            return;
-        };
-        t.warning(|| text::vote_denied(&self.called(candidate), &why));
-    }
-
-    /// A slot of a packet that is known to belong to somebody else under a newer epoch.
-    pub(crate) fn newer_claim(&self, header: &Header) -> Option<(newtypes::Slot, Key)> {
-        let newer =
-            self.nodes.iter().filter(|(_, node)| node.slot_count > 0 && node.config_epoch > header.config_epoch);
-        let disputed = newer.filter_map(|(owner, node)| {
-            let mut both = node.slots.clone();
-            both.intersect(&header.slots);
-            both.subtract(&self.slots.unclaimed);
-            both.iter().next().map(|slot| (slot, owner))
-        });
-        disputed.min_by_key(|(slot, _)| *slot)
-    }
-
-    /// Tells a node of another's newer claim.
-    pub(crate) fn send_update(&mut self, t: &mut Turn<'_>, to: Key, about: Key) {
-        let slots = self.slots.claimed_by(&self.nodes, about);
-        let node = &self.nodes[about];
-        let bytes = packet::update(&self.header(), node.config_epoch, node.id, &slots);
-        self.send_to(t, to, Kind::Update, bytes);
     }
 
     fn tell_obstacle(&mut self, t: &mut Turn<'_>, obstacle: Obstacle) {
@@ -376,7 +362,7 @@ impl Cluster {
         self.election.obstacle = Some((obstacle, t.now));
         t.log(LogLevel::Notice, || text::cannot_failover(text::CANT_FAILOVER[obstacle as usize]));
         if matches!(obstacle, Obstacle::Votes | Obstacle::Expired) {
-            let (needed, votes) = (self.quorum(), self.votes());
+            let (needed, votes) = (self.quorum(), self.votes(self.election.epoch));
             t.notice(|| text::votes(needed, votes));
         }
     }
@@ -399,13 +385,14 @@ mod tests {
         let (me, voter, slot) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap(), Slot::new(7).unwrap());
         cluster.slots.give(&mut cluster.nodes, slot, voter);
         for epoch in [Epoch(16), Epoch(19)] {
-            (cluster.election.epoch, cluster.epochs.current) = (epoch, epoch);
-            assert_eq!(cluster.votes(), 0);
+            cluster.election.votes.insert(epoch, BTreeSet::new());
+            cluster.epochs.current = epoch;
+            assert_eq!(cluster.votes(epoch), 0);
             let header = cluster.header();
             cluster.hear_vote(voter, &header);
-            assert_eq!(cluster.votes(), 1);
+            assert_eq!(cluster.votes(epoch), 1);
         }
         cluster.slots.give(&mut cluster.nodes, slot, me);
-        assert_eq!(cluster.votes(), 0);
+        assert_eq!(cluster.votes(Epoch(19)), 0);
     }
 }

@@ -84,6 +84,7 @@ mod tests {
             state: 0,
             message_flags: 0,
             durability: 1,
+            route: 0,
         }
     }
 

@@ -19,6 +19,7 @@ mod cluster;
 mod codec;
 mod complaints;
 mod config;
+mod crash;
 mod describe;
 mod detection;
 mod durability;
@@ -52,6 +53,7 @@ mod tick;
 mod turn;
 mod upstream;
 mod view;
+mod vote;
 
 pub use action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, PrimaryLink, Replication, SetSlot};
 pub use cluster::{Cluster, Debug, Saved};

@@ -37,6 +37,8 @@ pub(crate) struct Link {
     pub queued: u64,
     /// The peer has said that it understands extensions.
     pub extensions: bool,
+    /// The peer is a Rubellite node.
+    pub is_rubellite: bool,
     pub peer: Option<IpAddr>,
     pub local: Option<IpAddr>,
 }
@@ -91,6 +93,7 @@ fn new(now: i64, node: Option<Key>) -> Link {
         framer: Framer::default(),
         queued: 0,
         extensions: false,
+        is_rubellite: false,
         peer: None,
         local: None,
     }
@@ -138,14 +141,15 @@ impl Cluster {
         t.out.push(dial(id, host, port));
     }
 
-    pub(crate) fn link_up(&mut self, t: &mut Turn<'_>, id: LinkId, peer: IpAddr) {
+    pub(crate) fn link_up(&mut self, t: &mut Turn<'_>, id: LinkId, peer: IpAddr, local: Option<IpAddr>) {
         let Some(link) = self.links.get_mut(id) else {
             t.out.push(Action::Close { link: id });
             return;
         };
         link.up = true;
-        link.peer = Some(peer);
+        (link.peer, link.local) = (Some(peer), local);
         let Some(key) = link.node else { return self.send_ping(t, id, Kind::Ping) };
+        self.nodes[key].process = Default::default();
         // A ping that was under way when the last link broke is still unanswered.
         let waiting = self.nodes[key].ping_sent;
         // Only an operator's MEET goes to whichever node is at an address.
@@ -163,7 +167,7 @@ impl Cluster {
         let Some(key) = link.node.filter(|key| self.nodes.contains(*key)) else { return };
         let node = &mut self.nodes[key];
         if node.link == Some(id) {
-            node.link = None;
+            (node.link, node.process.refused) = (None, None);
         }
         if node.inbound == Some(id) {
             node.inbound = None;

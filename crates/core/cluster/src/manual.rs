@@ -185,6 +185,10 @@ impl Cluster {
     pub(crate) fn check_manual_timeout(&mut self, t: &mut Turn<'_>) {
         if self.manual.is_running() && self.manual.end < t.now {
             t.warning(|| text::MANUAL_TIMED_OUT.to_owned());
+            // An automatic election must inherit neither its wait nor its votes.
+            if self.manual.can_start {
+                self.election.reset();
+            }
             self.reset_manual(t);
         }
     }

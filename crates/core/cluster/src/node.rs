@@ -46,8 +46,9 @@ pub(crate) struct Node {
     pub is_new: bool,
     /// What it last said about `durability replicated`; `None` if it has no such feature.
     pub participation: Option<crate::durability::Participation>,
-    /// The epoch of this node's last election in which it has given its vote.
-    pub voted_in: Option<Epoch>,
+    pub process: crate::crash::Process,
+    /// The last epoch in which it has asked for votes.
+    pub asked_in: Epoch,
 
     pub link: Option<LinkId>,
     pub inbound: Option<LinkId>,
@@ -113,7 +114,8 @@ impl Node {
             announced: Announced::default(),
             is_new: false,
             participation: None,
-            voted_in: None,
+            process: Default::default(),
+            asked_in: Epoch(0),
             link: None,
             inbound: None,
             created: now,

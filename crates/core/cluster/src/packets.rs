@@ -81,10 +81,9 @@ impl Cluster {
 
     fn full_packet(&mut self, t: &mut Turn<'_>, link: LinkId, header: &Header, body: Body<'_>) {
         let Some(sender) = self.sender(t, link, header) else { return };
-        if header.message_flags & HAS_EXTENSIONS != 0
-            && let Some(link) = self.links.get_mut(link)
-        {
-            link.extensions = true;
+        if let Some(link) = self.links.get_mut(link) {
+            link.extensions |= header.message_flags & HAS_EXTENSIONS != 0;
+            link.is_rubellite = header.durability != 0;
         }
         if let Some(key) = sender {
             self.hear_header(t, key, link, header);
@@ -136,9 +135,11 @@ impl Cluster {
         if understands {
             node.flags.set(Flags::EXTENSIONS);
         }
-        for flag in [Flags::LIGHT_PUBLISH, Flags::LIGHT_MODULE, Flags::MY_PRIMARY_FAILED] {
+        for flag in [Flags::LIGHT_PUBLISH, Flags::LIGHT_MODULE] {
             node.flags.put(flag, header.flags.any(flag));
         }
+        // Its offset is final now, which may end this replica's delay.
+        self.todo.failover |= node.flags.put(Flags::MY_PRIMARY_FAILED, header.flags.any(Flags::MY_PRIMARY_FAILED));
         node.data_received = t.now;
         self.epochs.current = self.epochs.current.max(header.current_epoch);
         if header.replica_of.is_none() && header.config_epoch > node.config_epoch {
@@ -152,6 +153,7 @@ impl Cluster {
         }
         node.offset = header.offset;
         self.hear_participation(sender, header);
+        self.note_process(sender, link, header);
         if header.message_flags & PAUSED != 0 && self.nodes.myself().replica_of == Some(sender) {
             self.hear_pause(t, header.offset);
         }
@@ -459,7 +461,11 @@ impl Cluster {
                 }
             }
             Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
-            Body::AuthRequest => self.vote_if_right(t, sender, header),
+            Body::AuthRequest => {
+                self.nodes[sender].asked_in = header.current_epoch;
+                self.todo.failover = true;
+                self.vote_if_right(t, sender, header);
+            }
             Body::AuthAck => self.hear_vote(sender, header),
             Body::MfStart => self.hear_mfstart(t, sender, link),
             Body::Update { epoch, node, slots } => {

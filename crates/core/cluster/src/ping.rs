@@ -10,7 +10,7 @@
 //! of three only: a tenth would make each voter's traffic grow with the square of the cluster's size.
 
 use crate::cluster::Cluster;
-use crate::codec::header::{HAS_EXTENSIONS, Header, PAUSED};
+use crate::codec::header::{HAS_EXTENSIONS, Header, PAUSED, STOPPING};
 use crate::codec::{Extensions, Flags, Gossip, Kind, packet};
 use crate::id::LinkId;
 use crate::node::{Key, Node};
@@ -52,7 +52,8 @@ impl Cluster {
             flags: me.flags,
             state: u8::from(!self.health.ok),
             message_flags,
-            durability: self.durability.own.to_byte(),
+            durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
+            route: 0,
         }
     }
 
@@ -85,6 +86,7 @@ impl Cluster {
             header.offset = self.offset_for_primary();
         }
         header.message_flags |= HAS_EXTENSIONS;
+        header.route = self.route_of(id);
         let extensions = understands.then(|| self.extensions(t.now));
         self.send(t, id, kind, packet::ping(kind, &header, &entries, extensions.as_ref()));
     }
@@ -96,6 +98,7 @@ impl Cluster {
         let keys = self.nodes.keys();
         let start = self.random.modulo(keys.len() as u64) as usize;
         let mut entries = Vec::with_capacity(wanted);
+        let crashed = receiver.and_then(|key| self.nodes[key].replica_of).filter(|key| self.crashed_at(*key).is_some());
         for key in keys[start..].iter().chain(&keys[..start]).copied() {
             if entries.len() >= wanted {
                 break;
@@ -104,6 +107,7 @@ impl Cluster {
             let idle = !self.is_linked(key) && node.slot_count == 0;
             if key != self.nodes.me
                 && Some(key) != receiver
+                && Some(key) != crashed
                 && !node.is(Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR)
                 && !idle
             {
@@ -113,6 +117,10 @@ impl Cluster {
         let suspects =
             self.nodes.iter().filter(|(_, node)| node.is(Flags::PFAIL) && !node.is(Flags::HANDSHAKE | Flags::MYSELF));
         entries.extend(suspects.map(|(_, node)| self.gossip_about(node)));
+        if let Some(mut entry) = crashed.map(|key| self.gossip_about(&self.nodes[key])) {
+            entry.flags.set(Flags::PFAIL);
+            entries.push(entry);
+        }
         entries
     }
 

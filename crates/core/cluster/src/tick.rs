@@ -78,7 +78,8 @@ impl Cluster {
         }
         let node = &self.nodes[key];
         let pause = self.config.timeout_ms() / 2 / TRIES;
-        if node.link.is_none() && (node.inbound.is_some() || t.now - node.connect_tried >= pause) {
+        let is_due = || node.inbound.is_some() || t.now - node.connect_tried >= pause || self.is_watched_for_crash(key);
+        if node.link.is_none() && is_due() {
             self.connect(t, key);
         }
     }

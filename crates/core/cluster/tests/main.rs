@@ -1,6 +1,7 @@
 //! Several nodes of a cluster on an invented network: a whole life, and chaos.
 
 mod chaos;
+mod failover;
 mod life;
 mod migration;
 mod net;

@@ -6,6 +6,7 @@
 //! | [`Process`] | The log, memory figures, entropy, exit |
 //! | [`Background`] | Work on background threads |
 //! | [`Sockets`] | Sockets of other threads, and connections to other servers |
+//! | [`links::Network`] | The links of the cluster bus, Sentinel, sites and the proxy |
 //! | [`Clock`] | The time |
 #![forbid(unsafe_code)]
 
@@ -19,6 +20,7 @@ pub mod disk;
 pub mod disk_monitor;
 pub mod disk_thread;
 pub mod event_loop;
+pub mod links;
 pub mod process;
 pub mod product;
 pub mod sockets;

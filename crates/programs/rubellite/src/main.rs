@@ -28,6 +28,7 @@
 
 mod backup;
 mod identity;
+mod links;
 mod manual;
 mod names;
 mod pod_init;

@@ -13,10 +13,10 @@
 //! returns, so that the same port can be bound anew at once.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::os::fd::RawFd;
+use std::io::{self, Write};
+use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -30,13 +30,20 @@ use tls::{Current, ServerConfig};
 use crate::handshake::{Handshakes, Newcomer};
 use crate::listen::Listener;
 use crate::reactor::{ConnInfo, Inbox, Incoming, Stream};
-use crate::{clock, crash, errno, log};
+use crate::{clock, crash, errno, log, rlimit};
 
 const WAKER: Token = Token(usize::MAX);
 /// After accepting has failed, mostly for want of descriptors, it is tried again when so much time has passed.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How many connections are dealt before the reactors are called.
 const BATCH: usize = 64;
+/// The descriptors of listeners, data files and the link to a primary.
+const OPENED_LATER: usize = 16;
+const FOR_STATE_FILES: usize = 4;
+/// So many clients are admitted however many links there are, so that the server can be administered.
+const LEAST_CAPACITY: usize = 16;
+/// So many clients of this machine are admitted beyond the capacity.
+const LOCAL_SURPLUS: usize = 4;
 
 struct Entry {
     group: &'static str,
@@ -64,6 +71,13 @@ struct Shared {
     keepalive: AtomicU32,
     over: AtomicBool,
     failures: AtomicU64,
+    /// How many descriptors the process had open at the start.
+    own_descriptors: usize,
+    /// How many clients fit beside the server's own descriptors.
+    capacity: AtomicUsize,
+    /// Descriptors from this number on are left for the state files.
+    ceiling: AtomicUsize,
+    refused: AtomicU64,
     complaint: Complaint,
     inboxes: Vec<Arc<Inbox>>,
     /// Started for the first that speaks TLS.
@@ -89,6 +103,10 @@ impl Acceptor {
             keepalive: AtomicU32::new(keepalive),
             over: AtomicBool::new(false),
             failures: AtomicU64::new(0),
+            own_descriptors: poll.as_raw_fd() as usize,
+            capacity: AtomicUsize::new(usize::MAX),
+            ceiling: AtomicUsize::new(usize::MAX),
+            refused: AtomicU64::new(0),
             complaint: Complaint::default(),
             inboxes,
             handshakes: Mutex::default(),
@@ -132,6 +150,19 @@ impl Acceptor {
     /// `tcp-keepalive` of connections from now on.
     pub fn set_keepalive(&self, seconds: u32) {
         self.shared.keepalive.store(seconds, Ordering::Relaxed);
+    }
+
+    /// From now on, refuses connections that would leave too few descriptors for the files and for so many links.
+    pub fn reserve_descriptors(&self, links: usize) {
+        let limit = usize::try_from(rlimit::open_files()).unwrap_or(usize::MAX);
+        let own = (self.shared.own_descriptors + OPENED_LATER).max(rlimit::RESERVED as usize);
+        self.shared.capacity.store(limit.saturating_sub(own + links).max(LEAST_CAPACITY), Ordering::Relaxed);
+        self.shared.ceiling.store(limit.saturating_sub(FOR_STATE_FILES), Ordering::Relaxed);
+    }
+
+    /// How many connections that has refused since the last call.
+    pub fn take_refused(&self) -> u64 {
+        self.shared.refused.swap(0, Ordering::Relaxed)
     }
 
     /// How often accepting has failed for want of descriptors or memory.
@@ -192,6 +223,7 @@ impl Shared {
             let transport = entry.transport.clone();
             drop(listeners);
             match accepted {
+                Ok(incoming) if !self.has_room(&incoming.info) => self.refuse(incoming.stream, &transport),
                 Ok(incoming) => {
                     if self.complaint.ends() {
                         log::notice(process::ACCEPTS_AGAIN);
@@ -213,6 +245,22 @@ impl Shared {
         };
         self.inboxes.iter().for_each(|inbox| inbox.call_if_any());
         done
+    }
+
+    fn has_room(&self, info: &ConnInfo) -> bool {
+        let is_local = info.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback());
+        let capacity = self.capacity.load(Ordering::Relaxed).saturating_add(if is_local { LOCAL_SURPLUS } else { 0 });
+        // A new descriptor has the lowest free number, so the ceiling also covers connections that wait for a TLS handshake.
+        (info.fd as usize) < self.ceiling.load(Ordering::Relaxed)
+            && self.inboxes.iter().map(|inbox| inbox.connections()).sum::<usize>() < capacity
+    }
+
+    fn refuse(&self, mut stream: Stream, transport: &Transport) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
+        if matches!(transport, Transport::Plain) {
+            // The client may be gone.
+            let _ = stream.write(&[b"-", resp::error::client::MAX_CLIENTS.text(), b"\r\n"].concat());
+        }
     }
 
     fn prepare(&self, stream: &Stream) {

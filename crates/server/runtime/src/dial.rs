@@ -1,12 +1,11 @@
 //! Outgoing connections: the source address, every address of a name, TLS.
 //!
-//! ```text
-//!   name ─► addresses ─► connection, TLS handshake ─► a blocking socket
-//!                    └─► the next address, when one has failed or is slow; the first that succeeds is used
-//! ```
+//! [`Attempts`] decides which address is tried when. [`Dial`] carries that out, and returns a blocking socket.
 //!
 //! Each step may hang: a name server is gone, a host has died, a process is stopped. That is just when the caller is pointed at
 //! another server, so every wait asks whether the connection is still wanted.
+
+mod attempts;
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
@@ -19,11 +18,10 @@ use parking_lot::Mutex;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tls::Caller;
 
+use self::attempts::HEAD_START;
+pub use self::attempts::{Attempts, Next};
 use crate::resolve;
 use crate::stream::Stream;
-
-/// How long one address is tried alone before the next is tried as well (RFC 8305).
-const HEAD_START: Duration = Duration::from_millis(250);
 
 /// How long [`Names`] looks for an address that accepts connections.
 const PROBE: Duration = Duration::from_secs(1);
@@ -41,6 +39,14 @@ impl Source {
     /// The address to connect from; `None` if there is none of the target's family.
     pub fn for_target(&self, target: IpAddr) -> Option<IpAddr> {
         self.0.iter().map(SocketAddr::ip).find(|source| source.is_ipv4() == target.is_ipv4())
+    }
+
+    /// Leaves out the addresses of another family than the source's, unless no other remains.
+    pub fn reachable(&self, mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+        if addresses.iter().any(|address| self.for_target(address.ip()).is_some()) {
+            addresses.retain(|address| self.for_target(address.ip()).is_some());
+        }
+        addresses
     }
 }
 
@@ -105,75 +111,64 @@ impl<'d> Dial<'d> {
     pub fn call(&self, host: &str, port: u16) -> io::Result<Option<Stream>> {
         // MIGRATE takes any timeout.
         let until = Instant::now() + self.limit.min(Duration::from_secs(u32::MAX.into()));
-        let Some(addresses) = self.addresses(host, until)? else { return Ok(None) };
-        self.race(addresses, port, until)
+        self.run(host, Attempts::new(host, port, Instant::now()), until)
     }
 
-    /// Connects to the first of these addresses that accepts. The error is that of the last one to fail.
-    fn race(&self, mut addresses: Vec<SocketAddr>, port: u16, until: Instant) -> io::Result<Option<Stream>> {
+    /// Connects to the first of these addresses that accepts.
+    fn race(&self, addresses: Vec<SocketAddr>, port: u16, until: Instant) -> io::Result<Option<Stream>> {
+        self.run("", Attempts::to(Source::new(self.source).reachable(addresses), port, Instant::now()), until)
+    }
+
+    fn run(&self, host: &str, mut attempts: Attempts, until: Instant) -> io::Result<Option<Stream>> {
         let source = Source::new(self.source);
-        // An address of the other family could only be called from another source than the configured one.
-        if addresses.iter().any(|address| source.for_target(address.ip()).is_some()) {
-            addresses.retain(|address| source.for_target(address.ip()).is_some());
-        }
         let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1));
-        let (mut untried, mut attempts) = (addresses.into_iter(), Vec::<Stream>::new());
-        let (mut next_at, mut failure) = (Instant::now(), io::Error::new(ErrorKind::NotFound, "no such host"));
+        let ((answer, answers), mut streams) = (mpsc::channel(), Vec::<Stream>::new());
         loop {
-            if Instant::now() >= next_at
-                && let Some(mut address) = untried.next()
-            {
-                address.set_port(port);
-                match begin(address, source.for_target(address.ip()), self.secure) {
-                    Ok(mut stream) => {
-                        poll.registry().register(&mut stream, Token(0), Interest::READABLE | Interest::WRITABLE)?;
-                        attempts.push(stream);
-                        next_at = Instant::now() + HEAD_START;
-                    }
-                    Err(error) => failure = error,
-                }
-            }
-            for mut stream in std::mem::take(&mut attempts) {
+            for mut stream in std::mem::take(&mut streams) {
                 match stream.is_connected() {
                     Ok(true) => return SockRef::from(&stream).set_nonblocking(false).map(|()| Some(stream)),
-                    Ok(false) => attempts.push(stream),
-                    Err(error) => (failure, next_at) = (error, Instant::now()),
+                    Ok(false) => streams.push(stream),
+                    Err(error) => attempts.failed(error, Instant::now()),
                 }
             }
-            let wait = match untried.len() {
-                0 if attempts.is_empty() => return Err(failure),
-                0 => self.every,
-                _ => self.every.min(next_at.saturating_duration_since(Instant::now())),
+            let next_at = match attempts.step(Instant::now()) {
+                Next::Resolve => {
+                    let answer = answer.clone();
+                    // The caller may have given up.
+                    resolve::later(host.into(), move |_, addresses| drop(answer.send(addresses)));
+                    continue;
+                }
+                Next::Connect(address) => {
+                    match begin(address, source.for_target(address.ip()), self.secure) {
+                        Ok(mut stream) => {
+                            poll.registry().register(&mut stream, Token(0), Interest::READABLE | Interest::WRITABLE)?;
+                            streams.push(stream);
+                        }
+                        Err(error) => attempts.failed(error, Instant::now()),
+                    }
+                    continue;
+                }
+                Next::Fail(error) => return Err(error),
+                Next::Wait(until) => until,
             };
-            let late = match attempts.iter().any(|stream| stream.peer_addr().is_ok()) {
+            let late = match streams.iter().any(|stream| stream.peer_addr().is_ok()) {
                 true => "TLS handshake timed out",
-                false => "connection timed out",
+                false if attempts.is_resolved() => "connection timed out",
+                false => "DNS lookup timed out",
             };
             if !self.goes_on(until, late)? {
                 return Ok(None);
             }
-            match poll.poll(&mut events, Some(wait)) {
-                Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
-                _ => {}
-            }
+            let wait = next_at.map_or(self.every, |at| self.every.min(at.saturating_duration_since(Instant::now())));
+            let found = match attempts.is_resolved() {
+                false => answers.recv_timeout(wait).ok(),
+                true => match poll.poll(&mut events, Some(wait)) {
+                    Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+                    _ => answers.try_recv().ok(),
+                },
+            };
+            found.into_iter().for_each(|addresses| attempts.resolved(source.reachable(addresses), Instant::now()));
         }
-    }
-
-    fn addresses(&self, host: &str, until: Instant) -> io::Result<Option<Vec<SocketAddr>>> {
-        if let Ok(ip) = host.parse() {
-            return Ok(Some(vec![SocketAddr::new(ip, 0)]));
-        }
-        let (answer, answered) = mpsc::channel();
-        resolve::later(host.into(), move |_, addresses| {
-            // The caller may have given up.
-            let _ = answer.send(addresses);
-        });
-        while self.goes_on(until, "DNS lookup timed out")? {
-            if let Ok(addresses) = answered.recv_timeout(self.every) {
-                return Ok(Some(addresses));
-            }
-        }
-        Ok(None)
     }
 
     fn goes_on(&self, until: Instant, late: &'static str) -> io::Result<bool> {

@@ -522,7 +522,9 @@ impl Core {
             self.flush.push(token);
             return;
         }
-        if conn.connecting && !self.finish_connecting(handler, token) {
+        // An attempt that hangs can be given up.
+        let is_wanted = |handler: &C| !matches!(handler.verdict(token), Verdict::CloseNow | Verdict::Abort);
+        if conn.connecting && is_wanted(handler) && !self.finish_connecting(handler, token) {
             return;
         }
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };

@@ -115,7 +115,7 @@ impl Connections for Lines {
     }
 
     fn verdict(&self, token: usize) -> Verdict {
-        self.clients[&token].verdict.unwrap_or(Verdict::Keep)
+        self.clients.get(&token).and_then(|client| client.verdict).unwrap_or(Verdict::Keep)
     }
 
     fn closed(&mut self, token: usize) {

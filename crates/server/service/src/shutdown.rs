@@ -250,11 +250,14 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
     set_stage(server, Stage::Save);
 }
 
-/// The end in order. Sentinels hear that this is one: the process has not died, and may be back in a moment.
+/// A clean exit. It is announced to Sentinels and cluster nodes, which would otherwise take it for a crash.
 fn leave(server: &Server) {
     // The last executor has no connections, and so no end of a turn to wait for.
     if let Some(by) = server.stats.counters.last().filter(|_| !server.is_sentinel()) {
         node::run::hooks::publish(server, by, authority::hello::HELLO_CHANNEL, authority::hello::GOODBYE, 0);
+    }
+    if let Some(node) = &server.cluster {
+        node.with(|machine, out| machine.announce_shutdown(node.now(), out));
     }
     let _blocking = platform::event_loop::exempt(platform::event_loop::Exemption::Exit);
     server.write_files();

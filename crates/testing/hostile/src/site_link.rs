@@ -1,8 +1,10 @@
 //! The link of an active-active site, whose peer answers anything.
 
+use bytes::Bytes;
+use platform::links::Network;
 use service::testing::Node;
-use site::driver::{Network, SiteLinks};
-use site::{Address, LinkId};
+use site::LinkId;
+use site::driver::SiteLinks;
 
 use crate::lines_of_words;
 
@@ -10,12 +12,12 @@ use crate::lines_of_words;
 #[derive(Default)]
 struct Wire(Option<LinkId>, bool);
 
-impl Network for Wire {
-    fn connect(&mut self, link: LinkId, _: Address) {
+impl Network<LinkId> for Wire {
+    fn connect(&mut self, link: LinkId, _: &str, _: u16) {
         *self = Wire(Some(link), true);
     }
 
-    fn send(&mut self, _: LinkId, _: Vec<u8>) {}
+    fn send(&mut self, _: LinkId, _: Bytes) {}
 
     fn close(&mut self, _: LinkId) {}
 }

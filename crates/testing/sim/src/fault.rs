@@ -78,6 +78,14 @@ pub enum Name {
     Promote,
     /// A server gets `SHUTDOWN SAVE`, and is started again.
     Shutdown,
+    /// All processes of a host crash, lose power, hang or are cut off. The plan has those faults in its place.
+    Host,
+    /// The same for a zone.
+    Zone,
+    /// One replica of every shard gets `CLUSTER FAILOVER`.
+    Handovers,
+    /// The primaries of all groups hang for 14 seconds.
+    HangPrimaries,
 }
 
 const NAMES: &[(Name, &str)] = &[
@@ -115,6 +123,10 @@ const NAMES: &[(Name, &str)] = &[
     (Name::ReuseAddress, "reuse-address"),
     (Name::Promote, "promote"),
     (Name::Shutdown, "shutdown"),
+    (Name::Host, "host"),
+    (Name::Zone, "zone"),
+    (Name::Handovers, "handovers"),
+    (Name::HangPrimaries, "hang-primaries"),
 ];
 
 impl Name {
@@ -155,7 +167,7 @@ impl Fault {
                 let with = |pid: Pid| pid == who || self.has(pid);
                 with(one) != with(other)
             }
-            Name::Failover | Name::ForceFailover | Name::Rewrite | Name::Save | Name::Users => false,
+            Name::Failover | Name::ForceFailover | Name::Handovers | Name::Rewrite | Name::Save | Name::Users => false,
             // The second process is chosen when the fault begins.
             Name::SwapAddresses => true,
             _ => one == who || other == who,
@@ -165,6 +177,20 @@ impl Fault {
     /// Whether a process stands on the side that the fault names.
     pub fn has(&self, pid: Pid) -> bool {
         self.side >> (pid.index() % 64) & 1 == 1
+    }
+}
+
+/// How long `hang-primaries` lasts.
+const HANG: Micros = 14_000_000;
+
+/// The simultaneous faults of the host or zone of `fault.who`. Processes are dealt to the `domains` in turn.
+fn of_domain(fault: &Fault, domains: usize, targets: u64) -> Vec<Fault> {
+    let members = || (0..64).filter(|n| n % domains == fault.who.index() % domains);
+    match [Name::Crash, Name::Power, Name::Pause, Name::Partition][fault.side as usize % 4] {
+        name @ Name::Partition => vec![Fault { name, side: members().map(|n| 1 << n).sum(), ..*fault }],
+        name => {
+            members().filter(|n| *n < targets as usize).map(|n| Fault { name, who: Pid(n as u16), ..*fault }).collect()
+        }
     }
 }
 
@@ -192,7 +218,16 @@ pub fn plan(scenario: &Scenario, targets: u64, random: &mut Random) -> Vec<Fault
                 _ => 0,
             };
             let who = Pid(random.below(targets) as u16);
-            all.push(Fault { name: *name, at, until: (at + length).min(run), who, side: random.bits(), amount });
+            let fault = Fault { name: *name, at, until: (at + length).min(run), who, side: random.bits(), amount };
+            match name {
+                Name::Host => all.extend(of_domain(&fault, 2 * scenario.zones, targets)),
+                Name::Zone => all.extend(of_domain(&fault, scenario.zones, targets)),
+                Name::HangPrimaries => {
+                    let at = scenario.calm_ms * 1000 + at % 1_000_000;
+                    all.push(Fault { at, until: at + HANG, ..fault });
+                }
+                _ => all.push(fault),
+            }
         }
     }
     all.sort_by_key(|fault| fault.at);

@@ -203,7 +203,7 @@ impl Bus {
                 Event::Timer
             }
             Arrival::Accepted(link, peer) => Event::Accepted { link, peer: ip(peer), local: ip(n) },
-            Arrival::Connected(link, peer) => Event::LinkUp { link, peer: ip(peer) },
+            Arrival::Connected(link, peer) => Event::LinkUp { link, peer: ip(peer), local: Some(ip(n)) },
             Arrival::Closed(link) => {
                 self.nodes[n].peers.remove(&link);
                 Event::LinkDown { link }

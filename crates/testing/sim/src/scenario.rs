@@ -3,6 +3,8 @@
 //! ```text
 //!   replicas   1..5          a number, or a range from which every seed draws
 //!   shards     3..4          the servers are a cluster of so many primaries, each with its replicas
+//!   zones      3             the processes share the hosts of so many zones, two in each
+//!   groups     8             the Sentinels monitor so many groups
 //!   tags       12            clients of a cluster have their keys in so many slots
 //!   chore      reshard 6     what the operator of a cluster does, and how often in proportion: reshard, migrate, failover, force
 //!   rest-ms    600           how long it rests in between
@@ -21,7 +23,7 @@
 //!   heal-ms    20000         how long the survivors may take to agree
 //!   min-writes 100           acknowledged writes per run, on average; 1 by default
 //!   max-excused 10%          of those writes may be lost with an excuse; none by default
-//!   max-stopped 5%           of the runs may stop before the final checks; none by default
+//!   max-stopped 5%           of the runs may stop before the final checks; none by default, and at most 20%
 //!   server     repl-timeout 6
 //!   fault      crash 0..4    so many of this kind, at moments that the seed draws
 //! ```
@@ -93,6 +95,10 @@ pub struct Scenario {
     pub name: String,
     /// Primaries of a cluster; none: the servers are no cluster.
     pub shards: Span,
+    /// Availability zones, for the faults `host` and `zone`.
+    pub zones: usize,
+    /// Groups that the Sentinels monitor. Clients use the first.
+    pub groups: usize,
     /// Active-active sites. With any, they are the whole deployment.
     pub sites: Vec<SiteShape>,
     /// Whether the run is about an archive.
@@ -165,6 +171,8 @@ impl Scenario {
         let mut scenario = Scenario {
             name: name.to_owned(),
             shards: one(0),
+            zones: 1,
+            groups: 1,
             sites: Vec::new(),
             archive: false,
             chores: Chores::default(),
@@ -205,6 +213,8 @@ impl Scenario {
         let value = value.trim();
         match key {
             "shards" => self.shards = Span::parse(value)?,
+            "zones" => self.zones = value.parse().ok().filter(|n| *n > 0)?,
+            "groups" => self.groups = value.parse().ok().filter(|n| *n > 0)?,
             "site" => self.sites.push(SiteShape::parse(value)?),
             "archive" if value == "yes" => self.archive = true,
             "chore" => {
@@ -236,7 +246,9 @@ impl Scenario {
             "heal-ms" => self.heal_ms = value.parse().ok()?,
             "min-writes" => self.limits.min_writes = value.parse().ok()?,
             "max-excused" => self.limits.max_excused_percent = value.strip_suffix('%')?.parse().ok()?,
-            "max-stopped" => self.limits.max_stopped_percent = value.strip_suffix('%')?.parse().ok()?,
+            "max-stopped" => {
+                self.limits.max_stopped_percent = value.strip_suffix('%')?.parse().ok().filter(|n| *n <= 20)?
+            }
             "server" => {
                 self.server.push_str(value);
                 self.server.push('\n');

@@ -68,7 +68,7 @@ impl World {
             template.registry.rename(b"setrange", b"overwrite").expect("it exists");
         }
         let (desk, clock) = (process.new_desk(false), process.clock.clone());
-        let server = build(&template, clock.clone(), desk.clone(), &process.disk, None).expect("it builds");
+        let server = build(&template, clock.clone(), desk.clone(), &process.disk, None, None).expect("it builds");
         let program = ServerProgram::new(pid, Box::leak(Box::new(server)), desk, clock, &process.disk);
         process.start(Program::Server(Box::new(program.expect("it starts"))), &mut self.u);
         self.processes.push(process);

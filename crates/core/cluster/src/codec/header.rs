@@ -15,7 +15,8 @@ pub(crate) const SIGNATURE: &[u8; 4] = b"RCmb";
 pub(crate) const VERSION: u16 = 1;
 /// How many bytes an address field has.
 pub(crate) const IP_LENGTH: usize = 46;
-const RESERVED: usize = 30;
+/// The reserved bytes before [`Header::route`].
+const RESERVED: usize = 26;
 
 /// The sender is a primary that has paused its writes for a failover.
 pub(crate) const PAUSED: u8 = 1;
@@ -23,6 +24,9 @@ pub(crate) const PAUSED: u8 = 1;
 pub(crate) const FORCE_ACK: u8 = 1 << 1;
 /// Extensions follow the gossip, or at least would be understood.
 pub(crate) const HAS_EXTENSIONS: u8 = 1 << 2;
+
+/// A bit of [`Header::durability`]: the sender is shutting down in order.
+pub(crate) const STOPPING: u8 = 1 << 4;
 
 /// Everything in the header that is not about the packet itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,8 +50,10 @@ pub(crate) struct Header {
     pub state: u8,
     /// [`PAUSED`], [`FORCE_ACK`], [`HAS_EXTENSIONS`].
     pub message_flags: u8,
-    /// A [`crate::Participation`].
+    /// A [`crate::Participation`], and [`STOPPING`].
     pub durability: u8,
+    /// In a pong to a Rubellite node, a digest of the connection's addresses ([`crate::crash`]); otherwise 0.
+    pub route: u32,
 }
 
 impl Header {
@@ -70,6 +76,7 @@ impl Header {
         let ip = text(cursor.take(IP_LENGTH)?);
         let extensions = cursor.u16()?;
         cursor.take(RESERVED)?;
+        let route = cursor.u32()?;
         let second_port = cursor.u16()?;
         let bus_port = cursor.u16()?;
         let flags = Flags(cursor.u16()?);
@@ -90,6 +97,7 @@ impl Header {
             state,
             message_flags,
             durability,
+            route,
         };
         Some((header, usize::from(count), usize::from(extensions)))
     }
@@ -112,6 +120,7 @@ impl Header {
         put_text(&mut out, &self.ip, IP_LENGTH);
         out.extend_from_slice(&small(extensions).to_be_bytes());
         out.extend_from_slice(&[0; RESERVED]);
+        out.extend_from_slice(&self.route.to_be_bytes());
         out.extend_from_slice(&self.second_port.to_be_bytes());
         out.extend_from_slice(&self.bus_port.to_be_bytes());
         out.extend_from_slice(&self.flags.0.to_be_bytes());

@@ -47,6 +47,12 @@ pub struct Sim {
     pub up: bool,
     /// It does nothing, and finds everything that came meanwhile when it does again.
     pub frozen: bool,
+    /// A firewall refuses connections to its bus port, and from it to others.
+    rejects_bus: bool,
+    /// It sees connections arrive at this address instead of its own.
+    pub behind_nat: Option<IpAddr>,
+    /// Packets between two nodes are late by the difference of these, in ms.
+    pub distance: i64,
     pub offset: u64,
     /// The slots in which it finds keys when it restarts.
     pub held: SlotSet,
@@ -75,6 +81,7 @@ enum Mail {
     Accepted(LinkId, IpAddr),
     Up(LinkId, IpAddr),
     Down(LinkId),
+    Refused(LinkId),
     Bytes(LinkId, Vec<u8>),
 }
 
@@ -142,6 +149,9 @@ impl Net {
             hostname,
             up: true,
             frozen: false,
+            rejects_bus: false,
+            behind_nat: None,
+            distance: 0,
             offset: 1,
             held: SlotSet::new(),
             heard: self.now,
@@ -253,7 +263,9 @@ impl Net {
                 if let Some((to, other)) = self.wires.get(&(at, link)).copied()
                     && self.can_reach(at, to)
                 {
-                    self.post(to, Mail::Bytes(other, bytes.to_vec()));
+                    let delay = STEP + (self.nodes[at].distance - self.nodes[to].distance).abs();
+                    self.sent += 1;
+                    self.mail.insert((self.now + delay, self.sent), (to, Mail::Bytes(other, bytes.to_vec())));
                 }
                 self.nodes[at].cluster.handle(now, Event::Sent { link, bytes: count }, out);
             }
@@ -300,8 +312,8 @@ impl Net {
     }
 
     fn dial(&mut self, at: usize, link: LinkId, to: Option<usize>) {
-        match to {
-            Some(to) if self.nodes[to].up && self.can_reach(at, to) => {
+        match to.filter(|_| !self.nodes[at].rejects_bus) {
+            Some(to) if self.nodes[to].up && !self.nodes[to].rejects_bus && self.can_reach(at, to) => {
                 self.inbound += 1;
                 let other = LinkId::inbound(self.inbound);
                 self.wires.insert((at, link), (to, other));
@@ -310,7 +322,7 @@ impl Net {
                 self.post(to, Mail::Accepted(other, mine));
                 self.post(at, Mail::Up(link, theirs));
             }
-            Some(to) if self.can_reach(at, to) => self.post(at, Mail::Down(link)),
+            Some(to) if self.can_reach(at, to) => self.post(at, Mail::Refused(link)),
             None => self.post(at, Mail::Down(link)),
             Some(_) => {}
         }
@@ -329,6 +341,16 @@ impl Net {
         self.kill_server(at);
         self.nodes[at].source = None;
         self.nodes.iter_mut().filter(|node| node.source == Some(at)).for_each(|node| node.source = None);
+        self.break_links(at);
+    }
+
+    /// Puts a firewall in front of a node's bus. Replication goes on.
+    pub fn reject_bus(&mut self, at: usize) {
+        self.nodes[at].rejects_bus = true;
+        self.break_links(at);
+    }
+
+    fn break_links(&mut self, at: usize) {
         let broken: Vec<LinkId> = self.wires.keys().filter(|(node, _)| *node == at).map(|(_, link)| *link).collect();
         broken.into_iter().for_each(|link| self.hang_up(at, link));
     }
@@ -403,8 +425,11 @@ impl Net {
         }
         let local = self.nodes[to].ip;
         match mail {
-            Mail::Accepted(link, peer) => self.tell(to, Event::Accepted { link, peer, local }),
-            Mail::Up(link, peer) => self.tell(to, Event::LinkUp { link, peer }),
+            Mail::Accepted(link, peer) => {
+                self.tell(to, Event::Accepted { link, peer, local: self.nodes[to].behind_nat.unwrap_or(local) })
+            }
+            Mail::Up(link, peer) => self.tell(to, Event::LinkUp { link, peer, local: Some(local) }),
+            Mail::Refused(link) => self.tell(to, Event::Refused { link }),
             Mail::Down(link) => self.tell(to, Event::LinkDown { link }),
             Mail::Bytes(link, bytes) => self.tell(to, Event::Received { link, bytes: &bytes }),
         }
@@ -479,7 +504,7 @@ impl Net {
             let primary = net.id(at % primaries);
             net.ask(at, |cluster, now, out| cluster.replicate(now, primary.as_bytes(), &Data::default(), out)).unwrap();
         }
-        net.until(10_000, "the cluster is formed", Net::is_settled);
+        net.until(10 * net.config.node_timeout_ms.max(1000) as i64, "the cluster is formed", Net::is_settled);
         net
     }
 

@@ -31,6 +31,7 @@ mod open;
 pub mod route;
 mod saving;
 mod settings;
+mod slots_replies;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -69,6 +70,8 @@ pub struct ClusterNode {
     arrival: Mutex<Option<u64>>,
     /// The open slot imports of the files that are being loaded.
     loaded_imports: Mutex<OpenImports>,
+    /// The encoded replies of `CLUSTER SLOTS`.
+    pub slots_replies: slots_replies::SlotsReplies,
     /// What slots have cost.
     pub stats: SlotStats,
     /// Keys of slots that went to another node by gossip alone.
@@ -147,6 +150,7 @@ impl ClusterNode {
             wire: Mutex::default(),
             arrival: Mutex::new(None),
             loaded_imports: Mutex::default(),
+            slots_replies: Default::default(),
             stats: SlotStats::default(),
             aside: aside::Aside::default(),
             pending_save: Mutex::default(),

@@ -16,6 +16,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
     let text = |text: &Option<Vec<u8>>| text.clone().unwrap_or_default();
     ::cluster::Config {
         node_timeout_ms: c.node_timeout,
+        dead_grace_ms: c.dead_grace_ms,
         ping_interval_ms: c.ping_interval,
         port: config.network.port,
         tls_port: config.tls.port,

@@ -38,6 +38,8 @@ section! {
     databases: u32 = 1 => "cluster-databases", int(1, INT_MAX), [immutable];
     /// Milliseconds a node may be unreachable before it is marked PFAIL.
     node_timeout: u64 = 15000 => "cluster-node-timeout", int(0, LONG_MAX);
+    /// Milliseconds a primary may refuse connections before a replica replaces it; 0 waits for `cluster-node-timeout`.
+    dead_grace_ms: u32 = 1000 => "cluster-dead-grace-ms" | "dead-grace-ms", int(0, INT_MAX);
     /// Milliseconds between cluster bus pings; 0 derives it from `cluster-node-timeout`.
     ping_interval: u64 = 0 => "cluster-ping-interval", int(0, LONG_MAX), [hidden];
     /// Cluster bus port; 0 means the client port plus 10000.

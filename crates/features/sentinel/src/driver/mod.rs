@@ -14,11 +14,13 @@
 //!    could make this one forget.
 //! 3. Nothing waits for the disk, a name server or a script with the lock held.
 
+mod links;
 pub mod state_file;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
+pub use self::links::SentinelLinks;
 use crate::{Action, Environment, Event, Now, Outbox, Sentinel};
 use config::Config;
 use config::{Generated, Mode};
@@ -143,7 +145,7 @@ impl SentinelHost {
     }
 
     /// Gives the machine an event, and does what it wants.
-    pub fn handle(&self, server: &Handle<'_>, event: Event) {
+    fn handle(&self, server: &Handle<'_>, event: Event) {
         let mut state = self.state.lock();
         let state = &mut *state;
         state.machine.handle(now(server), event, &mut state.outbox);
@@ -151,13 +153,18 @@ impl SentinelHost {
     }
 
     /// What is to be done with sockets, names and scripts, in order.
-    pub fn take_queue(&self) -> VecDeque<Action> {
+    fn take_queue(&self) -> VecDeque<Action> {
         std::mem::take(&mut self.state.lock().queue)
     }
 
     /// In how many milliseconds [`Event::Timer`] is due.
-    pub fn due_in_ms(&self, server: &Handle<'_>) -> u64 {
+    fn due_in_ms(&self, server: &Handle<'_>) -> u64 {
         self.state.lock().machine.deadline().saturating_sub(now(server).mono_ms)
+    }
+
+    /// How many servers and Sentinels it keeps links to.
+    pub fn link_count(&self) -> usize {
+        self.state.lock().machine.links.count()
     }
 
     /// SENTINEL.

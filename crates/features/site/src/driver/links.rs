@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Action, Address, Keyspace, LinkId, Links, Notes};
+use crate::{Action, Keyspace, LinkId, Links, Notes};
 use engine::Engine;
 use engine::background::{Background, Sleeper};
 use engine::id::ExecutorId;
@@ -12,22 +12,13 @@ use keyspace::{DbIndex, OnExpired, Shard, ShardId, Space};
 use node::feature::Features;
 use node::handle::{EXECUTOR_TICKETS, Handle};
 use platform::LogLevel;
+use platform::links::{LinkEvent, Network};
 use smallvec::smallvec;
 use value::Limits;
 
-/// The connections to the other sites.
-pub trait Network {
-    /// Begins to connect. The result goes to [`Links::connected`] or [`Links::closed`].
-    fn connect(&mut self, link: LinkId, address: Address);
-    /// Sends bytes.
-    fn send(&mut self, link: LinkId, bytes: Vec<u8>);
-    /// Closes a connection, which may be gone already.
-    fn close(&mut self, link: LinkId);
-}
-
 /// The links, and their access to the data.
 pub struct SiteLinks<'s> {
-    /// The state machine, to which the driver reports.
+    /// The state machine.
     pub links: Links,
     shards: Shards<'s>,
 }
@@ -46,13 +37,23 @@ impl<'s> SiteLinks<'s> {
         Some(SiteLinks { links, shards: Shards { server, me, background, lease, sleeper } })
     }
 
+    /// Reports an event of a link to the state machine.
+    pub fn handle(&mut self, link: LinkId, event: LinkEvent<'_>) {
+        match event {
+            LinkEvent::Connected { .. } => self.links.connected(link),
+            LinkEvent::Received(bytes) => self.links.received(link, bytes),
+            LinkEvent::Sent(_) => {}
+            LinkEvent::Closed(error) => self.links.closed(link, error.map_or("Connection closed", |error| &error.text)),
+        }
+    }
+
     /// Does what is due. It sleeps for locks.
-    pub fn turn(&mut self, network: &mut dyn Network) {
+    pub fn turn(&mut self, network: &mut dyn Network<LinkId>) {
         let server = self.shards.server;
         for action in self.links.turn(&mut self.shards) {
             match action {
-                Action::Connect(link, address) => network.connect(link, address),
-                Action::Send(link, bytes) => network.send(link, bytes),
+                Action::Connect(link, address) => network.connect(link, &address.host, address.port),
+                Action::Send(link, bytes) => network.send(link, bytes.into()),
                 Action::Close(link) => network.close(link),
                 Action::Log(line) => server.host.log(LogLevel::Notice, &line),
                 Action::Warn(line) => server.host.log(LogLevel::Warning, &line),

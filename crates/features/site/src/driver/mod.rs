@@ -19,7 +19,7 @@ use resp::args::Args;
 use resp::error::Error;
 use value::Limits;
 
-pub use self::links::{Network, SiteLinks, key_count};
+pub use self::links::{SiteLinks, key_count};
 
 struct SiteDriver(Arc<Site>);
 

@@ -12,6 +12,7 @@ use runtime::dial::{Names, Source};
 use runtime::{Reenter, errno, log, resolve};
 use tls::{Caller, Flags};
 
+use crate::links::Route;
 use crate::server::tls::keys;
 
 /// A name is resolved again after this time.
@@ -68,13 +69,24 @@ impl Dialer {
     /// The token of the new connection, or why there is none.
     pub fn connect(self: &Arc<Self>, address: &Address, io: &mut dyn Reenter) -> Result<usize, String> {
         let Address::Tcp { host, port } = address else { return Err("it is not a TCP address".to_owned()) };
-        let ip = host.parse().ok().or_else(|| self.look_up(host, *port, true)).ok_or("its name is not resolved")?;
-        let caller = match &self.security {
+        let (ip, tls) = self.target(host, *port)?;
+        io.connect(SocketAddr::new(ip, *port), self.source.for_target(ip), tls.as_ref()).map_err(|e| errno::text(&e))
+    }
+
+    /// For the monitor, which has to watch the address that the I/O threads use.
+    pub fn route(self: &Arc<Self>, host: &str, port: u16) -> Result<Route, String> {
+        let (ip, tls) = self.target(host, port)?;
+        Ok(Route { source: self.source.clone(), tls: tls.map(Arc::new), address: Some(ip), rotation: 0 })
+    }
+
+    fn target(self: &Arc<Self>, host: &str, port: u16) -> Result<(IpAddr, Option<Caller>), String> {
+        let ip = host.parse().ok().or_else(|| self.look_up(host, port, true)).ok_or("its name is not resolved")?;
+        let tls = match &self.security {
             Security::Plain => None,
             Security::Mutual => Some(keys().for_links().ok_or("TLS is not configured")?.for_host(host)),
             Security::Anonymous(tls) => Some(tls.caller.lock().0.for_host(host)),
         };
-        io.connect(SocketAddr::new(ip, *port), self.source.for_target(ip), caller.as_ref()).map_err(|e| errno::text(&e))
+        Ok((ip, tls))
     }
 
     /// Reads the files again if that is due. If they are invalid, the old certificates stay.

@@ -19,6 +19,7 @@ use super::control::Control;
 use super::dialer::Dialer;
 use super::thread::IoThread;
 use super::{now, page};
+use crate::links::LinkLoop;
 use crate::server::settings::{self, Outside, Title};
 use crate::server::start::{self, Files, VERSION, during};
 
@@ -201,8 +202,8 @@ fn run(title: Title, mut config: Config) -> Result<ExitCode, String> {
     outside.tell_supervisor("STATUS=Ready to accept connections\nREADY=1\n");
     daemon::report_started();
 
-    let mut control = Control::new(shared.clone(), dialer);
-    while !control.is_signalled && !has_failed.load(Ordering::Acquire) {
+    let mut control = LinkLoop::new(Control::new(shared.clone(), dialer));
+    while !control.driver.is_signalled && !has_failed.load(Ordering::Acquire) {
         own.turn(&mut control).map_err(during("the event loop has failed"))?;
     }
     outside.tell_supervisor("STOPPING=1\n");

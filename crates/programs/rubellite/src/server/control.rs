@@ -1,35 +1,44 @@
-//! The control thread: signals, the clock and the cluster's sockets, for `service::drive::control`.
+//! The control thread: signals, the clock and the links of the cluster bus, for `service::drive::control`.
 //!
 //! It has a loop of its own, so that load on the I/O threads never delays it.
 
-use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use cluster::Event;
+use cluster::{Event, LinkId};
+use cluster_driver::Bus;
 use engine::ticket::Wake;
+use log_text::Complaint;
+use node::cluster_actions::{BusHandle, BusLocks, note_standing};
 use node::server::Server;
+use platform::links::{LinkEvent, Network};
+use runtime::accept::Acceptor;
+use runtime::dial::Source;
 use runtime::reactor::Inbox;
 use runtime::signals::Signal;
-use runtime::{ConnInfo, Connections, Handler, Reactor, Reenter, Verdict, Waker, clock, signals};
+use runtime::{ConnInfo, Reactor, Waker, clock, log, signals};
+use sentinel::driver::SentinelHost;
 use service::drive::control::ServerCron;
 
-use super::bus::{Bus, Pulse};
+use super::pulse::Pulse;
+use super::tls::keys;
+use crate::links::{Cause, Driver, LinkLoop, Route};
 
 struct ControlThread<'s> {
     server: &'s Server,
     cron: ServerCron<'s>,
-    /// The connections to other nodes, in a cluster.
+    /// In a cluster.
     bus: Option<Bus<'s>>,
     pulse: Pulse,
-    waker: Arc<Waker>,
+    acceptor: &'s Acceptor,
+    tls_warning: Complaint,
 }
 
 fn monotonic_ms() -> i64 {
     (clock::monotonic_us() / 1000) as i64
 }
 
-/// Brings this thread's parked units back.
+/// Resumes this thread's parked operations.
 struct WakeThis(Arc<Waker>);
 
 impl Wake for WakeThis {
@@ -38,96 +47,31 @@ impl Wake for WakeThis {
     }
 }
 
-/// Runs until the server is over. `first` is the number of its first executor; `inboxes` are those of the I/O threads.
-pub fn run(server: &Server, first: usize, reactor: &mut Reactor, inboxes: Vec<Arc<Inbox>>) -> io::Result<()> {
-    let waker = reactor.inbox().waker().clone();
-    let mut handler = ControlThread {
+/// Runs until the server is over. `first` is the number of its first executor; `inboxes` are those of the I/O threads, to which
+/// `acceptor` gives the clients.
+pub fn run(
+    server: &Server,
+    first: usize,
+    reactor: &mut Reactor,
+    inboxes: Vec<Arc<Inbox>>,
+    acceptor: &Acceptor,
+) -> io::Result<()> {
+    let thread = ControlThread {
         server,
-        cron: ServerCron::new(server, first, Arc::new(WakeThis(waker.clone()))),
-        bus: server.cluster.as_ref().map(|_| Bus::new(server)),
+        cron: ServerCron::new(server, first, Arc::new(WakeThis(reactor.inbox().waker().clone()))),
+        bus: BusHandle::new(server).map(Bus::new),
         pulse: Pulse::new(inboxes),
-        waker,
+        acceptor,
+        tls_warning: Complaint::default(),
     };
-    // What the machine has asked for at its birth is done in the first turn.
     reactor.inbox().waker().notify();
     let _traceable = runtime::trace::register(first);
     let _event_loop = platform::event_loop::enter();
-    reactor.run(&mut handler)
+    reactor.run(&mut LinkLoop::new(thread))
 }
 
 impl ControlThread<'_> {
-    /// Lets happen what the cluster's machine wants, and what follows from that.
-    fn drive(&mut self, io: &mut dyn Reenter) {
-        if let Some(bus) = &mut self.bus {
-            bus.turn(&mut self.cron.executor, &mut self.cron.cluster_attempt, io);
-        }
-    }
-
-    fn feel_pulse(&mut self, now: i64) {
-        if let Some(node) = &self.server.cluster {
-            let limit = self.cron.executor.control().config.cluster.node_timeout as i64;
-            if let Some(stalled) = self.pulse.look(now, limit) {
-                node.tell(Event::Stalled(stalled));
-            }
-        }
-    }
-}
-
-/// Its connections are those of the bus, in a cluster.
-impl Connections for ControlThread<'_> {
-    fn accepted(&mut self, token: usize, info: ConnInfo) -> bool {
-        self.bus.as_mut().is_some_and(|bus| bus.accepted(token, &info))
-    }
-
-    fn connected(&mut self, token: usize, result: io::Result<Option<SocketAddr>>) {
-        if let Some(bus) = &mut self.bus {
-            bus.connected(token, result.map(|_| ()));
-        }
-    }
-
-    fn input(&mut self, token: usize) -> &mut Vec<u8> {
-        self.bus.as_mut().expect("only the bus has connections").input(token)
-    }
-
-    fn wants_input(&self, token: usize) -> bool {
-        self.bus.as_ref().is_some_and(|bus| bus.wants_input(token))
-    }
-
-    fn output(&mut self, token: usize, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> bool {
-        self.bus.as_mut().is_none_or(|bus| bus.output(token, send))
-    }
-
-    fn verdict(&self, token: usize) -> Verdict {
-        self.bus.as_ref().map_or(Verdict::CloseNow, |bus| bus.verdict(token))
-    }
-
-    fn closed(&mut self, token: usize) {
-        if let Some(bus) = &mut self.bus {
-            bus.closed(token);
-            // What the machine wants now needs the loop, which is not at hand.
-            self.waker.notify();
-        }
-    }
-
-    fn touched(&mut self, into: &mut Vec<usize>) {
-        if let Some(bus) = &mut self.bus {
-            bus.touched(into);
-        }
-    }
-}
-
-impl Handler for ControlThread<'_> {
-    fn received(&mut self, token: usize, io: &mut dyn Reenter) {
-        self.server.life.sleep.wait();
-        node::cluster_actions::note_standing(self.server);
-        if let Some(bus) = &mut self.bus {
-            bus.received(token);
-        }
-        self.drive(io);
-    }
-
-    fn woken(&mut self, io: &mut dyn Reenter) {
-        self.server.life.sleep.wait();
+    fn woken(&mut self) {
         if let Some(signal) = signals::take() {
             let process = &self.cron.executor.control().config.process;
             self.cron.asked_to_end(match signal {
@@ -136,28 +80,83 @@ impl Handler for ControlThread<'_> {
             });
         }
         self.cron.woken();
-        node::cluster_actions::note_standing(self.server);
-        self.drive(io);
+        note_standing(self.server);
     }
 
-    fn deadline(&self) -> Option<i64> {
+    fn run_timers(&mut self) {
+        if self.cron.is_due() {
+            self.cron.tick();
+            self.reserve_descriptors();
+            if let Some(node) = &self.server.cluster {
+                let limit = self.cron.executor.control().config.cluster.node_timeout as i64;
+                self.pulse.check(monotonic_ms(), limit).into_iter().for_each(|it| node.tell(Event::Stalled(it)));
+            }
+        }
+        self.cron.run_slices();
+        note_standing(self.server);
+        self.bus.iter().for_each(Bus::note_time);
+    }
+
+    /// Keeps clients from taking the descriptors of two links per cluster node or monitored instance.
+    fn reserve_descriptors(&mut self) {
+        let nodes = self.cron.executor.control().cluster.as_ref().map_or(0, |view| view.nodes().len());
+        let monitored = self.server.features.get::<SentinelHost>().map_or(0, SentinelHost::link_count);
+        self.acceptor.reserve_descriptors(2 * (nodes + monitored));
+        stats::add(&self.cron.executor.counters.rejected_connections, self.acceptor.take_refused());
+    }
+}
+
+impl Driver for ControlThread<'_> {
+    type Link = LinkId;
+
+    fn route(&self, link: LinkId, _: &str, _: u16) -> Result<Route, String> {
+        Ok(Route {
+            source: Source::new(self.server.control.load().config.network.bind_source_addr.as_deref()),
+            tls: if link.is_migration() { keys().for_links() } else { keys().for_bus() },
+            address: None,
+            // An address that belongs to a stranger must not hide the others.
+            rotation: self.server.host.entropy() as usize,
+        })
+    }
+
+    fn accepted(&mut self, info: &ConnInfo) -> Option<LinkId> {
+        Some(self.bus.as_mut()?.accepted(info.peer?.ip().to_canonical(), info.local?.ip().to_canonical()))
+    }
+
+    fn handle(&mut self, link: LinkId, event: LinkEvent<'_>) {
+        match event {
+            LinkEvent::Received(_) => {
+                self.server.life.sleep.wait();
+                note_standing(self.server);
+            }
+            // A certificate problem needs an operator.
+            LinkEvent::Closed(Some(error))
+                if error.kind == ErrorKind::InvalidData && self.tls_warning.is_due(monotonic_ms()) =>
+            {
+                log::warning(format!("TLS handshake with a cluster node failed: {}", error.text));
+            }
+            _ => {}
+        }
+        self.bus.iter_mut().for_each(|bus| bus.handle(link, event));
+    }
+
+    fn turn(&mut self, cause: Cause, network: &mut dyn Network<LinkId>) {
+        self.server.life.sleep.wait();
+        match cause {
+            Cause::Link => {}
+            Cause::Woken => self.woken(),
+            Cause::Timeout => self.run_timers(),
+        }
+        if let Some(bus) = &mut self.bus {
+            bus.turn(BusLocks::new(&mut self.cron.executor, &mut self.cron.cluster_attempt), network);
+        }
+    }
+
+    fn deadline(&self) -> i64 {
         let cluster = self.server.cluster.as_ref().map_or(u64::MAX, |node| node.deadline());
         let next = self.cron.next_tick().min(self.cron.next_slice().unwrap_or(u64::MAX)).min(cluster);
         let tick = clock::unix_ms() + (next as i64 - monotonic_ms()).max(0);
-        let migration = self.bus.as_ref().and_then(Bus::deadline);
-        [Some(tick), migration].into_iter().flatten().min()
-    }
-
-    fn timeout(&mut self, _: i64, io: &mut dyn Reenter) {
-        self.server.life.sleep.wait();
-        if self.cron.is_due() {
-            self.cron.tick();
-            self.feel_pulse(monotonic_ms());
-        }
-        self.cron.run_slices();
-        node::cluster_actions::note_standing(self.server);
-        self.bus.iter().for_each(|bus| bus.links.note_time());
-        self.drive(io);
+        self.bus.as_ref().and_then(Bus::deadline).map_or(tick, |migration| migration.0.min(tick))
     }
 
     fn is_over(&self) -> bool {

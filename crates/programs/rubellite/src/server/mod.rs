@@ -13,7 +13,6 @@
 
 mod archive;
 mod archive_restore;
-mod bus;
 mod console;
 mod control;
 pub mod disk;
@@ -22,6 +21,7 @@ mod migrator;
 mod offline;
 pub mod page;
 mod peers;
+mod pulse;
 mod replica;
 mod sentinel;
 pub mod settings;

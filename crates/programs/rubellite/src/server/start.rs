@@ -424,7 +424,7 @@ fn serve<'s>(
                     }
                 },
             )?;
-            let ended = control::run(server, threads, control_reactor, io_inboxes);
+            let ended = control::run(server, threads, control_reactor, io_inboxes, acceptor);
             disk::stop(server);
             return ended;
         }
@@ -458,7 +458,8 @@ fn serve<'s>(
             arm();
             disk::run_aof_sync(server);
         })?;
-        let ended = control::run(server, threads, control_reactor, io_inboxes).inspect_err(|_| server.stop(1));
+        let ended =
+            control::run(server, threads, control_reactor, io_inboxes, acceptor).inspect_err(|_| server.stop(1));
         flush::stop(server);
         disk::stop(server);
         ended

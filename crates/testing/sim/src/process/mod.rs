@@ -16,6 +16,7 @@ pub mod appender;
 mod bus;
 pub mod client;
 pub mod host;
+mod links;
 mod migrator;
 pub mod operator;
 pub mod proxy;
@@ -286,7 +287,7 @@ impl<'s> Process<'s> {
             }
             Some(Program::Client(client)) => client.closed(conn, u),
             Some(Program::Script(script)) => script.closed(conn, u),
-            Some(Program::Proxy(proxy)) => proxy.closed(conn, u),
+            Some(Program::Proxy(proxy)) => proxy.closed(conn, reset, u),
             None => {}
         }
         self.arm(u);

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use newtypes::LogLevel;
+use platform::links::{LinkEvent, Network};
 use proxy::{Action, Address, Monitor, Peer, Settings, Shared, Verdict, Worker};
 
+use super::links::{Arrival, Links};
 use super::proxy_client::ProxyClient;
 use super::server::{address, pid_of};
 use crate::net::{CALLER, ConnId};
@@ -23,23 +25,17 @@ impl proxy::Process for OneThread {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Owner {
-    Monitor(proxy::ConnId),
-    /// With its token.
-    Worker(usize),
-}
-
+/// An upstream connection of the worker.
 struct Socket {
-    owner: Owner,
-    /// The monitor's output until the connection is established; `None` from then on.
-    early: Option<Vec<u8>>,
+    token: usize,
+    is_established: bool,
 }
 
 /// See the head of this file.
 pub struct ProxyProgram {
     pid: Pid,
     monitor: Monitor,
+    links: Links<proxy::ConnId>,
     worker: Worker,
     sockets: BTreeMap<ConnId, Socket>,
     last_token: usize,
@@ -56,6 +52,14 @@ fn dial(from: Pid, to: &Address, u: &mut Universe) -> Option<ConnId> {
     Some(u.connect(from, pid_of(host.parse().ok()?)?, *port))
 }
 
+fn report(monitor: &mut Monitor, link: proxy::ConnId, event: LinkEvent<'_>, now: Micros) {
+    match event {
+        LinkEvent::Received(bytes) => monitor.received(link, bytes, now / 1000),
+        LinkEvent::Closed(_) => monitor.closed(link, "it closed the connection", now / 1000),
+        LinkEvent::Connected { .. } | LinkEvent::Sent(_) => {}
+    }
+}
+
 impl ProxyProgram {
     /// A proxy whose seeds are these processes at this port.
     pub fn new(pid: Pid, seeds: &[Pid], port: u16, clients: Vec<ProxyClient>, u: &Universe) -> Self {
@@ -70,6 +74,7 @@ impl ProxyProgram {
         ProxyProgram {
             pid,
             monitor: Monitor::new(shared),
+            links: Links::new(pid),
             worker,
             sockets: BTreeMap::new(),
             last_token: clients.len(),
@@ -87,32 +92,33 @@ impl ProxyProgram {
 
     /// An upstream connection is established.
     pub fn connected(&mut self, conn: ConnId, u: &mut Universe) {
-        let Some(socket) = self.sockets.get_mut(&conn) else { return };
-        u.send(conn, CALLER, socket.early.take().unwrap_or_default());
-        if let Owner::Worker(token) = socket.owner {
-            self.write(token, u);
-        }
-        self.turn(u);
+        self.arrived(conn, Arrival::Connected, u);
     }
 
     /// A server has sent bytes.
     pub fn received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) {
-        self.worker.set_time(u.now / 1000);
-        match self.sockets.get(&conn).map(|socket| socket.owner) {
-            Some(Owner::Monitor(id)) => self.monitor.received(id, bytes, u.now / 1000),
-            Some(Owner::Worker(token)) => self.feed(token, bytes),
-            None => {}
-        }
-        self.turn(u);
+        self.arrived(conn, Arrival::Bytes(bytes), u);
     }
 
     /// An upstream connection has ended, or could not be made.
-    pub fn closed(&mut self, conn: ConnId, u: &mut Universe) {
+    pub fn closed(&mut self, conn: ConnId, is_reset: bool, u: &mut Universe) {
+        self.arrived(conn, Arrival::Closed(is_reset), u);
+    }
+
+    fn arrived(&mut self, conn: ConnId, arrival: Arrival<'_>, u: &mut Universe) {
         self.worker.set_time(u.now / 1000);
-        match self.sockets.remove(&conn).map(|socket| socket.owner) {
-            Some(Owner::Monitor(id)) => self.monitor.closed(id, "it closed the connection", u.now / 1000),
-            Some(Owner::Worker(token)) => self.worker.closed(token),
-            None => {}
+        self.links.arrived(conn, arrival, u, |link, event| report(&mut self.monitor, link, event, u.now));
+        if let Some(socket) = self.sockets.get_mut(&conn) {
+            let token = socket.token;
+            socket.is_established = true;
+            match arrival {
+                Arrival::Connected => self.write(token, u),
+                Arrival::Bytes(bytes) => self.feed(token, bytes),
+                Arrival::Closed(_) => {
+                    self.sockets.remove(&conn);
+                    self.worker.closed(token);
+                }
+            }
         }
         self.turn(u);
     }
@@ -122,16 +128,23 @@ impl ProxyProgram {
         self.worker.received(token);
     }
 
-    fn conn_of(&self, owner: Owner) -> Option<ConnId> {
-        self.sockets.iter().find(|(_, socket)| socket.owner == owner).map(|(conn, _)| *conn)
+    fn conn_of(&self, token: usize) -> Option<ConnId> {
+        self.sockets.iter().find(|(_, socket)| socket.token == token).map(|(conn, _)| *conn)
     }
 
     /// Does all that is due.
     pub fn turn(&mut self, u: &mut Universe) {
         self.monitor.tick(u.now / 1000);
         for action in self.monitor.take_actions() {
-            self.act(action, u);
+            match action {
+                Action::Connect(link, Address::Tcp { host, port }) => self.links.connect(link, &host, port),
+                Action::Connect(_, address) => panic!("{address:?} is not a TCP address"),
+                Action::Send(link, bytes) => self.links.send(link, bytes.into()),
+                Action::Close(link) => self.links.close(link),
+            }
         }
+        let now = u.now;
+        self.links.flush(u, false, |link, event| report(&mut self.monitor, link, event, now));
         self.worker.set_time(u.now / 1000);
         self.worker.woken();
         for index in 0..self.clients.len() {
@@ -145,7 +158,7 @@ impl ProxyProgram {
         self.worker.end_of_turn(&mut |to| {
             let conn = dial(self.pid, to, u).ok_or("no machine has this address")?;
             self.last_token += 1;
-            self.sockets.insert(conn, Socket { owner: Owner::Worker(self.last_token), early: Some(Vec::new()) });
+            self.sockets.insert(conn, Socket { token: self.last_token, is_established: false });
             Ok(self.last_token)
         });
         let mut touched = Vec::new();
@@ -173,45 +186,21 @@ impl ProxyProgram {
         self.worker.accepted(self.last_token, Peer { is_local: true, ..Peer::default() });
     }
 
-    fn act(&mut self, action: Action, u: &mut Universe) {
-        match action {
-            Action::Connect(id, to) => match dial(self.pid, &to, u) {
-                Some(conn) => {
-                    drop(self.sockets.insert(conn, Socket { owner: Owner::Monitor(id), early: Some(Vec::new()) }))
-                }
-                None => self.monitor.closed(id, "no machine has this address", u.now / 1000),
-            },
-            Action::Send(id, bytes) => {
-                let Some(conn) = self.conn_of(Owner::Monitor(id)) else { return };
-                match self.sockets.get_mut(&conn).and_then(|socket| socket.early.as_mut()) {
-                    Some(early) => early.extend(bytes),
-                    None => u.send(conn, CALLER, bytes),
-                }
-            }
-            Action::Close(id) => self.hang_up(Owner::Monitor(id), u),
-        }
-    }
-
-    fn hang_up(&mut self, owner: Owner, u: &mut Universe) {
-        if let Some(conn) = self.conn_of(owner) {
-            self.sockets.remove(&conn);
-            u.close(conn, CALLER);
-        }
-    }
-
     fn write(&mut self, token: usize, u: &mut Universe) {
         // Writing to a connection that its client has closed resets it.
         if self.left.remove(&token) || self.worker.verdict(token) != Verdict::Keep {
             assert!(!self.tokens.contains(&token), "the proxy has disconnected client {token}");
-            self.hang_up(Owner::Worker(token), u);
+            if let Some(conn) = self.conn_of(token) {
+                self.sockets.remove(&conn);
+                u.close(conn, CALLER);
+            }
             return self.worker.closed(token);
         }
         let bytes = self.worker.output(token).map(|output| output.copy_from(0)).unwrap_or_default();
         if let Some(index) = self.tokens.iter().position(|&own| own == token) {
             self.worker.sent(token, bytes.len());
             self.clients[index].received(&bytes, u.now);
-        } else if let Some(conn) = self.conn_of(Owner::Worker(token)).filter(|conn| self.sockets[conn].early.is_none())
-        {
+        } else if let Some(conn) = self.conn_of(token).filter(|conn| self.sockets[conn].is_established) {
             self.worker.sent(token, bytes.len());
             let mut rest = &bytes[..];
             while let Ok((used, Some(request))) = resp::Decoder::default().decode(rest) {

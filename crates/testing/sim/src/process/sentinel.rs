@@ -1,13 +1,5 @@
-//! What a Sentinel has besides a server: its connections to those whom it watches.
-//!
-//! ```text
-//!   packets ─► replies ─┐                                          ┌─► connect, send, close
-//!                       ├─► sentinel::driver::SentinelHost ─► queue ─┤
-//!   timer ──────────────┘        └─► the file, on this machine's   └─► names and scripts, of which there are none
-//!                                    disk, which the next life reads
-//! ```
+//! A simulated Sentinel: its links, and its file, which the next process reads. It has no host names and no scripts.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -17,14 +9,13 @@ use engine::Clock as _;
 use node::server::Server;
 use node::users;
 use platform::disk::NOT_THERE;
-use resp::value::Decoder;
-use resp::{Value, encode};
-use sentinel::driver::{Driver, SentinelHost, own, state_file};
-use sentinel::{Action, Broken, Environment, Event, Now, REPLY_LIMITS, Sentinel};
+use resp::Value;
+use sentinel::driver::{Driver, SentinelHost, SentinelLinks, own, state_file};
+use sentinel::{Action, Environment, Event, Now, Sentinel};
 use service::drive::assemble::{Parts, assemble};
 
 use super::host::{self, CONFIG, Desk, Ended};
-use super::server::{address, pid_of};
+use super::links::{Arrival, Links};
 use super::{NoFiles, Template};
 use crate::disk::SimDisk;
 use crate::net::{CALLER, ConnId};
@@ -35,25 +26,10 @@ pub const PORT: u16 = 26379;
 /// The name of the group that all watch.
 pub const GROUP: &str = "myprimary";
 
-/// A connection that the machine wanted.
-struct Outward {
-    id: sentinel::ConnId,
-    to: Pid,
-    stands: bool,
-    input: Vec<u8>,
-    decoder: Decoder,
-}
-
-/// See the head of this file.
 pub(super) struct Watcher<'s> {
-    pid: Pid,
-    server: &'s Server,
-    host: &'s SentinelHost,
     clock: Arc<Clock>,
-    outward: BTreeMap<ConnId, Outward>,
-    names: BTreeMap<sentinel::ConnId, ConnId>,
-    /// What the machine is still to be told.
-    events: Vec<Event>,
+    sentinel: SentinelLinks<'s>,
+    links: Links<sentinel::ConnId>,
     /// Votes that other Sentinels have sent: the voter, the candidate and the epoch.
     pub votes: Vec<(Pid, String, u64)>,
 }
@@ -109,113 +85,47 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
 }
 
 impl<'s> Watcher<'s> {
-    /// The connections of a server, if it is a Sentinel that has just started.
+    /// `None` unless the server is a Sentinel.
     pub fn of(pid: Pid, server: &'s Server, clock: Arc<Clock>) -> Option<Self> {
-        let host = server.features.get::<SentinelHost>()?;
-        let events = vec![Event::Started];
-        let (outward, names) = (BTreeMap::new(), BTreeMap::new());
-        Some(Watcher { pid, server, host, clock, outward, names, events, votes: Vec::new() })
+        let sentinel = SentinelLinks::new(server.handle(), server.features.get::<SentinelHost>()?);
+        Some(Watcher { clock, sentinel, links: Links::new(pid), votes: Vec::new() })
     }
 
-    /// When it has to look at its clock.
+    /// When [`Watcher::look`] is due.
     pub fn deadline(&self) -> Micros {
-        if !self.events.is_empty() {
+        if !self.sentinel.events.is_empty() {
             return 0;
         }
-        (self.clock.micros() / 1000).saturating_add(self.host.due_in_ms(&self.server.handle())).saturating_mul(1000)
+        (self.clock.micros() / 1000).saturating_add(self.sentinel.due_in_ms()).saturating_mul(1000)
     }
 
-    /// It does.
     pub fn look(&mut self, u: &Universe) {
         if self.deadline() <= u.now {
-            self.events.push(Event::Timer);
+            self.sentinel.events.push_back(Event::Timer);
         }
     }
 
-    /// A connection that the machine wanted stands.
-    pub fn connected(&mut self, conn: ConnId) {
-        if let Some(outward) = self.outward.get_mut(&conn) {
-            outward.stands = true;
-            self.events.push(Event::Connected { conn: outward.id, local: Some(address(self.pid)) });
-        }
-    }
-
-    /// A connection is gone, or could not be made.
-    pub fn closed(&mut self, conn: ConnId, reset: bool) {
-        let Some(outward) = self.outward.remove(&conn) else { return };
-        self.names.remove(&outward.id);
-        let why = match (outward.stands, reset) {
-            (false, _) => Broken::Refused,
-            (true, true) => Broken::Reset,
-            (true, false) => Broken::Closed,
-        };
-        self.events.push(Event::Broken { conn: outward.id, why });
-    }
-
-    /// Bytes have come.
-    pub fn received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) {
-        if let Some(outward) = self.outward.get_mut(&conn) {
-            outward.input.extend_from_slice(bytes);
-        }
-        // The machine may close the connection in the middle.
-        while let Some(outward) = self.outward.get_mut(&conn).filter(|outward| !outward.input.is_empty()) {
-            let (used, value) =
-                outward.decoder.decode(&outward.input).expect("a server answers a Sentinel with replies");
-            outward.input.drain(..used);
-            let Some(value) = value else { return };
-            if let Some([Value::Integer(_), leader, Value::Integer(epoch)]) = value.as_array()
+    /// False if the connection is not one of the Sentinel's links.
+    pub fn arrived(&mut self, conn: ConnId, arrival: Arrival<'_>, u: &Universe) -> bool {
+        let earlier = self.sentinel.events.len();
+        let is_link = self.links.arrived(conn, arrival, u, |link, event| self.sentinel.handle(link, event));
+        for event in self.sentinel.events.iter().skip(earlier) {
+            if let Event::Reply { value, .. } = event
+                && let Some([Value::Integer(_), leader, Value::Integer(epoch)]) = value.as_array()
                 && let Some(leader) = leader.as_str().filter(|leader| *leader != "*")
             {
-                self.votes.push((outward.to, leader.to_owned(), *epoch as u64));
+                self.votes.push((u.net.peer(conn, CALLER), leader.to_owned(), *epoch as u64));
             }
-            self.events.push(Event::Reply { conn: outward.id, value });
-            self.turn(u);
         }
+        is_link
     }
 
-    /// Tells the machine what has happened, and does what it wants.
     pub fn turn(&mut self, u: &mut Universe) {
-        loop {
-            for action in self.host.take_queue() {
-                self.perform(action, u);
-            }
-            if self.events.is_empty() {
-                return;
-            }
-            let event = self.events.remove(0);
-            self.host.handle(&self.server.handle(), event);
-        }
-    }
-
-    fn perform(&mut self, action: Action, u: &mut Universe) {
-        match action {
-            Action::Connect { conn: id, ip, port, .. } => {
-                let pid = pid_of(ip).expect("a Sentinel connects to addresses that somebody has");
-                let conn = u.connect(self.pid, pid, port);
-                let decoder = Decoder::new(REPLY_LIMITS);
-                self.outward.insert(conn, Outward { id, to: pid, stands: false, input: Vec::new(), decoder });
-                self.names.insert(id, conn);
-            }
-            Action::Close { conn: id } => {
-                if let Some(conn) = self.names.remove(&id) {
-                    self.outward.remove(&conn);
-                    u.close(conn, CALLER);
-                }
-            }
-            Action::Send { conn: id, args } => {
-                if let Some(conn) = self.names.get(&id) {
-                    let mut bytes = Vec::new();
-                    encode::command(&mut bytes, &args);
-                    u.send(*conn, CALLER, bytes);
-                }
-            }
-            Action::Resolve { name, .. } => {
-                let ip = Surroundings.resolve(&name);
-                self.events.push(Event::Resolved { name, ip });
-            }
-            Action::RunScript { id, .. } => self.events.push(Event::ScriptStarted { id, pid: None }),
-            // The rest is done where the machine is.
-            _ => {}
-        }
+        self.sentinel.turn(&mut self.links, |action| match action {
+            Action::Resolve { name, .. } => Some(Event::Resolved { ip: Surroundings.resolve(&name), name }),
+            Action::RunScript { id, .. } => Some(Event::ScriptStarted { id, pid: None }),
+            _ => None,
+        });
+        self.links.flush(u, false, |link, event| self.sentinel.handle(link, event));
     }
 }

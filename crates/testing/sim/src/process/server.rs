@@ -37,6 +37,7 @@ use session::ClientInfo;
 use super::NoFiles;
 use super::bus::{BUS_PORT, BusSide};
 use super::host::{self, Desk, Ended};
+use super::links::Arrival;
 use super::migrator::Migrator;
 use super::sentinel::Watcher;
 use super::site_links::SiteSide;
@@ -127,6 +128,7 @@ pub fn build(
     desk: Arc<Desk>,
     disk: &SimDisk,
     primary: Option<Pid>,
+    zone: Option<usize>,
 ) -> Result<Server, String> {
     let registry = template.registry.clone();
     let (mut config, mut declared) = (template.config.clone(), Vec::new());
@@ -138,6 +140,9 @@ pub fn build(
     if let Some(primary) = primary {
         let endpoint = Endpoint { host: address(primary).to_string().into_bytes(), port: PORT };
         Arc::make_mut(&mut config).replication.replicaof = Some(endpoint);
+    }
+    if let Some(zone) = zone {
+        Arc::make_mut(&mut config).cluster.availability_zone = format!("zone-{zone}").into_bytes();
     }
     let world = host::platform(desk, disk, clock);
     let threads = config.threads.count((1 + world.host.entropy() % threads::MOST) as u32) as usize;
@@ -163,7 +168,7 @@ impl<'s> ServerProgram<'s> {
             assemble::recover(server, background(server, assemble::SNAPSHOTS)).map_err(|error| error.to_string())?;
         }
         let mut program = ServerProgram {
-            bus: server.cluster.as_ref().map(|_| BusSide::new(pid, server, disk.clone())),
+            bus: BusSide::of(pid, server, disk.clone()),
             watcher: Watcher::of(pid, server, clock.clone()),
             site: SiteSide::of(pid, server, background(server, assemble::SITE), disk.clone()),
             migrator: Migrator::default(),
@@ -241,15 +246,7 @@ impl<'s> ServerProgram<'s> {
             self.link = Link::Stands { conn, target, look: u.now + LOOK };
             self.linked(began, u);
         }
-        if let Some(bus) = &mut self.bus {
-            bus.connected(conn);
-        }
-        if let Some(watcher) = &mut self.watcher {
-            watcher.connected(conn);
-        }
-        if let Some(site) = &mut self.site {
-            site.connected(conn);
-        }
+        self.arrived(conn, Arrival::Connected, u);
         self.migrator.connected(conn, u);
         self.settle(u);
     }
@@ -269,16 +266,19 @@ impl<'s> ServerProgram<'s> {
                     self.heard = u.now;
                     let went = self.follower.received(bytes, &mut Wire { u, conn, file: &mut self.file });
                     self.linked(went, u);
-                } else if let Some(watcher) = &mut self.watcher {
-                    watcher.received(conn, bytes, u);
-                } else if !self.bus.as_mut().is_some_and(|bus| bus.received(conn, bytes))
-                    && !self.site.as_mut().is_some_and(|site| site.received(conn, bytes))
-                {
+                } else if !self.arrived(conn, Arrival::Bytes(bytes), u) {
                     self.migrator.received(conn, bytes, u);
                 }
             }
         }
         self.settle(u);
+    }
+
+    /// False if the connection is not a link of the bus, a Sentinel or a site.
+    fn arrived(&mut self, conn: ConnId, arrival: Arrival<'_>, u: &Universe) -> bool {
+        self.bus.as_mut().is_some_and(|bus| bus.arrived(conn, arrival, u))
+            || self.watcher.as_mut().is_some_and(|watcher| watcher.arrived(conn, arrival, u))
+            || self.site.as_mut().is_some_and(|site| site.arrived(conn, arrival, u))
     }
 
     fn is_link(&self, conn: ConnId) -> bool {
@@ -305,9 +305,6 @@ impl<'s> ServerProgram<'s> {
         if self.is_link(conn) {
             self.calm_down(u);
         }
-        if let Some(watcher) = &mut self.watcher {
-            watcher.closed(conn, reset);
-        }
         if let Some(token) = self.conns.remove(&conn) {
             self.tokens[token] = None;
             self.threads.of(token).closed(token);
@@ -321,12 +318,7 @@ impl<'s> ServerProgram<'s> {
             }
             _ => {}
         }
-        if let Some(bus) = &mut self.bus {
-            bus.closed(conn);
-        }
-        if let Some(site) = &mut self.site {
-            site.closed(conn);
-        }
+        self.arrived(conn, Arrival::Closed(reset), u);
         self.migrator.closed(self.pid, conn, u);
         self.settle(u);
     }

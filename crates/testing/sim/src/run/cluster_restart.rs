@@ -67,7 +67,7 @@ impl World<'_> {
         let pid = Pid(self.processes.len() as u16);
         let mut process = Process::new(pid, &mut self.u);
         let desk = process.new_desk(self.u.trace.loud);
-        let built = build(self.template, process.clock.clone(), desk.clone(), &process.disk, None);
+        let built = build(self.template, process.clock.clone(), desk.clone(), &process.disk, None, None);
         let mut program = built
             .and_then(|server| {
                 ServerProgram::new(pid, self.arena.put(server), desk, process.clock.clone(), &process.disk)

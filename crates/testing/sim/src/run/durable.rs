@@ -10,7 +10,8 @@
 //! must still have every write, and the operator runs `DURABILITY FORCE` on it. So it does when restarted members wait for one whose
 //! disk is gone.
 //!
-//! A run also stops at its first violation if a server has failed just after a majority of the witnesses was replaced.
+//! A run also stops at its first violation if a server has failed just after a majority of the witnesses was replaced. So that most
+//! runs reach the final checks, only one in [`RECKLESS`] has the faults that would exceed the guarantee in either way.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,10 +23,13 @@ use roster::{CopyId, GroupId, Roster, Standing};
 
 use super::World;
 use super::cluster::view_of;
+use crate::fault::Name;
 use crate::process::Program;
 use crate::process::appender::{Appender, Record, list_key, queue_key, strings};
 use crate::process::script::ScriptProgram;
 use crate::world::Pid;
+
+const RECKLESS: u64 = 5;
 
 /// See the head of this file.
 pub(super) struct Watch {
@@ -41,10 +45,12 @@ pub(super) struct Watch {
     pub outdated: BTreeSet<Pid>,
     /// The faults have exceeded what the guarantee assumes.
     pub is_unprotected: bool,
+    /// Faults that would do so are not skipped.
+    is_reckless: bool,
 }
 
 impl Watch {
-    pub fn new(tags: Vec<String>) -> Watch {
+    pub fn new(tags: Vec<String>, seed: u64) -> Watch {
         Watch {
             record: Rc::default(),
             tags,
@@ -53,6 +59,7 @@ impl Watch {
             doomed: BTreeSet::new(),
             outdated: BTreeSet::new(),
             is_unprotected: false,
+            is_reckless: seed.is_multiple_of(RECKLESS),
         }
     }
 
@@ -131,12 +138,29 @@ impl World<'_> {
 
     /// A fault has stopped a process. Notes whether a group depended on it.
     pub(super) fn check_assumptions(&mut self) {
-        let Some(watch) = self.durable.as_ref().filter(|_| !self.is_healthy()) else { return };
-        let is_unprotected = watch.rosters_in_use().any(|roster| {
+        let is_unprotected = !self.is_healthy() && self.lacks_witnesses();
+        self.durable.iter_mut().for_each(|watch| watch.is_unprotected |= is_unprotected);
+    }
+
+    /// Whether half of some roster's witnesses have been replaced.
+    fn lacks_witnesses(&self) -> bool {
+        self.durable.iter().flat_map(Watch::rosters_in_use).any(|roster| {
             let retired = roster.witnesses.iter().filter(|seat| self.maintenance.is_retired(&seat.name)).count();
             retired > 0 && 2 * retired >= roster.witnesses.len()
-        });
-        self.durable.iter_mut().for_each(|watch| watch.is_unprotected |= is_unprotected);
+        })
+    }
+
+    /// Whether a fault is skipped, because it could take a group's last complete copy or find it without witnesses.
+    pub(super) fn is_spared(&self, name: Name, who: Pid) -> bool {
+        let Some(watch) = self.durable.as_ref().filter(|watch| !watch.is_reckless) else { return false };
+        let (stops, loses_data) = match name {
+            Name::Crash | Name::CrashPrimary => (true, !self.template.config.aof.appendonly),
+            Name::Power | Name::Fuse | Name::RestartEmpty => (true, true),
+            Name::Shutdown | Name::ReplaceReplica => (true, false),
+            _ => (false, false),
+        };
+        let is_last = |(.., group): &(u32, CopyId, GroupId)| self.members(*group).iter().all(|member| *member == who);
+        stops && self.lacks_witnesses() || loses_data && watch.copies.get(&who).is_some_and(is_last)
     }
 
     /// A server's disk is about to be replaced. Notes whether it is the only member.

@@ -1,6 +1,9 @@
 //! Faults begin and end.
 
+use std::collections::BTreeMap;
+
 use super::World;
+use super::cluster::view_of;
 use crate::fault::Name;
 use crate::process::host::CONFIG;
 use crate::world::Pid;
@@ -11,11 +14,20 @@ impl World<'_> {
         let who = match (begins, self.active[number], fault.name) {
             (false, Some(who), _) => who,
             (false, None, _) => return Ok(()),
-            (true, _, Name::CrashPrimary | Name::PausePrimary | Name::IsolatePrimary | Name::RestartEmpty) => {
-                self.some_primary(fault.side)
-            }
+            (
+                true,
+                _,
+                Name::CrashPrimary
+                | Name::PausePrimary
+                | Name::HangPrimaries
+                | Name::IsolatePrimary
+                | Name::RestartEmpty,
+            ) => self.some_primary(fault.side),
             (true, ..) => fault.who,
         };
+        if begins && self.is_spared(fault.name, who) {
+            return Ok(());
+        }
         self.active[number] = begins.then_some(who);
         if begins {
             self.hit[number] = Some(who);
@@ -58,7 +70,10 @@ impl World<'_> {
                 self.reroute(who, who);
                 self.revive(who);
             }
-            Name::Pause | Name::PausePrimary => {
+            Name::Pause | Name::PausePrimary | Name::HangPrimaries => {
+                if fault.name == Name::HangPrimaries {
+                    self.hang_further_primaries(begins)?;
+                }
                 let process = &mut self.processes[who.index()];
                 if begins { process.pause() } else { process.resume(&mut self.u) }
             }
@@ -117,7 +132,9 @@ impl World<'_> {
             Name::Shutdown if begins => self.order(Pid(who.0 % self.servers as u16), &["SHUTDOWN", "SAVE"]),
             Name::Save if begins => self.begin_save(who),
             Name::Users if begins => self.add_user(who),
-            Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover => {}
+            Name::Handovers if begins => self.hand_over_all_shards(),
+            Name::Host | Name::Zone => unreachable!("the plan has the faults of the single processes"),
+            Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover | Name::Handovers => {}
             Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
         }
         if begins && matches!(fault.name, Name::Crash | Name::CrashPrimary | Name::ReplaceReplica) {
@@ -136,6 +153,14 @@ impl World<'_> {
         {
             server.live(|server| drop(server.ask(words, &mut self.u)));
             process.nudge(&mut self.u);
+        }
+    }
+
+    fn hand_over_all_shards(&mut self) {
+        let views = self.processes[..self.servers].iter().filter_map(|it| Some((it.pid, view_of(it.server()?)?)));
+        let replicas = views.filter(|(_, view)| !view.me().is_primary).map(|(pid, view)| (view.me().shard, pid));
+        for pid in BTreeMap::from_iter(replicas).into_values() {
+            self.order(pid, &["CLUSTER", "FAILOVER"]);
         }
     }
 

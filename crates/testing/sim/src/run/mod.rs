@@ -9,6 +9,7 @@ mod cluster;
 mod cluster_restart;
 mod durable;
 mod files;
+mod groups;
 mod happen;
 mod maintenance;
 mod neighbor;
@@ -187,9 +188,9 @@ impl<'s> World<'s> {
         let faults = plan(scenario, (servers + sentinels) as u64, &mut chance);
         let operators = usize::from(shards > 0);
         let tags: Vec<String> = (0..scenario.tags).map(|n| format!("{:x}", n ^ shape.bits() << 8)).collect();
-        let durable = scenario.linearizable.then(|| durable::Watch::new(tags.clone()));
+        let durable = scenario.linearizable.then(|| durable::Watch::new(tags.clone(), orders.seed));
         let cluster = (shards > 0).then(|| cluster::Watch::new(tags, shards, servers, &template.config));
-        let neighbors = if scenario.second_deployment { neighbor::PROCESSES } else { 0 };
+        let neighbors = neighbor::processes(scenario);
         let processes = (0..servers + sentinels + operators + clients + neighbors)
             .map(|n| Process::new(Pid(n as u16), &mut u))
             .collect();
@@ -229,6 +230,7 @@ impl<'s> World<'s> {
         if scenario.second_deployment {
             world.start_neighbor_servers();
         }
+        world.start_further_groups();
         for (number, fault) in world.faults.iter().enumerate() {
             if world.keep.as_ref().is_none_or(|keep| keep.contains(&number)) {
                 world.u.agenda.enter(fault.at, Event::Fault { number, begins: true });
@@ -243,7 +245,8 @@ impl<'s> World<'s> {
         let desk = process.new_desk(self.u.trace.loud);
         process.disk.restart();
         self.u.trace.say(self.u.now, || format!("server {} starts", pid.0));
-        let built = build(self.template, process.clock.clone(), desk.clone(), &process.disk, primary);
+        let zone = (self.scenario.zones > 1).then(|| pid.index() % self.scenario.zones);
+        let built = build(self.template, process.clock.clone(), desk.clone(), &process.disk, primary, zone);
         let program = built.and_then(|server| {
             let server = self.arena.put(server);
             ServerProgram::new(pid, server, desk, process.clock.clone(), &process.disk)
@@ -284,7 +287,8 @@ impl<'s> World<'s> {
     fn begin(&mut self) {
         let all_sentinels: Vec<Pid> = (self.servers..self.servers + self.sentinels).map(|n| Pid(n as u16)).collect();
         for pid in &all_sentinels {
-            self.processes[pid.index()].disk.place(CONFIG, self.first_paper(Pid(0), self.sentinels));
+            let file = [self.first_paper(Pid(0), self.sentinels), self.further_monitors().into_bytes()].concat();
+            self.processes[pid.index()].disk.place(CONFIG, file);
             self.start_sentinel(*pid);
         }
         if self.scenario.second_deployment {
@@ -558,7 +562,7 @@ impl<'s> World<'s> {
                 return Some(format!("server {} is at {:?}, not at {:?}", process.pid.0, server.position(), (id, end)));
             }
         }
-        self.dissent(primary, self.servers..self.servers + self.sentinels)
+        self.dissent(primary, self.servers..self.servers + self.sentinels).or_else(|| self.further_disagreement())
     }
 
     fn last_checks(&mut self) -> Result<(), String> {

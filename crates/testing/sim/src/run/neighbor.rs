@@ -6,12 +6,17 @@
 use super::World;
 use crate::process::host::CONFIG;
 use crate::process::server::{PORT, ServerProgram, address};
+use crate::scenario::Scenario;
 use crate::world::Pid;
 
 const SERVERS: usize = 2;
 const SENTINELS: usize = 2;
-/// How many processes the second deployment has.
-pub(super) const PROCESSES: usize = SERVERS + SENTINELS;
+const PROCESSES: usize = SERVERS + SENTINELS;
+
+/// How many processes the second deployment or the [further groups](super::groups) have. A scenario has at most one of them.
+pub(super) fn processes(scenario: &Scenario) -> usize {
+    if scenario.second_deployment { PROCESSES } else { 2 * (scenario.groups - 1) }
+}
 
 /// The key that only the second deployment has.
 const KEY: &str = "neighbor";
@@ -19,7 +24,7 @@ const KEY: &str = "neighbor";
 impl World<'_> {
     /// The number of processes before those of the second deployment.
     pub(super) fn own_processes(&self) -> usize {
-        self.processes.len() - if self.scenario.second_deployment { PROCESSES } else { 0 }
+        self.processes.len() - processes(self.scenario)
     }
 
     fn neighbor(&self, n: usize) -> Pid {

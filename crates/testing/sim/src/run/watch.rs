@@ -30,12 +30,14 @@ struct Campaign {
 pub(super) struct Elections {
     /// The newest epoch that each Sentinel has told of.
     epochs: BTreeMap<Pid, u64>,
-    campaigns: BTreeMap<Pid, Campaign>,
+    /// By Sentinel and group.
+    campaigns: BTreeMap<(Pid, String), Campaign>,
     /// Whom each Sentinel has voted for, by epoch, and in which of its lives.
     votes: BTreeMap<(u64, Pid), (String, u32)>,
     /// Votes that a candidate has received or won with. Only these must survive a crash: the save of any other may have failed.
     counted: BTreeSet<(u64, Pid)>,
-    leaders: BTreeMap<u64, Pid>,
+    /// By epoch and group.
+    leaders: BTreeMap<(u64, String), Pid>,
     /// The replica that each leader has chosen, and when.
     selections: BTreeMap<Pid, (Micros, Pid, Campaign)>,
     /// Primaries that follow somebody because of a FAILOVER of their own.
@@ -51,6 +53,8 @@ impl World<'_> {
     pub(super) fn hear(&mut self, pid: Pid) -> Result<(), String> {
         let (sentinels, life) = (self.sentinels, self.processes[pid.index()].life);
         let Some(sentinel) = self.processes[pid.index()].sentinel_mut() else { return Ok(()) };
+        // A vote does not name its group, so with several groups only the leaders are checked.
+        let knows_votes = self.scenario.groups == 1;
         for (voter, whom, epoch) in sentinel.take_received_votes() {
             self.elections.counted.insert((epoch, voter));
             // The voter may have restarted and voted again while its reply was on the way.
@@ -68,6 +72,11 @@ impl World<'_> {
         let mut promoted = None;
         for (at, channel, text) in told {
             let words: Vec<&str> = text.split_whitespace().collect();
+            // `master NAME …`, or `slave … @ NAME …`.
+            let group =
+                words.get(words.iter().position(|word| *word == "@").unwrap_or(0) + 1).copied().unwrap_or_default();
+            let is_first_group = knows_votes || group == GROUP;
+            let key = (pid, if knows_votes { GROUP } else { group }.to_owned());
             match channel.as_str() {
                 "+new-epoch" => {
                     if let Some(epoch) = words.first().and_then(|word| word.parse().ok()) {
@@ -77,9 +86,9 @@ impl World<'_> {
                 "+try-failover" => {
                     let epoch = elections.epochs.get(&pid).copied().unwrap_or(0);
                     let forced = elections.forced.take_if(|who| *who == pid).is_some();
-                    elections.campaigns.insert(pid, Campaign { epoch, forced });
+                    elections.campaigns.insert(key, Campaign { epoch, forced });
                 }
-                "+vote-for-leader" => {
+                "+vote-for-leader" if knows_votes => {
                     let [whom, epoch] = words[..] else { return Err(format!("a vote that says nothing: {text}")) };
                     let epoch: u64 = epoch.parse().map_err(|_| format!("a vote without an epoch: {text}"))?;
                     if let Some((before, in_life)) = elections.votes.insert((epoch, pid), (whom.to_owned(), life))
@@ -90,12 +99,12 @@ impl World<'_> {
                     }
                 }
                 "+elected-leader" => {
-                    let campaign = elections.campaigns.get(&pid).copied().unwrap_or_default();
+                    let campaign = elections.campaigns.get(&key).copied().unwrap_or_default();
                     if campaign.forced {
                         continue;
                     }
                     let epoch = campaign.epoch;
-                    let before = elections.leaders.insert(epoch, pid);
+                    let before = elections.leaders.insert((epoch, key.1), pid);
                     if before.is_some_and(|before| before != pid) {
                         return Err(format!("Sentinels {before:?} and {} both lead in epoch {epoch}", pid.0));
                     }
@@ -104,18 +113,18 @@ impl World<'_> {
                     if elections.votes.get(&(epoch, pid)).is_some_and(|(whom, _)| *whom == myid) {
                         elections.counted.insert((epoch, pid));
                     }
-                    if votes < sentinels / 2 + 1 {
+                    if knows_votes && votes < sentinels / 2 + 1 {
                         return Err(format!("Sentinel {} leads in epoch {epoch} by {votes} of {sentinels}", pid.0));
                     }
                 }
-                "+selected-slave" | "in-place" => {
+                "+selected-slave" | "in-place" if is_first_group => {
                     let replica = words.get(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
                     let replica = replica.map(|owner| self.u.net.reached(owner));
                     let Some(replica) = replica else { return Err(format!("a choice of nobody: {text}")) };
-                    let campaign = elections.campaigns.get(&pid).copied().unwrap_or_default();
+                    let campaign = elections.campaigns.get(&key).copied().unwrap_or_default();
                     elections.selections.insert(pid, (at, replica, campaign));
                 }
-                "+promoted-slave" => {
+                "+promoted-slave" if is_first_group => {
                     promoted = words.get(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
                     promoted = promoted.map(|owner| self.u.net.reached(owner));
                 }
@@ -165,7 +174,8 @@ impl World<'_> {
             .selections
             .iter()
             .filter(|(leader, (_, replica, campaign))| {
-                *replica == pid && (campaign.forced || elections.leaders.get(&campaign.epoch) == Some(*leader))
+                *replica == pid
+                    && (campaign.forced || elections.leaders.get(&(campaign.epoch, GROUP.to_owned())) == Some(*leader))
             })
             .max_by_key(|(_, (at, ..))| *at)
             .map(|(leader, (at, _, campaign))| (*leader, *at, *campaign));
@@ -211,10 +221,14 @@ impl World<'_> {
 
     /// Why the Sentinels do not agree on this primary yet.
     pub(super) fn dissent(&mut self, primary: Pid, sentinels: Range<usize>) -> Option<String> {
+        self.dissent_in(GROUP, primary, sentinels)
+    }
+
+    pub(super) fn dissent_in(&mut self, group: &str, primary: Pid, sentinels: Range<usize>) -> Option<String> {
         for n in sentinels {
             let process = &mut self.processes[n];
             let Some(sentinel) = process.sentinel_mut() else { return Some(format!("Sentinel {n} is down")) };
-            let said = sentinel.ask(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", GROUP], &mut self.u);
+            let said = sentinel.ask(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", group], &mut self.u);
             let names = said.split("\r\n").nth(2).and_then(|ip| ip.parse().ok()).and_then(pid_of);
             if names != Some(primary) {
                 return Some(format!("Sentinel {n} names {names:?}, not {}", primary.0));
@@ -244,19 +258,19 @@ impl World<'_> {
 
     /// The text of a Sentinel's first file.
     pub(super) fn first_paper(&self, primary: Pid, sentinels: usize) -> Vec<u8> {
-        let quorum = sentinels / 2 + 1;
-        let primary = crate::process::server::address(primary);
-        let mut text = format!(
-            "port {PORT}\nprotected-mode no\nsentinel monitor {GROUP} {primary} {} {quorum}\n",
-            crate::process::server::PORT
-        );
+        format!("port {PORT}\nprotected-mode no\n{}", self.monitor_lines(GROUP, primary, sentinels)).into_bytes()
+    }
+
+    pub(super) fn monitor_lines(&self, group: &str, primary: Pid, sentinels: usize) -> String {
+        let (primary, port) = (crate::process::server::address(primary), crate::process::server::PORT);
+        let mut text = format!("sentinel monitor {group} {primary} {port} {}\n", sentinels / 2 + 1);
         for line in &self.scenario.sentinel {
             match line.split_once(' ') {
-                Some((option, value)) => text.push_str(&format!("sentinel {option} {GROUP} {value}\n")),
+                Some((option, value)) => text.push_str(&format!("sentinel {option} {group} {value}\n")),
                 None => text.push_str(&format!("sentinel {line}\n")),
             }
         }
-        text.into_bytes()
+        text
     }
 
     /// The text of a server's first file.

@@ -55,11 +55,15 @@ pub(super) fn count_failure_reports(call: &mut Call<'_, '_>) -> Done {
 }
 
 pub(super) fn slots(call: &mut Call<'_, '_>) -> Done {
-    node(call)?;
+    let node = node(call)?;
     let control = call.executor.control();
     let view = control.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
     let who = asker(&call.client.info);
-    let out = &mut call.client.out;
+    node.slots_replies.write(view, who, &mut call.client.out, |out| write_slots(out, view, who));
+    Ok(())
+}
+
+fn write_slots(out: &mut Reply, view: &View, who: ::cluster::Asker) {
     let ranges = view.ranges();
     out.array(ranges.len());
     for (first, last, owner) in ranges {
@@ -70,7 +74,6 @@ pub(super) fn slots(call: &mut Call<'_, '_>) -> Done {
         write_node(out, view, view.node(owner), who);
         replicas.into_iter().for_each(|replica| write_node(out, view, replica, who));
     }
-    Ok(())
 }
 
 /// A node as CLUSTER SLOTS tells of it: the preferred endpoint, and a map of the others.

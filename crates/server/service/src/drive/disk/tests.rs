@@ -1,12 +1,11 @@
 //! A disk call on an event loop panics in these tests, as in all others.
 
-use std::net::IpAddr;
-
 use ::cluster::LinkId;
 use bytes::Bytes;
-use cluster_driver::{Bus, Wire};
+use cluster_driver::Bus;
 use engine::background::Sleeper;
 use node::cluster_actions::{BusHandle, BusLocks};
+use platform::links::{LinkEvent, Network};
 
 use crate::drive::control::ServerCron;
 use crate::testing::{CONFIG_FILE, Node};
@@ -161,21 +160,18 @@ fn replies_on_a_new_slot_wait_for_nodes_conf() {
 
 /// The configuration epochs of the packets that have left.
 #[derive(Default)]
-struct Packets(Vec<u8>, usize);
+struct Packets(Vec<u8>, Option<LinkId>);
 
-impl Wire for Packets {
-    fn connect(&mut self, _: LinkId, _: IpAddr, _: u16) -> Option<usize> {
-        self.1 += 1;
-        Some(self.1)
+impl Network<LinkId> for Packets {
+    fn connect(&mut self, link: LinkId, _: &str, _: u16) {
+        self.1 = Some(link);
     }
 
-    fn resolve(&mut self, _: LinkId, _: Vec<u8>, _: u16) {}
-
-    fn send(&mut self, _: usize, packet: Bytes) {
+    fn send(&mut self, _: LinkId, packet: Bytes) {
         self.0.push(packet[31]);
     }
 
-    fn close(&mut self, _: usize) {}
+    fn close(&mut self, _: LinkId) {}
 }
 
 #[test]
@@ -193,7 +189,7 @@ fn the_bus_goes_on_with_the_old_epoch_until_nodes_conf_has_the_new_one() {
             node.pass(100);
             bus.note_time();
             if step == 3 {
-                bus.connected(token);
+                bus.handle(wire.1.unwrap(), LinkEvent::Connected { peer: ([127, 0, 0, 1], 1).into(), local: None });
             }
             bus.turn(BusLocks::new(&mut cron.executor, &mut cron.cluster_attempt), &mut wire);
         }

@@ -193,7 +193,8 @@ impl Run<'_, '_, '_> {
         let Ok(Some(plan)) = ShardPlan::latest(ONLY_SHARD, shard) else { return Ok(()) };
         let pid = self.add_machine();
         let process = &mut self.world.processes[pid.index()];
-        let server = build(self.world.template, process.clock.clone(), process.new_desk(false), &process.disk, None)?;
+        let server =
+            build(self.world.template, process.clock.clone(), process.new_desk(false), &process.disk, None, None)?;
         let mut restore = Restore::new(&server);
         let replayed = plan.base_info(&store).and_then(|info| plan.restore(&store, &info, &mut restore, &|_| ()));
         replayed.map_err(|error| error.to_string())?;

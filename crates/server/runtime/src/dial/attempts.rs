@@ -1,0 +1,150 @@
+//! Which address of a host is tried when, without I/O.
+//!
+//! ```text
+//!   resolve ─► first address ── fails, or is slow ──► the next one as well; the first that accepts is used
+//!      ▲             │ all that were tried still hang
+//!      └─────────────┘ every second: the name may have moved, as when a pod is replaced
+//! ```
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+/// How long one address is tried alone before the next is tried as well (RFC 8305).
+pub(super) const HEAD_START: Duration = Duration::from_millis(250);
+const RESOLVE_AGAIN: Duration = Duration::from_secs(1);
+
+/// What the caller is to do.
+#[derive(Debug)]
+pub enum Next {
+    /// Resolve the name, and call [`Attempts::resolved`].
+    Resolve,
+    /// Begin to connect, and call [`Attempts::failed`] if that fails.
+    Connect(SocketAddr),
+    /// Ask again at this time, or when something has happened.
+    Wait(Option<Instant>),
+    /// Every address has failed, the last with this error.
+    Fail(io::Error),
+}
+
+#[derive(Debug)]
+enum Lookup {
+    Never,
+    Due(Instant),
+    Running,
+}
+
+/// The attempts to establish one connection.
+#[derive(Debug)]
+pub struct Attempts {
+    port: u16,
+    lookup: Lookup,
+    known: Vec<SocketAddr>,
+    is_resolved: bool,
+    untried: VecDeque<SocketAddr>,
+    pending: usize,
+    next_at: Instant,
+    failure: Option<io::Error>,
+}
+
+impl Attempts {
+    /// To an IP address or a host name.
+    pub fn new(host: &str, port: u16, now: Instant) -> Self {
+        match host.parse() {
+            Ok(ip) => Attempts::to(vec![SocketAddr::new(ip, port)], port, now),
+            Err(_) => Attempts { lookup: Lookup::Due(now), is_resolved: false, ..Attempts::to(Vec::new(), port, now) },
+        }
+    }
+
+    /// To these addresses only.
+    pub(super) fn to(addresses: Vec<SocketAddr>, port: u16, now: Instant) -> Self {
+        let (known, untried, lookup) = (Vec::new(), VecDeque::new(), Lookup::Never);
+        let mut attempts =
+            Attempts { port, lookup, known, is_resolved: true, untried, pending: 0, next_at: now, failure: None };
+        attempts.add(addresses);
+        attempts
+    }
+
+    /// A lookup has ended.
+    pub fn resolved(&mut self, addresses: Vec<SocketAddr>, now: Instant) {
+        (self.lookup, self.is_resolved) = (Lookup::Due(now + RESOLVE_AGAIN), true);
+        self.add(addresses);
+    }
+
+    fn add(&mut self, addresses: Vec<SocketAddr>) {
+        for mut address in addresses {
+            address.set_port(self.port);
+            if !self.known.contains(&address) {
+                self.known.push(address);
+                self.untried.push_back(address);
+            }
+        }
+    }
+
+    /// One attempt has failed.
+    pub fn failed(&mut self, error: io::Error, now: Instant) {
+        (self.pending, self.failure, self.next_at) = (self.pending.saturating_sub(1), Some(error), now);
+    }
+
+    /// Call it until it says to wait or to fail.
+    pub fn step(&mut self, now: Instant) -> Next {
+        if !self.untried.is_empty() {
+            let Some(address) = self.untried.pop_front_if(|_| now >= self.next_at) else {
+                return Next::Wait(Some(self.next_at));
+            };
+            (self.pending, self.next_at) = (self.pending + 1, now + HEAD_START);
+            return Next::Connect(address);
+        }
+        if self.pending == 0 && self.is_resolved {
+            return Next::Fail(self.failure.take().unwrap_or(io::Error::new(ErrorKind::NotFound, "no such host")));
+        }
+        match self.lookup {
+            Lookup::Due(at) if now >= at => {
+                self.lookup = Lookup::Running;
+                Next::Resolve
+            }
+            Lookup::Due(at) => Next::Wait(Some(at)),
+            Lookup::Never | Lookup::Running => Next::Wait(None),
+        }
+    }
+
+    /// Whether the first lookup has ended, if one is needed.
+    pub(super) fn is_resolved(&self) -> bool {
+        self.is_resolved
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_address_is_tried_when_one_fails_or_is_slow() {
+        let (now, addresses) = (Instant::now(), [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 0, last], 7))));
+        let mut attempts = Attempts::to(addresses.to_vec(), 7, now);
+        assert!(matches!(attempts.step(now), Next::Connect(to) if to == addresses[0]));
+        attempts.failed(ErrorKind::ConnectionRefused.into(), now);
+        assert!(matches!(attempts.step(now), Next::Connect(to) if to == addresses[1]));
+        assert!(matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + HEAD_START));
+        assert!(matches!(attempts.step(now + HEAD_START), Next::Connect(to) if to == addresses[2]));
+    }
+
+    #[test]
+    fn a_name_is_resolved_again_while_its_address_hangs() {
+        let (start, address) = (Instant::now(), |last: u8, port: u16| SocketAddr::from(([10, 0, 0, last], port)));
+        let mut attempts = Attempts::new("db", 7, start);
+        for (second, resolves_to, is_new) in [(0, 1, true), (1, 1, false), (2, 2, true)] {
+            let now = start + RESOLVE_AGAIN * second;
+            assert!(matches!(attempts.step(now), Next::Resolve));
+            assert!(matches!(attempts.step(now), Next::Wait(None)));
+            attempts.resolved(vec![address(resolves_to, 0)], now);
+            assert_eq!(matches!(attempts.step(now), Next::Connect(to) if to == address(resolves_to, 7)), is_new);
+            assert!(matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + RESOLVE_AGAIN));
+        }
+        attempts.failed(ErrorKind::TimedOut.into(), start);
+        assert!(matches!(attempts.step(start), Next::Wait(_)));
+        attempts.failed(ErrorKind::ConnectionRefused.into(), start);
+        assert!(matches!(attempts.step(start), Next::Fail(error) if error.kind() == ErrorKind::ConnectionRefused));
+    }
+}
