@@ -279,7 +279,9 @@ impl Cluster {
         let rivals = || self.nodes.iter().filter(|(_, node)| node.asked_in >= first);
         let is_split = self.epochs.current > epoch || rivals().any(|(_, node)| node.asked_in == epoch);
         // Another replica of this shard may have won. A second winner would discard its writes.
-        let yields = rivals().any(|(_, node)| node.shard == shard) && (is_manual || self.replica_rank() > 0);
+        let yields = rivals().filter(|(_, node)| node.shard == shard).any(|(_, sibling)| {
+            is_manual || sibling.asked_in > epoch || sibling.asked_in == epoch && self.replica_rank() > 0
+        });
         if !is_split || yields {
             return;
         }
@@ -314,6 +316,16 @@ impl Cluster {
             t.notice(|| format!("configEpoch set to {epoch} after successful failover"));
         }
         self.replace_primary(t);
+    }
+
+    /// Another replica asks for votes.
+    pub(crate) fn note_rival(&mut self, t: &mut Turn<'_>, rival: Key, epoch: Epoch) {
+        self.nodes[rival].asked_in = epoch;
+        self.todo.failover = true;
+        if self.nodes.same_shard(rival, self.nodes.me) {
+            // It gets the time to win, and to announce that.
+            (self.election.repeat_at, self.election.repeat_in) = (t.now + 4 * REPEAT_MS, None);
+        }
     }
 
     /// A vote has arrived. Its header has the epoch in which it was given.

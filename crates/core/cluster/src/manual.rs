@@ -97,6 +97,9 @@ impl Cluster {
         if self.durability.own.is_active && !self.durability.own.is_member || self.is_outside_roster(self.nodes.me) {
             return Err(error::FAILOVER_NOT_MEMBER);
         }
+        if self.manual.can_start {
+            self.abandon_election(t);
+        }
         self.reset_manual(t);
         self.manual.end = t.now + self.manual_timeout();
         match mode {
@@ -121,13 +124,17 @@ impl Cluster {
         i64::try_from(self.config.manual_failover_timeout_ms).unwrap_or(i64::MAX / 1024)
     }
 
-    /// Nothing stands before the election any more.
-    fn start_manual(&mut self, t: &mut Turn<'_>) {
-        // An earlier attempt may wait for its retry: the user does not.
+    /// An earlier attempt may wait for its retry: the user does not.
+    fn abandon_election(&mut self, t: &mut Turn<'_>) {
         if self.election.start != 0 && self.election.asked {
             t.warning(|| text::election_reset(self.election.epoch.0));
         }
         self.election.reset();
+    }
+
+    /// Nothing stands before the election any more.
+    fn start_manual(&mut self, t: &mut Turn<'_>) {
+        self.abandon_election(t);
         self.manual.can_start = true;
         self.todo.failover = true;
     }
@@ -185,10 +192,6 @@ impl Cluster {
     pub(crate) fn check_manual_timeout(&mut self, t: &mut Turn<'_>) {
         if self.manual.is_running() && self.manual.end < t.now {
             t.warning(|| text::MANUAL_TIMED_OUT.to_owned());
-            // An automatic election must inherit neither its wait nor its votes.
-            if self.manual.can_start {
-                self.election.reset();
-            }
             self.reset_manual(t);
         }
     }
@@ -197,6 +200,10 @@ impl Cluster {
     pub(crate) fn reset_manual(&mut self, t: &mut Turn<'_>) {
         if self.manual.replica.is_some() {
             t.out.push(Action::Unpause);
+        }
+        // An automatic election must inherit neither its wait nor its votes.
+        if self.manual.can_start {
+            self.election.reset();
         }
         self.manual = Manual::default();
     }

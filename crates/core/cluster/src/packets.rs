@@ -462,8 +462,7 @@ impl Cluster {
             }
             Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
             Body::AuthRequest => {
-                self.nodes[sender].asked_in = header.current_epoch;
-                self.todo.failover = true;
+                self.note_rival(t, sender, header.current_epoch);
                 self.vote_if_right(t, sender, header);
             }
             Body::AuthAck => self.hear_vote(sender, header),

@@ -151,7 +151,9 @@ impl Peers {
     /// roster also tells every peer that lacks it, and looks for further witnesses when it `is_founding` or needs some.
     pub fn probe(&mut self, now: u64, roster: Option<&Roster>, responsible: bool, is_founding: bool) {
         let active = roster.filter(|roster| roster.is_active);
-        let is_short = active.map_or(is_founding, |roster| self.up(now, Some(roster)) < self.wanted());
+        // A primary beyond the first 15 takes the seat of one that is down.
+        let wanted = if self.primaries.len() > MOST_WITNESSES { MOST_WITNESSES } else { self.wanted() };
+        let is_short = active.map_or(is_founding, |roster| self.up(now, Some(roster)) < wanted);
         for (name, peer) in &mut self.peers {
             let is_seated = roster.is_some_and(|roster| roster.witnesses.iter().any(|seat| seat.name == *name));
             let is_witness = is_seated && active.is_some();
@@ -210,8 +212,7 @@ impl Peers {
     }
 
     fn wanted(&self) -> usize {
-        self.cluster_size
-            .map_or(MOST_WITNESSES, |size| size.min(self.primaries.len().clamp(CLUSTER_WITNESSES, MOST_WITNESSES)))
+        self.cluster_size.map_or(MOST_WITNESSES, |size| size.min(CLUSTER_WITNESSES))
     }
 
     /// The witnesses for the version after `roster`, in which this server has led since `since`.
@@ -270,7 +271,7 @@ impl Peers {
             }
         }
         let places: Vec<&Place> = candidates.iter().map(|seat| &self.peers[&seat.name].place).collect();
-        let (all, few) = (spread(&places, self.wanted().min(CLUSTER_WITNESSES)), spread(&places, LEAST_WITNESSES));
+        let (all, few) = (spread(&places, self.wanted()), spread(&places, LEAST_WITNESSES));
         let chosen = if resilience(&places, &few) > resilience(&places, &all) { few } else { all };
         chosen.into_iter().map(|at| candidates[at].clone()).collect()
     }

@@ -366,12 +366,11 @@ impl Sentinel {
     /// The same after a while, in which other replicas may have come to know more.
     fn go_on_without(&mut self, id: GroupId, why: &str, out: &mut Outbox) {
         self.log(LogLevel::Warning, text!(why, ": the failover continues without it"), out);
-        let is_gone = self.is_gone(id) && self.group(id).failover.promoted.is_some_and(|it| self.instance(it).s_down);
         let failover = &mut self.group_mut(id).failover;
         let chosen = failover.promoted.take();
         failover.plan.cuts_off = true;
-        // Without the primary and the named replica, any other is better than none.
-        failover.plan.target.take_if(|_| is_gone);
+        // Without a handover, another replica may have writes that the named one lacks.
+        failover.plan.target.take_if(|_| !failover.plan.insists);
         failover.plan.heir = chosen.filter(|_| failover.plan.told);
         if let Some(chosen) = chosen {
             self.instance_mut(chosen).promoted = false;

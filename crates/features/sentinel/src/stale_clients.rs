@@ -2,7 +2,7 @@
 //!
 //! Many clients ask a Sentinel for the primary only when their connection closes. One that asks a Sentinel with the old
 //! configuration returns to the former primary, and gets `READONLY` for good. So the leader disconnects the clients once the hellos
-//! of the other Sentinels show the new epoch. It waits only briefly, and disconnects them again after each Sentinel that was later.
+//! of the other Sentinels show the new epoch. It waits only briefly, and disconnects them again for each Sentinel that switches later.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::machine::Sentinel;
 /// How long paused clients wait for the other Sentinels.
 const WAIT: Ms = 500;
 
-/// What the leader of a failover still owes the former primary's clients.
+/// The pending disconnections of a former primary's clients.
 #[derive(Debug)]
 pub(crate) struct StaleClients {
     former: Addr,

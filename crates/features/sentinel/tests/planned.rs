@@ -504,3 +504,13 @@ fn clients_of_the_former_primary_are_disconnected_after_the_last_sentinel_has_sw
         assert!(it.server(1).kills <= kills + 1, "only the pubsub clients of the same order follow");
     }
 }
+
+#[test]
+fn the_named_replica_gives_way_to_a_better_one_if_the_primary_dies() {
+    let mut it = willing(46, FailsOver::Never);
+    assert!(it.sentinel(0, "failover mymaster to 10.0.0.3 6379").is_ok());
+    it.run_until(5_000, |it| it.server(1).failing_over);
+    it.kill(1);
+    (it.server(2).offset, it.server(3).offset) = (9_000, 8_000);
+    it.await_switch("mymaster", 2, 30_000);
+}

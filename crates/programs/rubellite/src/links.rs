@@ -192,7 +192,7 @@ impl<D: Driver> LinkLoop<D> {
                             self.links.sockets.insert(token, socket);
                             it.tokens.push(token);
                         }
-                        Err(error) => it.attempts.failed(error, now),
+                        Err(error) => it.attempts.failed(peer, error, now),
                     }
                 }
                 Next::Wait(until) => return Ok(until),
@@ -258,13 +258,14 @@ impl<D: Driver> Connections for LinkLoop<D> {
     }
 
     fn closed(&mut self, token: usize) {
-        let Some(Socket { link: Some(link), error, .. }) = self.links.sockets.remove(&token) else { return };
-        let Some(Link { state: State::Connecting(it), .. }) = self.links.links.get_mut(&link) else {
+        let Some(Socket { link: Some(link), peer, error, .. }) = self.links.sockets.remove(&token) else { return };
+        let (Some(Link { state: State::Connecting(it), .. }), Some(peer)) = (self.links.links.get_mut(&link), peer)
+        else {
             return self.fail(link, error);
         };
         it.tokens.retain(|other| *other != token);
         let now = Instant::now();
-        it.attempts.failed(error.unwrap_or(io::ErrorKind::ConnectionAborted.into()), now);
+        it.attempts.failed(peer, error.unwrap_or(io::ErrorKind::ConnectionAborted.into()), now);
         self.next_attempt = Some(now);
     }
 

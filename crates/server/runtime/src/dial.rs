@@ -122,13 +122,13 @@ impl<'d> Dial<'d> {
     fn run(&self, host: &str, mut attempts: Attempts, until: Instant) -> io::Result<Option<Stream>> {
         let source = Source::new(self.source);
         let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1));
-        let ((answer, answers), mut streams) = (mpsc::channel(), Vec::<Stream>::new());
+        let ((answer, answers), mut streams) = (mpsc::channel(), Vec::<(SocketAddr, Stream)>::new());
         loop {
-            for mut stream in std::mem::take(&mut streams) {
+            for (address, mut stream) in std::mem::take(&mut streams) {
                 match stream.is_connected() {
                     Ok(true) => return SockRef::from(&stream).set_nonblocking(false).map(|()| Some(stream)),
-                    Ok(false) => streams.push(stream),
-                    Err(error) => attempts.failed(error, Instant::now()),
+                    Ok(false) => streams.push((address, stream)),
+                    Err(error) => attempts.failed(address, error, Instant::now()),
                 }
             }
             let next_at = match attempts.step(Instant::now()) {
@@ -142,16 +142,16 @@ impl<'d> Dial<'d> {
                     match begin(address, source.for_target(address.ip()), self.secure) {
                         Ok(mut stream) => {
                             poll.registry().register(&mut stream, Token(0), Interest::READABLE | Interest::WRITABLE)?;
-                            streams.push(stream);
+                            streams.push((address, stream));
                         }
-                        Err(error) => attempts.failed(error, Instant::now()),
+                        Err(error) => attempts.failed(address, error, Instant::now()),
                     }
                     continue;
                 }
                 Next::Fail(error) => return Err(error),
                 Next::Wait(until) => until,
             };
-            let late = match streams.iter().any(|stream| stream.peer_addr().is_ok()) {
+            let late = match streams.iter().any(|(_, stream)| stream.peer_addr().is_ok()) {
                 true => "TLS handshake timed out",
                 false if attempts.is_resolved() => "connection timed out",
                 false => "DNS lookup timed out",

@@ -40,6 +40,7 @@ enum Lookup {
 pub struct Attempts {
     port: u16,
     lookup: Lookup,
+    /// The addresses that are untried or pending.
     known: Vec<SocketAddr>,
     is_resolved: bool,
     untried: VecDeque<SocketAddr>,
@@ -82,8 +83,9 @@ impl Attempts {
         }
     }
 
-    /// One attempt has failed.
-    pub fn failed(&mut self, error: io::Error, now: Instant) {
+    /// One attempt has failed. While others hang, the next lookup may bring its address again.
+    pub fn failed(&mut self, address: SocketAddr, error: io::Error, now: Instant) {
+        self.known.retain(|known| *known != address);
         (self.pending, self.failure, self.next_at) = (self.pending.saturating_sub(1), Some(error), now);
     }
 
@@ -124,7 +126,7 @@ mod tests {
         let (now, addresses) = (Instant::now(), [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 0, last], 7))));
         let mut attempts = Attempts::to(addresses.to_vec(), 7, now);
         assert!(matches!(attempts.step(now), Next::Connect(to) if to == addresses[0]));
-        attempts.failed(ErrorKind::ConnectionRefused.into(), now);
+        attempts.failed(addresses[0], ErrorKind::ConnectionRefused.into(), now);
         assert!(matches!(attempts.step(now), Next::Connect(to) if to == addresses[1]));
         assert!(matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + HEAD_START));
         assert!(matches!(attempts.step(now + HEAD_START), Next::Connect(to) if to == addresses[2]));
@@ -142,9 +144,14 @@ mod tests {
             assert_eq!(matches!(attempts.step(now), Next::Connect(to) if to == address(resolves_to, 7)), is_new);
             assert!(matches!(attempts.step(now), Next::Wait(Some(at)) if at == now + RESOLVE_AGAIN));
         }
-        attempts.failed(ErrorKind::TimedOut.into(), start);
-        assert!(matches!(attempts.step(start), Next::Wait(_)));
-        attempts.failed(ErrorKind::ConnectionRefused.into(), start);
-        assert!(matches!(attempts.step(start), Next::Fail(error) if error.kind() == ErrorKind::ConnectionRefused));
+        // The new server does not listen yet.
+        let now = start + RESOLVE_AGAIN * 3;
+        attempts.failed(address(2, 7), ErrorKind::ConnectionRefused.into(), now);
+        assert!(matches!(attempts.step(now), Next::Resolve));
+        attempts.resolved(vec![address(2, 0)], now);
+        assert!(matches!(attempts.step(now), Next::Connect(to) if to == address(2, 7)));
+        attempts.failed(address(1, 7), ErrorKind::TimedOut.into(), now);
+        attempts.failed(address(2, 7), ErrorKind::ConnectionRefused.into(), now);
+        assert!(matches!(attempts.step(now), Next::Fail(error) if error.kind() == ErrorKind::ConnectionRefused));
     }
 }
