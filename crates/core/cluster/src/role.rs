@@ -89,6 +89,8 @@ impl Cluster {
             format!("Setting myself to primary in shard {shard} after failover; my old primary is {}", self.called(old))
         });
         self.become_primary(t, me);
+        // The former primary may have voted in any epoch so far, and a shard has one vote.
+        self.epochs.last_vote = self.epochs.current;
         let slots = self.nodes[old].slots.clone();
         slots.iter().for_each(|slot| self.slots.give(&mut self.nodes, slot, me));
         self.judge(t);

@@ -97,3 +97,12 @@ fn a_primary_that_restarts_within_the_grace_stays_the_primary() {
     }
     assert!(net.is_primary(0) && net.is_settled());
 }
+
+#[test]
+fn a_new_primary_does_not_vote_in_the_epoch_that_it_has_won() {
+    let mut net = cluster(3, 1);
+    hand_over(&mut net, 3);
+    net.until(1000, "the replica takes over", |net| net.is_primary(3));
+    let epoch = net.nodes[3].cluster.view().me().config_epoch;
+    assert!(String::from_utf8_lossy(&net.nodes[3].file).contains(&format!("lastVoteEpoch {epoch}")));
+}

@@ -114,6 +114,17 @@ impl Peers {
         self.cluster_size.unwrap_or_else(|| up().map(|peer| peer.electorate).max().unwrap_or(0).max(up().count()))
     }
 
+    /// Whether most Sentinels, most nodes or most primaries of the cluster are up.
+    pub fn reaches_majority(&self, now: u64) -> bool {
+        let primaries = self.primaries.iter().filter(|name| self.peers[*name].fresh(now).is_some());
+        self.up(now, None) > self.electorate(now) / 2 || primaries.count() > self.primaries.len() / 2
+    }
+
+    /// Whether the cluster has enough primaries to take all seats.
+    pub fn seats_primaries(&self) -> bool {
+        self.primaries.len() >= CLUSTER_WITNESSES
+    }
+
     /// How many witnesses of a roster are up; without one, how many peers are.
     pub fn up(&self, now: u64, roster: Option<&Roster>) -> usize {
         match roster {
@@ -182,7 +193,7 @@ impl Peers {
                 }
                 // The primary may have failed right after it switched the mode off.
                 false if active.is_none() => is_seated && lacks,
-                false => is_witness && silence > PROBE_MS,
+                false => (is_witness || peer.is_wanted) && silence > PROBE_MS,
             };
             if is_due && peer.asked.is_none_or(|asked| now.saturating_sub(asked) >= REPEAT_MS) {
                 peer.request.get_or_insert_with(|| Request { base: roster.cloned(), step: Step::Learn });
@@ -263,7 +274,7 @@ impl Peers {
             return candidates.iter().take(self.wanted()).cloned().collect();
         }
         // With every voting primary seated, the witnesses' majority is the cluster's.
-        if self.primaries.len() >= CLUSTER_WITNESSES {
+        if self.seats_primaries() {
             let primaries = self.primaries.iter().filter_map(|name| candidates.iter().find(|seat| seat.name == *name));
             let seats: BTreeSet<Seat> = primaries.take(MOST_WITNESSES).cloned().collect();
             if seats.len() >= CLUSTER_WITNESSES {

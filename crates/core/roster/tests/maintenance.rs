@@ -328,3 +328,21 @@ fn reseating_keeps_the_minimum_of_copies() -> Verdict {
     assert_eq!((generation(&model), model.servers[0].member.roster().map(|it| it.members.len())), (Some(2), Some(2)));
     Ok(())
 }
+
+/// Six shards, whose first `failed` primaries have crashed and been replaced.
+fn fail_primaries(model: &mut Model, failed: usize) {
+    let is_primary = |n: usize| (failed..failed + 6).contains(&n);
+    model.set_places((0..12).map(|n| Place { is_primary: is_primary(n), ..Place::default() }).collect());
+    (0..failed).for_each(|n| model.sides[2 + n] = 1);
+}
+
+#[test]
+fn a_leader_reseats_when_only_the_new_primaries_are_up() -> Verdict {
+    let mut model = Model::new(1, 2, 12, 1);
+    for failed in [0, 6] {
+        fail_primaries(&mut model, failed);
+        model.run(10 * TIMEOUT)?;
+    }
+    assert!(fails_over(&mut model)?);
+    Ok(())
+}

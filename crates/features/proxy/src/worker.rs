@@ -165,8 +165,9 @@ impl Worker {
         }
     }
 
-    /// Finishes the turn's work. `connect` begins a connection and returns its token, or the reason why it cannot.
-    pub fn end_of_turn(&mut self, connect: &mut dyn FnMut(&Address) -> Result<usize, String>) {
+    /// Finishes the turn's work. `connect` begins a connection and returns its token, or the reason why it cannot. Its second
+    /// argument says that the connection is for one client only.
+    pub fn end_of_turn(&mut self, connect: &mut dyn FnMut(&Address, bool) -> Result<usize, String>) {
         self.run_timers();
         while self.has_work() {
             while let Some(key) = self.router.to_close.pop() {
@@ -189,9 +190,9 @@ impl Worker {
         !(self.ready.is_empty() && self.router.to_close.is_empty() && self.router.to_connect.is_empty())
     }
 
-    fn connect(&mut self, key: Key, connect: &mut dyn FnMut(&Address) -> Result<usize, String>) {
+    fn connect(&mut self, key: Key, connect: &mut dyn FnMut(&Address, bool) -> Result<usize, String>) {
         let Some(link) = self.router.links.get_mut(key).filter(|link| link.end.is_none()) else { return };
-        match connect(&link.address) {
+        match connect(&link.address, link.owner.is_some()) {
             Ok(token) => {
                 link.token = Some(token);
                 self.set_socket(token, Socket::Link(key));

@@ -284,6 +284,7 @@ impl Sentinel {
         }
         self.notify(LogLevel::Warning, "+config-update-from", from, "", out);
         let old = self.primary_of(group).addr.clone();
+        self.note_late_switch(group);
         self.announce_switch(group, &primary, out);
         self.switch_address(group, primary.clone(), out);
         self.schedule_reconfig_script(group, "observer", &old, &primary);

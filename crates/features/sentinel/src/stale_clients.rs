@@ -3,6 +3,8 @@
 //! Many clients ask a Sentinel for the primary only when their connection closes. One that asks a Sentinel with the old
 //! configuration returns to the former primary, and gets `READONLY` for good. So the leader disconnects the clients once the hellos
 //! of the other Sentinels show the new epoch. It waits only briefly, and disconnects them again for each Sentinel that switches later.
+//!
+//! The leader may be gone by then, or have moved on. So a Sentinel that has missed the election disconnects them itself.
 
 use std::collections::BTreeSet;
 
@@ -46,6 +48,18 @@ impl Sentinel {
         let (epoch, unaware) = (group.config_epoch, group.sentinels.values().copied().collect());
         group.stale_clients =
             Some(StaleClients { former, epoch, promoted_at, unaware, is_waiting: true, is_due: true });
+    }
+
+    /// This Sentinel is about to switch to a configuration that it has from another.
+    pub(crate) fn note_late_switch(&mut self, id: GroupId) {
+        let (former, now) = (self.primary_of(id).addr.clone(), self.now);
+        let group = self.group_mut(id);
+        let is_recent = group.failover.started_at.is_some_and(|voted_at| now - voted_at < group.failover_timeout / 2);
+        if !(is_recent && group.leader.is_some() && group.leader_epoch == group.config_epoch) {
+            let (epoch, unaware) = (group.config_epoch, BTreeSet::new());
+            group.stale_clients =
+                Some(StaleClients { former, epoch, promoted_at: now, unaware, is_waiting: false, is_due: true });
+        }
     }
 
     /// Another Sentinel's hello has this configuration epoch.

@@ -497,6 +497,7 @@ fn clients_of_the_former_primary_are_disconnected_after_the_last_sentinel_has_sw
             it.run_until(20_000, |it| it.heard(2, "+switch-master", 0).is_some());
             let kills = it.server(1).kills;
             it.run_until(20_000, |it| it.server(1).kills > kills);
+            it.run(5_000);
         }
         assert!((1..3).all(|node| it.heard(node, "+switch-master", 0).is_some()));
         let kills = it.server(1).kills;
@@ -513,4 +514,16 @@ fn the_named_replica_gives_way_to_a_better_one_if_the_primary_dies() {
     it.kill(1);
     (it.server(2).offset, it.server(3).offset) = (9_000, 8_000);
     it.await_switch("mymaster", 2, 30_000);
+}
+
+#[test]
+fn a_sentinel_that_has_missed_a_failover_disconnects_the_clients_that_it_has_misdirected() {
+    let mut it = willing(46, FailsOver::AtOnce);
+    it.crash(2);
+    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    it.run(100_000);
+    let kills = it.server(1).kills;
+    it.start(2);
+    it.run_until(20_000, |it| it.server(1).kills > kills);
+    assert!(it.heard(2, "+switch-master", 0).is_some());
 }

@@ -39,7 +39,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const BATCH: usize = 64;
 /// The descriptors of listeners, data files and the link to a primary.
 const OPENED_LATER: usize = 16;
-const FOR_STATE_FILES: usize = 4;
+const FOR_STATE_FILES: u64 = 4;
 /// So many clients are admitted however many links there are, so that the server can be administered.
 const LEAST_CAPACITY: usize = 16;
 /// So many clients of this machine are admitted beyond the capacity.
@@ -75,7 +75,7 @@ struct Shared {
     own_descriptors: usize,
     /// How many clients fit beside the server's own descriptors.
     capacity: AtomicUsize,
-    /// Descriptors from this number on are left for the state files.
+    /// Descriptors from this number on are not for clients.
     ceiling: AtomicUsize,
     refused: AtomicU64,
     complaint: Complaint,
@@ -157,7 +157,13 @@ impl Acceptor {
         let limit = usize::try_from(rlimit::open_files()).unwrap_or(usize::MAX);
         let own = (self.shared.own_descriptors + OPENED_LATER).max(rlimit::RESERVED as usize);
         self.shared.capacity.store(limit.saturating_sub(own + links).max(LEAST_CAPACITY), Ordering::Relaxed);
-        self.shared.ceiling.store(limit.saturating_sub(FOR_STATE_FILES), Ordering::Relaxed);
+        self.keep_free(FOR_STATE_FILES);
+    }
+
+    /// From now on, refuses a connection that has got one of the highest `count` descriptors.
+    pub fn keep_free(&self, count: u64) {
+        let ceiling = rlimit::open_files().saturating_sub(count);
+        self.shared.ceiling.store(usize::try_from(ceiling).unwrap_or(usize::MAX), Ordering::Relaxed);
     }
 
     /// How many connections that has refused since the last call.

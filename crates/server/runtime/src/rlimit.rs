@@ -1,6 +1,7 @@
 //! Open files: how many clients the system lets us have.
 
 use std::io;
+use std::os::fd::{AsFd, AsRawFd};
 
 use log_text::process;
 use newtypes::LogLevel;
@@ -35,8 +36,13 @@ pub fn adjust(maxclients: u64) -> Adjusted {
 }
 
 /// How many files the process may have open.
-pub(crate) fn open_files() -> u64 {
+pub fn open_files() -> u64 {
     get().map_or(1024, |limit| limit.rlim_cur)
+}
+
+/// Whether a new descriptor would be below the highest `count`. It gets the lowest free number.
+pub fn has_free(count: u64) -> bool {
+    io::stderr().as_fd().try_clone_to_owned().is_ok_and(|next| next.as_raw_fd() as u64 + count < open_files())
 }
 
 fn get() -> io::Result<libc::rlimit> {

@@ -111,7 +111,12 @@ impl Member {
         let (me, reign) = (self.stored.copy, candidacy.reign);
         if let Some(roster) = self.roster() {
             // The old primary stays until this one leads. Another proposer may complete this version after this copy is gone.
-            return Some(Roster { reign, primary: me, ..roster.next() });
+            let mut next = Roster { reign, primary: me, ..roster.next() };
+            // Other primaries may have been replaced while this shard had no leader to move their seats.
+            if self.peers.seats_primaries() && !roster.witnesses.is_empty() {
+                next.witnesses = self.peers.choose(now, roster, now);
+            }
+            return Some(next);
         }
         if !self.settings.may_found {
             return None;

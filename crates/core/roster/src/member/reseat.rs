@@ -34,8 +34,7 @@ impl Member {
             return;
         };
         // The minority side of a partition does not gather the seats.
-        let is_due =
-            is_lost && leader.is_established() && self.peers.up(at.now, None) > self.peers.electorate(at.now) / 2;
+        let is_due = is_lost && leader.is_established() && self.peers.reaches_majority(at.now);
         let witnesses = is_due.then(|| self.peers.choose(at.now, terms.roster, leader.since));
         leader.asked_to_resign.clear();
         let Some(witnesses) = witnesses.filter(|witnesses| *witnesses != terms.roster.witnesses) else {

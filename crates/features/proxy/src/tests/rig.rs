@@ -220,7 +220,7 @@ impl Rig {
 
     fn turn(&mut self) {
         loop {
-            self.worker.end_of_turn(&mut |address| {
+            self.worker.end_of_turn(&mut |address, _| {
                 let Address::Tcp { port, .. } = address else { unreachable!() };
                 if self.down.contains(port) {
                     return Err("Connection refused".to_owned());

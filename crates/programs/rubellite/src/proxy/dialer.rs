@@ -9,7 +9,7 @@ use config::Config;
 use parking_lot::Mutex;
 use proxy::Address;
 use runtime::dial::{Names, Source};
-use runtime::{Reenter, errno, log, resolve};
+use runtime::{Reenter, errno, log, resolve, rlimit};
 use tls::{Caller, Flags};
 
 use crate::links::Route;
@@ -45,6 +45,11 @@ struct Anonymous {
     caller: Mutex<(Caller, u64)>,
 }
 
+/// The descriptors that clients and their own upstream connections leave for the shared ones and the monitor.
+pub fn reserved_descriptors() -> u64 {
+    (rlimit::open_files() / 8).min(1024)
+}
+
 pub struct Dialer {
     source: Source,
     security: Security,
@@ -67,7 +72,15 @@ impl Dialer {
     }
 
     /// The token of the new connection, or why there is none.
-    pub fn connect(self: &Arc<Self>, address: &Address, io: &mut dyn Reenter) -> Result<usize, String> {
+    pub fn connect(
+        self: &Arc<Self>,
+        address: &Address,
+        is_dedicated: bool,
+        io: &mut dyn Reenter,
+    ) -> Result<usize, String> {
+        if is_dedicated && !rlimit::has_free(reserved_descriptors()) {
+            return Err("the proxy is at its limit of open files".to_owned());
+        }
         let Address::Tcp { host, port } = address else { return Err("it is not a TCP address".to_owned()) };
         let (ip, tls) = self.target(host, *port)?;
         io.connect(SocketAddr::new(ip, *port), self.source.for_target(ip), tls.as_ref()).map_err(|e| errno::text(&e))

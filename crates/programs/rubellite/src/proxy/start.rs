@@ -169,6 +169,7 @@ fn run(title: Title, mut config: Config) -> Result<ExitCode, String> {
     let inboxes = reactors.iter().map(|reactor| reactor.inbox().clone()).collect();
     let acceptor =
         Acceptor::start(inboxes, config.network.tcp_keepalive).map_err(during("cannot accept connections"))?;
+    acceptor.keep_free(super::dialer::reserved_descriptors());
     log::notice(log_text::start::mode("proxy", config.main_port()));
     if !settings::listen_all(&config, &acceptor).map_err(during("cannot listen"))? {
         // The last line of the log says where.

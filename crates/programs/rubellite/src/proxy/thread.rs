@@ -114,7 +114,7 @@ impl Handler for IoThread {
 
     fn end_of_turn(&mut self, io: &mut dyn Reenter) {
         self.worker();
-        self.worker.end_of_turn(&mut |address| self.dialer.connect(address, io));
+        self.worker.end_of_turn(&mut |address, is_dedicated| self.dialer.connect(address, is_dedicated, io));
         self.last_time = self.time.take().unwrap_or(self.last_time);
     }
 

@@ -155,7 +155,7 @@ impl ProxyProgram {
                 self.feed(self.tokens[index], &pipeline);
             }
         }
-        self.worker.end_of_turn(&mut |to| {
+        self.worker.end_of_turn(&mut |to, _| {
             let conn = dial(self.pid, to, u).ok_or("no machine has this address")?;
             self.last_token += 1;
             self.sockets.insert(conn, Socket { token: self.last_token, is_established: false });
