@@ -153,8 +153,9 @@ impl Driver for ControlThread<'_> {
     }
 
     fn deadline(&self) -> i64 {
-        let cluster = self.server.cluster.as_ref().map_or(u64::MAX, |node| node.deadline());
-        let next = self.cron.next_tick().min(self.cron.next_slice().unwrap_or(u64::MAX)).min(cluster);
+        // The cluster ticks as often as the cron, so one wakeup serves both.
+        let next = self.server.cluster.as_ref().map_or(self.cron.next_tick(), |node| node.deadline());
+        let next = next.min(self.cron.next_slice().unwrap_or(u64::MAX));
         let tick = clock::unix_ms() + (next as i64 - monotonic_ms()).max(0);
         self.bus.as_ref().and_then(Bus::deadline).map_or(tick, |migration| migration.0.min(tick))
     }
