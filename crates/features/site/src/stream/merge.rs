@@ -66,7 +66,9 @@ impl<'d> Difference<'d> {
         if stored(ctx.space, key).is_none() && (last_id.is_some() || self.groups.iter().any(|it| it.2.is_some())) {
             create_empty(ctx, key);
         }
-        last_id.into_iter().for_each(|id| raise_last_id(ctx, key, id));
+        if self.has_new_last_id || !self.removed.is_empty() {
+            follow_last_id(ctx, key);
+        }
         for (name, old, new) in &self.groups {
             let Some(new) = new else { continue };
             if old.as_ref().is_none_or(|old| new.is_moved_since(old)) {
@@ -142,8 +144,16 @@ fn create_empty(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
     }
 }
 
-fn raise_last_id(ctx: &mut Context<'_, '_>, key: &Key<'_>, id: StreamId) {
-    if let Some(stream) = edit(ctx.space, key).filter(|stream| stream.log.last_id < id) {
+/// The last ID can also go back: the cells of a stream that was deleted and created again may arrive in several merges.
+fn follow_last_id(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
+    let Some((stream, merged)) = stored(ctx.space, key).zip(merged_last_id(ctx, key)) else { return };
+    // A group may have read up to the present last ID.
+    let floor =
+        if stream.groups.is_empty() { stream.log.top_id().max(stream.log.max_deleted) } else { stream.log.last_id };
+    let id = merged.max(floor);
+    if id != stream.log.last_id
+        && let Some(stream) = edit(ctx.space, key)
+    {
         stream.log.last_id = id;
         ctx.effects.rewrite(ctx.space.db, &[b"XSETID", key.bytes, &id.text()]);
         ctx.changed_quietly(key, 1);

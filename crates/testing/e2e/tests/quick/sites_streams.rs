@@ -62,6 +62,16 @@ fn concurrent_entries_all_stay_and_deletes_cancel_what_they_have_seen() {
     assert_eq!(words(&sites.servers[0], "DBSIZE"), "0");
 }
 
+/// With so many keys, some share a keyspace shard, and the changes of one key then arrive in several merges.
+#[test]
+fn streams_that_are_created_again_take_their_new_last_id() {
+    let Some(sites) = Sites::start(2, &["--site-settle-time", "0", "--threads", "2"]) else { return };
+    let for_all = |command: &str| Vec::from_iter((0..300).map(|n| command.replace('#', &n.to_string()))).join("; ");
+    run(&sites.servers[0], &for_all("XADD s# 9 f a"));
+    concurrently(&sites, &format!("DEL {}; {}", for_all("s#").replace(';', ""), for_all("XADD s# 1 f b")), "PING");
+    run(&sites.servers[1], &for_all("XADD s# 2 f c"));
+}
+
 #[test]
 fn a_script_that_adds_and_trims_wakes_a_reader_at_the_other_site() {
     let Some(sites) = Sites::start(2, &[]) else { return };
