@@ -26,7 +26,8 @@ use crate::turn::Turn;
 /// How often a voter repeats its report.
 const REPORT_AGAIN_MS: i64 = 500;
 
-/// What is known of a node's process since this node last connected to it.
+/// What is known of a node's process. A new connection changes it only once it is answered: the listener of a process that is
+/// exiting can still accept one.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Process {
     /// The IP address and bus port at which it was reached without a proxy or NAT.
@@ -58,7 +59,9 @@ impl Cluster {
     /// Reads what a header says about the sender's process.
     pub(crate) fn note_process(&mut self, sender: Key, id: LinkId, header: &Header) {
         let ends = self.links.get(id).and_then(|link| link.local.zip(link.peer));
+        let is_first_answer = self.links.get(id).is_some_and(|link| !link.has_answered);
         let node = &mut self.nodes[sender];
+        node.process.is_stopping &= !(is_first_answer && node.link == Some(id));
         node.process.is_stopping |= header.durability & STOPPING != 0;
         if node.link == Some(id) {
             let is_direct =

@@ -149,7 +149,7 @@ impl Cluster {
         link.up = true;
         (link.peer, link.local) = (Some(peer), local);
         let Some(key) = link.node else { return self.send_ping(t, id, Kind::Ping) };
-        self.nodes[key].process = Default::default();
+        self.nodes[key].process.refused = None;
         // A ping that was under way when the last link broke is still unanswered.
         let waiting = self.nodes[key].ping_sent;
         // Only an operator's MEET goes to whichever node is at an address.

@@ -106,3 +106,13 @@ fn a_new_primary_does_not_vote_in_the_epoch_that_it_has_won() {
     let epoch = net.nodes[3].cluster.view().me().config_epoch;
     assert!(String::from_utf8_lossy(&net.nodes[3].file).contains(&format!("lastVoteEpoch {epoch}")));
 }
+
+#[test]
+fn a_connection_that_a_dying_primary_has_accepted_does_not_delay_its_failover() {
+    let mut net = cluster(3, 5);
+    net.nodes[0].frozen = true;
+    net.break_links(0);
+    net.run(200);
+    net.kill(0);
+    net.until(1500, "the replica takes over", |net| net.is_primary(3));
+}

@@ -350,7 +350,7 @@ impl Net {
         self.break_links(at);
     }
 
-    fn break_links(&mut self, at: usize) {
+    pub fn break_links(&mut self, at: usize) {
         let broken: Vec<LinkId> = self.wires.keys().filter(|(node, _)| *node == at).map(|(_, link)| *link).collect();
         broken.into_iter().for_each(|link| self.hang_up(at, link));
     }
