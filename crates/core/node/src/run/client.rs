@@ -311,6 +311,8 @@ impl Executor<'_> {
     /// The request was rolled back. It begins again at once (`None`), or waits as its client's `rerun` says.
     pub(super) fn restart(&mut self, client: &mut Client) -> Option<Outcome> {
         self.lease.release();
+        // Other clients may use its keys before it has them again, and at a later time.
+        self.lease.renew_now();
         self.turn.last_end = None;
         let conflict = client.rerun.as_mut()?.conflict.take()?;
         self.wait(client, conflict);
