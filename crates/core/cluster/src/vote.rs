@@ -59,7 +59,7 @@ impl Cluster {
         t.warning(|| text::vote_denied(&self.called(candidate), &why));
     }
 
-    /// A slot of a packet that is known to belong to somebody else under a newer epoch.
+    /// A slot that the packet claims and that another node owns under a newer epoch.
     pub(crate) fn newer_claim(&self, header: &Header) -> Option<(newtypes::Slot, Key)> {
         let newer =
             self.nodes.iter().filter(|(_, node)| node.slot_count > 0 && node.config_epoch > header.config_epoch);

@@ -33,7 +33,7 @@ pub fn write_for(
     content: Payload<'_, Value>,
 ) -> Result<(), TooNew> {
     let start = out.len();
-    // An array has one form, whoever is to read it.
+    // An array has the same format for every reader.
     let form = if is_array(content) { Form { version: Version::REDIS_8_8, ..form } } else { form };
     form.typed(out, subject, content)?;
     seal(out, start, form.version_for(content));
