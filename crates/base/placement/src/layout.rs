@@ -10,6 +10,14 @@ pub struct Place<'a> {
     pub zone: &'a str,
 }
 
+/// How far apart two places are known to be, nearest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Distance {
+    SameHost,
+    OtherHost,
+    OtherZone,
+}
+
 /// A failure domain: what can be lost at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Domain<'a> {
@@ -48,6 +56,23 @@ pub struct Layout<'a> {
     pub voters: Voters<'a>,
 }
 
+impl<'a> Place<'a> {
+    /// Its zone, if that is known, and its host.
+    pub fn domains(self) -> impl Iterator<Item = Domain<'a>> {
+        (!self.zone.is_empty()).then_some(Domain::Zone(self.zone)).into_iter().chain([Domain::Host(self.host)])
+    }
+
+    pub fn distance(self, other: Place<'_>) -> Distance {
+        if !self.zone.is_empty() && !other.zone.is_empty() && self.zone != other.zone {
+            Distance::OtherZone
+        } else if self.host != other.host {
+            Distance::OtherHost
+        } else {
+            Distance::SameHost
+        }
+    }
+}
+
 impl Domain<'_> {
     pub fn contains(self, place: Place<'_>) -> bool {
         match self {
@@ -69,11 +94,10 @@ impl fmt::Display for Domain<'_> {
 impl<'a> Layout<'a> {
     /// The zones, then the hosts. A zone that contains the whole deployment is left out, because no layout survives its loss.
     pub fn domains(&self) -> Vec<Domain<'a>> {
-        let is_partial = |zone: &str| !zone.is_empty() && self.places().any(|place| place.zone != zone);
-        let zones: BTreeSet<_> = self.places().map(|place| place.zone).collect();
-        let hosts: BTreeSet<_> = self.places().map(|place| place.host).collect();
-        let zones = zones.into_iter().filter(|zone| is_partial(zone)).map(Domain::Zone);
-        zones.chain(hosts.into_iter().map(Domain::Host)).collect()
+        let all: BTreeSet<_> = self.places().flat_map(Place::domains).collect();
+        let is_whole =
+            |domain: Domain| matches!(domain, Domain::Zone(_)) && self.places().all(|it| domain.contains(it));
+        all.into_iter().filter(|domain| !is_whole(*domain)).collect()
     }
 
     fn places(&self) -> impl Iterator<Item = Place<'a>> + '_ {

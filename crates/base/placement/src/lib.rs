@@ -16,6 +16,6 @@ mod layout;
 mod spread;
 mod survival;
 
-pub use layout::{Domain, Layout, Place, Replica, Shard, Voters};
+pub use layout::{Distance, Domain, Layout, Place, Replica, Shard, Voters};
 pub use spread::Failover;
 pub use survival::Loss;
