@@ -3,6 +3,7 @@
 //! | Reply | Parser |
 //! |---|---|
 //! | `INFO`, `CLUSTER INFO`, `CLIENT LIST`, `CONFIG GET` | [`Fields`] |
+//! | A server's role, links and readiness in `INFO` | [`Kind`], [`ReplicaLink`], [`Unready`] |
 //! | `CLUSTER NODES` | [`Node`] |
 //! | `CLUSTER SLOTS` | [`SlotMap`] |
 //! | `MOVED`, `ASK` and other errors of commands that were not executed | [`Refusal`] |
@@ -23,6 +24,7 @@ mod refusal;
 mod role;
 pub mod sentinel;
 mod slot_map;
+mod status;
 #[cfg(test)]
 mod testing;
 
@@ -33,3 +35,4 @@ pub use node::{Node, NodeId};
 pub use refusal::{Redirect, Refusal};
 pub use role::Role;
 pub use slot_map::{Member, Shard, SlotMap};
+pub use status::{Kind, ReplicaLink, Unready};

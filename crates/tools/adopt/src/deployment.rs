@@ -3,7 +3,6 @@
 use inspect::access::Access;
 use inspect::picture::{Picture, Server};
 use inspect::survey::survey;
-use inspect::text::shown;
 
 use crate::recipe::Recipe;
 use crate::{cluster, place};
@@ -61,15 +60,10 @@ impl Kind {
 impl Deployment {
     /// Asks the server that was named, and all that belong to it. The error is why nobody could look.
     pub fn look(access: &Access) -> Result<Deployment, String> {
-        Deployment::of(survey(access))
+        Deployment::of(survey(access).allow_unreachable().map_err(|gap| gap.to_string())?)
     }
 
     pub fn of(picture: Picture) -> Result<Deployment, String> {
-        let asked = picture.servers.first().ok_or("no server was given")?;
-        if asked.info.is_empty() {
-            return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));
-        }
-        picture.needs_sentinel_address().map_or(Ok(()), Err)?;
         let kind = match &picture {
             picture if picture.data().any(Server::is_in_cluster) => Kind::Cluster,
             picture if picture.sentinels().next().is_some() => Kind::Sentinels,

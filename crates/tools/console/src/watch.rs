@@ -86,11 +86,9 @@ impl Watch {
 
     /// Runs the checks of `doctor` until the watch is over.
     fn check(&self) {
-        let access = self.access.clone();
         let glance = |node: &Node| Glance::new(&node.address, node.is_up().then_some(&node.info));
         doctor::repeat(
             &inspect::access::Access::new(self.access.server().clone(), PATIENCE),
-            &move |address, words| access.tally(address).add(words),
             || (!self.is_over()).then(|| self.board().nodes.values().map(glance).collect()),
             |verdict| *self.verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(verdict)),
         );

@@ -8,7 +8,6 @@ use discovery::sentinel::{HELLO_CHANNEL, hello_sender};
 
 use crate::access::Access;
 use crate::picture::Server;
-use crate::server::{Observer, connect};
 
 /// A little longer than the pause between two greetings.
 const PATIENCE: Duration = Duration::from_millis(2500);
@@ -20,21 +19,20 @@ pub fn expected(server: &Server) -> usize {
 }
 
 /// Listens until as many have been heard as are connected, or the time is up.
-pub fn listen(access: &Access, server: &Server, observer: &Observer) -> Vec<Address> {
+pub fn listen(access: &Access, server: &Server) -> Vec<Address> {
     let mut heard = Vec::new();
     let until = Instant::now() + PATIENCE;
-    let Ok(mut client) = connect(access, &server.address, observer) else { return heard };
-    observer(&server.address, &["SUBSCRIBE"]);
-    client.queue(&["SUBSCRIBE", HELLO_CHANNEL]);
+    let Ok(mut client) = access.connect(&server.address) else { return heard };
+    let words = ["SUBSCRIBE", HELLO_CHANNEL];
+    if !access.traffic.count(&server.address, &words, || client.call(&words)).is_ok_and(|it| it.as_error().is_none()) {
+        return heard;
+    }
     while heard.len() < expected(server) {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() || client.stream().set_timeouts(Some(left), Some(left)).is_err() {
             break;
         }
         let Ok(message) = client.next_value() else { break };
-        if message.as_error().is_some() {
-            break;
-        }
         if let Some(address) = hello_sender(&message).filter(|address| !heard.contains(address)) {
             heard.push(address);
         }

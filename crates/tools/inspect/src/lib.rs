@@ -1,15 +1,16 @@
-//! Diagnostics for a running deployment: `rubellite doctor` and `rubellite top`.
+//! The model of a running deployment, which all tools share, and two of those tools: `rubellite doctor` and `rubellite top`.
 //!
 //! ```text
-//!   words ─► Access ─► survey ─► Picture ─┬─► doctor: CHECKS ─► findings, each with its reason and its remedy
-//!                        ▲  │             └─► top: two pictures ─► rates ─► a screen
-//!                        └──┘ replicas, primary, nodes of the cluster, Sentinels: who is named by one server is asked as well
+//!   Access ─► Probe: one connection ─► Server ─► top: two readings ─► rates ─► a screen
+//!               ▲                        │
+//!            Surveyor ◄── neighbours ────┘
+//!               └─► Survey ─► which gaps are acceptable? ─► Picture ─► doctor: CHECKS ─► findings with their remedies
 //! ```
 //!
-//! Both use only standard commands, so they also work with Redis and Valkey.
+//! They use only standard commands, so they also work with Redis and Valkey.
 //!
 //! Invariants
-//! 1. Only read-only commands are sent (all are in `server.rs` and `hello.rs`).
+//! 1. Only read-only commands are sent for a reading (all are in `probe.rs` and `hello.rs`).
 //! 2. Checks and views are pure functions of a `Picture`, the collected state.
 //! 3. Missing or forbidden data produce no finding; the report lists what could not be queried.
 //! 4. Key and client names are escaped, so they cannot inject terminal sequences or alter a suggested command (`text.rs`).
@@ -19,18 +20,21 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+mod acl;
 pub mod doctor;
 pub mod draft;
 pub mod durability;
 pub mod facts;
 mod hello;
+pub mod hosts;
 pub mod machine;
 pub mod picture;
-pub mod server;
+pub mod probe;
 pub mod sites;
 pub mod survey;
 pub mod text;
 mod top;
+pub mod traffic;
 mod words;
 
 use std::ffi::OsString;

@@ -1,13 +1,18 @@
-//! What was seen of a deployment, once. Nothing here asks anybody.
+//! The model of a deployment: what its servers reported in one survey, and how they are related. It does no I/O.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use client::Address;
-use cluster_admin::{Node, Picture as Cluster};
-use discovery::Fields;
+use cluster_admin::Picture as Cluster;
+use discovery::sentinel::Instance;
+use discovery::{Fields, Kind, Node, Unready};
 
-use crate::facts::Slow;
+use crate::access::Failure;
+use crate::facts::{Histogram, Slow};
+use crate::hosts::Hosts;
 use crate::text::{shell_word, shown};
-
-const UNVERIFIED: &str = "the password is not sent to an address found through Sentinel hello messages; give the address of a Sentinel instead";
+use crate::traffic::OwnCalls;
 
 /// The servers that belong together, the one that was named first.
 #[derive(Clone, Debug, Default)]
@@ -25,29 +30,36 @@ pub struct Picture {
 #[derive(Clone, Debug)]
 pub struct Server {
     pub address: Address,
+    /// Other addresses at which it has answered.
+    pub aliases: Vec<Address>,
+    /// What those addresses resolved to.
+    pub ips: Vec<IpAddr>,
     /// The tool that talks to it, with all flags but those that say where it is.
     pub tool: String,
     /// Why it could not be asked, or not to the end.
-    pub away: Option<String>,
+    pub away: Option<Failure>,
     /// It was not sent the password, because its address goes back to a Sentinel hello message, which any client can publish.
     pub is_unverified: bool,
     /// Questions that it does not answer, or not to this user, and its reason.
     pub unseen: Vec<(String, String)>,
     pub info: Fields,
+    /// How much of the load in `info` came from this tool.
+    pub own_calls: OwnCalls,
     pub config: Fields,
     /// The lines of CLIENT LIST.
     pub clients: Vec<Fields>,
-    /// The lines of ACL LIST, without hashes of passwords.
+    /// The lines of ACL LIST, with the password hashes masked.
     pub users: Vec<String>,
     pub slow: Vec<Slow>,
+    pub histograms: BTreeMap<String, Histogram>,
     /// LATENCY LATEST: what took long, and for how many milliseconds at worst.
     pub events: Vec<(String, i64)>,
     /// The cluster as this node sees it.
     pub nodes: Vec<Node>,
     /// Of a Sentinel: what it watches. Besides its own words `usable` has its answer to CKQUORUM.
     pub watched: Vec<Fields>,
-    /// Other servers that a Sentinel names.
-    pub named: Vec<Address>,
+    /// Of a Sentinel: the primary, the other Sentinels and the replicas of each group, with the name of the group.
+    pub instances: Vec<(String, Instance)>,
     /// Milliseconds that its clock is ahead of ours.
     pub clock: Option<i64>,
     /// Its process, if it runs here: `open_files`, `huge_pages`, `swapped`, `disk_free`, `disk_total`.
@@ -77,12 +89,49 @@ impl Picture {
         self.data().find_map(|server| server.info.get("site_name"))
     }
 
-    /// For tools that change servers: why the deployment must be found from a Sentinel's address instead.
-    pub fn needs_sentinel_address(&self) -> Option<String> {
-        let mut unverified = self.servers.iter().filter(|server| server.is_unverified);
-        let server =
-            unverified.find(|server| server.lacks_login() || !server.info.is_empty() && !server.is_sentinel())?;
-        Some(format!("{}: {UNVERIFIED}", shown(&server.address.to_string())))
+    /// The index of the server that has answered at an address, or was tried there.
+    pub fn position(&self, address: &Address) -> Option<usize> {
+        self.servers.iter().position(|server| server.addresses().any(|own| own == address))
+    }
+
+    pub fn find(&self, address: &Address) -> Option<&Server> {
+        self.position(address).map(|at| &self.servers[at])
+    }
+
+    /// The server that a replica replicates from, even if the replica calls it by a name that does not work from here.
+    pub fn primary_of(&self, replica: &Server) -> Option<&Server> {
+        let id = replica.myself().and_then(|node| node.primary.as_ref());
+        let by_id = id.and_then(|id| self.data().find(|other| other.myself().is_some_and(|node| node.id == *id)));
+        by_id.or_else(|| {
+            let address = replica.info.primary()?;
+            let named = self.find(&address);
+            let by_history = || {
+                let history = replica.info.get("master_replid").filter(|_| replica.info.is_linked())?;
+                let has_port = |other: &Server| other.addresses().any(|own| order(own).1 == order(&address).1);
+                let alike = self.data().filter(|it| it.info.is("master_replid", history) && has_port(it));
+                alike.filter(|other| other.address != replica.address).min_by_key(|other| other.is_replica())
+            };
+            named.filter(|server| !server.info.is_empty()).or_else(by_history).or(named)
+        })
+    }
+
+    /// The replicas of a server that have answered.
+    pub fn replicas_of<'a>(&'a self, primary: &'a Server) -> impl Iterator<Item = &'a Server> {
+        let follows = |replica: &&Server| self.primary_of(replica).is_some_and(|it| it.address == primary.address);
+        self.data().filter(|server| server.is_replica()).filter(follows)
+    }
+
+    /// The Sentinels that monitor a primary, each with its entry of `SENTINEL MASTERS`.
+    pub fn monitors<'a>(&'a self, primary: &'a Server) -> impl Iterator<Item = (&'a Server, &'a Fields)> {
+        let is_it = |entry: &Fields| {
+            entry.get("runid").is_some_and(|id| !id.is_empty() && primary.info.is("run_id", id))
+                || entry.address("ip", "port").is_some_and(|address| primary.addresses().any(|own| *own == address))
+        };
+        self.sentinels().filter_map(move |sentinel| Some((sentinel, sentinel.watched.iter().find(|it| is_it(it))?)))
+    }
+
+    pub fn hosts(&self) -> Hosts {
+        Hosts::new(&self.servers)
     }
 
     /// The cluster, in the words of the first node that told of it.
@@ -96,19 +145,23 @@ impl Server {
     pub fn new(address: Address, tool: String) -> Server {
         Server {
             address,
+            aliases: Vec::new(),
+            ips: Vec::new(),
             tool,
             away: None,
             is_unverified: false,
             unseen: Vec::new(),
             info: Fields::default(),
+            own_calls: OwnCalls::default(),
             config: Fields::default(),
             clients: Vec::new(),
             users: Vec::new(),
             slow: Vec::new(),
+            histograms: BTreeMap::new(),
             events: Vec::new(),
             nodes: Vec::new(),
             watched: Vec::new(),
-            named: Vec::new(),
+            instances: Vec::new(),
             clock: None,
             process: Fields::default(),
         }
@@ -129,17 +182,46 @@ impl Server {
         self.is_unverified && self.info.is_empty() && !self.unseen.is_empty()
     }
 
-    /// Why nothing is known about it.
-    pub fn silence(&self) -> String {
-        match (&self.away, self.unseen.first()) {
-            _ if self.lacks_login() => UNVERIFIED.to_owned(),
-            (Some(why), _) => shown(why),
-            (None, Some((_, why))) if why.starts_with("NOAUTH") => {
-                "authentication required (use --askpass or set REDISCLI_AUTH)".to_owned()
-            }
-            (None, Some((_, why))) => format!("INFO failed: {}", shown(why)),
-            (None, None) => "INFO returned nothing".to_owned(),
+    /// Why it could not be read, or not to the end. Forbidden commands other than `INFO` are in `unseen` instead.
+    pub fn failure(&self) -> Option<Failure> {
+        if self.lacks_login() {
+            return Some(Failure::PasswordWithheld);
         }
+        let error = || self.unseen.first().map(|(_, error)| error.clone()).unwrap_or_default();
+        self.away.clone().or_else(|| self.info.is_empty().then(|| Failure::Info(error())))
+    }
+
+    /// Its failure, safe for a terminal.
+    pub fn silence(&self) -> String {
+        self.failure().map(|failure| shown(&failure.to_string())).unwrap_or_default()
+    }
+
+    pub fn addresses(&self) -> impl Iterator<Item = &Address> {
+        [&self.address].into_iter().chain(&self.aliases)
+    }
+
+    /// The servers that it names.
+    pub fn neighbours(&self) -> Vec<Address> {
+        let nodes = self.nodes.iter().filter(|node| !node.has_flag("noaddr") && !node.has_flag("myself"));
+        let instances = self.instances.iter().map(|(_, instance)| instance.address.clone());
+        let all = instances.chain(self.info.upstreams()).chain(self.info.primary());
+        let all = all.chain(self.info.replicas().map(|replica| replica.address));
+        let is_known =
+            |it: &Address| !matches!(it, Address::Tcp { host, port } if *port == 0 || host.is_empty() || host == "?");
+        all.chain(nodes.map(|node| Address::tcp(&node.host, node.port))).filter(is_known).collect()
+    }
+
+    pub fn kind(&self) -> Option<Kind> {
+        self.info.kind()
+    }
+
+    pub fn readiness(&self) -> Result<(), Unready> {
+        self.info.readiness()
+    }
+
+    /// Its own line of `CLUSTER NODES`.
+    pub fn myself(&self) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.has_flag("myself"))
     }
 
     pub fn is_sentinel(&self) -> bool {
@@ -152,7 +234,7 @@ impl Server {
     }
 
     pub fn is_replica(&self) -> bool {
-        self.info.is("role", "slave")
+        self.kind() == Some(Kind::Replica)
     }
 
     pub fn is_in_cluster(&self) -> bool {
@@ -180,13 +262,7 @@ impl Server {
     }
 
     pub fn role(&self) -> &'static str {
-        match self {
-            _ if self.info.is_empty() => "away",
-            _ if self.is_sentinel() => "sentinel",
-            _ if self.info.is_proxy() => "proxy",
-            _ if self.is_replica() => "replica",
-            _ => "primary",
-        }
+        if self.info.is_empty() { "away" } else { self.kind().unwrap_or(Kind::Primary).name() }
     }
 }
 
@@ -210,8 +286,34 @@ mod tests {
         let mut server = Server::new(Address::tcp("h", 1), String::new());
         server.unseen.push(("INFO all".to_owned(), "NOAUTH Authentication required.".to_owned()));
         assert!(server.silence().contains("--askpass"));
-        server.away = Some("Connection refused".to_owned());
+        server.away = Some(Failure::NotListening);
         assert_eq!(server.silence(), "Connection refused");
+    }
+
+    fn server(host: &str, info: &str) -> Server {
+        Server { info: Fields::of_lines(&info.replace(' ', "\n")), ..Server::new(Address::tcp(host, 1), String::new()) }
+    }
+
+    #[test]
+    fn servers_name_each_other() {
+        let primary = server("a", "slave0:ip=b,port=2,state=online slave1:ip=?,port=0 slave_priority:100");
+        assert_eq!(primary.neighbours(), [Address::tcp("b", 2)]);
+        let mut node = server("a", "master_host:p master_port:9");
+        let lines =
+            ["i1 c:3@13 master - 0 0 1 connected", "i2 a:1@11 myself,master - 0 0 1 connected", "i3 :0@0 noaddr - 0"];
+        node.nodes = lines.iter().filter_map(|line| Node::parse(line)).collect();
+        assert_eq!(node.neighbours(), [Address::tcp("p", 9), Address::tcp("c", 3)]);
+    }
+
+    #[test]
+    fn a_replica_finds_its_primary_under_a_name_that_does_not_resolve_here() {
+        let replica = "role:slave master_host:db-0 master_port:1 master_replid:5a master_link_status:up";
+        let mut servers = vec![server("b", replica), server("c", replica), server("db-0", "")];
+        servers.extend([server("x", "role:master master_replid:6b"), server("a", "role:master master_replid:5a")]);
+        let picture = Picture { servers, ..Picture::default() };
+        assert_eq!(picture.replicas_of(&picture.servers[4]).count(), 2);
+        let unlinked = server("d", &replica.replace(":up", ":down"));
+        assert_eq!(picture.primary_of(&unlinked).unwrap().address, Address::tcp("db-0", 1));
     }
 
     #[test]

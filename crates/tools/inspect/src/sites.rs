@@ -129,13 +129,13 @@ fn address(text: &str) -> Option<Address> {
 }
 
 /// The site of the seeds, followed by every site that it or another lists.
-pub(crate) fn survey(surveyor: &mut Surveyor<'_>, seeds: &[Address]) -> Vec<Site> {
-    let picture = surveyor.survey(seeds);
+pub(crate) fn survey(surveyor: &mut Surveyor, seeds: &[Address]) -> Vec<Site> {
+    let picture = surveyor.survey(seeds).partial();
     let mut sites = vec![Site { name: picture.site_name().unwrap_or_default().to_owned(), picture, unchecked: None }];
     while sites.len() < MOST {
         let is_new = |name: &String| sites.iter().all(|site| site.name != *name);
         let Some((name, seeds)) = sites.iter().flat_map(Site::peers).find(|(name, _)| is_new(name)) else { break };
-        sites.push(Site::of_peer(name, surveyor.survey(&seeds)));
+        sites.push(Site::of_peer(name, surveyor.survey(&seeds).partial()));
     }
     sites
 }

@@ -1,4 +1,4 @@
-//! Finds and queries all servers of a deployment, starting from one.
+//! Finds and reads all servers of a deployment, starting from one.
 //!
 //! ```text
 //!   seeds ─► replicas, primary, cluster nodes ─► … ─► no new ones ─┬─► Sentinels, by their hello messages ─► …
@@ -6,110 +6,170 @@
 //! ```
 //!
 //! Any client can publish a hello message. So neither its sender nor a server that only its sender names gets the password.
-//! A round queries its servers in parallel, so that those that hang cost one timeout together.
 
-use std::collections::BTreeMap;
-use std::thread;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Instant;
 
 use client::Address;
 
-use crate::access::Access;
-use crate::hello;
-use crate::machine;
+use crate::access::{Access, Failure};
 use crate::picture::{Picture, Server, order};
-use crate::server::{self, Observer, Refusals};
+use crate::probe::{self, Depth, Probe, RETRY_FORBIDDEN};
+use crate::text::{several, shown};
+use crate::{hello, machine};
 
-/// Servers that are asked at the same time, and in all.
-const AT_ONCE: usize = 32;
+/// The servers that one survey reads.
 const MOST: usize = 500;
 
-/// Looks at the server that was named, and at all that belong to it. Other active-active sites do not.
-pub fn survey(access: &Access) -> Picture {
-    Surveyor::new(access, &|_, _| ()).survey(&[access.server.address()])
+/// Reads the server that was named, and all that belong to it. Other active-active sites do not.
+pub fn survey(access: &Access) -> Survey {
+    Surveyor::new(access, Depth::ALL).survey(&[access.server.address()])
 }
 
-/// Makes surveys, and remembers what is slow or pointless to repeat.
-pub(crate) struct Surveyor<'a> {
-    access: &'a Access,
-    observer: &'a Observer,
-    refusals: BTreeMap<Address, Refusals>,
+/// The result of a survey, which may have gaps. To get at the servers, a caller says which gaps it accepts.
+#[derive(Clone, Debug)]
+pub struct Survey(Picture);
+
+/// Why a survey does not cover the whole deployment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Gap {
+    Empty,
+    Unreachable {
+        address: Address,
+        failure: Failure,
+    },
+    /// This server is known only through a Sentinel hello message, and needs the password or holds data.
+    Unverified(Address),
+    TooMany {
+        left_out: usize,
+    },
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Gap::Empty => f.write_str("no server was given"),
+            Gap::Unreachable { address, failure } => f.write_str(&shown(&format!("{address}: {failure}"))),
+            Gap::Unverified(address) => write!(f, "{}: {}", shown(&address.to_string()), Failure::PasswordWithheld),
+            Gap::TooMany { left_out } => {
+                write!(f, "the deployment has {} beyond the limit of {MOST}", several(*left_out as i64, "server"))
+            }
+        }
+    }
+}
+
+impl std::error::Error for Gap {}
+
+impl Gap {
+    pub(crate) fn of(server: &Server) -> Option<Gap> {
+        Some(Gap::Unreachable { failure: server.failure()?, address: server.address.clone() })
+    }
+}
+
+impl Survey {
+    /// From readings of a fixed list of servers.
+    pub fn of(servers: Vec<Server>) -> Survey {
+        let verified = servers.iter().filter(|it| !it.is_unverified).map(|it| it.address.clone()).collect();
+        Survey(Picture { servers, verified, ..Picture::default() })
+    }
+
+    /// Every server was read to the end.
+    pub fn complete(self) -> Result<Picture, Gap> {
+        let picture = self.allow_unreachable()?;
+        picture.servers.iter().find_map(Gap::of).map_or(Ok(picture), Err)
+    }
+
+    /// The first server has answered, and every other one was tried. Those may have a [`Server::failure`].
+    pub fn allow_unreachable(self) -> Result<Picture, Gap> {
+        let Survey(picture) = self;
+        Gap::of(picture.servers.first().ok_or(Gap::Empty)?).map_or(Ok(()), Err)?;
+        let is_doubtful =
+            |it: &&Server| it.lacks_login() || it.is_unverified && !it.info.is_empty() && !it.is_sentinel();
+        match (picture.servers.iter().find(is_doubtful), picture.left_out) {
+            (Some(server), _) => Err(Gap::Unverified(server.address.clone())),
+            (None, 0) => Ok(picture),
+            (None, left_out) => Err(Gap::TooMany { left_out }),
+        }
+    }
+
+    /// Whatever was read, for a report that shows the gaps itself.
+    pub fn partial(self) -> Picture {
+        self.0
+    }
+}
+
+/// Makes surveys, and keeps its connections between them.
+pub struct Surveyor {
+    access: Access,
+    depth: Depth,
+    /// By address, and by whether it gets the password.
+    probes: BTreeMap<(Address, bool), Probe>,
+    /// Servers that have rejected the user. Each further attempt would be an entry in their `ACL LOG`.
+    rejected: BTreeMap<Address, (Instant, Server)>,
     /// The Sentinels that were heard, by server and the number of Sentinels connected to it.
     heard: BTreeMap<(Address, usize), Vec<Address>>,
 }
 
-impl<'a> Surveyor<'a> {
-    pub fn new(access: &'a Access, observer: &'a Observer) -> Self {
-        Surveyor { access, observer, refusals: BTreeMap::new(), heard: BTreeMap::new() }
+impl Surveyor {
+    /// Sentinels are found from a server only with `depth.clients`.
+    pub fn new(access: &Access, depth: Depth) -> Self {
+        let access = access.clone();
+        Surveyor { access, depth, probes: BTreeMap::new(), rejected: BTreeMap::new(), heard: BTreeMap::new() }
     }
 
-    /// Lets the next survey log in to these servers even if they have refused that.
+    /// Lets the next survey log in to these servers even if they have just rejected that.
     pub fn retry_logins(&mut self, addresses: &[Address]) {
-        self.refusals.retain(|address, refusals| refusals.login.is_none() || !addresses.contains(address));
+        self.rejected.retain(|address, _| !addresses.contains(address));
     }
 
     /// The first seed is the first server of the result.
-    pub fn survey(&mut self, seeds: &[Address]) -> Picture {
-        let (mut picture, mut known) = (Picture::default(), Vec::new());
-        self.explore(self.access, seeds.to_vec(), &mut known, &mut picture);
-        picture.verified = known.clone();
+    pub fn survey(&mut self, seeds: &[Address]) -> Survey {
+        self.rejected.retain(|_, (at, _)| at.elapsed() < RETRY_FORBIDDEN);
+        let (mut picture, mut known) = (Picture::default(), BTreeSet::new());
+        self.explore(true, seeds.to_vec(), &mut known, &mut picture);
+        picture.verified = known.iter().cloned().collect();
         let verified = picture.servers.len();
         let sentinels = self.listen(&picture);
-        self.explore(&self.access.anonymous(), sentinels, &mut known, &mut picture);
+        self.explore(false, sentinels, &mut known, &mut picture);
         for server in &mut picture.servers[verified..] {
             server.is_unverified = self.access.server.password.is_some();
         }
         if let Some((_, others)) = picture.servers.split_first_mut() {
             others.sort_by_key(|server| order(&server.address));
         }
-        for server in &mut picture.servers {
-            server.process = machine::process(&server.info, &server.config);
-        }
         if picture.servers.iter().any(|server| !server.process.is_empty()) {
             picture.machine = Some(machine::machine());
         }
-        picture
+        Survey(picture)
     }
 
     /// Adds the servers at `next`, and those that they name, until all are known.
-    fn explore(&mut self, access: &Access, mut next: Vec<Address>, known: &mut Vec<Address>, picture: &mut Picture) {
-        loop {
-            let before = known.len();
-            for address in next {
-                if !known.contains(&address) {
-                    known.push(address);
-                }
-            }
-            let room = MOST.saturating_sub(picture.servers.len()).min(known.len() - before);
-            let (fresh, left_out) = known[before..].split_at(room);
-            picture.left_out += left_out.len();
-            if fresh.is_empty() {
-                return;
-            }
-            for batch in fresh.chunks(AT_ONCE) {
-                for (server, refusals) in self.look(access, batch) {
-                    self.refusals.insert(server.address.clone(), refusals);
-                    add(picture, server);
-                }
-            }
-            next = picture.servers.iter().flat_map(neighbours).collect();
+    fn explore(&mut self, logs_in: bool, mut next: Vec<Address>, known: &mut BTreeSet<Address>, picture: &mut Picture) {
+        while !next.is_empty() {
+            next.retain(|address| known.insert(address.clone()));
+            let room = MOST.saturating_sub(picture.servers.len()).min(next.len());
+            picture.left_out += next.split_off(room).len();
+            let servers = self.read(logs_in, &next);
+            next = servers.iter().flat_map(Server::neighbours).collect();
+            servers.into_iter().for_each(|server| add(picture, server));
         }
     }
 
-    fn look(&self, access: &Access, addresses: &[Address]) -> Vec<(Server, Refusals)> {
-        let look = |address: &Address| {
-            let mut refusals = self.refusals.get(address).cloned().unwrap_or_default();
-            (server::look(access, address, &mut refusals, self.observer), refusals)
-        };
-        thread::scope(|scope| {
-            // This may run inside a server, which must survive a lack of threads.
-            let spawn = |address| (address, thread::Builder::new().spawn_scoped(scope, move || look(address)));
-            let asked: Vec<_> = addresses.iter().map(spawn).collect();
-            let seen = asked.into_iter().filter_map(|(address, thread)| match thread {
-                Ok(thread) => thread.join().ok(),
-                Err(_) => Some(look(address)),
-            });
-            seen.collect()
-        })
+    fn read(&mut self, logs_in: bool, addresses: &[Address]) -> Vec<Server> {
+        let access = if logs_in { self.access.clone() } else { self.access.anonymous() };
+        let key = |address: &Address| (address.clone(), logs_in);
+        let due = addresses.iter().filter(|address| !self.rejected.contains_key(address));
+        let probe = |it: &Address| self.probes.remove(&key(it)).unwrap_or_else(|| Probe::new(&access, it.clone()));
+        let mut probes: Vec<Probe> = due.map(probe).collect();
+        let mut read = probe::read_all(&mut probes, self.depth).into_iter();
+        self.probes.extend(probes.into_iter().map(|probe| (key(probe.address()), probe)));
+        let server = |address| self.rejected.get(address).map(|(_, server)| server.clone()).or_else(|| read.next());
+        let servers: Vec<Server> = addresses.iter().filter_map(server).collect();
+        for server in servers.iter().filter(|server| server.failure().is_some_and(|failure| failure.is_denial())) {
+            self.rejected.entry(server.address.clone()).or_insert_with(|| (Instant::now(), server.clone()));
+        }
+        servers
     }
 
     /// The Sentinels that announce themselves, unless one is known already.
@@ -117,60 +177,61 @@ impl<'a> Surveyor<'a> {
         let watched = picture.data().find(|server| hello::expected(server) > 0);
         let Some(server) = watched.filter(|_| picture.sentinels().next().is_none()) else { return Vec::new() };
         let heard = self.heard.entry((server.address.clone(), hello::expected(server)));
-        heard.or_insert_with(|| hello::listen(self.access, server, self.observer)).clone()
+        heard.or_insert_with(|| hello::listen(&self.access, server)).clone()
     }
 }
 
-/// A server may have several addresses; its run id tells that it was seen already.
+/// A server may have several addresses. Its run ID shows that it is known already.
 fn add(picture: &mut Picture, server: Server) {
     let id = server.info.text("run_id");
-    if id.is_empty() || picture.servers.iter().all(|other| other.info.text("run_id") != id) {
-        picture.servers.push(server);
+    match picture.servers.iter_mut().find(|known| !id.is_empty() && known.info.text("run_id") == id) {
+        Some(known) => {
+            known.aliases.push(server.address);
+            known.ips.extend(server.ips);
+        }
+        None => picture.servers.push(server),
     }
-}
-
-/// Whom a server names.
-pub fn neighbours(server: &Server) -> Vec<Address> {
-    let info = &server.info;
-    let address = |host: &str, port: Option<i64>| {
-        let port = u16::try_from(port?).ok().filter(|port| *port != 0)?;
-        (!host.is_empty() && host != "?").then(|| Address::tcp(host, port))
-    };
-    let mut all = server.named.clone();
-    all.extend(info.upstreams());
-    all.extend(address(info.text("master_host"), info.int("master_port")));
-    all.extend(info.numbered("slave").filter_map(|(_, slave)| address(slave.text("ip"), slave.int("port"))));
-    let nodes = server.nodes.iter().filter(|node| !node.has_flag("noaddr") && !node.has_flag("myself"));
-    all.extend(nodes.filter_map(|node| address(&node.host, Some(i64::from(node.port)))));
-    all
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cluster_admin::Node;
     use discovery::Fields;
 
-    #[test]
-    fn servers_name_each_other() {
-        let mut server = Server::new(Address::tcp("a", 1), String::new());
-        server.info = Fields::of_lines("slave0:ip=b,port=2,state=online\nslave1:ip=?,port=0\nslave_priority:100\n");
-        assert_eq!(neighbours(&server), [Address::tcp("b", 2)]);
-        server.info = Fields::of_lines("master_host:p\nmaster_port:9\n");
-        let lines =
-            ["i1 c:3@13 master - 0 0 1 connected", "i2 a:1@11 myself,master - 0 0 1 connected", "i3 :0@0 noaddr - 0"];
-        server.nodes = lines.iter().filter_map(|line| Node::parse(line)).collect();
-        assert_eq!(neighbours(&server), [Address::tcp("p", 9), Address::tcp("c", 3)]);
+    fn server(port: u16, info: &str) -> Server {
+        Server { info: Fields::of_lines(info), ..Server::new(Address::tcp("a", port), String::new()) }
     }
 
     #[test]
     fn a_server_with_two_addresses_is_one() {
         let mut picture = Picture::default();
         for (port, id) in [(1, "x"), (2, "x"), (3, "y"), (4, ""), (5, "")] {
-            let mut server = Server::new(Address::tcp("a", port), String::new());
-            server.info = Fields::of_lines(&format!("run_id:{id}"));
-            add(&mut picture, server);
+            add(&mut picture, server(port, &format!("run_id:{id}")));
         }
-        assert_eq!(picture.servers.len(), 4, "those that do not answer have no id, and each is itself");
+        assert_eq!(picture.servers.len(), 4, "those that do not answer have no ID, and each is itself");
+        assert_eq!(picture.position(&Address::tcp("a", 2)), Some(0));
+    }
+
+    #[test]
+    fn each_gap_must_be_accepted() {
+        let up = || server(1, "role:master");
+        let gaps = |survey: Survey| [survey.clone().complete().err(), survey.allow_unreachable().err()];
+        assert_eq!(gaps(Survey::of(vec![up()])), [None, None]);
+        assert_eq!(gaps(Survey::of(Vec::new())), [Some(Gap::Empty), Some(Gap::Empty)]);
+
+        let cut_short = Server { away: Some(Failure::TimedOut), ..server(2, "role:slave") };
+        let gap = Some(Gap::Unreachable { address: Address::tcp("a", 2), failure: Failure::TimedOut });
+        assert_eq!(gaps(Survey::of(vec![up(), cut_short.clone()])), [gap.clone(), None]);
+        assert_eq!(gaps(Survey::of(vec![cut_short, up()])), [gap.clone(), gap]);
+
+        let gap = Some(Gap::Unverified(Address::tcp("a", 2)));
+        let unverified = Server { is_unverified: true, ..server(2, "role:master") };
+        assert_eq!(gaps(Survey::of(vec![up(), unverified])), [gap.clone(), gap]);
+
+        let gap = Some(Gap::TooMany { left_out: 3 });
+        assert_eq!(
+            gaps(Survey(Picture { servers: vec![up()], left_out: 3, ..Picture::default() })),
+            [gap.clone(), gap]
+        );
     }
 }

@@ -1,5 +1,7 @@
 //! `# Replication`: role, ids, offsets. Sentinel and clients read it, under the historical names.
 
+use node::server::Readiness;
+
 use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
@@ -18,7 +20,16 @@ pub(super) fn write(page: &mut Page<'_>) {
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
     server.watched.with(|monitored| monitored.info(put));
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
+    let has_limit = control.config.clients.client_output_buffer_limit.replica_given;
+    put("repl_output_limit_set", u8::from(has_limit).to_string());
     put("serving_state", verdict.name().to_owned());
     put("serving_reason", verdict.reason().map_or("none", |reason| reason.name()).to_owned());
     put("serving_lease_ms", lease_ms.map_or("-1".to_owned(), |ms| ms.to_string()));
+    let (ready, reason) = match server.readiness() {
+        Readiness::Ready => ("yes", "none"),
+        Readiness::Undecided => ("undecided", "none"),
+        Readiness::Unready(reason) => ("no", reason),
+    };
+    page.field("ready", ready);
+    page.field("ready_reason", reason);
 }

@@ -7,9 +7,8 @@ use std::time::Duration;
 use client::Address;
 use discovery::Fields;
 use inspect::access::Access;
-use inspect::machine;
 use inspect::picture::Server;
-use inspect::server::{Depth, ask};
+use inspect::probe::{Depth, Probe};
 use inspect::survey::survey;
 use inspect::text::shown;
 use topology::group::Group;
@@ -54,13 +53,7 @@ impl Fleet {
                 Ok(Fleet { seats, starter: Starter::Folder(group), verified: None })
             }
             Target::Servers(access, restart) => {
-                let picture = survey(access);
-                let first = picture.servers.first().filter(|server| !server.info.is_empty());
-                if first.is_none() {
-                    let why = picture.servers.first().map(Server::silence).unwrap_or_default();
-                    return Err(format!("{}: {why}", shown(&access.server.address().to_string())));
-                }
-                picture.needs_sentinel_address().map_or(Ok(()), Err)?;
+                let picture = survey(access).allow_unreachable().map_err(|gap| gap.to_string())?;
                 let verified = picture.servers.iter().any(|server| server.is_unverified).then_some(picture.verified);
                 let seat = |server: Server| Seat {
                     name: shown(&server.address.to_string()),
@@ -119,13 +112,7 @@ impl Seat {
 
     /// What the server says of itself now.
     pub fn look(&self) -> Server {
-        let mut server = self.silent();
-        match self.access.connect(&self.address) {
-            Ok(mut client) => ask(&mut client, &mut server, Depth { settings: true, clients: false, nodes: true }),
-            Err(why) => server.away = Some(why.to_string()),
-        }
-        server.process = machine::process(&server.info, &server.config);
-        server
+        Probe::new(&self.access, self.address.clone()).read(Depth { settings: true, ..Depth::STATUS })
     }
 }
 
@@ -136,5 +123,9 @@ fn seat(node: &Node, files: &Files) -> Result<Seat, String> {
     }
     server.prepare()?;
     let address = server.address();
-    Ok(Seat { name: node.name.clone(), address, access: Access { server, flags: String::new(), patience: PATIENCE } })
+    Ok(Seat {
+        name: node.name.clone(),
+        address,
+        access: Access { flags: String::new(), ..Access::new(server, PATIENCE) },
+    })
 }

@@ -13,7 +13,7 @@ use super::verdict::Verdict;
 use crate::access::Access;
 use crate::facts;
 use crate::picture::Server;
-use crate::server::Observer;
+use crate::probe::Depth;
 use crate::sites::{self, Link};
 use crate::survey::Surveyor;
 
@@ -27,7 +27,7 @@ const REST: f64 = 3000.0;
 /// How often the view is asked for changes.
 const TICK: Duration = Duration::from_millis(500);
 
-/// After this time, refused commands are tried again and the Sentinels are looked for again.
+/// After this time the Sentinels are looked for again, and connections to former members are closed.
 const RETRY: Duration = Duration::from_secs(300);
 
 /// What a live view knows of one server. A change triggers the checks.
@@ -55,9 +55,9 @@ impl Glance {
 
 /// Passes verdicts to `show` until `glance` returns `None`. Each survey starts from all servers of the view, so that it does not
 /// depend on any one of them.
-pub fn repeat(access: &Access, observer: &Observer, glance: impl Fn() -> Option<Vec<Glance>>, show: impl Fn(Verdict)) {
+pub fn repeat(access: &Access, glance: impl Fn() -> Option<Vec<Glance>>, show: impl Fn(Verdict)) {
     loop {
-        let (mut surveyor, begun) = (Surveyor::new(access, observer), Instant::now());
+        let (mut surveyor, begun) = (Surveyor::new(access, Depth::ALL), Instant::now());
         while begun.elapsed() < RETRY {
             let Some(seen) = glance() else { return };
             let seeds: Vec<Address> = seen.iter().map(|server| server.address.clone()).collect();

@@ -161,7 +161,7 @@ pub fn json(verdict: &Verdict) -> String {
             "role": server.role(),
             "program": program,
             "version": version,
-            "away": server.away,
+            "away": server.away.as_ref().map(ToString::to_string),
             "unseen": Value::from_iter(unseen),
         })
     });

@@ -67,7 +67,7 @@ impl Verdict {
             }
             let refused = server.unseen.iter().map(|(command, why)| format!("{}: {}", shown(command), shown(why)));
             let broken = server.away.as_ref().filter(|_| !server.info.is_empty());
-            for reason in refused.chain(broken.map(|why| format!("remaining checks: {}", shown(why)))) {
+            for reason in refused.chain(broken.map(|why| format!("remaining checks: {}", shown(&why.to_string())))) {
                 match reasons.iter_mut().find(|(known, _)| *known == reason) {
                     Some((_, places)) => places.push(place.clone()),
                     None => reasons.push((reason, vec![place.clone()])),

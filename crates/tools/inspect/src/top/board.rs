@@ -5,20 +5,21 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Address, Client};
+use client::Address;
 use discovery::Fields;
 
 use crate::access::Access;
 use crate::doctor::{self, Glance, Verdict};
 use crate::picture::Server;
-use crate::server::{self, Depth};
-use crate::survey::neighbours;
+use crate::probe::{Depth, Probe};
 
 /// Servers that are watched at most.
 const MOST: usize = 200;
 
 /// How long an unreachable server stays on the screen. The server that was named always stays.
 const FORGET: Duration = Duration::from_secs(600);
+
+const FIGURES: Depth = Depth { commands: true, ..Depth::STATUS };
 
 /// A server that was asked, and when.
 #[derive(Clone, Debug)]
@@ -57,12 +58,8 @@ impl Board {
     /// Asks the server that was named. If it does not answer at the very start, the name is wrong more often than the server.
     pub fn open(access: &Access, interval: Duration) -> Result<Board, Box<Server>> {
         let address = access.server.address();
-        let mut first = Server::new(address.clone(), access.tool());
-        let client = access.connect(&address).map(|mut client| {
-            server::ask(&mut client, &mut first, Depth { settings: false, clients: false, nodes: true });
-            client
-        });
-        let client = client.map_err(|why| first.away = Some(why.to_string())).ok();
+        let mut probe = Probe::new(access, address.clone());
+        let first = probe.read(FIGURES);
         if first.info.is_empty() {
             return Err(Box::new(first));
         }
@@ -77,7 +74,7 @@ impl Board {
         shared.lock().push(Seat { address, now: None, before: None, away: None });
         shared.put(0, first);
         let follower = shared.clone();
-        thread::spawn(move || follower.follow(0, client, interval));
+        thread::spawn(move || follower.follow(0, probe, interval));
         let checker = shared.clone();
         thread::spawn(move || checker.check());
         Ok(Board { shared })
@@ -123,7 +120,7 @@ impl Shared {
             let shown = seats.iter().enumerate().filter(|(at, seat)| *at == 0 || !seat.is_gone());
             Some(shown.map(|(_, seat)| Glance::new(&seat.address, seat.info())).collect())
         };
-        doctor::repeat(&self.access, &|_, _| (), glance, |verdict| {
+        doctor::repeat(&self.access, glance, |verdict| {
             // Without this lock, `Board::wait` could miss the notification.
             let _seats = self.lock();
             *self.verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(verdict));
@@ -132,24 +129,13 @@ impl Shared {
     }
 
     /// Asks one server as long as the program runs.
-    fn follow(self: Arc<Self>, at: usize, mut client: Option<Client>, pause: Duration) {
-        let address = self.lock()[at].address.clone();
+    fn follow(self: Arc<Self>, at: usize, mut probe: Probe, pause: Duration) {
         thread::sleep(pause);
         loop {
             let began = Instant::now();
-            let mut server = Server::new(address.clone(), self.access.tool());
-            match client.take().map_or_else(|| self.access.connect(&address), Ok) {
-                Ok(mut open) => {
-                    // Only the first cluster node that answers is asked for the others.
-                    let speaks = !self.lock()[..at].iter().filter_map(Seat::info).any(Fields::is_cluster);
-                    let depth = Depth { settings: false, clients: self.clients.load(Relaxed), nodes: speaks };
-                    server::ask(&mut open, &mut server, depth);
-                    // After an answer that came too late the next one would be taken for another question's.
-                    client = server.away.is_none().then_some(open);
-                }
-                Err(why) => server.away = Some(why.to_string()),
-            }
-            self.put(at, server);
+            // Only the first cluster node that answers is asked for the others.
+            let nodes = !self.lock()[..at].iter().filter_map(Seat::info).any(Fields::is_cluster);
+            self.put(at, probe.read(Depth { clients: self.clients.load(Relaxed), nodes, ..FIGURES }));
             thread::sleep(self.interval.saturating_sub(began.elapsed()).max(Duration::from_millis(20)));
         }
     }
@@ -157,9 +143,9 @@ impl Shared {
     /// Takes in what a server has said, and whom it has named.
     fn put(self: &Arc<Self>, at: usize, server: Server) {
         let mut seats = self.lock();
-        let named = neighbours(&server);
+        let named = server.neighbours();
         let seat = &mut seats[at];
-        if server.info.is_empty() || server.away.is_some() {
+        if server.failure().is_some() {
             let since = seat.away.as_ref().map_or_else(Instant::now, |(since, _)| *since);
             seat.away = Some((since, server.silence()));
             (seat.now, seat.before) = (None, None);
@@ -172,9 +158,10 @@ impl Shared {
         }
         for address in named {
             if seats.len() < MOST && seats.iter().all(|seat| seat.address != address) {
+                let probe = Probe::new(&self.access, address.clone());
                 seats.push(Seat { address, now: None, before: None, away: None });
                 let (newcomer, at) = (self.clone(), seats.len() - 1);
-                thread::spawn(move || newcomer.follow(at, None, Duration::ZERO));
+                thread::spawn(move || newcomer.follow(at, probe, Duration::ZERO));
             }
         }
         drop(seats);

@@ -7,12 +7,15 @@ use discovery::Fields;
 use super::board::Seat;
 use crate::facts;
 use crate::picture::Server;
+use crate::traffic::Counts;
 
 /// A server with the time since its last answer but one.
 pub struct Span<'a> {
     pub server: &'a Server,
     before: Option<&'a Fields>,
     seconds: f64,
+    /// What `top` has sent in that time.
+    own: Counts,
 }
 
 /// What became of one command, on one or more servers.
@@ -33,13 +36,21 @@ impl<'a> Span<'a> {
         let now = seat.now.as_ref()?;
         let before = seat.before.as_ref();
         let seconds = before.map_or(0.0, |before| now.at.duration_since(before.at).as_secs_f64());
-        Some(Span { server: &now.server, before: before.map(|sample| &sample.server.info), seconds })
+        let own = before.map(|before| now.server.own_calls.since(&before.server.own_calls)).unwrap_or_default();
+        Some(Span { server: &now.server, before: before.map(|sample| &sample.server.info), seconds, own })
     }
 
     /// How much a counter grows in a second. `None` before there is anything to compare with, and after it was reset.
     pub fn rate(&self, counter: &str) -> Option<f64> {
         let more = self.server.info.float(counter)? - self.before?.float(counter)?;
         (more >= 0.0 && self.seconds > 0.0).then(|| more / self.seconds)
+    }
+
+    /// Commands per second, without those of `top` and the acknowledgements of replicas.
+    pub fn ops(&self) -> Option<f64> {
+        let acks = |info: &Fields| Fields::of_words(info.text("cmdstat_replconf"), ',').real("calls");
+        let internal = self.own.values().sum::<u64>() as f64 + acks(&self.server.info) - acks(self.before?);
+        Some((self.rate("total_commands_processed")? - internal / self.seconds).max(0.0))
     }
 
     /// The part of reads that found their key, in percent; `None` when nobody read.
@@ -60,8 +71,12 @@ impl<'a> Span<'a> {
                 continue;
             }
             let before = past.get(&name).copied().unwrap_or_default();
-            let Some(calls) = rate(now.calls, before.calls).filter(|_| self.seconds > 0.0) else { continue };
-            let failed = rate(now.failed, before.failed).unwrap_or(0.0);
+            let Some(total) = rate(now.calls, before.calls).filter(|_| self.seconds > 0.0) else { continue };
+            let own = self.own.get(&name).copied().unwrap_or(0);
+            let calls = rate(now.calls, before.calls.saturating_add(own)).unwrap_or(0.0);
+            // Calls of `top` that the server has rejected are not in `calls`.
+            let rejected = own.saturating_sub(now.calls - before.calls);
+            let failed = rate(now.failed, before.failed.saturating_add(rejected)).unwrap_or(0.0);
             if calls == 0.0 && failed == 0.0 {
                 continue;
             }
@@ -69,7 +84,7 @@ impl<'a> Span<'a> {
             let (median, worst) = (latency("p50"), latency("p99"));
             let command = all.entry(name).or_default();
             command.calls += calls;
-            command.work += rate(now.micros, before.micros).unwrap_or(0.0);
+            command.work += rate(now.micros, before.micros).unwrap_or(0.0) * calls / total.max(f64::MIN_POSITIVE);
             command.failed += failed;
             command.median = command.median.max(median);
             command.worst = command.worst.max(worst);

@@ -45,7 +45,8 @@ const HELP: &str = "
   copies  size of the in-sync set, including the primary
   p50 p99 latency percentiles since startup
 
-  The totals at the top include replicas, except for ops/s and keys.";
+  The totals at the top include replicas, except for ops/s and keys.
+  The commands of top itself are not counted.";
 
 impl View {
     pub const ALL: [View; 5] = [View::All, View::Servers, View::Commands, View::Slow, View::Clients];
@@ -148,7 +149,7 @@ fn head(place: &str, seats: &[&Seat], spans: &[Span<'_>], columns: usize) -> Vec
     let keys: i64 = primaries().map(|span| span.server.keys()).sum();
     let first = format!(
         " {} ops/s   hits {share}   {}   memory {}   clients {}, {} blocked",
-        count(primaries().filter_map(|span| span.rate("total_commands_processed")).sum()),
+        count(primaries().filter_map(Span::ops).sum()),
         several(keys, "key"),
         bytes(sum("used_memory")),
         count(sum("connected_clients") as f64),
@@ -216,7 +217,7 @@ fn server(place: Cell, span: &Span<'_>, spans: &[Span<'_>]) -> Row {
         cells: vec![
             place,
             Cell::Text(server.role().to_owned()),
-            Cell::number(span.rate("total_commands_processed"), count),
+            Cell::number(span.ops(), count),
             Cell::number(span.hits(), |hits| format!("{hits:.0}%")),
             number("used_memory", size),
             Cell::number(full, |full| format!("{full:.0}%")),
@@ -230,15 +231,8 @@ fn server(place: Cell, span: &Span<'_>, spans: &[Span<'_>]) -> Row {
 
 /// A replica's lag is known to its primary, which names it by address.
 fn lag(span: &Span<'_>, spans: &[Span<'_>]) -> Option<f64> {
-    let place = span.server.address.to_string();
-    let lags = |primary: &Span<'_>| {
-        let mut replicas = primary.server.info.numbered("slave");
-        replicas.find_map(|(_, replica)| {
-            let is_it = format!("{}:{}", replica.text("ip"), replica.text("port")) == place;
-            if is_it { replica.float("lag") } else { None }
-        })
-    };
-    spans.iter().find_map(lags)
+    let mut links = spans.iter().flat_map(|primary| primary.server.info.replicas());
+    links.find(|link| link.address == span.server.address).map(|link| link.lag_seconds as f64)
 }
 
 /// How many slots a node has, by whoever told of the cluster.

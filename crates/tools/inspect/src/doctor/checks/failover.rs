@@ -25,7 +25,7 @@ const NO_LEADER: &str = "Its primary does not lead the group, so it refuses to s
 
 /// The outlook for a replica whose link is down; `None` if its primary appears to be up.
 pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
-    let primary = primary_of(replica)?;
+    let primary = replica.info.primary()?;
     if let Some(outlook) = blocked_by_roster(picture, &primary) {
         return Some(outlook);
     }
@@ -91,8 +91,7 @@ fn in_cluster(picture: &Picture, primary: &Address) -> &'static str {
     let owners = cluster.primaries().filter(|node| !node.slots.is_empty());
     let voters: Vec<Address> = owners.map(|node| Address::tcp(&node.host, node.port)).collect();
     let reachable = voters.iter().filter(|voter| !is_unreachable(picture, voter)).count();
-    let is_opted_out =
-        |replica: &Server| replica.nodes.iter().any(|node| node.has_flag("myself") && node.has_flag("nofailover"));
+    let is_opted_out = |replica: &Server| replica.myself().is_some_and(|node| node.has_flag("nofailover"));
     if !voters.contains(primary) {
         // Its slots already have a new owner.
         IN_PROGRESS
@@ -106,17 +105,12 @@ fn in_cluster(picture: &Picture, primary: &Address) -> &'static str {
 }
 
 fn replicas<'p>(picture: &'p Picture, primary: &'p Address) -> impl Iterator<Item = &'p Server> {
-    picture.data().filter(move |server| server.is_replica() && primary_of(server).as_ref() == Some(primary))
-}
-
-fn primary_of(replica: &Server) -> Option<Address> {
-    replica.info.address("master_host", "master_port")
+    picture.data().filter(move |server| server.is_replica() && server.info.primary().as_ref() == Some(primary))
 }
 
 /// A server that rejects the password is up, and does not count.
 fn is_unreachable(picture: &Picture, address: &Address) -> bool {
-    let is_refusal = |why: &str| ["WRONGPASS", "NOAUTH", "DENIED"].iter().any(|code| why.contains(code));
-    let is_down =
-        |server: &Server| server.info.is_empty() && server.away.as_deref().is_some_and(|why| !is_refusal(why));
-    picture.servers.iter().any(|server| server.address == *address && is_down(server))
+    picture
+        .find(address)
+        .is_some_and(|server| server.info.is_empty() && server.failure().is_some_and(|it| it.is_down()))
 }

@@ -18,6 +18,7 @@ use client::Address;
 use cluster_admin::Node;
 
 use super::*;
+use crate::access::Failure;
 use crate::facts::Slow;
 
 const EXAMPLES: &[&[(&str, &str)]] = &[
@@ -93,7 +94,11 @@ fn picture(example: &str) -> Picture {
             ("sentinel", _) => server.info = Fields::of_lines("redis_mode:sentinel\nrun_id:s"),
             ("away", why) => {
                 *server = Server::new(server.address.clone(), String::new());
-                server.away = Some(why.to_owned());
+                server.away = Some(match why {
+                    "Connection refused" => Failure::NotListening,
+                    "timed out" => Failure::TimedOut,
+                    error => Failure::Login(error.to_owned()),
+                });
             }
             ("another", host) => {
                 let address = Address::tcp(if host.is_empty() { "10.0.0.2" } else { host }, 7000 + number as u16);

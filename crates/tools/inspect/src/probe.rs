@@ -1,0 +1,308 @@
+//! Reads one server over a connection that is kept between readings. All commands of this crate are here and in `hello.rs`.
+
+use std::collections::BTreeMap;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use client::{Address, Client, Value};
+use discovery::{Fields, Node, sentinel};
+use resp::value::Limits;
+use runtime::clock::unix_ms;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use crate::access::{Access, Failure};
+use crate::picture::Server;
+use crate::text::shown_bytes;
+use crate::{acl, facts, machine};
+
+/// Settings whose values are secrets.
+const SECRETS: [&str; 6] =
+    ["requirepass", "masterauth", "primaryauth", "site-auth", "tls-key-file-pass", "tls-client-key-file-pass"];
+
+/// A clock that took longer than this to read says nothing about its offset.
+const BLUR_MS: i64 = 200;
+
+/// How long a forbidden command is not sent again, because each attempt is an entry in `ACL LOG`.
+pub(crate) const RETRY_FORBIDDEN: Duration = Duration::from_secs(300);
+
+/// Servers that are read at the same time.
+const AT_ONCE: usize = 32;
+
+/// What one reply may cost.
+const LIMITS: Limits = Limits { depth: 32, text: 64 << 20, elements: 4_000_000 };
+
+/// What to read besides `INFO` and, of a Sentinel, the groups that it monitors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Depth {
+    /// `CLUSTER NODES`.
+    pub nodes: bool,
+    /// All sections of `INFO`, and the slow log.
+    pub commands: bool,
+    /// `LATENCY HISTOGRAM`.
+    pub histograms: bool,
+    /// `CLIENT LIST`.
+    pub clients: bool,
+    /// Directives, users, latency events, the clock, and the process if it runs on this machine.
+    pub settings: bool,
+}
+
+impl Depth {
+    /// Roles, links, slots and readiness.
+    pub const STATUS: Depth =
+        Depth { nodes: true, commands: false, histograms: false, clients: false, settings: false };
+    /// All that the checks need.
+    pub const ALL: Depth = Depth { commands: true, clients: true, settings: true, ..Depth::STATUS };
+}
+
+/// The connection to one address, made when it is needed.
+#[derive(Debug)]
+pub struct Probe {
+    access: Access,
+    address: Address,
+    client: Option<Client>,
+    /// Commands that were answered with `NOPERM`, with the time and the error.
+    forbidden: BTreeMap<String, (Instant, String)>,
+}
+
+/// Reads servers in parallel, so that those that hang cost one timeout together. The result is in the order of `probes`.
+pub fn read_all<'a>(probes: impl IntoIterator<Item = &'a mut Probe>, depth: Depth) -> Vec<Server> {
+    let mut slots: Vec<(&mut Probe, Option<Server>)> = probes.into_iter().map(|probe| (probe, None)).collect();
+    for batch in slots.chunks_mut(AT_ONCE) {
+        thread::scope(|scope| {
+            for (probe, server) in batch {
+                drop(thread::Builder::new().spawn_scoped(scope, move || *server = Some(probe.read(depth))));
+            }
+        });
+    }
+    // This may run inside a server, which must survive a lack of threads.
+    slots.into_iter().map(|(probe, server)| server.unwrap_or_else(|| probe.read(depth))).collect()
+}
+
+impl Probe {
+    pub fn new(access: &Access, address: Address) -> Probe {
+        Probe { access: access.clone(), address, client: None, forbidden: BTreeMap::new() }
+    }
+
+    pub fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// What the server reports now. [`Server::failure`] says whether it answered.
+    pub fn read(&mut self, depth: Depth) -> Server {
+        let was_connected = self.client.is_some();
+        let mut server = Server::new(self.address.clone(), self.access.tool());
+        server.away = Reading { probe: self, server: &mut server }.all(depth).err();
+        // A server closes its connections when it restarts or changes its role.
+        if was_connected && server.away == Some(Failure::Closed) { self.read(depth) } else { server }
+    }
+
+    /// Sends a command at most once. An error reply is a value.
+    pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Failure> {
+        let mut client = self.take_client()?;
+        // After an error the connection is dropped, because a late reply would be taken for the next one.
+        let reply = self.access.traffic.count(&self.address, words, || client.call(words))?;
+        self.client = Some(client);
+        Ok(reply)
+    }
+
+    /// Sleeps, but returns early when the server closes the connection.
+    pub fn wait(&mut self, time: Duration) {
+        let Some(client) = &self.client else { return thread::sleep(time) };
+        if is_closed_within(client, time) {
+            self.client = None;
+            // A server that closes every connection must not be polled in a tight loop.
+            thread::sleep(time.min(Duration::from_millis(50)));
+        }
+    }
+
+    fn take_client(&mut self) -> Result<Client, Failure> {
+        let open = self.client.take().filter(|client| !is_closed_within(client, Duration::ZERO));
+        open.map_or_else(|| self.access.connect_with(&self.address, LIMITS), Ok)
+    }
+}
+
+/// No reply is due, so any input means the end of the connection.
+fn is_closed_within(client: &Client, time: Duration) -> bool {
+    let timeout = Timespec::try_from(time).ok();
+    poll(&mut [PollFd::new(client, PollFlags::IN)], timeout.as_ref()).is_ok_and(|ready| ready > 0)
+}
+
+struct Reading<'a> {
+    probe: &'a mut Probe,
+    server: &'a mut Server,
+}
+
+impl Reading<'_> {
+    fn all(&mut self, depth: Depth) -> Result<(), Failure> {
+        self.info(if depth.commands || depth.settings { &["INFO", "all"] } else { &["INFO"] })?;
+        if self.server.info.is_empty() {
+            return Ok(());
+        }
+        if self.server.is_sentinel() {
+            self.groups()?;
+        } else if self.server.info.is_proxy() {
+            self.server.info = proxy_fields(&self.server.info);
+        } else {
+            self.data(depth)?;
+        }
+        if depth.settings {
+            self.server.process = machine::process(&self.server.info, &self.server.config);
+        }
+        Ok(())
+    }
+
+    fn info(&mut self, words: &[&str]) -> Result<(), Failure> {
+        let mut client = self.probe.take_client()?;
+        let (traffic, server) = (&self.probe.access.traffic, &mut *self.server);
+        let (reply, own_calls) = traffic.around_info(&server.address, || client.call(words));
+        let reply = reply?;
+        (server.info, server.own_calls) = (Fields::of_info(&reply), own_calls);
+        server.unseen.extend(reply.as_error().map(|error| (words.join(" "), shown_bytes(error))));
+        server.ips.extend(client.stream().peer_addr().ok().flatten().map(|peer| peer.ip().to_canonical()));
+        traffic.identify(&server.address, server.info.text("run_id"));
+        // Redis does not report how long its certificate is valid, but has presented it.
+        let is_unreported = !server.info.is_empty() && server.info.get("tls_server_cert_serial").is_none();
+        if let Some(presented) = client.stream().peer_validity().filter(|_| is_unreported) {
+            server.info.set("tls_server_cert_serial", presented.serial);
+            server.info.set("tls_server_cert_expires_in_seconds", presented.until - unix_ms() / 1000);
+        }
+        self.probe.client = Some(client);
+        Ok(())
+    }
+
+    /// The reply, or null if it is an error, which is recorded.
+    fn ask(&mut self, words: &[&str]) -> Result<Value, Failure> {
+        let command = words.join(" ");
+        let error = match self.probe.forbidden.get(&command).filter(|(at, _)| at.elapsed() < RETRY_FORBIDDEN) {
+            Some((_, error)) => error.clone(),
+            None => {
+                let reply = self.call(words)?;
+                let Some(error) = reply.as_error().map(shown_bytes) else { return Ok(reply) };
+                if error.starts_with("NOPERM") {
+                    self.probe.forbidden.insert(command.clone(), (Instant::now(), error.clone()));
+                }
+                error
+            }
+        };
+        self.server.unseen.push((command, error));
+        Ok(Value::Null)
+    }
+
+    /// Never reconnects: all replies of a reading must come from the process that answered `INFO`.
+    fn call(&mut self, words: &[&str]) -> Result<Value, Failure> {
+        let probe = &mut *self.probe;
+        let mut client = probe.client.take().ok_or(Failure::Closed)?;
+        let reply = probe.access.traffic.count(&probe.address, words, || client.call(words))?;
+        probe.client = Some(client);
+        Ok(reply)
+    }
+
+    fn list(&mut self, words: &[&str]) -> Result<Vec<Value>, Failure> {
+        Ok(self.ask(words)?.as_array().unwrap_or_default().to_vec())
+    }
+
+    fn data(&mut self, depth: Depth) -> Result<(), Failure> {
+        if depth.nodes && self.server.is_in_cluster() {
+            self.server.nodes = Node::parse_valid(&self.ask(&["CLUSTER", "NODES"])?);
+            // `Server::myself` is called for every pair of servers.
+            self.server.nodes.sort_by_key(|node| !node.has_flag("myself"));
+        }
+        if depth.commands {
+            self.server.slow = facts::slow_log(&self.ask(&["SLOWLOG", "GET", "128"])?);
+        }
+        if depth.histograms {
+            self.server.histograms = facts::histograms(&self.ask(&["LATENCY", "HISTOGRAM"])?);
+        }
+        if depth.clients {
+            let list = self.ask(&["CLIENT", "LIST"])?;
+            self.server.clients = facts::clients(&String::from_utf8_lossy(list.as_bytes().unwrap_or_default()));
+        }
+        if depth.settings {
+            self.server.config = Fields::of_reply(&self.ask(&["CONFIG", "GET", "*"])?);
+            self.server.config.hide(&SECRETS);
+            self.server.events = self.list(&["LATENCY", "LATEST"])?.iter().filter_map(event).collect();
+            self.server.users =
+                self.list(&["ACL", "LIST"])?.iter().filter_map(Value::as_bytes).map(acl::mask).collect();
+            self.clock()?;
+        }
+        Ok(())
+    }
+
+    fn clock(&mut self) -> Result<(), Failure> {
+        let (asked, before) = (Instant::now(), unix_ms());
+        let time = self.list(&["TIME"])?;
+        let took = asked.elapsed().as_millis() as i64;
+        let part = |at: usize| time.get(at).and_then(Value::as_int);
+        if let (Some(seconds), Some(micros), true) = (part(0), part(1), took <= BLUR_MS) {
+            let there = seconds.saturating_mul(1000).saturating_add(micros / 1000);
+            self.server.clock = Some(there.saturating_sub(before + took / 2));
+        }
+        Ok(())
+    }
+
+    /// The groups that a Sentinel monitors.
+    fn groups(&mut self) -> Result<(), Failure> {
+        for primary in sentinel::instances(&self.ask(&["SENTINEL", "MASTERS"])?) {
+            let mut entry = primary.fields.clone();
+            let name = entry.text("name").to_owned();
+            self.server.instances.push((name.clone(), primary));
+            // An error is the answer here: it says what is missing.
+            let verdict = self.call(&["SENTINEL", "CKQUORUM", &name])?;
+            entry.set("usable", verdict.as_error().map_or("yes".to_owned(), shown_bytes));
+            // Sentinels before Redis 5 know only the old word.
+            let is_old = ["2.", "3.", "4."].iter().any(|it| self.server.info.text("redis_version").starts_with(it));
+            for members in ["SENTINELS", if is_old { "SLAVES" } else { "REPLICAS" }] {
+                let others = self.ask(&["SENTINEL", members, &name])?;
+                self.server.instances.extend(sentinel::instances(&others).map(|other| (name.clone(), other)));
+            }
+            self.server.watched.push(entry);
+        }
+        Ok(())
+    }
+}
+
+/// A proxy's own fields. The others describe its servers, which are read themselves.
+fn proxy_fields(all: &Fields) -> Fields {
+    let mut own = Fields::default();
+    let is_own = |name: &str| name.starts_with("proxy_") || ["run_id", "uptime_in_seconds"].contains(&name);
+    all.iter().filter(|(name, _)| is_own(name)).for_each(|(name, value)| own.set(name, value));
+    own.set("connected_clients", all.text("proxy_connected_clients"));
+    own.set("total_commands_processed", all.text("proxy_requests"));
+    own
+}
+
+fn event(entry: &Value) -> Option<(String, i64)> {
+    let parts = entry.as_array()?;
+    Some((shown_bytes(parts.first()?.as_bytes()?), parts.get(3)?.as_int()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{Read, Write};
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_latency_event_has_its_worst_time() {
+        let latest = vec![Value::Bulk(b"fork".to_vec()), Value::Integer(1), Value::Integer(2), Value::Integer(300)];
+        assert_eq!(event(&Value::Array(latest)), Some(("fork".to_owned(), 300)));
+    }
+
+    #[test]
+    fn a_connection_is_kept_until_the_server_closes_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = Address::tcp("127.0.0.1", listener.local_addr().unwrap().port());
+        let server = thread::spawn(move || {
+            for (id, replies) in [("a", 2), ("b", 1)] {
+                let (mut stream, _) = listener.accept().unwrap();
+                for _ in 0..replies {
+                    stream.read_exact(&mut [0; b"*1\r\n$4\r\nINFO\r\n".len()]).unwrap();
+                    stream.write_all(format!("$8\r\nrun_id:{id}\r\n").as_bytes()).unwrap();
+                }
+            }
+        });
+        let mut probe = Probe::new(&Access::new(arguments::Server::default(), Duration::from_secs(60)), address);
+        assert_eq!([(); 3].map(|()| probe.read(Depth::STATUS).info.text("run_id").to_owned()), ["a", "a", "b"]);
+        server.join().unwrap();
+    }
+}
