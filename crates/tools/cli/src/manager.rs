@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!   ask every node ─► Picture ─► cluster-admin ─► Plan ─► shown, confirmed ─► execute ─► commands to nodes
-//!    (cluster.rs)                                                             (execute.rs, keys.rs)
+//!    (cluster.rs)                                                             (execute.rs)
 //! ```
 //!
-//! What to do is decided in the crate `cluster-admin`; here are the words that people and scripts know, the questions, and the
-//! commands. Texts are the peers' byte for byte: Redis' when called `redis-cli`, Valkey's otherwise (`words.rs`).
+//! The crate `cluster-admin` plans and executes the steps; here are the output, the questions and the
+//! connections. Texts are the peers' byte for byte: Redis' when called `redis-cli`, Valkey's otherwise (`words.rs`).
 //!
 //! Our own are `--dry-run`, which prints the plan and changes nothing, and `--cluster-plan <file>`, which keeps it: `--cluster
 //! apply <file>` does what is left of a plan when the manager, or its terminal, has died.
@@ -25,7 +25,6 @@ mod execute;
 mod fix;
 mod help;
 mod import;
-mod keys;
 mod membership;
 mod plan_json;
 mod progress;
@@ -34,6 +33,7 @@ mod request;
 mod reshard;
 mod show;
 mod words;
+mod zones;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

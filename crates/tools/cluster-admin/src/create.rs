@@ -7,14 +7,17 @@
 //!
 //! Then replicas are exchanged at random as long as that lowers the score: 10000 for each replica on its primary's host, one for
 //! each that shares a host with another replica of the same primary. The best layout may be several exchanges away, so one
-//! that does not make it worse is kept for the time being; where none has helped, replicas stay where they were placed.
+//! that does not make it worse is kept for the time being; where none has helped, replicas stay where they were placed. The
+//! seed is fixed, so an interrupted `create` computes the same layout again.
+//!
+//! Nodes in different availability zones are laid out by `zones.rs` instead.
 
 use std::collections::BTreeMap;
 
-use crate::Node;
 use crate::picture::Picture;
 use crate::plan::Plan;
 use crate::step::Step;
+use crate::{Node, zones};
 use newtypes::Slot;
 
 /// Exchanges that are tried for each node.
@@ -32,8 +35,6 @@ pub struct Layout {
     pub placements: Vec<(usize, usize)>,
     /// How many of the placements give each primary as many replicas as were asked for; the rest are nodes that were left.
     pub regular: usize,
-    /// Whether nodes were left when each primary had its replicas.
-    pub has_extra: bool,
     /// Each replica with its primary, as it shall be.
     pub replicas: BTreeMap<usize, usize>,
     /// The score before replicas were exchanged, and after.
@@ -57,11 +58,16 @@ impl Layout {
         nodes / (replicas + 1)
     }
 
-    /// Lays out the nodes; at least `replicas + 1` of them, or there is nobody to own a slot. `seed` is the chance by which replicas
-    /// are exchanged. O(nodes²) for each exchange that is tried.
-    pub fn of(nodes: &[Node], replicas: usize, seed: u64) -> Layout {
+    /// Lays out at least `replicas + 1` nodes, by their [zones](Picture::set_zone) and hosts. The first node is a primary.
+    pub fn of(picture: &Picture, replicas: usize) -> Layout {
+        let nodes = &picture.nodes;
         let count = Layout::primaries(nodes.len(), replicas);
-        let interleaved = interleave(nodes);
+        let places: Vec<_> = nodes.iter().map(|node| picture.place(node)).collect();
+        let zoned = picture.spans_zones().then(|| zones::shards(&places, count));
+        let interleaved = match &zoned {
+            Some(shards) => shards.iter().map(|shard| shard[0]).collect(),
+            None => interleave(nodes),
+        };
         let owners = &interleaved[..count];
         let primaries: Vec<_> =
             owners.iter().zip(shares(count)).map(|(node, (first, last))| (*node, first, last)).collect();
@@ -72,24 +78,27 @@ impl Layout {
         let mut layout = Layout {
             primaries,
             placements: Vec::new(),
-            regular: 0,
-            has_extra: false,
+            regular: count * replicas,
             replicas: BTreeMap::new(),
             score: (0, 0),
         };
-        for owner in owners {
-            for _ in 0..replicas {
-                layout.place(nodes, *owner, &mut free);
+        if let Some(shards) = &zoned {
+            let seats = |shard: &Vec<usize>, range: std::ops::Range<usize>| -> Vec<_> {
+                shard[range].iter().map(|replica| (*replica, shard[0])).collect()
+            };
+            layout.placements.extend(shards.iter().flat_map(|shard| seats(shard, 1..replicas + 1)));
+            layout.placements.extend(shards.iter().flat_map(|shard| seats(shard, replicas + 1..shard.len())));
+        } else {
+            for owner in owners {
+                (0..replicas).for_each(|_| layout.place(nodes, *owner, &mut free));
             }
-        }
-        layout.regular = layout.placements.len();
-        layout.has_extra = !free.is_empty();
-        if replicas > 0 {
             owners.iter().for_each(|owner| layout.place(nodes, *owner, &mut free));
         }
         layout.replicas = layout.placements.iter().copied().collect();
         layout.score.0 = layout.count_score(nodes);
-        layout.exchange(nodes, seed);
+        if zoned.is_none() {
+            layout.exchange(nodes);
+        }
         layout.score.1 = layout.count_score(nodes);
         layout
     }
@@ -131,8 +140,8 @@ impl Layout {
         self.shared_hosts(nodes).iter().map(score).sum()
     }
 
-    fn exchange(&mut self, nodes: &[Node], seed: u64) {
-        let mut chance = Chance(seed);
+    fn exchange(&mut self, nodes: &[Node]) {
+        let mut chance = Chance(1);
         let mut score = self.count_score(nodes);
         let mut best = (score, self.replicas.clone());
         for _ in 0..EFFORT * nodes.len() {
@@ -167,7 +176,8 @@ impl Layout {
     }
 
     /// The steps that make a cluster of it: slots, epochs, who meets whom, and, once all know each other, replicas.
-    pub fn plan(&self, nodes: &[Node]) -> Plan {
+    pub fn plan(&self, picture: &Picture) -> Plan {
+        let nodes = &picture.nodes;
         let mut steps = Vec::new();
         for (primary, first, last) in &self.primaries {
             steps.push(Step::Take { first: *first, last: *last, at: nodes[*primary].id.clone() });
@@ -181,7 +191,24 @@ impl Layout {
         for (replica, primary) in &self.replicas {
             steps.push(Step::Replicate { at: nodes[*replica].id.clone(), primary: nodes[*primary].id.clone() });
         }
-        Plan::new("create", &Picture::new(nodes.to_vec()), steps)
+        Plan::new("create", picture, steps)
+    }
+
+    /// The rest of the plan, if the nodes are where an interrupted run of it left them. `None` if it is complete, or if they are in
+    /// any other state. The picture must say which nodes know each other.
+    pub fn resume(&self, picture: &Picture) -> Option<Plan> {
+        let plan = self.plan(picture);
+        let left = plan.remaining(picture).ok().filter(|left| !left.steps.is_empty())?;
+        let empty = picture.nodes.iter().map(|node| Node::new(node.id.clone(), &node.host, node.port));
+        let planned = Picture::new(empty.collect()).after(&plan.steps);
+        let is_as_planned = picture.nodes.iter().zip(&planned.nodes).all(|(node, planned)| {
+            (node.slots.is_empty() || node.slots == planned.slots)
+                && (!node.is_replica() || node.primary == planned.primary)
+        });
+        // Nodes meet only when all have their slots and epochs.
+        let have_met = picture.nodes.iter().any(|node| !picture.is_alone(&node.id));
+        let are_prepared = !left.steps.iter().any(|step| matches!(step, Step::Take { .. } | Step::Epoch { .. }));
+        (is_as_planned && (are_prepared || !have_met)).then_some(left)
     }
 }
 
@@ -240,11 +267,12 @@ mod tests {
     fn six_nodes_of_one_host_are_the_tutorials_cluster() {
         let mut nodes = nodes(6);
         nodes.iter_mut().for_each(|node| node.host = "127.0.0.1".to_owned());
-        let layout = Layout::of(&nodes, 1, 7);
+        let nodes = Picture::new(nodes);
+        let layout = Layout::of(&nodes, 1);
         let slots: Vec<_> = layout.primaries.iter().map(|(n, a, b)| (*n, a.index(), b.index())).collect();
         assert_eq!(slots, [(0, 0, 5460), (1, 5461, 10922), (2, 10923, 16383)]);
         assert_eq!(layout.placements, [(4, 0), (5, 1), (3, 2)]);
-        assert_eq!((layout.has_extra, layout.affinity()), (false, Affinity::Primary));
+        assert_eq!(layout.affinity(), Affinity::Primary);
         let steps = layout.plan(&nodes).steps;
         assert_eq!(steps[0], Step::Take { first: Slot::at(0).unwrap(), last: Slot::at(5460).unwrap(), at: id(0) });
         assert_eq!(steps.len(), 3 + 6 + 5 + 3);
@@ -252,21 +280,41 @@ mod tests {
 
     #[test]
     fn nodes_that_are_left_become_extra_replicas() {
-        let layout = Layout::of(&nodes(8), 1, 7);
+        let layout = Layout::of(&Picture::new(nodes(8)), 1);
         assert_eq!((layout.primaries.len(), layout.regular, layout.placements.len()), (4, 4, 4));
-        let layout = Layout::of(&nodes(7), 1, 7);
+        let layout = Layout::of(&Picture::new(nodes(7)), 1);
         assert_eq!((layout.primaries.len(), layout.regular, layout.placements.len()), (3, 3, 4));
-        assert!(layout.has_extra);
-        assert_eq!(Layout::of(&nodes(1), 0, 7).primaries.len(), 1);
+        assert_eq!(Layout::of(&Picture::new(nodes(1)), 0).primaries.len(), 1);
+    }
+
+    #[test]
+    fn only_an_interrupted_run_is_resumed() {
+        let empty = Picture::new(nodes(6));
+        let layout = Layout::of(&empty, 1);
+        let steps = layout.plan(&empty).steps;
+        let resume = |picture: &Picture| Layout::of(picture, 1).resume(picture).map(|plan| plan.steps);
+        for done in 0..steps.len() {
+            assert_eq!(resume(&empty.after(&steps[..done])).as_deref(), Some(&steps[done..]));
+        }
+        let formed = empty.after(&steps);
+        assert_eq!(resume(&formed), None);
+        // A running cluster whose replica has another primary.
+        let (replica, primary) = layout.replicas.first_key_value().unwrap();
+        let (other, ..) = layout.primaries.iter().find(|(other, ..)| other != primary).unwrap();
+        assert_eq!(resume(&formed.after(&[Step::Replicate { at: id(*replica), primary: id(*other) }])), None);
+        // A running cluster of the three primaries, and three new nodes.
+        let is_old =
+            |step: &&Step| step.nodes().iter().all(|node| formed.node(node).is_some_and(|it| !it.is_replica()));
+        assert_eq!(resume(&empty.after(&steps.iter().filter(is_old).cloned().collect::<Vec<_>>())), None);
     }
 
     proptest! {
         #[test]
-        fn every_slot_has_one_owner_and_every_replica_one_primary(count in 1usize..40, replicas in 0usize..4, seed: u64) {
+        fn every_slot_has_one_owner_and_every_replica_one_primary(count in 1usize..40, replicas in 0usize..4) {
             prop_assume!(Layout::primaries(count, replicas) > 0);
-            let nodes = nodes(count);
-            let layout = Layout::of(&nodes, replicas, seed);
-            let mut picture = Picture::new(nodes.clone());
+            let nodes = Picture::new(nodes(count));
+            let layout = Layout::of(&nodes, replicas);
+            let mut picture = nodes.clone();
             let mut taken = 0;
             for step in layout.plan(&nodes).steps {
                 if let Step::Take { first, last, .. } = &step {
@@ -284,11 +332,11 @@ mod tests {
         }
 
         #[test]
-        fn shards_are_spread_where_hosts_allow_it(hosts in 3usize..7, each in 1usize..4, seed: u64) {
+        fn shards_are_spread_where_hosts_allow_it(hosts in 3usize..7, each in 1usize..4) {
             let mut nodes = nodes(hosts * each * 2);
             // The nodes of a host are named one after the other, which is the worst order.
             nodes.iter_mut().enumerate().for_each(|(n, node)| node.host = format!("host-{}", n / (each * 2)));
-            let layout = Layout::of(&nodes, 1, seed);
+            let layout = Layout::of(&Picture::new(nodes), 1);
             prop_assert_eq!(layout.affinity(), Affinity::None);
         }
     }

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A [`Picture`] is the cluster state that the nodes reported at one moment. A [`Plan`] is a list of [`Step`]s, each a few
-//! commands to one or two nodes. The caller executes plans: this crate uses no socket or clock, and takes randomness as a
-//! seed.
+//! commands to one or two nodes. The [executor](execute) sends them through the caller's transport: this crate uses no socket or
+//! clock.
 //!
 //! Invariants
 //! 1. A step is self-contained, so a saved plan can be executed later by another process.
@@ -25,7 +25,9 @@
 #![forbid(unsafe_code)]
 
 pub mod check;
+pub mod command;
 pub mod create;
+pub mod execute;
 pub mod fix;
 pub mod order;
 mod picture;
@@ -36,6 +38,7 @@ mod reshard;
 mod step;
 #[cfg(test)]
 mod testing;
+mod zones;
 
 pub use discovery::{Node, NodeId};
 pub use newtypes::{Slot, SlotSet};

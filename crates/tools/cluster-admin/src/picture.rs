@@ -15,6 +15,7 @@ pub struct Picture {
     keys: BTreeMap<(Slot, NodeId), u64>,
     /// Who knows whom, as far as somebody looked.
     acquaintances: BTreeSet<(NodeId, NodeId)>,
+    zones: BTreeMap<NodeId, String>,
 }
 
 impl Picture {
@@ -40,6 +41,20 @@ impl Picture {
             *node = now;
         }
         is_same
+    }
+
+    /// `host:port` of a node, or the ID of an unknown one.
+    pub fn address(&self, id: &NodeId) -> String {
+        self.node(id).map_or_else(|| id.to_string(), Node::address)
+    }
+
+    /// A node's `availability-zone`; empty if it has none, or was not asked.
+    pub fn zone(&self, id: &NodeId) -> &str {
+        self.zones.get(id).map_or("", String::as_str)
+    }
+
+    pub fn set_zone(&mut self, id: &NodeId, zone: &str) {
+        self.zones.insert(id.clone(), zone.to_owned());
     }
 
     /// The first node whose id begins so.
@@ -107,6 +122,13 @@ impl Picture {
 
     pub fn set_known(&mut self, node: &NodeId, other: &NodeId) {
         self.acquaintances.insert((node.clone(), other.clone()));
+    }
+
+    /// The picture after these steps.
+    pub fn after(&self, steps: &[Step]) -> Picture {
+        let mut picture = self.clone();
+        steps.iter().for_each(|step| picture.apply(step));
+        picture
     }
 
     /// What the step makes of the picture when it succeeds. Gossip is left out: nobody learns what he was not told.

@@ -260,9 +260,8 @@ mod tests {
 
     #[test]
     fn a_cluster_that_was_made_is_not_made_again() {
-        let nodes = nodes(6);
-        let plan = crate::create::Layout::of(&nodes, 1, 7).plan(&nodes);
-        let mut picture = Picture::new(nodes);
+        let mut picture = Picture::new(nodes(6));
+        let plan = crate::create::Layout::of(&picture, 1).plan(&picture);
         for (done, step) in plan.steps.iter().enumerate() {
             assert_eq!(plan.remaining(&picture).unwrap().steps, plan.steps[done..]);
             picture.apply(step);

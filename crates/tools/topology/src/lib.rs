@@ -28,6 +28,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod admin;
 mod certificates;
 mod down;
 mod durable;

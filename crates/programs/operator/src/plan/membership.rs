@@ -2,16 +2,19 @@
 //!
 //! These steps need no valid spec, do not wait for readiness, and never change a node that has slots.
 
-use cluster_admin::{Node, NodeId, Slot, SlotSet};
+use cluster_admin::{Node, NodeId, Slot, SlotSet, command};
 
-use super::slots::range_words;
-use super::step::{Action, Next, send, step};
+use super::step::{Action, Next, step};
 use crate::names::{Group, PORT, pod_of};
 use crate::observed::{Member, Observed};
 use crate::problem::Cause;
 
 pub fn next(observed: &Observed, shards: usize) -> Option<Next> {
     meet(observed).or_else(|| assign(observed, shards)).or_else(|| replicate(observed)).or_else(|| forget(observed))
+}
+
+fn send(member: &Member, command: Vec<String>) -> Action {
+    Action::Send { pod: member.pod.name.clone(), command }
 }
 
 fn knows(member: &Member, id: &NodeId) -> bool {
@@ -52,7 +55,7 @@ fn meet(observed: &Observed) -> Option<Next> {
     let id = &anchor.node()?.id;
     let is_outside =
         |member: &&Member| member.node().is_some_and(|node| !knows(member, id) || !knows(anchor, &node.id));
-    let meet = |member| send(member, &["CLUSTER", "MEET", &anchor.pod.ip, &PORT.to_string()]);
+    let meet = |member| send(member, command::meet(&anchor.pod.ip, PORT, 0));
     step("Joining", "joining new nodes to the cluster", observed.servers().filter(is_outside).map(meet))
 }
 
@@ -78,10 +81,7 @@ fn assign(observed: &Observed, shards: usize) -> Option<Next> {
     let free: Vec<Slot> = free.iter().collect();
     let empty: Vec<&Member> =
         observed.shards().filter_map(|group| leader(observed, group)).filter(|it| it.slots() == 0).collect();
-    let add = |(slots, member): (&[Slot], &&Member)| Action::Send {
-        pod: member.pod.name.clone(),
-        command: ["CLUSTER", "ADDSLOTSRANGE"].map(String::from).into_iter().chain(range_words(slots)).collect(),
-    };
+    let add = |(slots, member): (&[Slot], &&Member)| send(member, command::add_slots(&slots.iter().copied().collect()));
     let shares = free.chunks(free.len().div_ceil(empty.len().max(1)));
     step("AssigningSlots", format!("assigning {} slots to empty shards", free.len()), shares.zip(&empty).map(add))
 }
@@ -94,7 +94,7 @@ fn replicate(observed: &Observed) -> Option<Next> {
             None => own.id != *primary && !has_slots(observed, &own.id),
             Some(id) => holder(observed, id).is_none_or(|it| it.group != member.group) && !has_slots(observed, id),
         };
-        (is_free && knows(member, primary)).then(|| send(member, &["CLUSTER", "REPLICATE", primary.as_str()]))
+        (is_free && knows(member, primary)).then(|| send(member, command::replicate(primary)))
     };
     step("Replicating", "attaching new replicas to their primaries", observed.servers().filter_map(attach))
 }
@@ -109,7 +109,7 @@ fn stale(observed: &Observed) -> impl Iterator<Item = &Node> {
 fn forget(observed: &Observed) -> Option<Next> {
     let is_abandoned = |node: &Node| observed.claims.is_empty() && all_answer(observed) && is_unclaimed(observed, node);
     let id = &stale(observed).find(|node| !has_slots(observed, &node.id) || is_abandoned(node))?.id;
-    let actions = observed.servers().filter(|it| knows(it, id)).map(|it| send(it, &["CLUSTER", "FORGET", id.as_str()]));
+    let actions = observed.servers().filter(|it| knows(it, id)).map(|it| send(it, command::forget(id)));
     step("Forgetting", format!("removing the former node {id}"), actions)
 }
 

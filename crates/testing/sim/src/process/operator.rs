@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   create: layout ─► steps ─► all know all, all is well            plans and repairs are those of crate cluster-admin;
-//!   every now and then: a picture ─► a move, or a failover          this is what its manager is in the real program
+//!   every now and then: a picture ─► a move, or a failover          so is the executor that sends their commands
 //!   something went wrong, or all faults are over: a picture ─► fix
 //! ```
 //!
@@ -11,9 +11,12 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
+use std::time::Duration;
 
 use cluster_admin::create::Layout;
+use cluster_admin::execute::{self, Event, Executor, Options, Refusal, Transport};
 use cluster_admin::fix::{self, Act};
 use cluster_admin::{Node, NodeId, Picture, Slot, Step, check};
 use resp::Value;
@@ -27,12 +30,12 @@ use crate::world::{Micros, Pid};
 const PATIENCE: Micros = 2_500_000;
 /// How long after slots of nobody were seen it looks again.
 const LOOK_AGAIN: Micros = 1_000_000;
-/// What MIGRATE is given, in ms.
-const MIGRATE_MS: u64 = 2_000;
+/// How long a new cluster may take to become ready, before the plan is run again.
+const FORMING: Duration = Duration::from_secs(60);
 /// How often it looks again when the cluster is changing.
 const ROUNDS: usize = 20;
-/// Keys of one MIGRATE.
-const BATCH: usize = 4;
+/// As with `--cluster-replace`: if both nodes have a key, the source's value is the one that was served.
+const OPTIONS: Options = Options { batch: 4, timeout_ms: 2_000, replace: true, assign_unserved: false };
 
 /// What it does of its own accord, and how often in proportion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -90,10 +93,24 @@ pub struct Operator {
 }
 
 /// Why a step came to no end.
-#[derive(Debug)]
 enum Halt {
     Gone,
     Refused(String),
+}
+
+impl fmt::Display for Halt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Halt::Gone => f.write_str("no reply"),
+            Halt::Refused(text) => f.write_str(text),
+        }
+    }
+}
+
+impl From<execute::Error> for Halt {
+    fn from(error: execute::Error) -> Self {
+        Halt::Refused(error.to_string())
+    }
 }
 
 impl From<Gone> for Halt {
@@ -104,11 +121,43 @@ impl From<Gone> for Halt {
 
 type Who = BTreeMap<NodeId, Pid>;
 
+struct Network<'a> {
+    hand: &'a Hand,
+    who: &'a Who,
+}
+
+impl Transport for Network<'_> {
+    async fn send<S: AsRef<[u8]>>(&mut self, to: &NodeId, commands: &[Vec<S>]) -> Result<Vec<Value>, Refusal> {
+        let lost = || Refusal::Lost("no reply".to_owned());
+        let limit = if commands[0][0].as_ref() == b"MIGRATE" { 2 * PATIENCE } else { PATIENCE };
+        let answer = self.hand.calls(*self.who.get(to).ok_or_else(lost)?, commands, limit).await;
+        answer.map(|(replies, _)| replies).map_err(|_| lost())
+    }
+
+    async fn sleep(&mut self, duration: Duration) {
+        self.hand.sleep(duration.as_micros() as Micros).await;
+    }
+
+    fn now(&self) -> Duration {
+        Duration::from_micros(self.hand.now())
+    }
+
+    fn report(&mut self, event: Event<'_>) {
+        if event == Event::ReplacingKeys {
+            self.hand.note("replaces keys on the target".to_owned());
+        }
+    }
+}
+
+fn executor<'a>(hand: &'a Hand, who: &'a Who, picture: &'a Picture) -> Executor<'a, Network<'a>> {
+    Executor { transport: Network { hand, who }, picture, options: OPTIONS }
+}
+
 impl Operator {
     /// What it does all day.
     pub async fn work(mut self, hand: Hand) {
         while let Err(halt) = self.create(&hand).await {
-            hand.note(format!("the cluster cannot be made yet: {halt:?}"));
+            hand.note(format!("the cluster cannot be made yet: {halt}"));
             hand.sleep(200_000).await;
         }
         self.bench.borrow_mut().formed = true;
@@ -120,7 +169,7 @@ impl Operator {
                     Ok(false) => self.bench.borrow_mut().clean = false,
                     Err(halt) => {
                         self.bench.borrow_mut().clean = false;
-                        hand.note(format!("cannot mend yet: {halt:?}"));
+                        hand.note(format!("cannot mend yet: {halt}"));
                     }
                 }
                 hand.sleep(500_000).await;
@@ -132,7 +181,7 @@ impl Operator {
                 false => self.chore(&hand).await,
             };
             if let Err(halt) = done {
-                hand.note(format!("a chore was not done: {halt:?}"));
+                hand.note(format!("a chore was not done: {halt}"));
                 trouble = true;
             }
         }
@@ -154,36 +203,12 @@ impl Operator {
             who.insert(id.clone(), *pid);
             nodes.push(Node::new(id, &address(*pid).to_string(), PORT));
         }
-        let plan = Layout::of(&nodes, self.replicas, self.random.bits()).plan(&nodes);
-        let picture = Picture::new(nodes);
-        let (first, rest): (Vec<_>, Vec<_>) =
-            plan.steps.iter().partition(|step| !matches!(step, Step::Replicate { .. }));
-        for step in first {
-            match self.execute(hand, &who, &picture, step).await {
-                // It was done by an attempt that did not come to its end.
-                Err(Halt::Refused(text)) if text.contains("is already busy") => {}
-                other => other?,
-            }
-        }
-        self.until(hand, |info| info.contains(&format!("cluster_known_nodes:{}\r\n", self.nodes.len()))).await?;
-        for step in rest {
-            self.execute(hand, &who, &picture, step).await?;
-        }
-        self.until(hand, |info| info.contains("cluster_state:ok")).await
-    }
-
-    /// Waits until every node says something of itself.
-    async fn until(&self, hand: &Hand, is_so: impl Fn(&str) -> bool) -> Result<(), Halt> {
-        for pid in &self.nodes {
-            loop {
-                let info = self.tell(hand, *pid, &["CLUSTER", "INFO"]).await?;
-                if info.as_bytes().is_some_and(|text| is_so(&String::from_utf8_lossy(text))) {
-                    break;
-                }
-                hand.sleep(100_000).await;
-            }
-        }
-        Ok(())
+        let empty = Picture::new(nodes);
+        let plan = Layout::of(&empty, self.replicas).plan(&empty);
+        let planned = empty.after(&plan.steps);
+        let mut executor = executor(hand, &who, &planned);
+        executor.run(&plan).await?;
+        Ok(executor.wait_until_ready(FORMING).await?)
     }
 
     /// What the nodes that answer say of themselves. They are asked one after the other, and a failover may come between;
@@ -244,7 +269,7 @@ impl Operator {
                 return Ok(());
             }
             hand.note(format!("moves slot {slot} from {} to {}", who[&from].0, who[&to].0));
-            self.execute(hand, &who, &picture, &Step::Move { slot, from, to }).await?;
+            executor(hand, &who, &picture).step(&Step::Move { slot, from, to }).await?;
             self.bench.borrow_mut().moved += 1;
             return Ok(());
         }
@@ -338,11 +363,8 @@ impl Operator {
         slots.dedup();
         let primaries: Vec<NodeId> = picture.primaries().map(|node| node.id.clone()).collect();
         for id in &primaries {
-            for slot in &slots {
-                let words = ["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()];
-                let count = self.tell(hand, who[id], &words).await?.as_int().unwrap_or(0);
-                picture.set_keys(*slot, id, u64::try_from(count).unwrap_or(0));
-            }
+            let counts = executor(hand, &who, &picture).count_keys(id, &slots).await.map_err(execute::Error::from)?;
+            slots.iter().zip(counts).for_each(|(slot, count)| picture.set_keys(*slot, id, count));
         }
         let mut is_clean = true;
         for slot in check::open_slots(&picture).into_keys() {
@@ -371,146 +393,11 @@ impl Operator {
             match act {
                 Act::Note(note) => hand.note(format!("{note:?}")),
                 Act::Step(step) => {
-                    self.execute(hand, who, picture, &step).await?;
+                    executor(hand, who, picture).step(&step).await?;
                     picture.apply(&step);
                 }
             }
         }
         Ok(())
-    }
-
-    /// A step as commands.
-    async fn execute(&self, hand: &Hand, who: &Who, picture: &Picture, step: &Step) -> Result<(), Halt> {
-        let at = |id: &NodeId| who.get(id).copied().ok_or(Halt::Gone);
-        let text = |slot: &Slot| slot.to_string();
-        match step {
-            Step::Move { slot, from, to } => self.move_slot(hand, who, picture, *slot, from, to).await,
-            Step::MoveKeys { slot, from, to } => self.move_keys(hand, *slot, at(from)?, at(to)?).await,
-            Step::Assign { slot, at: node, owner } => {
-                harmless(self.set_slot(hand, at(node)?, *slot, "NODE", Some(owner)).await)
-            }
-            Step::Import { slot, at: node, from } => {
-                self.set_slot(hand, at(node)?, *slot, "IMPORTING", Some(from)).await
-            }
-            Step::Close { slot, at: node } => self.set_slot(hand, at(node)?, *slot, "STABLE", None).await,
-            Step::Drop { slot, at: node } => {
-                match self.tell(hand, at(node)?, &["CLUSTER".to_owned(), "DELSLOTS".to_owned(), text(slot)]).await {
-                    Err(Halt::Gone) => Err(Halt::Gone),
-                    _ => Ok(()),
-                }
-            }
-            Step::Claim { slot, at: node, close } => {
-                let (node, slot) = (at(node)?, text(slot));
-                let mut all =
-                    vec![vec!["MULTI"], vec!["CLUSTER", "DELSLOTS", &slot], vec!["CLUSTER", "ADDSLOTS", &slot]];
-                if *close {
-                    all.push(vec!["CLUSTER", "SETSLOT", &slot, "STABLE"]);
-                }
-                all.extend([vec!["CLUSTER", "BUMPEPOCH"], vec!["EXEC"]]);
-                let (replies, _) = hand.calls(node, &all, PATIENCE).await?;
-                let added = replies.last().and_then(Value::as_array).and_then(|replies| replies.get(1));
-                match added.map(Value::as_error) {
-                    Some(None) => Ok(()),
-                    _ => Err(Halt::Refused(format!("{replies:?}"))),
-                }
-            }
-            Step::Take { first, last, at: node } => {
-                let words = ["CLUSTER".to_owned(), "ADDSLOTSRANGE".to_owned(), text(first), text(last)];
-                self.tell(hand, at(node)?, &words).await.map(|_| ())
-            }
-            Step::Epoch { at: node, epoch } => {
-                // A node that has an epoch already keeps it.
-                let words = ["CLUSTER".to_owned(), "SET-CONFIG-EPOCH".to_owned(), epoch.to_string()];
-                match self.tell(hand, at(node)?, &words).await {
-                    Err(Halt::Gone) => Err(Halt::Gone),
-                    _ => Ok(()),
-                }
-            }
-            Step::Meet { at: node, with } => {
-                let words = ["CLUSTER".to_owned(), "MEET".to_owned(), address(at(with)?).to_string(), PORT.to_string()];
-                self.tell(hand, at(node)?, &words).await.map(|_| ())
-            }
-            Step::Replicate { at: node, primary } => {
-                self.tell(hand, at(node)?, &["CLUSTER", "REPLICATE", primary.as_str()]).await.map(|_| ())
-            }
-            Step::Forget { at: node, node: other } => {
-                self.tell(hand, at(node)?, &["CLUSTER", "FORGET", other.as_str()]).await.map(|_| ())
-            }
-            Step::Reset { at: node } => self.tell(hand, at(node)?, &["CLUSTER", "RESET", "SOFT"]).await.map(|_| ()),
-        }
-    }
-
-    async fn set_slot(&self, hand: &Hand, at: Pid, slot: Slot, state: &str, node: Option<&NodeId>) -> Result<(), Halt> {
-        let mut words = vec!["CLUSTER".to_owned(), "SETSLOT".to_owned(), slot.to_string(), state.to_owned()];
-        words.extend(node.map(|node| node.as_str().to_owned()));
-        self.tell(hand, at, &words).await.map(|_| ())
-    }
-
-    /// The classic protocol.
-    async fn move_slot(
-        &self,
-        hand: &Hand,
-        who: &Who,
-        picture: &Picture,
-        slot: Slot,
-        from: &NodeId,
-        to: &NodeId,
-    ) -> Result<(), Halt> {
-        let (source, target) = (*who.get(from).ok_or(Halt::Gone)?, *who.get(to).ok_or(Halt::Gone)?);
-        self.set_slot(hand, target, slot, "IMPORTING", Some(from)).await?;
-        self.set_slot(hand, source, slot, "MIGRATING", Some(to)).await?;
-        self.move_keys(hand, slot, source, target).await?;
-        self.set_slot(hand, target, slot, "NODE", Some(to)).await?;
-        let others = picture.primaries().map(|node| &node.id).filter(|id| *id != from && *id != to);
-        for id in std::iter::once(from).chain(others) {
-            harmless(self.set_slot(hand, *who.get(id).ok_or(Halt::Gone)?, slot, "NODE", Some(to)).await)?;
-        }
-        Ok(())
-    }
-
-    async fn move_keys(&self, hand: &Hand, slot: Slot, from: Pid, to: Pid) -> Result<(), Halt> {
-        loop {
-            let words = ["CLUSTER".to_owned(), "GETKEYSINSLOT".to_owned(), slot.to_string(), BATCH.to_string()];
-            let keys = self.tell(hand, from, &words).await?;
-            let keys: Vec<String> =
-                keys.as_array().unwrap_or_default().iter().filter_map(|key| key.as_str().map(str::to_owned)).collect();
-            if keys.is_empty() {
-                return Ok(());
-            }
-            match self.migrate(hand, from, to, &keys, false).await {
-                // The source's copy is the one that was served.
-                Err(Halt::Refused(text)) if text.contains("BUSYKEY") => {
-                    hand.note(format!("replaces {keys:?} at {}", to.0));
-                    self.migrate(hand, from, to, &keys, true).await?;
-                }
-                other => other?,
-            }
-        }
-    }
-
-    async fn migrate(&self, hand: &Hand, from: Pid, to: Pid, keys: &[String], replaces: bool) -> Result<(), Halt> {
-        let mut words = vec!["MIGRATE".to_owned(), address(to).to_string(), PORT.to_string(), String::new()];
-        words.extend(["0".to_owned(), MIGRATE_MS.to_string()]);
-        words.extend(replaces.then(|| "REPLACE".to_owned()));
-        words.push("KEYS".to_owned());
-        words.extend(keys.iter().cloned());
-        match hand.call(from, &words, 2 * PATIENCE).await? {
-            Value::Error(text) => Err(Halt::Refused(String::from_utf8_lossy(&text).into_owned())),
-            _ => Ok(()),
-        }
-    }
-}
-
-/// What a node may answer to `SETSLOT … NODE` when it has just lost its last slot, or its replicas did.
-fn harmless(done: Result<(), Halt>) -> Result<(), Halt> {
-    match done {
-        Err(Halt::Refused(text))
-            if ["ERR Please use SETSLOT only with", "UNBLOCKED", "NOREPLICAS"]
-                .iter()
-                .any(|harmless| text.starts_with(harmless)) =>
-        {
-            Ok(())
-        }
-        other => other,
     }
 }

@@ -9,7 +9,6 @@ use cluster_admin::{Node, Plan, Step};
 
 use super::Manager;
 use super::cluster::Cluster;
-use super::execute::Voice;
 use crate::failure::{Failure, fatal};
 
 const NOBODY: &str = "No node in the plan is reachable.";
@@ -41,8 +40,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let (moves, others): (Vec<Step>, Vec<Step>) =
         left.steps.into_iter().partition(|step| plan.name != "fix" && matches!(step, Step::Move { .. }));
     for step in others.iter().filter(|step| step.slot().is_some()) {
-        let done = cluster.execute(step, Voice::Loud);
-        cluster.or_tell(done)?;
+        cluster.must_execute(step)?;
     }
     let rest = others.into_iter().filter(|step| step.slot().is_none()).collect();
     cluster.execute_all(&Plan { steps: rest, ..plan })?;

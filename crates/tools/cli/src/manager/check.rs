@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cluster_admin::{NodeId, Slot, check};
-use discovery::Fields;
+use cluster_admin::execute::{Unready, block_on};
+use cluster_admin::{Slot, check};
 
 use super::cluster::Cluster;
+use super::execute::Voice;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
 
@@ -167,21 +168,9 @@ impl Cluster<'_> {
         if dots > 0 { self.manager.print("\n") } else { Ok(()) }
     }
 
-    /// What is still to come: a node that is not known to another, or does not serve yet.
-    fn unready(&mut self) -> Option<String> {
-        let ids: Vec<NodeId> = self.picture.nodes.iter().filter(|node| node.reachable).map(|n| n.id.clone()).collect();
-        let told: Vec<_> = ids.iter().filter_map(|id| Some((id.clone(), self.nodes(id).ok()?))).collect();
-        if let Some((about, by)) = check::strangers(&told).first() {
-            return Some(format!("Node {} does not know {} yet", self.address(by), self.address(about)));
-        }
-        if self.picture.covered().len() < Slot::COUNT {
-            return None;
-        }
-        ids.iter().find_map(|id| {
-            let info = self.ask(id, &["CLUSTER", "INFO"]).ok()?;
-            let is_up = Fields::of_info(&info).get("cluster_state").is_none_or(|state| state == "ok");
-            (!is_up).then(|| format!("Node {} is not ready yet", self.address(id)))
-        })
+    /// A node that does not answer is not waited for.
+    fn unready(&mut self) -> Option<Unready> {
+        block_on(self.executor(Voice::Quiet).unready()).filter(|what| !matches!(what, Unready::Unreachable(_)))
     }
 
     /// The nodes that others cannot reach, and which those are.

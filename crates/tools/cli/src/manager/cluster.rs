@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use arguments::Login;
 use client::{Address, Client, Family, Value};
+pub use cluster_admin::execute::Refusal;
+use cluster_admin::execute::block_on;
 use cluster_admin::{Node, NodeId, Picture, Slot};
 use discovery::Fields;
 
+use super::execute::Voice;
 use super::progress::Progress;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
@@ -25,31 +28,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const ROUNDS: usize = 100;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Why a node did not do what it was told.
-#[derive(Debug)]
-pub enum Refusal {
-    /// Its reply is an error.
-    Error(String),
-    /// There was no reply.
-    Lost(String),
-}
-
-impl Refusal {
-    pub fn text(&self) -> &str {
-        match self {
-            Refusal::Error(text) | Refusal::Lost(text) => text,
-        }
-    }
-}
-
 /// Nodes and connections.
 pub struct Cluster<'a> {
     pub manager: &'a Manager,
     pub picture: Picture,
     /// Of the slots that a subcommand moves.
     pub progress: Progress,
-    links: BTreeMap<NodeId, Client>,
-    databases: BTreeMap<NodeId, usize>,
+    pub links: BTreeMap<NodeId, Client>,
     /// What a check has found wrong.
     pub errors: usize,
     /// Some nodes do not get to know each other, and nobody waits for it any more.
@@ -101,20 +86,14 @@ impl Manager {
     }
 
     /// The address that `CLUSTER MEET` wants in place of a host name.
-    pub fn resolve(&self, host: &str) -> Result<String, Failure> {
+    pub fn resolve(&self, host: &str) -> Option<String> {
         let found: Vec<SocketAddr> = (host, 0).to_socket_addrs().map(Iterator::collect).unwrap_or_default();
         let is_wanted = |address: &&SocketAddr| match self.options.family {
             Some(Family::V4) => address.is_ipv4(),
             Some(Family::V6) => address.is_ipv6(),
             None => true,
         };
-        match found.iter().find(is_wanted).or(found.first()) {
-            Some(address) => Ok(address.ip().to_string()),
-            None => {
-                complain!("Invalid IP address or hostname specified: {host}");
-                Err(FAILED)
-            }
-        }
+        found.iter().find(is_wanted).or(found.first()).map(|address| address.ip().to_string())
     }
 
     /// One node as it tells of itself, and a connection to it. `friends` are the others that it knows.
@@ -151,7 +130,6 @@ impl<'a> Cluster<'a> {
             picture: Picture::default(),
             progress: Progress::new(0),
             links: BTreeMap::new(),
-            databases: BTreeMap::new(),
             errors: 0,
             are_strange: false,
         }
@@ -230,9 +208,15 @@ impl<'a> Cluster<'a> {
         self.picture.nodes.push(node);
     }
 
+    /// Drops a node from the picture.
+    pub fn remove(&mut self, id: &NodeId) {
+        self.links.remove(id);
+        self.picture.nodes.retain(|node| node.id != *id);
+    }
+
     /// `host:port` of a node of the picture.
     pub fn address(&self, id: &NodeId) -> String {
-        self.picture.node(id).map_or_else(|| id.to_string(), Node::address)
+        self.picture.address(id)
     }
 
     /// Sends a command to a node.
@@ -241,14 +225,6 @@ impl<'a> Cluster<'a> {
             Some(link) => call(link, words),
             None => Err(Refusal::Lost("not connected".to_owned())),
         }
-    }
-
-    /// Sends a command to a node; an error is told, and ends the subcommand.
-    pub fn must<S: AsRef<[u8]>>(&mut self, id: &NodeId, words: &[S]) -> Result<Value, Failure> {
-        self.ask(id, words).or_else(|refusal| {
-            let place = self.address(id);
-            self.manager.fail(&refused(&place, refusal.text()))
-        })
     }
 
     pub fn link(&mut self, id: &NodeId) -> Option<&mut Client> {
@@ -264,46 +240,12 @@ impl<'a> Cluster<'a> {
         self.picture.nodes.iter().map(|node| node.id.clone()).collect()
     }
 
-    /// How many databases the node has in cluster mode; one where it does not know of such a thing.
-    pub fn databases(&mut self, id: &NodeId) -> usize {
-        if let Some(count) = self.databases.get(id) {
-            return *count;
-        }
-        let reply = self.ask(id, &["CONFIG", "GET", "cluster-databases"]).ok();
-        let items = reply.as_ref().and_then(Value::as_array).unwrap_or_default();
-        let count = items.get(1).and_then(Value::as_str).and_then(|text| text.parse().ok()).unwrap_or(1).max(1);
-        self.databases.insert(id.clone(), count);
-        count
-    }
-
     /// Counts the keys of these slots on every primary that answers, in all its databases.
     pub fn count_keys(&mut self, slots: &[Slot]) -> Result<(), Failure> {
         let primaries: Vec<NodeId> = self.picture.reachable_primaries().map(|node| node.id.clone()).collect();
         for id in &primaries {
-            let mut counts = vec![0; slots.len()];
-            let databases = self.databases(id);
-            for db in 0..databases {
-                if databases > 1 {
-                    self.must(id, &["SELECT", &db.to_string()])?;
-                }
-                let questions: Vec<Vec<String>> = slots
-                    .iter()
-                    .map(|slot| vec!["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()])
-                    .collect();
-                let Some(link) = self.links.get_mut(id) else { continue };
-                let replies = link.pipeline(&questions);
-                let place = self.address(id);
-                let replies = replies.or_else(|error| self.manager.fail(&refused(&place, &error.to_string())))?;
-                for (count, reply) in counts.iter_mut().zip(&replies) {
-                    if let Some(text) = reply.as_error() {
-                        return self.manager.fail(&refused(&place, &String::from_utf8_lossy(text)));
-                    }
-                    *count += u64::try_from(reply.as_int().unwrap_or(0)).unwrap_or(0);
-                }
-            }
-            if databases > 1 {
-                self.must(id, &["SELECT", "0"])?;
-            }
+            let counts = block_on(self.executor(Voice::Quiet).count_keys(id, slots));
+            let counts = counts.or_else(|error| self.manager.fail(&refused(&error.address, error.refusal.text())))?;
             slots.iter().zip(counts).for_each(|(slot, count)| self.picture.set_keys(*slot, id, count));
         }
         Ok(())
@@ -313,10 +255,7 @@ impl<'a> Cluster<'a> {
 /// Sends a command; an error reply is a refusal.
 pub fn call<S: AsRef<[u8]>>(link: &mut Client, words: &[S]) -> Result<Value, Refusal> {
     let value = link.call(words).map_err(|error| Refusal::Lost(error.to_string()))?;
-    match value.as_error() {
-        Some(text) => Err(Refusal::Error(String::from_utf8_lossy(text).into_owned())),
-        None => Ok(value),
-    }
+    Refusal::of(&value).map_or(Ok(value), Err)
 }
 
 /// How an error reply is told.

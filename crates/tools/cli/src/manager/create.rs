@@ -1,12 +1,10 @@
-//! `--cluster create`: a cluster from empty nodes.
+//! `--cluster create`: a cluster from empty nodes, or from nodes that an interrupted `create` left.
 
-use std::hash::{BuildHasher, RandomState};
-
-use cluster_admin::Node;
 use cluster_admin::create::{Affinity, Layout};
+use cluster_admin::{Node, Picture, Plan};
 use discovery::Fields;
 
-use super::cluster::{Cluster, call};
+use super::cluster::Cluster;
 use super::show::node_info;
 use super::{FAILED, Manager, address_of};
 use crate::failure::{Failure, fatal};
@@ -14,22 +12,36 @@ use crate::screen::complain;
 
 pub fn run(manager: &Manager) -> Result<(), Failure> {
     let mut cluster = Cluster::new(manager);
+    let mut friends = Vec::new();
     for word in &manager.request.words {
         let word = String::from_utf8_lossy(word);
         let Some((host, port)) = address_of(&word) else {
             return Err(fatal(format_args!("Invalid address format: {word}")));
         };
-        let (node, link, _) = manager.meet(&host, port)?;
+        let (node, link, known) = manager.meet(&host, port)?;
+        known.iter().for_each(|friend| cluster.picture.set_known(&node.id, &friend.id));
+        friends.extend(known);
         let is_known = cluster.picture.node(&node.id).is_some();
-        cluster.add(node, link);
+        cluster.add(node.clone(), link);
         if is_known {
+            cluster.insist_on_empty(&node)?;
             return manager.fail(&format!("[ERR] Node {host}:{port} is listed twice.\n"));
         }
-        cluster.insist_on_empty(cluster.picture.nodes.len() - 1)?;
     }
     let nodes = cluster.picture.nodes.clone();
     let (words, replicas) = (manager.words, manager.request.replicas);
     let primaries = Layout::primaries(nodes.len(), replicas);
+    cluster.read_zones();
+    let layout = (primaries > 0).then(|| Layout::of(&cluster.picture, replicas));
+    let is_closed = friends.iter().all(|friend| cluster.is_member(friend));
+    let left = layout.as_ref().filter(|_| is_closed).and_then(|layout| layout.resume(&cluster.picture));
+    for node in &nodes {
+        // Clients can write as soon as the primaries have met.
+        let has_joined = left.is_some() && !cluster.picture.is_alone(&node.id);
+        if !has_joined {
+            cluster.insist_on_empty(node)?;
+        }
+    }
     if primaries < 3 {
         if words.is_redis {
             return manager.fail(&format!(
@@ -44,19 +56,21 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
             "Requested to create a cluster with {primaries} primaries and {replicas} replicas per primary.\n"
         ))?;
         let question = "Valkey cluster requires at least 3 primary nodes for automatic failover. Are you sure?";
-        if primaries == 0 {
-            return manager.fail("[ERR] Not enough nodes for that many replicas per primary.\n");
-        }
-        if !manager.request.dry_run && !manager.confirm(question, false)? {
+        if primaries > 0 && !manager.request.dry_run && !manager.confirm(question, false)? {
             return Err(FAILED);
         }
     }
+    let Some(layout) = layout else {
+        return manager.fail("[ERR] Not enough nodes for that many replicas per primary.\n");
+    };
     let plural = if words.is_redis { "nodes" } else { "node(s)" };
     manager.info(&format!(">>> Performing hash slots allocation on {} {plural}...\n", nodes.len()))?;
-    // Chance only breaks ties among layouts, so any source of it will do.
-    let layout = Layout::of(&nodes, replicas, RandomState::new().hash_one(nodes.len()));
-    show(manager, &nodes, &layout)?;
-    let plan = layout.plan(&nodes);
+    let whole = layout.plan(&cluster.picture);
+    show(manager, &cluster.picture, &layout, &whole)?;
+    let plan = left.unwrap_or_else(|| whole.clone());
+    if !friends.is_empty() || plan.steps.first() != whole.steps.first() {
+        manager.info(&format!(">>> Resuming: {} of {} steps are left\n", plan.steps.len(), whole.steps.len()))?;
+    }
     if !manager.announce(&plan)? {
         return Ok(());
     }
@@ -70,8 +84,8 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     Ok(())
 }
 
-fn show(manager: &Manager, nodes: &[Node], layout: &Layout) -> Result<(), Failure> {
-    let words = manager.words;
+fn show(manager: &Manager, picture: &Picture, layout: &Layout, plan: &Plan) -> Result<(), Failure> {
+    let (words, nodes) = (manager.words, &picture.nodes);
     for (n, (_, first, last)) in layout.primaries.iter().enumerate() {
         manager.print(&format!("{}[{n}] -> Slots {first} - {last}\n", words.primary_title()))?;
     }
@@ -96,24 +110,29 @@ fn show(manager: &Manager, nodes: &[Node], layout: &Layout) -> Result<(), Failur
             ))?,
         }
     }
-    let mut picture = cluster_admin::Picture::new(nodes.to_vec());
-    layout.plan(nodes).steps.iter().for_each(|step| picture.apply(step));
+    let picture = picture.after(&plan.steps);
     for node in &picture.nodes {
         match &node.primary {
             Some(primary) => manager.print(&format!("S: {} {}\n   replicates {primary}\n", node.id, node.address()))?,
-            None => manager.print(&format!("{}\n", node_info(node, &cluster_admin::Picture::default(), 0)))?,
+            None => manager.print(&format!("{}\n", node_info(node, &Picture::default(), 0)))?,
         }
     }
-    Ok(())
+    manager.show_zones(&picture)
 }
 
 impl Cluster<'_> {
-    /// A node that joins must have no keys and know nobody. `at` is its place in the picture.
-    pub fn insist_on_empty(&mut self, at: usize) -> Result<(), Failure> {
+    /// Whether a line of `CLUSTER NODES` is about a node of the picture. During a handshake the ID is not yet known.
+    pub fn is_member(&self, listed: &Node) -> bool {
+        self.picture
+            .nodes
+            .iter()
+            .any(|node| node.id == listed.id || listed.has_flag("handshake") && node.port == listed.port)
+    }
+
+    /// A node that joins must have no keys and know no other node.
+    pub fn insist_on_empty(&mut self, node: &Node) -> Result<(), Failure> {
         let manager = self.manager;
-        let Some(node) = self.picture.nodes.get(at).cloned() else { return Ok(()) };
-        let Some(link) = self.link(&node.id) else { return Ok(()) };
-        let mut ask = |words: &[&str]| call(link, words);
+        let mut ask = |words: &[&str]| self.ask(&node.id, words);
         let outcome = ask(&["INFO"]).and_then(|info| Ok((info, ask(&["CLUSTER", "INFO"])?)));
         let (info, cluster) = match outcome {
             Ok(replies) => replies,

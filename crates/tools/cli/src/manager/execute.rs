@@ -1,43 +1,27 @@
-//! Steps as commands.
+//! Runs the executor of `cluster-admin` over the manager's connections, and prints its progress and errors.
 
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cluster_admin::{NodeId, Plan, Slot, Step};
-use discovery::SlotMap;
+use client::{Client, Value};
+use cluster_admin::execute::{Error, Event, Executor, NodeError, Options, Refusal, Transport, block_on};
+use cluster_admin::{Node, NodeId, Picture, Plan, Slot, Step};
 
-use super::FAILED;
-use super::cluster::{Cluster, Refusal, refused};
-use crate::failure::Failure;
+use super::cluster::{Cluster, refused};
+use super::{FAILED, Manager};
+use crate::failure::{Failure, fatal};
 
-/// What a node may answer to `SETSLOT … NODE` when it has just lost its last slot and turned into a replica of the new owner, or
-/// its replicas did. The cluster tells it the rest.
-const HARMLESS: [&str; 4] = [
-    "ERR Please use SETSLOT only with masters.",
-    "ERR Please use SETSLOT only with primaries.",
-    "UNBLOCKED",
-    REPLICAS_ARE_LATE,
-];
-
-/// A primary tells its replicas of a `SETSLOT` first, and answers this when one of them has not confirmed it in two seconds.
-const REPLICAS_ARE_LATE: &str = "NOREPLICAS";
-
-/// For how long it is then asked again: with the usual `repl-timeout` a replica that stays silent has been given up by then.
-const LATENESS: Duration = Duration::from_secs(90);
-
-/// For how long a new replica may not have heard of its primary.
-const INTRODUCTION: Duration = Duration::from_secs(10);
-
-/// Why a step came to no end.
+/// Why a step was not completed.
 #[derive(Debug)]
 pub enum Halt {
     Failure(Failure),
-    /// A node refused; nobody has told.
+    /// A node refused, which has not been printed.
     Refused {
         place: String,
         text: String,
     },
-    /// The same, and it was told.
+    /// The same, and it has been printed.
     Told(String),
 }
 
@@ -54,248 +38,186 @@ pub enum Voice {
     Quiet,
 }
 
-impl Cluster<'_> {
-    /// Does one step and notes what it made of the picture.
-    pub fn execute(&mut self, step: &Step, voice: Voice) -> Result<(), Halt> {
-        match step {
-            Step::Move { slot, from, to } => self.move_slots(&[*slot], from, to, voice)?,
-            Step::MoveKeys { slot, from, to } => self.carry(*slot, from, to, voice)?,
-            Step::Assign { slot, at, owner } => self.set_slots(at, &[*slot], "NODE", Some(owner), true)?,
-            Step::Import { slot, at, from } => self.set_slot(at, *slot, "IMPORTING", Some(from))?,
-            Step::Close { slot, at } => self.set_slot(at, *slot, "STABLE", None)?,
-            Step::Drop { slot, at } => {
-                if let Err(halt) = self.tell(at, &["CLUSTER", "DELSLOTS", &slot.to_string()])
-                    && self.is_served(at, *slot)
-                {
-                    return Err(halt);
-                }
-            }
-            Step::Claim { slot, at, close } => self.claim(*slot, at, *close)?,
-            Step::Take { first, last, at } => {
-                let mut words = vec!["CLUSTER".to_owned(), "ADDSLOTS".to_owned()];
-                words.extend((first.number()..=last.number()).map(|slot| slot.to_string()));
-                self.tell(at, &words)?;
-            }
-            Step::Epoch { at, epoch } => {
-                // A node that has an epoch already keeps it; that is no reason to stop.
-                let _ = self.ask(at, &["CLUSTER", "SET-CONFIG-EPOCH", &epoch.to_string()]);
-            }
-            Step::Meet { at, with } => self.introduce(at, with)?,
-            Step::Replicate { at, primary } => self.replicate(at, primary)?,
-            Step::Forget { at, node } => match self.tell(at, &["CLUSTER", "FORGET", node.as_str()]) {
-                // Who has forgotten already is as good.
-                Err(Halt::Refused { text, .. }) if text.contains("Unknown node") => (),
-                other => other?,
-            },
-            Step::Reset { at } => self.tell(at, &["CLUSTER", "RESET", "SOFT"])?,
+pub struct Links<'a> {
+    manager: &'a Manager,
+    picture: &'a Picture,
+    links: &'a mut BTreeMap<NodeId, Client>,
+    began: Instant,
+    voice: Voice,
+    /// A failure of standard output ends the subcommand after the step, so that it leaves no slot open.
+    output: Result<(), Failure>,
+}
+
+impl Transport for Links<'_> {
+    async fn send<S: AsRef<[u8]>>(&mut self, to: &NodeId, commands: &[Vec<S>]) -> Result<Vec<Value>, Refusal> {
+        let link = self.links.get_mut(to).ok_or_else(|| Refusal::Lost("not connected".to_owned()))?;
+        link.pipeline(commands).map_err(|error| Refusal::Lost(error.to_string()))
+    }
+
+    async fn sleep(&mut self, duration: Duration) {
+        thread::sleep(duration);
+    }
+
+    fn now(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    fn resolve(&self, host: &str) -> Option<String> {
+        self.manager.resolve(host)
+    }
+
+    fn credentials(&self, target: &Node) -> Vec<Vec<u8>> {
+        self.manager.credentials(target)
+    }
+
+    fn report(&mut self, event: Event<'_>) {
+        if self.output.is_ok() {
+            self.output = self.manager.show_event(self.picture, event, self.voice);
         }
+    }
+}
+
+impl Manager {
+    fn show_event(&self, picture: &Picture, event: Event<'_>, voice: Voice) -> Result<(), Failure> {
+        match event {
+            Event::SlotStarted { .. } | Event::KeysMoved(_) | Event::SlotFinished if voice == Voice::Quiet => Ok(()),
+            Event::SlotStarted { slot, from, to } => {
+                let colon = if self.words.is_redis { ": " } else { "" };
+                self.print(&format!(
+                    "Moving slot {slot} from {} to {}{colon}",
+                    picture.address(from),
+                    picture.address(to)
+                ))
+            }
+            Event::KeysMoved(count) => self.print(&".".repeat(count)),
+            Event::SlotFinished => self.print("\n"),
+            Event::AssigningUnserved(to) => {
+                self.warn(&format!("*** Slot was not served, setting owner to node {}.\n", picture.address(to)))
+            }
+            Event::KeyExists => self.warn("\n*** Target key exists\n"),
+            Event::ComparingValues => self.warn("*** Checking key values on both nodes...\n"),
+            Event::ReplacingKeys => self.warn("*** Replacing target keys...\n"),
+        }
+    }
+
+    /// Prints the errors of a key migration. The callers have their own texts for the others.
+    fn halt(&self, error: Error, voice: Voice) -> Result<Halt, Failure> {
+        let show = |error: &NodeError| self.error(&refused(&error.address, error.refusal.text()));
+        let reason = match error {
+            Error::Node(NodeError { address, refusal }) => {
+                return Ok(Halt::Refused { place: address, text: refusal.text().to_owned() });
+            }
+            Error::UnknownNode(_) | Error::UnknownHost(_) | Error::TimedOut(_) => return Err(fatal(error)),
+            Error::Migration(error) => {
+                self.print("\n")?;
+                show(&error)?;
+                error.refusal.text().to_owned()
+            }
+            Error::CannotCompare(errors) => {
+                errors.iter().try_for_each(show)?;
+                self.error("*** Value check failed!\n")?;
+                let texts = || errors.iter().map(|error| error.refusal.text());
+                let forbidden = texts().find(|text| text.starts_with("ERR DEBUG command not allowed."));
+                self.error(match forbidden {
+                    Some(_) => {
+                        "DEBUG command is not allowed.\nYou can turn on the enable-debug-command option.\nOr you can relaunch \
+                         the command with --cluster-replace option to force key overriding.\n"
+                    }
+                    None => {
+                        "DEBUG DIGEST-VALUE command is not supported.\nYou can relaunch the command with --cluster-replace \
+                         option to force key overriding.\n"
+                    }
+                })?;
+                forbidden.or(texts().next_back()).unwrap_or_default().to_owned()
+            }
+            Error::KeysDiffer { from, to, keys } => {
+                self.error(&format!(
+                    "*** Found {} key(s) in both source node and target node having different values.\n    Source node: \
+                     {from}\n    Target node: {to}\n    Keys(s):\n",
+                    keys.len()
+                ))?;
+                keys.iter().try_for_each(|key| self.error(&format!("    - {}\n", String::from_utf8_lossy(key))))?;
+                self.error(
+                    "Please fix the above key(s) manually and try again or relaunch the command \nwith --cluster-replace \
+                     option to force key overriding.\n",
+                )?;
+                "keys differ".to_owned()
+            }
+        };
+        self.print(if voice == Voice::Loud { "\n" } else { "" })?;
+        Ok(Halt::Told(reason))
+    }
+}
+
+impl Cluster<'_> {
+    pub fn executor(&mut self, voice: Voice) -> Executor<'_, Links<'_>> {
+        let (manager, picture, request) = (self.manager, &self.picture, &self.manager.request);
+        let options = Options {
+            batch: usize::try_from(request.pipeline).unwrap_or(1),
+            timeout_ms: request.timeout_ms,
+            replace: request.replace,
+            assign_unserved: request.command.as_deref() == Some("fix"),
+        };
+        let transport =
+            Links { manager, picture, links: &mut self.links, began: Instant::now(), voice, output: Ok(()) };
+        Executor { transport, picture, options }
+    }
+
+    fn run(
+        &mut self,
+        voice: Voice,
+        work: impl AsyncFnOnce(&mut Executor<'_, Links<'_>>) -> Result<(), Error>,
+    ) -> Result<(), Halt> {
+        let mut executor = self.executor(voice);
+        let result = block_on(work(&mut executor));
+        executor.transport.output?;
+        result.or_else(|error| Err(self.manager.halt(error, voice)?))
+    }
+
+    /// Executes one step and applies it to the picture.
+    pub fn execute(&mut self, step: &Step, voice: Voice) -> Result<(), Halt> {
+        self.run(voice, async |executor| executor.step(step).await)?;
         self.picture.apply(step);
         Ok(())
     }
 
-    /// Does all of a plan, telling what it is about. Once nodes have met, the rest waits until they agree.
-    pub fn execute_all(&mut self, plan: &Plan) -> Result<(), Failure> {
-        let mut chapter = "";
-        for step in &plan.steps {
-            let (next, line) = match step {
-                Step::Take { .. } => ("slots", None),
-                Step::Epoch { .. } => ("epochs", Some(">>> Assign a different config epoch to each node\n")),
-                Step::Meet { .. } => ("meet", Some(">>> Sending CLUSTER MEET messages to join the cluster\n")),
-                _ => ("rest", None),
-            };
-            if next != chapter {
-                if chapter == "slots" {
-                    self.manager.info(">>> Nodes configuration updated\n")?;
-                }
-                if chapter == "meet" {
-                    self.wait_for_agreement()?;
-                }
-                if let Some(line) = line {
-                    self.manager.info(line)?;
-                }
-                chapter = next;
-            }
-            let done = self.execute(step, Voice::Loud);
-            self.or_tell(done)?;
-        }
-        if chapter == "meet" {
-            self.wait_for_agreement()?;
-        }
-        // Who has been forgotten stays a stranger.
-        let joins = plan.steps.iter().any(|step| matches!(step, Step::Meet { .. }));
-        if joins { self.wait_until_acquainted() } else { Ok(()) }
-    }
-
-    /// An interrupted step is told and ends the subcommand.
-    pub fn or_tell(&self, result: Result<(), Halt>) -> Result<(), Failure> {
-        result.or_else(|halt| match halt {
+    /// The same, where an error is printed and ends the subcommand.
+    pub fn must_execute(&mut self, step: &Step) -> Result<(), Failure> {
+        self.execute(step, Voice::Loud).or_else(|halt| match halt {
             Halt::Failure(failure) => Err(failure),
             Halt::Refused { place, text } => self.manager.fail(&refused(&place, &text)),
             Halt::Told(_) => Err(FAILED),
         })
     }
 
-    /// A command of which only the success counts.
-    pub fn tell<S: AsRef<[u8]>>(&mut self, at: &NodeId, words: &[S]) -> Result<(), Halt> {
-        let place = self.address(at);
-        self.ask(at, words).map(|_| ()).map_err(|refusal| Halt::Refused { place, text: refusal.text().to_owned() })
-    }
-
-    pub fn set_slot(&mut self, at: &NodeId, slot: Slot, state: &str, node: Option<&NodeId>) -> Result<(), Halt> {
-        self.set_slots(at, &[slot], state, node, false)
-    }
-
-    /// The classic protocol, for several slots at once: what they are told goes to each node in one piece. The new owner is told first: if it
-    /// were told last and died before, nobody would own the slots.
+    /// Moves slots key by key.
     pub fn move_slots(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Halt> {
-        let opened = self.set_slots(to, slots, "IMPORTING", Some(from), false);
-        let opened = opened.and_then(|()| self.set_slots(from, slots, "MIGRATING", Some(to), false));
-        if opened.is_err() {
-            // No key has left, but for slots that were open before. What cannot be closed now is found by a check.
-            let was_open = |slot: &Slot| self.picture.node(to).is_some_and(|node| node.importing_from(*slot).is_some());
-            let fresh: Vec<Slot> = slots.iter().copied().filter(|slot| !was_open(slot)).collect();
-            for id in [from, to] {
-                let _ = self.set_slots(id, &fresh, "STABLE", None, false);
-            }
-            return opened;
-        }
-        let filled = self.filled(slots, from)?;
-        for slot in slots {
-            self.show_move(*slot, from, to, voice)?;
-            let moved = if filled.contains(slot) { self.move_keys(*slot, from, to, voice) } else { Ok(()) };
-            if voice == Voice::Loud {
-                self.manager.print("\n")?;
-            }
-            moved?;
-        }
-        self.set_slots(to, slots, "NODE", Some(to), false)?;
-        let others = self.picture.reachable_primaries().map(|node| node.id.clone());
-        let others: Vec<NodeId> = others.filter(|id| id != from && id != to).collect();
-        std::iter::once(from).chain(&others).try_for_each(|id| self.set_slots(id, slots, "NODE", Some(to), true))
-    }
-
-    /// The same word about several slots. `may_follow`: the node may have turned into a replica by it.
-    fn set_slots(
-        &mut self,
-        at: &NodeId,
-        slots: &[Slot],
-        state: &str,
-        node: Option<&NodeId>,
-        may_follow: bool,
-    ) -> Result<(), Halt> {
-        let place = self.address(at);
-        let refused = |text: String| Halt::Refused { place: place.clone(), text };
-        let words = |slot: &Slot| {
-            let mut words = vec!["CLUSTER".to_owned(), "SETSLOT".to_owned(), slot.to_string(), state.to_owned()];
-            words.extend(node.map(|node| node.as_str().to_owned()));
-            words
-        };
-        let Some(link) = self.link(at) else { return Err(refused("not connected".to_owned())) };
-        let began = Instant::now();
-        let mut left: Vec<Vec<String>> = slots.iter().map(words).collect();
-        while !left.is_empty() {
-            let replies = link.pipeline(&left).map_err(|error| refused(error.to_string()))?;
-            for (command, reply) in std::mem::take(&mut left).into_iter().zip(replies) {
-                match reply.as_error().map(String::from_utf8_lossy) {
-                    None => (),
-                    Some(text) if may_follow && is_harmless(&text) => (),
-                    Some(text) if text.starts_with(REPLICAS_ARE_LATE) && began.elapsed() < LATENESS => {
-                        left.push(command);
-                    }
-                    Some(text) => return Err(refused(text.into_owned())),
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Those of the slots that have keys. Slots that are leaving get no new ones.
-    fn filled(&mut self, slots: &[Slot], at: &NodeId) -> Result<Vec<Slot>, Halt> {
-        if self.databases(at) > 1 {
-            return Ok(slots.to_vec());
-        }
-        let place = self.address(at);
-        let refused = |text: String| Halt::Refused { place: place.clone(), text };
-        let words = |slot: &Slot| vec!["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()];
-        let Some(link) = self.link(at) else { return Err(refused("not connected".to_owned())) };
-        let counts = link.pipeline(&slots.iter().map(words).collect::<Vec<_>>());
-        let counts = counts.map_err(|error| refused(error.to_string()))?;
-        Ok(slots.iter().zip(counts).filter(|(_, count)| count.as_int() != Some(0)).map(|(slot, _)| *slot).collect())
-    }
-
-    /// Keys alone.
-    fn carry(&mut self, slot: Slot, from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Halt> {
-        self.show_move(slot, from, to, voice)?;
-        let moved = self.move_keys(slot, from, to, voice);
-        if voice == Voice::Loud {
-            self.manager.print("\n")?;
-        }
-        moved
+        self.run(voice, async |executor| executor.move_slots(slots, from, to).await)
     }
 
     pub fn show_move(&self, slot: Slot, from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
-        if voice == Voice::Quiet {
-            return Ok(());
-        }
-        let colon = if self.manager.words.is_redis { ": " } else { "" };
-        self.manager.print(&format!("Moving slot {slot} from {} to {}{colon}", self.address(from), self.address(to)))
+        self.manager.show_event(&self.picture, Event::SlotStarted { slot, from, to }, voice)
     }
 
-    fn claim(&mut self, slot: Slot, at: &NodeId, close: bool) -> Result<(), Halt> {
-        let slot = slot.to_string();
-        let close: &[&str] = if close { &["CLUSTER", "SETSLOT", &slot, "STABLE"] } else { &[] };
-        self.tell(at, &["MULTI"])?;
-        let drop: &[&str] = &["CLUSTER", "DELSLOTS", &slot];
-        let add: &[&str] = &["CLUSTER", "ADDSLOTS", &slot];
-        for words in [drop, add, close, &["CLUSTER", "BUMPEPOCH"]].into_iter().filter(|words| !words.is_empty()) {
-            self.tell(at, words)?;
-        }
-        let place = self.address(at);
-        let replies = self.ask(at, &["EXEC"]);
-        let replies =
-            replies.map_err(|refusal| Halt::Refused { place: place.clone(), text: refusal.text().to_owned() })?;
-        // That the slot was nobody's, or that the epoch is the highest already, is no error.
-        let added = replies.as_array().and_then(|replies| replies.get(1));
-        match added.and_then(|reply| reply.as_error()) {
-            Some(text) => Err(Halt::Refused { place, text: String::from_utf8_lossy(text).into_owned() }),
-            None => Ok(()),
-        }
-    }
-
-    /// Whether the node knows an owner of the slot.
-    pub fn is_served(&mut self, at: &NodeId, slot: Slot) -> bool {
-        let Ok(reply) = self.ask(at, &["CLUSTER", "SLOTS"]) else { return true };
-        SlotMap::from_slots(&reply, "").ok().is_none_or(|map| map.owner(slot).is_some())
-    }
-
-    fn introduce(&mut self, at: &NodeId, with: &NodeId) -> Result<(), Halt> {
-        let Some(node) = self.picture.node(with) else { return Ok(()) };
-        let (host, port, bus_port) = (node.host.clone(), node.port, node.bus_port);
-        let host = self.manager.resolve(&host)?;
-        let mut words = vec!["CLUSTER".to_owned(), "MEET".to_owned(), host, port.to_string()];
-        if bus_port != 0 && u32::from(bus_port) != u32::from(port) + 10_000 {
-            words.push(bus_port.to_string());
-        }
-        self.tell(at, &words)
-    }
-
-    /// A node that has just joined may not know its primary yet.
-    fn replicate(&mut self, at: &NodeId, primary: &NodeId) -> Result<(), Halt> {
-        let began = Instant::now();
-        loop {
-            match self.ask(at, &["CLUSTER", "REPLICATE", primary.as_str()]) {
-                Ok(_) => return Ok(()),
-                Err(Refusal::Error(text)) if text.contains("Unknown node") && began.elapsed() < INTRODUCTION => {
-                    thread::sleep(Duration::from_millis(100));
-                }
-                Err(refusal) => {
-                    return Err(Halt::Refused { place: self.address(at), text: refusal.text().to_owned() });
-                }
+    /// Executes a plan, with a heading for each kind of step. Once nodes have met, the rest waits until they agree.
+    pub fn execute_all(&mut self, plan: &Plan) -> Result<(), Failure> {
+        for steps in plan.steps.chunk_by(|a, b| std::mem::discriminant(a) == std::mem::discriminant(b)) {
+            match steps[0] {
+                Step::Epoch { .. } => self.manager.info(">>> Assign a different config epoch to each node\n")?,
+                Step::Meet { .. } => self.manager.info(">>> Sending CLUSTER MEET messages to join the cluster\n")?,
+                _ => (),
+            }
+            steps.iter().try_for_each(|step| self.must_execute(step))?;
+            match steps[0] {
+                Step::Take { .. } => self.manager.info(">>> Nodes configuration updated\n")?,
+                Step::Meet { .. } => self.wait_for_agreement()?,
+                _ => (),
             }
         }
+        // A node that leaves will never be known again.
+        let has = |is_wanted: fn(&Step) -> bool| plan.steps.iter().any(is_wanted);
+        let joins = has(|step| matches!(step, Step::Meet { .. } | Step::Replicate { .. }))
+            && !has(|step| matches!(step, Step::Forget { .. } | Step::Reset { .. }));
+        if joins { self.wait_until_acquainted() } else { Ok(()) }
     }
-}
-
-fn is_harmless(text: &str) -> bool {
-    HARMLESS.iter().any(|harmless| text.starts_with(harmless))
 }

@@ -3,11 +3,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cluster_admin::{NodeId, Plan, Step};
+use cluster_admin::{Node, NodeId, Plan, Step};
 use discovery::Fields;
 
 use super::cluster::Cluster;
-use super::execute::Voice;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
 
@@ -28,38 +27,48 @@ pub fn add(manager: &Manager) -> Result<(), Failure> {
     let (host, port) = manager.place(&words[..1])?;
     manager.info(&format!(">>> Adding node {host}:{port} to cluster {ref_host}:{ref_port}\n"))?;
     let mut cluster = Cluster::load(manager, &ref_host, ref_port, false)?;
+    // An interrupted run may have introduced the node, which need not agree with the others yet.
+    let is_new = |node: &&Node| (&node.host, node.port) == (&host, port) && node.slots.is_empty() && !node.is_replica();
+    if let Some(id) = cluster.picture.nodes[1..].iter().find(is_new).map(|node| node.id.clone()) {
+        cluster.remove(&id);
+    }
     if !cluster.check(false)? {
         return Err(FAILED);
     }
-    let primary = if manager.request.as_replica { Some(cluster.choose_primary()?) } else { None };
     let first = cluster.picture.nodes[0].id.clone();
     let Some(link) = manager.connect(&host, port) else {
         return manager.fail(&format!("[ERR] Sorry, can't connect to node {host}:{port}\n"));
     };
     drop(link);
-    let (node, link, _) = manager.meet(&host, port)?;
+    let (node, link, friends) = manager.meet(&host, port)?;
     let id = node.id.clone();
-    cluster.add(node, link);
-    cluster.insist_on_empty(cluster.picture.nodes.len() - 1)?;
-    let mut steps = vec![Step::Meet { at: id.clone(), with: first.clone() }];
-    if let Some(primary) = &primary {
-        steps.push(Step::Replicate { at: id.clone(), primary: primary.clone() });
+    let has_met = id != first && friends.iter().any(|friend| cluster.is_member(friend));
+    cluster.remove(&id);
+    cluster.add(node.clone(), link);
+    cluster.read_zones();
+    let primary = manager.request.as_replica.then(|| cluster.choose_primary(&id)).transpose()?;
+    let is_resumed = has_met && cluster.is_unused(&node);
+    if !is_resumed {
+        cluster.insist_on_empty(&node)?;
     }
+    let mut steps = vec![Step::Meet { at: id.clone(), with: first.clone() }];
+    steps.extend(primary.clone().map(|primary| Step::Replicate { at: id.clone(), primary }));
+    manager.show_zones(&cluster.picture.after(&steps))?;
     let plan = Plan::new("add-node", &cluster.picture, steps);
     if !manager.announce(&plan)? {
         return Ok(());
     }
-    if primary.is_none() {
+    // The functions are copied before the node meets the cluster.
+    if primary.is_none() && !is_resumed {
         cluster.copy_functions(&first, &id)?;
     }
     manager.info(&format!(">>> Send CLUSTER MEET to node {host}:{port} to make it join the cluster.\n"))?;
     for step in &plan.steps {
-        if let (Step::Replicate { .. }, Some(primary)) = (step, &primary) {
+        if let Step::Replicate { primary, .. } = step {
             cluster.wait_for_agreement()?;
             manager.info(&format!(">>> Configure node as replica of {}.\n", cluster.address(primary)))?;
         }
-        let done = cluster.execute(step, Voice::Loud);
-        cluster.or_tell(done)?;
+        cluster.must_execute(step)?;
     }
     cluster.wait_until_admitted(&id, &first)?;
     // Slots may be moved to it from the next moment on.
@@ -117,8 +126,7 @@ pub fn remove(manager: &Manager) -> Result<(), Failure> {
                 Step::Forget { at, .. } if *at == other.id => (),
                 _ => continue,
             }
-            let done = cluster.execute(step, Voice::Loud);
-            cluster.or_tell(done)?;
+            cluster.must_execute(step)?;
         }
     }
     if !node.reachable {
@@ -128,8 +136,7 @@ pub fn remove(manager: &Manager) -> Result<(), Failure> {
         ))?;
     } else {
         manager.info(">>> Sending CLUSTER RESET SOFT to the deleted node.\n")?;
-        let done = cluster.execute(&Step::Reset { at: id.clone() }, Voice::Loud);
-        cluster.or_tell(done)?;
+        cluster.must_execute(&Step::Reset { at: id.clone() })?;
     }
     if manager.words.is_redis {
         return Ok(());
@@ -138,17 +145,25 @@ pub fn remove(manager: &Manager) -> Result<(), Failure> {
 }
 
 impl Cluster<'_> {
-    /// Whom a new replica shall follow.
-    fn choose_primary(&self) -> Result<NodeId, Failure> {
+    /// Whether a node is as `CLUSTER MEET` left it: a primary without slots, keys or replicas.
+    fn is_unused(&mut self, node: &Node) -> bool {
+        let has_role = node.is_replica() || !node.slots.is_empty() || self.picture.replicas_of(&node.id) > 0;
+        !has_role
+            && node.importing.is_empty()
+            && self.ask(&node.id, &["INFO", "keyspace"]).is_ok_and(|info| Fields::of_info(&info).keys() == 0)
+    }
+
+    /// The primary of a new replica.
+    fn choose_primary(&self, new: &NodeId) -> Result<NodeId, Failure> {
         let (manager, word) = (self.manager, self.manager.words.primary);
         if let Some(named) = &manager.request.primary_id {
-            let node = self.picture.node(&NodeId::new(named));
+            let node = self.picture.node(&NodeId::new(named)).filter(|node| node.id != *new);
             return match node {
                 Some(node) => Ok(node.id.clone()),
                 None => manager.fail(&format!("[ERR] No such {word} ID {named}\n")),
             };
         }
-        let Some(node) = self.picture.least_replicated(None) else {
+        let Some(node) = self.picture.primary_for(new) else {
             return manager.fail(&format!("[ERR] Could not find a reachable {word} node.\n"));
         };
         manager.print(&format!("Automatically selected {word} {}\n", node.address()))?;
@@ -172,8 +187,7 @@ impl Cluster<'_> {
             if began.elapsed() > MEET_AGAIN * meetings {
                 meetings += 1;
                 if member == *seed {
-                    let done = self.execute(&Step::Meet { at: id.clone(), with: seed.clone() }, Voice::Quiet);
-                    self.or_tell(done)?;
+                    self.must_execute(&Step::Meet { at: id.clone(), with: seed.clone() })?;
                 }
                 if meetings == 4 {
                     self.manager

@@ -4,17 +4,12 @@
 //! interrupted, the next `up` does the rest. From then on they know each other, and whatever is done to them (resharding, failovers, more nodes) is theirs: a node is well when it says
 //! that every slot is served and, if it is a replica, its link is up.
 
-use std::thread;
-use std::time::Instant;
-
-use client::{Client, Value};
 use cluster_admin::create::Layout;
-use cluster_admin::{NodeId, Picture, Step};
 
 use super::{Recipe, Sizes};
+use crate::admin::Admin;
 use crate::facts::{self, Answers, Role};
 use crate::node::{Files, Node};
-use crate::{INTERVAL, PATIENCE};
 
 pub const RECIPE: Recipe = Recipe {
     sizes: Sizes { base_port: 7000, sites: 1, primaries: 3, replicas: 1, named_by_role: false },
@@ -52,69 +47,16 @@ pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
 
 /// Empty nodes become a cluster. What was begun is brought to its end.
 pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
-    let mut links = Vec::new();
-    let mut picture = Picture::default();
+    let mut admin = Admin::default();
     for (node, files) in nodes.iter().zip(files) {
-        let mut link = facts::connect(node, files).ok_or_else(|| format!("{} is unreachable", node.name))?;
-        let known = known_nodes(&mut link).ok_or_else(|| format!("{} is not a cluster node", node.name))?;
-        let (myself, others): (Vec<_>, Vec<_>) = known.into_iter().partition(|node| node.has_flag("myself"));
-        let myself =
-            myself.into_iter().next().ok_or_else(|| format!("{} is missing from its own CLUSTER NODES", node.name))?;
-        others.iter().for_each(|other| picture.set_known(&myself.id, &other.id));
-        links.push((myself.id.clone(), link));
-        picture.nodes.push(cluster_admin::Node { host: "127.0.0.1".to_owned(), port: node.port, ..myself });
+        let link = facts::connect(node, files).ok_or_else(|| format!("{} is unreachable", node.name))?;
+        admin.add("127.0.0.1", node.port, link).map_err(|error| error.to_string())?;
     }
-    // The seed chooses among layouts that are equally good, so any will do, if only it is the same the next time.
-    let members = &picture.nodes;
-    let plan = Layout::of(members, usize::from(sizes.replicas), 0).plan(members);
-    // A cluster that the plan does not fit any more was formed once, and has been changed since.
-    let Ok(left) = plan.remaining(&picture) else { return Ok(()) };
-    for step in left.steps {
-        let (at, words) = words(&step, members);
-        let Some((_, link)) = links.iter_mut().find(|(id, _)| *id == at) else { continue };
-        carry_out(link, &words).map_err(|why| format!("{} refused: {why}", words.join(" ")))?;
-    }
-    Ok(())
-}
-
-fn known_nodes(link: &mut Client) -> Option<Vec<cluster_admin::Node>> {
-    cluster_admin::Node::parse_all(&link.call(&["CLUSTER", "NODES"]).ok()?).ok()
-}
-
-/// The command of a step, and to whom.
-fn words(step: &Step, members: &[cluster_admin::Node]) -> (NodeId, Vec<String>) {
-    let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-    match step {
-        Step::Take { first, last, at } => {
-            (at.clone(), owned(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &last.to_string()]))
-        }
-        Step::Epoch { at, epoch } => (at.clone(), owned(&["CLUSTER", "SET-CONFIG-EPOCH", &epoch.to_string()])),
-        Step::Meet { at, with } => {
-            let port = members.iter().find(|node| node.id == *with).map_or(0, |node| node.port);
-            let mut words = owned(&["CLUSTER", "MEET", "127.0.0.1", &port.to_string()]);
-            let bus_port = members.iter().find(|node| node.id == *with).map_or(0, |node| node.bus_port);
-            if bus_port != 0 {
-                words.push(bus_port.to_string());
-            }
-            (at.clone(), words)
-        }
-        Step::Replicate { at, primary } => (at.clone(), owned(&["CLUSTER", "REPLICATE", primary.as_str()])),
-        // The plan of a new cluster has no other steps.
-        other => (NodeId::new(""), vec![other.to_string()]),
-    }
-}
-
-/// A node that has not heard of its primary yet is asked again.
-fn carry_out(link: &mut Client, words: &[String]) -> Result<(), String> {
-    let began = Instant::now();
-    loop {
-        let Value::Error(text) = link.call(words).map_err(|error| error.to_string())? else { return Ok(()) };
-        let text = String::from_utf8_lossy(&text).into_owned();
-        if !text.contains("Unknown node") || began.elapsed() > PATIENCE {
-            return Err(text);
-        }
-        thread::sleep(INTERVAL);
-    }
+    // A cluster that the plan no longer fits was formed once, and has been changed since.
+    let Some(left) = Layout::of(&admin.picture, usize::from(sizes.replicas)).resume(&admin.picture) else {
+        return Ok(());
+    };
+    admin.run(&left).map_err(|error| error.to_string())
 }
 
 pub fn lacks(at: usize, _: &[Node], facts: &Answers) -> Option<String> {
@@ -205,7 +147,9 @@ mod tests {
         for (n, server) in servers.iter().enumerate() {
             server.connect().expect(&format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1), "OK");
         }
-        let first = known_nodes(&mut facts::connect(&nodes[0], &files[0]).unwrap()).unwrap();
+        let first = cluster_admin::Node::parse_valid(
+            &facts::connect(&nodes[0], &files[0]).unwrap().call(&["CLUSTER", "NODES"]).unwrap(),
+        );
         let meet = format!("CLUSTER MEET 127.0.0.1 {} {}", nodes[0].port, first[0].bus_port);
         servers[1..].iter().for_each(|server| server.connect().expect(&meet, "OK"));
         let knows_all = |server: &Server| server.run("CLUSTER INFO").text().contains("cluster_known_nodes:6\r");
