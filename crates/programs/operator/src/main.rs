@@ -29,7 +29,7 @@ use kube::CustomResourceExt;
 use crate::desired::Options;
 
 const HELP: &str = "\
-Usage: rubellite-operator --image <image> [--namespace <name>] [--cluster-domain <domain>]
+Usage: rubellite-operator --image <image> [--namespace <name>] [--cluster-domain <domain>] [--pod-template <json>] [--metrics-port <port>]
        rubellite-operator crd
 
 Manages Rubellite resources. It connects to their pods, so it runs inside the cluster. 'crd' prints the CustomResourceDefinition.
@@ -37,6 +37,8 @@ Manages Rubellite resources. It connects to their pods, so it runs inside the cl
   --image <image>            The image of new resources that name none.
   --namespace <name>         Manage only this namespace (default: all).
   --cluster-domain <domain>  The cluster's DNS domain (default: cluster.local).
+  --pod-template <json>      Merged into the pods of every resource, before its own podTemplate.
+  --metrics-port <port>      Serve /healthz, /readyz and /metrics on this port.
 ";
 
 fn main() -> ExitCode {
@@ -61,13 +63,15 @@ fn main() -> ExitCode {
 }
 
 fn parse(args: &[String]) -> Option<Options> {
-    let mut options = Options { image: String::new(), namespace: None, domain: "cluster.local".to_owned() };
+    let mut options = Options { domain: "cluster.local".to_owned(), ..Options::default() };
     for pair in args.chunks(2) {
         let value = pair.get(1).filter(|value| !value.is_empty())?.clone();
         match pair[0].as_str() {
             "--image" => options.image = value,
             "--namespace" => options.namespace = Some(value),
             "--cluster-domain" => options.domain = value,
+            "--pod-template" => options.pod_template = serde_json::from_str(&value).ok()?,
+            "--metrics-port" => options.metrics_port = Some(value.parse().ok()?),
             _ => return None,
         }
     }

@@ -10,12 +10,15 @@ pub const MOUNT: &str = "/etc/rubellite";
 
 pub const INSTANCE: &str = "rubellite.io/instance";
 pub const COMPONENT: &str = "app.kubernetes.io/component";
+pub const APPLICATION: &str = "app.kubernetes.io/name";
 pub const SHARD: &str = "rubellite.io/shard";
 pub const TOPOLOGY: &str = "rubellite.io/topology";
 /// On a pod: a hash of the settings that need a restart.
 pub const REVISION: &str = "rubellite.io/revision";
 /// On a StatefulSet's template: a hash of the settings that need a trial.
 pub const TRIED: &str = "rubellite.io/tried";
+/// On the proxies' Deployment: a hash of the pod template as the operator wrote it.
+pub const TEMPLATE: &str = "rubellite.io/template";
 /// On a claim that has been part of a working deployment: the backup from which that started, or nothing.
 pub const ORIGIN: &str = "rubellite.io/origin";
 /// On an object: a hash of what was last applied.

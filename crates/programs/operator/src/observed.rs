@@ -26,6 +26,16 @@ pub struct Observed {
     pub proxy_failure: Option<String>,
     pub trial: Option<Trial>,
     pub claims: Vec<Claim>,
+    /// Why Kubernetes does not create a missing pod, or does not bind a claim.
+    pub refusal: Option<String>,
+    pub expiry: Option<Expiry>,
+}
+
+/// The end of the pods' certificate, if it is near.
+#[derive(Clone, Debug)]
+pub struct Expiry {
+    pub message: String,
+    pub has_passed: bool,
 }
 
 /// The Deployment of a trial pod.
@@ -43,6 +53,10 @@ pub struct Pod {
     pub ip: String,
     pub node: String,
     pub revision: String,
+    /// Whether `kubectl rollout restart` was run on its StatefulSet after the pod was created.
+    pub is_restart_due: bool,
+    /// That of the server's container; empty if it has none.
+    pub memory_limit: String,
     pub is_terminating: bool,
     pub is_running: bool,
     /// Its startup probe has succeeded.
@@ -82,7 +96,10 @@ pub struct Claim {
     pub group: Group,
     pub ordinal: usize,
     pub topology: Option<Topology>,
+    /// What it requests.
     pub size: String,
+    /// What its volume has, once it is bound.
+    pub capacity: Option<String>,
     pub origin: Option<String>,
     pub is_terminating: bool,
 }
@@ -116,8 +133,13 @@ impl Observed {
         let of = |kind| objects.iter().filter(move |object| object["kind"] == kind);
         let size = |set: &Value| Some((group(set)?, set["spec"]["replicas"].as_u64()? as usize));
         let member = |object| {
+            let restarted = |pod: &Value| pod["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"].clone();
+            let requested = of("StatefulSet")
+                .find(|set| group(set) == group(object))
+                .map(|set| restarted(&set["spec"]["template"]));
+            let is_restart_due = requested.is_some_and(|time| !time.is_null() && time != restarted(object));
             Some(Member {
-                pod: pod(object),
+                pod: Pod { is_restart_due, ..pod(object) },
                 group: group(object)?,
                 ordinal: ordinal(object)?,
                 report: Report::default(),
@@ -146,6 +168,8 @@ impl Observed {
             proxy_failure: deployment("proxy").and_then(refusal),
             trial: deployment("trial").map(|it| Trial { pods: pods("trial"), failure: refusal(it) }),
             claims: of("PersistentVolumeClaim").filter_map(claim).collect(),
+            refusal: None,
+            expiry: None,
         }
     }
 
@@ -240,6 +264,11 @@ fn pod(object: &Value) -> Pod {
         ip: text(&status["podIP"]).to_owned(),
         node: text(&object["spec"]["nodeName"]).to_owned(),
         revision: text(&object["metadata"]["annotations"][names::REVISION]).to_owned(),
+        is_restart_due: false,
+        memory_limit: items(&object["spec"]["containers"])
+            .filter(|it| it["name"] == "server")
+            .map(|it| text(&it["resources"]["limits"]["memory"]))
+            .collect(),
         is_terminating: is_terminating(object),
         is_running: main.is_some_and(|main| main["state"]["running"].is_object()),
         has_started: main.is_some_and(|main| main["started"] == true),
@@ -270,6 +299,7 @@ fn claim(object: &Value) -> Option<Claim> {
         ordinal: ordinal(object)?,
         topology: serde_json::from_value(label(object, names::TOPOLOGY).into()).ok(),
         size: text(&object["spec"]["resources"]["requests"]["storage"]).to_owned(),
+        capacity: object["status"]["capacity"]["storage"].as_str().map(str::to_owned),
         origin: object["metadata"]["annotations"][names::ORIGIN].as_str().map(str::to_owned),
         is_terminating: is_terminating(object),
     })

@@ -15,6 +15,8 @@ pub enum Cause {
     DataWouldBeLost,
     ShardLost,
     PersistenceFailing,
+    MemoryFull,
+    CertificateExpiring,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

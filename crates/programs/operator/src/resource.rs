@@ -7,6 +7,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::names::Group;
+
 pub type Object = Map<String, Value>;
 
 /// The desired deployment.
@@ -43,11 +45,17 @@ pub struct Spec {
     #[serde(default)]
     #[schemars(schema_with = "any_object")]
     pub config: Object,
+    /// A Secret with the default user's password, and during a rotation previousPassword. Without it the password is generated.
+    pub password_secret: Option<String>,
+    /// The key of that password; password by default.
+    pub password_key: Option<String>,
     /// ACL users besides the default user.
     #[serde(default)]
     pub users: Vec<User>,
     /// Use TLS for all connections.
     pub tls: Option<Tls>,
+    /// Settings of the servers alone.
+    pub server: Option<Server>,
     /// The proxies behind the Service.
     pub proxy: Option<Proxy>,
     /// Settings of the sentinel topology.
@@ -60,7 +68,13 @@ pub struct Spec {
     #[serde(default)]
     #[schemars(schema_with = "any_object")]
     pub pod_template: Object,
-    /// Restart a server that has no replica without first starting a trial pod with its new settings.
+    /// Merged into the Service of the clients.
+    pub service_template: Option<ServiceTemplate>,
+    /// Labels and annotations of all objects.
+    pub common_metadata: Option<Metadata>,
+    /// Whether a NetworkPolicy protects the servers and Sentinels; true by default.
+    pub network_policy: Option<bool>,
+    /// Restart servers without first starting a trial pod with their new settings.
     #[serde(default)]
     pub skip_trial: bool,
     /// The operator only updates the status.
@@ -79,6 +93,7 @@ fn rules() -> Value {
              (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '')",
             "storage.storageClassName is immutable",
         ),
+        ("has(self.passwordSecret) || !has(self.passwordKey)", "passwordKey needs passwordSecret"),
         ("self.topology == 'cluster' || !has(self.shards)", "shards needs the cluster topology"),
         ("self.topology == 'sentinel' || !has(self.sentinel)", "sentinel needs the sentinel topology"),
         (
@@ -133,11 +148,40 @@ pub struct User {
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
-    /// A Secret with tls.crt, tls.key and ca.crt.
+    /// A Secret with tls.crt, tls.key and optionally ca.crt.
     pub secret_name: String,
+    /// A Secret with a ca.crt that is trusted too.
+    pub ca_secret_name: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+pub struct Metadata {
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+pub struct ServiceTemplate {
+    pub metadata: Option<Metadata>,
+    /// Such as the type. The port is named redis.
+    #[serde(default)]
+    #[schemars(schema_with = "any_object")]
+    pub spec: Object,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Server {
+    /// Merged into the servers' pods, after the common podTemplate.
+    #[serde(default)]
+    #[schemars(schema_with = "any_object")]
+    pub pod_template: Object,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Proxy {
     /// 2 by default; 1 for a standalone server.
     #[schemars(range(min = 1, max = 100))]
@@ -147,6 +191,10 @@ pub struct Proxy {
     #[serde(default)]
     #[schemars(schema_with = "any_object")]
     pub config: Object,
+    /// Merged into the proxies' pods, after the common podTemplate.
+    #[serde(default)]
+    #[schemars(schema_with = "any_object")]
+    pub pod_template: Object,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
@@ -156,6 +204,10 @@ pub struct Sentinel {
     #[schemars(range(min = 1000, max = 600_000))]
     pub down_after_milliseconds: Option<i32>,
     pub resources: Option<Resources>,
+    /// Merged into the Sentinels' pods, after the common podTemplate.
+    #[serde(default)]
+    #[schemars(schema_with = "any_object")]
+    pub pod_template: Object,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
@@ -180,6 +232,8 @@ pub struct Restore {
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+// Helm and Flux take a resource without a status for ready.
+#[schemars(extend("default" = Status { observed_generation: -1, message: "waiting for the operator".into(), ..Status::default() }))]
 pub struct Status {
     pub observed_generation: i64,
     /// What is wrong, or what the operator is doing or waiting for.
@@ -188,7 +242,7 @@ pub struct Status {
     pub servers: String,
     /// The pod of each shard's primary; empty while it has none.
     pub primaries: Vec<String>,
-    /// Ready, Progressing and Degraded.
+    /// Ready, Progressing, Degraded, Reconciling and Stalled.
     pub conditions: Vec<Condition>,
 }
 
@@ -224,9 +278,20 @@ impl Spec {
         self.restore_from.as_ref()?.credentials_secret.as_ref().or(self.archive_secret())
     }
 
+    /// The template of a group's role, or of the proxies, unless it is empty.
+    pub fn role_template(&self, group: Option<Group>) -> Option<&Object> {
+        let template = match group {
+            Some(Group::Shard(_)) => &self.server.as_ref()?.pod_template,
+            Some(Group::Sentinels) => &self.sentinel.as_ref()?.pod_template,
+            None => &self.proxy.as_ref()?.pod_template,
+        };
+        (!template.is_empty()).then_some(template)
+    }
+
     /// Every Secret that the spec refers to.
     pub fn secrets(&self) -> impl Iterator<Item = &String> {
         let others = [self.tls.as_ref().map(|tls| &tls.secret_name), self.archive_secret(), self.restore_secret()];
-        self.users.iter().map(|user| &user.password_secret).chain(others.into_iter().flatten())
+        let passwords = self.users.iter().map(|user| &user.password_secret).chain(&self.password_secret);
+        passwords.chain(self.tls.iter().flat_map(|tls| &tls.ca_secret_name)).chain(others.into_iter().flatten())
     }
 }

@@ -1,8 +1,9 @@
 //! The resource's status, from what was observed and decided.
 
 use crate::names::Group;
-use crate::observed::Observed;
+use crate::observed::{Member, Observed};
 use crate::plan::{Next, health};
+use crate::problem::{Cause, Problem};
 use crate::resource::{Condition, Rubellite, Status};
 
 /// The limit of an Event's text, in bytes.
@@ -36,7 +37,11 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
     let unsettled = health::unsettled(observed);
     let is_new = previous("Ready").is_none_or(|it| it.reason == "Creating");
     let no_proxy = || (!observed.proxies.iter().any(|pod| pod.is_ready)).then(|| "no proxy is ready".to_owned());
-    let ready = match health::outage(observed).or_else(no_proxy).or(unsettled.clone().filter(|_| is_new)) {
+    let ready = match expired(observed)
+        .or_else(|| health::outage(observed))
+        .or_else(no_proxy)
+        .or(unsettled.clone().filter(|_| is_new))
+    {
         Some(cause) => condition("Ready", false, if is_new { "Creating" } else { "Unavailable" }, &cause),
         None => condition("Ready", true, "Serving", "all keys are served"),
     };
@@ -45,13 +50,25 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
         Next::Done => (
             false,
             "UpToDate",
-            health::critical_node(observed).map_or("up to date".to_owned(), |risk| format!("up to date, but {risk}")),
+            health::critical_node(observed)
+                .or_else(|| no_spare(observed))
+                .map_or("up to date".to_owned(), |risk| format!("up to date, but {risk}")),
         ),
         Next::Step(step) => (true, step.reason, step.message.clone()),
         Next::Wait(cause) => (true, "Waiting", format!("waiting: {cause}")),
         Next::Blocked(problem) => (true, "Blocked", problem.message.clone()),
     };
     let problem = if let Next::Blocked(problem) = next { Some(problem.clone()) } else { health::failure(observed) };
+    let expiring = || Some(Cause::CertificateExpiring.with(&observed.expiry.as_ref()?.message));
+    let problem = problem.or_else(expiring).or_else(|| observed.primaries().find_map(full));
+    // Helm and Flux wait while Reconciling is true, and fail if Stalled is.
+    let stalled = match next {
+        Next::Blocked(problem) if !may_pass(problem.cause) => {
+            condition("Stalled", true, &format!("{:?}", problem.cause), &problem.message)
+        }
+        _ => condition("Stalled", false, "NotStalled", ""),
+    };
+    let reconciling = condition("Reconciling", is_progressing && stalled.status == "False", reason, &activity);
     let degraded = match (&problem, unsettled.filter(|_| !is_new)) {
         (Some(problem), _) => condition("Degraded", true, &format!("{:?}", problem.cause), &problem.message),
         (None, Some(cause)) => condition("Degraded", true, UNSETTLED, &cause),
@@ -66,8 +83,59 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
             .shards()
             .map(|group| observed.primary(group).map(|it| it.pod.name.clone()).unwrap_or_default())
             .collect(),
-        conditions: vec![ready, condition("Progressing", is_progressing, reason, &activity), degraded],
+        conditions: vec![
+            ready,
+            condition("Progressing", is_progressing, reason, &activity),
+            degraded,
+            reconciling,
+            stalled,
+        ],
     }
+}
+
+/// Whether a problem often ends without a change of the resource, as when an issuer creates a Secret or an autoscaler adds a node.
+fn may_pass(cause: Cause) -> bool {
+    matches!(cause, Cause::InvalidSecret | Cause::ApiError | Cause::PodFailing | Cause::TrialFailed | Cause::StepFailed)
+}
+
+/// The operator's own connections outlive the certificate, so the servers still answer it.
+fn expired(observed: &Observed) -> Option<String> {
+    let has_expired = |it: &&Member| {
+        it.report.info.is("tls_server_cert_expires_in_seconds", "0")
+            && !it.report.info.is("tls_server_cert_serial", "none")
+    };
+    let mounted = observed.expiry.as_ref().filter(|it| it.has_passed).map(|it| it.message.clone());
+    mounted.or_else(|| {
+        Some(format!("the certificate of {} has expired", observed.primaries().find(has_expired)?.pod.name))
+    })
+}
+
+/// A server that refuses writes is often just below its limit, after the buffers of the last request were freed.
+fn full(primary: &Member) -> Option<Problem> {
+    let info = &primary.report.info;
+    let (limit, policy) = (info.number("maxmemory"), info.text("maxmemory_policy"));
+    let has_volatile_keys = info.numbered("db").any(|(_, db)| db.number("expires") > 0);
+    let can_evict = policy.starts_with("allkeys-") || policy.starts_with("volatile-") && has_volatile_keys;
+    let message = format!(
+        "{} uses over 95% of maxmemory and can evict nothing, so writes get OOM at the limit",
+        primary.pod.name
+    );
+    (limit > 0 && !can_evict && info.number("mem_counted_for_evict") > limit / 100 * 95)
+        .then(|| Cause::MemoryFull.with(message))
+}
+
+/// A directive that needs every server of a shard.
+fn no_spare(observed: &Observed) -> Option<String> {
+    observed.primaries().find_map(|primary| {
+        let (config, size) = (&primary.report.config, observed.of(primary.group).count() as u64);
+        let copies = if config.is("durability", "replicated") { config.number("durability-min-copies") } else { 0 };
+        let needs = [
+            ("min-replicas-to-write", config.number("min-replicas-to-write").saturating_add(1)),
+            ("durability-min-copies", copies),
+        ];
+        let (name, _) = needs.into_iter().find(|(_, servers)| size > 1 && *servers >= size)?;
+        Some(format!("{name} stops writes whenever a server restarts. Add a replica"))
+    })
 }
 
 /// The reason of `Degraded` that every restart causes, and that is therefore no warning.
@@ -83,12 +151,14 @@ pub fn warning(status: &Status) -> Option<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::testing::Model;
 
     #[test]
     fn the_conditions_change_only_with_the_servers() {
-        let mut model = Model::settled(serde_json::json!({"topology": "sentinel"}));
+        let mut model = Model::settled(json!({"topology": "sentinel"}));
         let mut resource = Rubellite::new("db", serde_json::from_value(model.spec.clone()).unwrap());
         resource.status = Some(of(&resource, &model.observed, &Next::Done, "earlier"));
         assert_eq!(Some(of(&resource, &model.observed, &Next::Done, "later")), resource.status);
@@ -101,6 +171,69 @@ mod tests {
                 [ready, "True", servers]
             );
             assert!(status.message.contains(pod));
+        }
+    }
+
+    fn current(model: &mut Model) -> Status {
+        let (_, next) = model.run();
+        of(&Rubellite::new("db", serde_json::from_value(model.spec.clone()).unwrap()), &model.observed, &next, "")
+    }
+
+    #[test]
+    fn tools_wait_for_a_change_and_fail_if_it_cannot_complete() {
+        for (field, value, expected) in [
+            ("image", json!("second"), ["Ready"].as_slice()),
+            ("image", json!("broken-server"), &["Progressing", "Degraded", "Reconciling"]),
+            ("passwordSecret", json!("absent"), &["Ready", "Progressing", "Degraded", "Reconciling"]),
+            ("config", json!({"typo": 1}), &["Ready", "Progressing", "Degraded", "Stalled"]),
+        ] {
+            let mut model = Model::settled(json!({"topology": "sentinel"}));
+            model.spec[field] = value;
+            let holding = current(&mut model).conditions.into_iter().filter(|it| it.status == "True");
+            assert_eq!(holding.map(|it| it.r#type).collect::<Vec<_>>(), expected);
+        }
+    }
+
+    #[test]
+    fn a_volume_counts_with_its_capacity() {
+        let mut model = Model::settled(json!({"topology": "standalone", "storage": {"size": "1Gi"}}));
+        model.observed.claims[0].capacity = Some("1Gi".into());
+        for size in ["2000Gi", "20Gi"] {
+            model.spec["storage"]["size"] = json!(size);
+            assert!(current(&mut model).message.ends_with(&format!("has 1Gi and has not grown to {size}")));
+            assert_eq!(model.observed.claims[0].size, size);
+        }
+        model.spec["storage"]["size"] = json!("1Gi");
+        assert_eq!(current(&mut model).message, "up to date");
+    }
+
+    #[test]
+    fn a_full_server_is_degraded_unless_it_evicts() {
+        let mut model = Model::settled(json!({"topology": "standalone"}));
+        let resource = Rubellite::new("db", serde_json::from_value(model.spec.clone()).unwrap());
+        for (policy, expires, reason) in [
+            ("noeviction", 1, "MemoryFull"),
+            ("volatile-lru", 0, "MemoryFull"),
+            ("volatile-lru", 1, "NoProblem"),
+            ("allkeys-lru", 0, "NoProblem"),
+        ] {
+            let info = &mut model.member("db-shard-0-0").report.info;
+            info.set("maxmemory", info.number("mem_counted_for_evict") + 1000);
+            info.set("maxmemory_policy", policy);
+            info.set("db0", format!("keys=1,expires={expires}"));
+            assert_eq!(of(&resource, &model.observed, &Next::Done, "").conditions[2].reason, reason);
+        }
+    }
+
+    #[test]
+    fn a_directive_that_needs_every_server_is_named() {
+        for config in
+            [json!({"min-replicas-to-write": 1}), json!({"durability": "replicated", "durability-min-copies": 2})]
+        {
+            let mut model = Model::settled(json!({"topology": "sentinel", "config": config}));
+            assert!(current(&mut model).message.contains("stops writes"));
+            model.spec["replicas"] = json!(2);
+            assert_eq!(current(&mut model).message, "up to date");
         }
     }
 }

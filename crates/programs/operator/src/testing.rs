@@ -179,6 +179,7 @@ impl Model {
                 ordinal,
                 topology: Some(topology),
                 size,
+                capacity: None,
                 origin: None,
                 is_terminating: false,
             };
@@ -186,7 +187,7 @@ impl Model {
         }
         let pod = self.schedule(desired, group, &name);
         let mut report = Report {
-            users: vec![desired.acl_marker.clone()],
+            users: vec![desired.access.acl_marker.clone()],
             config: Fields::of_lines("databases:16\nhz:10\ndurability:async\nmaxmemory:0"),
             ..Report::default()
         };
@@ -287,7 +288,7 @@ impl Model {
                 pairs.chunks(2).for_each(|it| self.member(pod).report.config.set(it[0], it[1]))
             }
             ["CONFIG", "REWRITE"] => {}
-            ["ACL", "LOAD"] => self.member(pod).report.users = vec![desired.acl_marker.clone()],
+            ["ACL", "LOAD"] => self.member(pod).report.users = vec![desired.access.acl_marker.clone()],
             _ => panic!("{pod} must not get {words:?}"),
         }
     }

@@ -1,5 +1,8 @@
 {{- $image := required "Set image to the name of the image from utils/container/build" .Values.image }}
 {{- $labels := dict "app.kubernetes.io/name" "rubellite-operator" "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- $pod := dict }}
+{{- with .Values.imagePullSecrets }}{{ $_ := set $pod "imagePullSecrets" . }}{{ end }}
+{{- if .Values.openShift }}{{ $_ := set $pod "securityContext" (dict "fsGroup" nil) }}{{ end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -7,7 +10,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ $labels }}
 spec:
-  # There is no leader election. Failover does not need the operator.
+  # One is enough, because failover does not need the operator.
   replicas: 1
   strategy: {type: Recreate}
   selector:
@@ -32,17 +35,24 @@ spec:
             - {{ quote $image }}
             - --cluster-domain
             - {{ quote .Values.clusterDomain }}
+            - --pod-template
+            - {{ dict "spec" $pod | toJson | quote }}
+            - --metrics-port
+            - "9121"
             {{- with .Values.watchNamespace }}
             - --namespace
             - {{ quote . }}
             {{- end }}
+          env:
+            # An emptyDir would keep `kubectl drain` from evicting the pod.
+            - {name: TMPDIR, value: /dev/shm}
+          ports:
+            - {name: metrics, containerPort: 9121}
+          startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 120}
+          livenessProbe: {httpGet: {path: /healthz, port: metrics}, timeoutSeconds: 10, failureThreshold: 6}
+          readinessProbe: {httpGet: {path: /readyz, port: metrics}, timeoutSeconds: 10}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: tmp, mountPath: /tmp}
-      volumes:
-        - name: tmp
-          emptyDir: {medium: Memory}

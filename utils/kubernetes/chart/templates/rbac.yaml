@@ -16,9 +16,11 @@ metadata:
 rules:
   - {apiGroups: [rubellite.io], resources: [rubellites], verbs: [get, list, watch]}
   - {apiGroups: [rubellite.io], resources: [rubellites/status], verbs: [patch]}
-  - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch, delete]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [list]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update, delete]}
   # Setting the owner of an existing object needs the right to delete it.
   - {apiGroups: [""], resources: [secrets, services], verbs: [get, list, create, patch, delete]}
   - {apiGroups: [apps], resources: [statefulsets, deployments], verbs: [get, list, create, patch, delete]}

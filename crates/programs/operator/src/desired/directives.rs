@@ -6,7 +6,7 @@ use config::{Config, Directive, Effect};
 use serde_json::Value;
 
 use crate::problem::{Cause::InvalidSpec, Problem};
-use crate::resource::Object;
+use crate::resource::{Object, Spec};
 
 /// Directives that the operator sets or depends on. A final `*` matches any rest.
 const RESERVED: &str = "\
@@ -15,6 +15,10 @@ const RESERVED: &str = "\
     tls-port tls-cluster tls-replication tls-cert-file tls-key-* tls-client-* tls-ca-* tls-auth-clients-user tls-auto-reload-interval \
     cluster-enabled cluster-config-file cluster-port cluster-announce-* cluster-seeds cluster-allow-replica-migration \
     cluster-replica-no-failover cluster-slot-migration-log-max-len upstream upstream-name upstream-user upstream-tls";
+
+/// Directives about clients that a proxy reads too. Clients connect to the proxies, so these get them as well as the servers.
+const SHARED: &str = "\
+    tls-* timeout tcp-keepalive maxclients maxmemory-clients client-output-buffer-limit client-query-buffer-limit proto-max-bulk-len";
 
 /// One configuration file.
 #[derive(Clone, Default)]
@@ -77,6 +81,14 @@ impl Directives {
         self.settable().filter(|it| needs_restart(it)).map(|it| self.lines[it.name].as_str()).collect()
     }
 
+    /// Whether another file has the same [`Self::startup_lines`].
+    pub fn starts_like(&self, file: &[u8]) -> bool {
+        let is_startup = |line: &&str| {
+            find(line.split(' ').next().unwrap_or(line)).is_ok_and(|it| !is_reserved(it) && needs_restart(it))
+        };
+        String::from_utf8_lossy(file).lines().filter(is_startup).eq(self.startup_lines().lines())
+    }
+
     /// The names of those that it changes with `CONFIG SET`.
     pub fn run_time_names(&self) -> impl Iterator<Item = String> {
         self.settable().filter(|it| !needs_restart(it)).map(|it| it.name.to_owned())
@@ -90,6 +102,15 @@ impl Directives {
     fn settable(&self) -> impl Iterator<Item = &'static Directive> {
         self.lines.keys().filter_map(|name| find(name).ok()).filter(|directive| !is_reserved(directive))
     }
+}
+
+/// `proxy.config`, and the [`SHARED`] directives of `config` that it does not set.
+pub fn of_proxy(spec: &Spec) -> Object {
+    let mut values = spec.proxy.as_ref().map(|proxy| proxy.config.clone()).unwrap_or_default();
+    let own: Vec<_> = values.keys().filter_map(|name| find(name).ok()).collect();
+    let is_shared = |name: &str| find(name).is_ok_and(|it| is_listed(SHARED, it) && !own.contains(&it));
+    values.extend(spec.config.clone().into_iter().filter(|(name, _)| is_shared(name)));
+    values
 }
 
 /// YAML reads an unquoted `yes` as a boolean.
@@ -108,11 +129,14 @@ fn find(name: &str) -> Result<&'static Directive, Problem> {
     config::directives::find(name.as_bytes()).ok_or_else(|| InvalidSpec.with(format!("unknown directive {shown:?}")))
 }
 
-fn is_reserved(directive: &Directive) -> bool {
-    let matches = |pattern: &str| {
+fn is_listed(patterns: &str, directive: &Directive) -> bool {
+    patterns.split(' ').any(|pattern| {
         pattern.strip_suffix('*').map_or(directive.name == pattern, |start| directive.name.starts_with(start))
-    };
-    directive.flags.sensitive || RESERVED.split(' ').any(matches)
+    })
+}
+
+fn is_reserved(directive: &Directive) -> bool {
+    directive.flags.sensitive || is_listed(RESERVED, directive)
 }
 
 fn needs_restart(directive: &Directive) -> bool {

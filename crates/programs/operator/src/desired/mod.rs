@@ -1,5 +1,6 @@
-//! A validated spec with all that follows from it. Nothing is applied unless all of it is valid.
+//! A validated spec with all that follows from it. Only [`access`] is applied unless all of it is valid.
 
+pub mod access;
 mod directives;
 mod programs;
 pub mod quantity;
@@ -13,20 +14,25 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use self::access::Access;
 use self::directives::Directives;
-use self::secrets::{Secrets, State, TLS_FILES, hash};
+pub use self::programs::is_mutual;
+use self::secrets::{Secrets, State, hash};
 use self::trial::Trials;
-use crate::names::{Group, Names, PORT, SENTINELS, SYSTEM_USER};
+use crate::names::{COMPONENT, Group, Names, PORT, SENTINELS, SYSTEM_USER};
 use crate::observed::Observed;
 use crate::problem::Cause::{DataWouldNotFit, InvalidSpec};
 use crate::problem::Problem;
-use crate::resource::{Files, Spec, Topology};
+use crate::resource::{Files, Object, Spec, Topology};
 
 /// The operator's command line.
+#[derive(Default)]
 pub struct Options {
     pub image: String,
     pub namespace: Option<String>,
     pub domain: String,
+    pub pod_template: Object,
+    pub metrics_port: Option<u16>,
 }
 
 pub struct Desired<'a> {
@@ -37,7 +43,7 @@ pub struct Desired<'a> {
     pub files: Files,
     /// The run-time directives, as `CONFIG GET` should show them.
     pub directives: BTreeMap<String, String>,
-    pub acl_marker: String,
+    pub access: Access,
     /// The sizes of the StatefulSets for now. Only a step of the planner shrinks one.
     pub sets: BTreeMap<Group, usize>,
     pub revisions: Revisions,
@@ -54,6 +60,11 @@ pub struct Revisions {
 }
 
 impl Revisions {
+    /// Each revision has its own file, so that a proxy of the previous one can still be replaced while a rollout is stuck.
+    pub fn proxy_file(&self) -> String {
+        format!("proxy-{}.conf", self.proxy)
+    }
+
     /// That of a shard's trial pod.
     pub fn trial(&self, names: &Names, group: Group) -> String {
         format!("{}/{}", names.set(group), self.server)
@@ -71,7 +82,10 @@ impl<'a> Desired<'a> {
     ) -> Result<Self, Problem> {
         let (names, password, mut state) = (&observed.names, &secrets.system_password, secrets.state.clone());
         check_names(spec, &names.resource)?;
+        check_metadata(spec)?;
         check_volumes(spec, observed)?;
+        let access = Access::new(spec, secrets, observed);
+        access.problem.clone().map_or(Ok(()), Err)?;
 
         let source = spec.restore_from.as_ref().map(|restore| format!("{} at {}", restore.url, restore.time));
         let of_volumes = observed.live_claims().find_map(|claim| claim.origin.clone());
@@ -84,7 +98,8 @@ impl<'a> Desired<'a> {
         let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
         restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
 
-        let server = programs::server(spec, names, password)?;
+        let pod_limit = observed.servers().filter_map(|member| quantity::bytes(&member.pod.memory_limit)).min();
+        let server = programs::server(spec, names, password, pod_limit)?;
         state.directives.extend(server.run_time_names());
         let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
         check_memory(&directives, observed)?;
@@ -95,33 +110,42 @@ impl<'a> Desired<'a> {
         let credentials = spec.archive_secret().map(|name| secrets.get(name)).transpose()?;
         // The password is a salt: a pod's annotation must not confirm a guess of the credentials.
         let digest = |settings: Value| hash(settings.to_string())[..16].to_owned();
-        let revision = |own: Value| digest(json!([password, image, spec.pod_template, own]));
+        let template = |group| match spec.role_template(group) {
+            Some(own) => json!([spec.pod_template, own]),
+            None => json!(spec.pod_template),
+        };
+        let revision = |group, own: Value| digest(json!([password, image, template(group), own]));
         let (proxy, sentinel) = (spec.proxy.clone().unwrap_or_default(), spec.sentinel.clone().unwrap_or_default());
         let revisions = Revisions {
-            server: revision(json!([
-                spec.resources,
-                server.startup_lines(),
-                server.show("archive-url"),
-                spec.archive_secret(),
-                credentials
-            ])),
-            sentinel: revision(json!([sentinel.resources, sentinel.down_after_milliseconds])),
-            proxy: revision(json!([proxy.resources, proxy.config])),
+            server: revision(
+                Some(Group::Shard(0)),
+                json!([
+                    spec.resources,
+                    server.startup_lines(),
+                    server.show("archive-url"),
+                    spec.archive_secret(),
+                    credentials
+                ]),
+            ),
+            sentinel: revision(Some(Group::Sentinels), json!([sentinel.resources, sentinel.down_after_milliseconds])),
+            proxy: revision(None, json!([proxy.resources, directives::of_proxy(spec)])),
             // With replicas, a StatefulSet gets its template without a trial.
             tried: digest(json!([
                 password,
-                spec.pod_template,
+                template(Some(Group::Shard(0))),
                 spec.resources,
                 server.startup_lines(),
                 spec.shard_size() == 1
             ])),
         };
-        let trials = Trials::new(spec, &revisions, observed);
+        let is_file_new = secrets.mounted.get("server.conf").is_some_and(|old| !server.starts_like(old));
+        let trials = Trials::new(spec, &revisions, is_file_new, observed);
 
         let mut sets = sizes(spec, observed);
         // A new shard would start with settings that have had no trial.
         let exists = |group| observed.sets.contains_key(&group) || observed.live_claims().any(|it| it.group == group);
         sets.retain(|group, _| trials.held.is_empty() || exists(*group));
+        sets.extend(observed.sets.iter().filter(|(group, _)| trials.held.contains(group)));
         let hosts = |group| names.hosts(group, sets.get(&group).copied().unwrap_or(0));
         let pod = json!({
             "group": names.resource, "port": PORT, "user": SYSTEM_USER, "tls": spec.tls.is_some(),
@@ -131,13 +155,11 @@ impl<'a> Desired<'a> {
             "has_volumes_in_use": has_volumes_in_use,
             "restore": restore.map(|it| json!({"url": it.url, "time": it.time, "shards": spec.shard_count()})),
         });
-        let acl = users::acl_file(&spec.users, secrets)?;
         let texts = [
             ("server.conf", server.text()),
             ("sentinel.conf", programs::sentinel(spec, names, password)?),
-            ("proxy.conf", programs::proxy(spec, names, password)?.text()),
+            (&revisions.proxy_file(), programs::proxy(spec, names, password)?.text()),
             ("trial.conf", programs::trial(&server)?),
-            ("users.acl", acl.text),
             ("password", password.clone()),
             ("pod.json", pod.to_string()),
             ("state.json", json!(state).to_string()),
@@ -147,12 +169,16 @@ impl<'a> Desired<'a> {
         if observed.shards().all(|group| trials.held.contains(&group)) && !trials.held.is_empty() {
             files.extend(secrets.mounted.get("server.conf").map(|old| ("server.conf".to_owned(), old.clone())));
         }
-        if let Some(tls) = &spec.tls {
-            for name in TLS_FILES {
-                files.insert(name.to_owned(), secrets.key(&tls.secret_name, name)?.to_vec());
-            }
+        files.extend(access.mounted.clone());
+        // Proxies that an earlier operator has created read this file, whatever their revision.
+        files.insert("proxy.conf".to_owned(), files[&revisions.proxy_file()].clone());
+        let mut desired = Desired { spec, image, state, files, directives, access, sets, revisions, trials };
+        if !desired.are_proxies_done(observed) {
+            let current = desired.revisions.proxy_file();
+            let earlier = secrets.mounted.iter().filter(|(name, _)| name.starts_with("proxy") && **name != current);
+            desired.files.extend(earlier.map(|(name, text)| (name.clone(), text.clone())));
         }
-        Ok(Desired { spec, image, state, files, directives, acl_marker: acl.marker, sets, revisions, trials })
+        Ok(desired)
     }
 
     pub fn revision(&self, group: Group) -> &str {
@@ -162,6 +188,11 @@ impl<'a> Desired<'a> {
     pub fn proxies(&self) -> usize {
         let default = if self.spec.topology == Topology::Standalone { 1 } else { 2 };
         self.spec.proxy.as_ref().and_then(|proxy| proxy.replicas).unwrap_or(default) as usize
+    }
+
+    pub fn are_proxies_done(&self, observed: &Observed) -> bool {
+        observed.proxies.len() == self.proxies()
+            && observed.proxies.iter().all(|pod| pod.is_ready && pod.revision == self.revisions.proxy)
     }
 
     /// A new image or pod template reaches the StatefulSets only when it has started in a proxy, which has no data to lose.
@@ -210,6 +241,14 @@ fn check_names(spec: &Spec, name: &str) -> Result<(), Problem> {
     InvalidSpec.unless(urls[0].is_none() || urls[0] != urls[1], "archive.url must differ from restoreFrom.url")
 }
 
+fn check_metadata(spec: &Spec) -> Result<(), Problem> {
+    let all = spec.common_metadata.iter().chain(spec.service_template.iter().flat_map(|it| &it.metadata));
+    all.flat_map(|it| it.labels.keys().chain(it.annotations.keys())).try_for_each(|key| {
+        InvalidSpec
+            .unless(!key.starts_with("rubellite.io/") && key != COMPONENT, format!("{key} is set by the operator"))
+    })
+}
+
 fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
     let size = spec.storage.as_ref().and_then(|storage| quantity::bytes(&storage.size));
     InvalidSpec.unless(size.is_some() == spec.storage.is_some(), "storage.size must be a quantity such as 20Gi")?;
@@ -217,9 +256,11 @@ fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
         let name = &claim.name;
         InvalidSpec
             .unless(claim.topology == Some(spec.topology), format!("the volume {name} is from another topology"))?;
-        let fits = size.is_some() && (claim.group == Group::Sentinels || quantity::bytes(&claim.size) <= size);
-        InvalidSpec
-            .unless(fits, format!("storage.size must be at least {}, the size of the volume {name}", claim.size))?;
+        // A request that has not been met can be withdrawn.
+        let least =
+            claim.capacity.iter().chain([&claim.size]).min_by_key(|it| quantity::bytes(it)).unwrap_or(&claim.size);
+        let fits = size.is_some() && (claim.group == Group::Sentinels || quantity::bytes(least) <= size);
+        InvalidSpec.unless(fits, format!("storage.size must be at least {least}, the size of the volume {name}"))?;
     }
     Ok(())
 }

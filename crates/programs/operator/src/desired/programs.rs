@@ -1,6 +1,6 @@
 //! The configuration of the servers, the Sentinels and the proxies.
 
-use super::directives::{Directives, scalar};
+use super::directives::{Directives, of_proxy, scalar};
 use super::{quantity, users};
 use crate::names::{Group, METRICS_PORT, MOUNT, Names, PORT, SENTINELS, SYSTEM_USER};
 use crate::problem::{Cause::InvalidSpec, Problem};
@@ -30,7 +30,8 @@ fn common(spec: &Spec) -> Result<Directives, Problem> {
     Ok(file)
 }
 
-pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, Problem> {
+/// `pod_limit` is the lowest memory limit of the servers' pods, which a LimitRange or a pod template may have set.
+pub fn server(spec: &Spec, names: &Names, password: &str, pod_limit: Option<u64>) -> Result<Directives, Problem> {
     let mut file = common(spec)?;
     file.set("aclfile", format!("{MOUNT}/users.acl"))?;
     file.set("primaryuser", SYSTEM_USER)?;
@@ -53,7 +54,7 @@ pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, 
         file.set("archive-url", &archive.url)?;
     }
     let limit = memory_limit(spec)?;
-    if let Some(limit) = limit {
+    if let Some(limit) = limit.or(pod_limit) {
         file.set("maxmemory", limit / 4 * 3)?;
     }
     file.set_from_spec(&spec.config, false)?;
@@ -77,6 +78,14 @@ pub fn server(spec: &Spec, names: &Names, password: &str) -> Result<Directives, 
     InvalidSpec.unless(number("durability-min-copies") <= size, "durability-min-copies needs more replicas")?;
     InvalidSpec.unless(number("min-replicas-to-write") < size, "min-replicas-to-write needs more replicas")?;
     Ok(file)
+}
+
+/// Whether the pods ask each other for a client certificate. The cluster bus always does.
+pub fn is_mutual(spec: &Spec) -> bool {
+    let is_on = |(name, value): (&String, _)| {
+        name.eq_ignore_ascii_case("tls-auth-clients") && scalar(value).is_some_and(|it| !it.eq_ignore_ascii_case("no"))
+    };
+    spec.topology == Topology::Cluster || spec.config.iter().any(is_on)
 }
 
 /// An empty server with the spec's startup directives. It has no peers and no archive, and no client reaches it.
@@ -122,8 +131,6 @@ pub fn proxy(spec: &Spec, names: &Names, password: &str) -> Result<Directives, P
     file.set("upstream-user", SYSTEM_USER)?;
     file.set("upstream-password", password)?;
     file.set("upstream-tls", if spec.tls.is_some() { "yes" } else { "no" })?;
-    if let Some(proxy) = &spec.proxy {
-        file.set_from_spec(&proxy.config, true)?;
-    }
+    file.set_from_spec(&of_proxy(spec), true)?;
     Ok(file)
 }

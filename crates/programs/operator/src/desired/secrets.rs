@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 use crate::names::Names;
 use crate::problem::{Cause::InvalidSecret, Problem};
-use crate::resource::Files;
+use crate::resource::{Files, Spec};
 
 pub const TLS_FILES: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 
@@ -19,6 +19,19 @@ pub struct Secrets {
     pub system_password: String,
     /// The name of the default user's Secret.
     pub connection: String,
+    /// What that Secret has now.
+    pub published: Files,
+    pub certificates: Certificates,
+}
+
+/// The certificate files that the pods should have now.
+#[derive(Default)]
+pub struct Certificates {
+    pub files: Files,
+    /// Whether a new certificate waits until its CA has spread.
+    pub is_pending: bool,
+    /// Why these are still the previous files.
+    pub problem: Option<Problem>,
 }
 
 /// All that the operator remembers, as `state.json` beside the configuration.
@@ -37,6 +50,7 @@ impl Secrets {
     /// `entropy` is for the passwords that do not exist yet.
     pub fn new(names: &Names, mut found: BTreeMap<String, Files>, entropy: [u8; 32]) -> Secrets {
         let (connection, mounted) = (names.with("connection"), found.remove(&names.with("config")).unwrap_or_default());
+        let published = found.get(&connection).cloned().unwrap_or_default();
         let generated = |bytes: &[u8]| Vec::from(&hash(bytes)[..32]);
         found
             .entry(connection.clone())
@@ -47,7 +61,12 @@ impl Secrets {
         let system = mounted.get("password").or_else(|| found.get(&names.with("system"))?.get("password"));
         let system_password = String::from_utf8_lossy(system.unwrap_or(&generated(&entropy[16..]))).into_owned();
         let state = mounted.get("state.json").and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
-        Secrets { found, mounted, state, system_password, connection }
+        Secrets { found, mounted, state, system_password, connection, published, certificates: Certificates::default() }
+    }
+
+    /// The Secret and the key of the default user's password.
+    pub fn default_password<'a>(&'a self, spec: &'a Spec) -> (&'a str, &'a str) {
+        (spec.password_secret.as_ref().unwrap_or(&self.connection), spec.password_key.as_deref().unwrap_or("password"))
     }
 
     pub fn get(&self, name: &str) -> Result<&Files, Problem> {

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use super::access::Access;
+use super::secrets::{Secrets, hash};
 use crate::objects;
 use crate::testing::Model;
 
@@ -13,7 +15,7 @@ fn built(model: &mut Model, image: &str) -> Vec<Value> {
     let owner = json!({"uid": "1"});
     model
         .with_desired(image, |model, desired, secrets| {
-            objects::build(desired, secrets, &model.observed, &[], &owner).unwrap()
+            objects::build(desired, secrets, &model.observed, &[], &owner, &Default::default())
         })
         .unwrap()
 }
@@ -45,6 +47,7 @@ fn bad_input_is_refused_without_quoting_a_password() {
         ("restoreFrom", json!({"url": "s3://bucket", "time": "1"}), "new volumes"),
         ("resources", json!({"limits": {"memory": "512m"}}), "at least 32Mi"),
         ("storage", json!({"size": "1Mi"}), "at least 1Gi"),
+        ("commonMetadata", json!({"labels": {"rubellite.io/shard": "1"}}), "set by the operator"),
         ("topology", json!("cluster"), "another topology"),
     ] {
         let mut model = Model::settled(json!({"topology": "sentinel", "storage": {"size": "1Gi"}}));
@@ -126,5 +129,117 @@ fn only_the_resource_s_own_objects_are_adopted() {
         let mut current = wanted.clone();
         current["metadata"][field] = value;
         assert_eq!(objects::check_owner(&current, &wanted).is_ok(), is_adopted);
+    }
+}
+
+fn pod(model: &mut Model, kind: &str, name: &str) -> Value {
+    objects::find(&built(model, "first"), kind, name).unwrap()["spec"]["template"]["spec"].clone()
+}
+
+fn access(model: &Model) -> Access {
+    let secrets = Secrets::new(&model.observed.names, model.secrets.clone(), [0; 32]);
+    Access::new(&serde_json::from_value(model.spec.clone()).unwrap(), &secrets, &model.observed)
+}
+
+fn set_secret(model: &mut Model, name: &str, key: &str, value: &str) {
+    model.secrets.entry(name.into()).or_default().insert(key.into(), value.into());
+}
+
+#[test]
+fn a_password_is_delivered_beside_a_faulty_user_and_published_last() {
+    let user = json!({"name": "app", "passwordSecret": "app", "rules": "+get"});
+    let mut model =
+        Model::new(json!({"topology": "sentinel", "users": [user], "passwordSecret": "own", "passwordKey": "key"}));
+    set_secret(&mut model, "app", "password", "kept");
+    set_secret(&mut model, "own", "key", "first");
+    model.run();
+    model.secrets.insert("db-connection".into(), access(&model).connection);
+    model.secrets.remove("app");
+    set_secret(&mut model, "own", "key", "second");
+    for (pod, published) in [("db-shard-0-0", "first"), ("db-shard-0-1", "second")] {
+        model.member(pod).report.users = vec![access(&model).acl_marker];
+        let Access { mounted, connection, problem, .. } = access(&model);
+        let users = String::from_utf8_lossy(&mounted["users.acl"]);
+        assert_eq!(["kept", "first", "second"].map(|it| users.contains(&hash(it))), [true, false, true]);
+        assert!(problem.is_some() && String::from_utf8_lossy(&connection["url"]).contains(published));
+    }
+}
+
+#[test]
+fn directives_about_clients_reach_the_proxies() {
+    let config = json!({"TLS-Auth-Clients": true, "timeout": 5, "maxclients": 200, "hz": 20});
+    let mut model =
+        Model::settled(json!({"topology": "sentinel", "config": config, "proxy": {"config": {"maxclients": 300}}}));
+    let text = file(&mut model, "proxy.conf");
+    let lines = ["tls-auth-clients yes\n", "timeout 5\n", "maxclients 300\n", "hz"];
+    assert_eq!(lines.map(|line| text.contains(line)), [true, true, true, false]);
+}
+
+#[test]
+fn a_proxy_keeps_its_file_until_the_rollout_has_ended() {
+    let mut model = Model::settled(json!({"topology": "standalone"}));
+    let name = |model: &mut Model| model.with_desired("first", |_, desired, _| desired.revisions.proxy_file()).unwrap();
+    let old = name(&mut model);
+    model.spec["proxy"] = json!({"config": {"unixsocket": "/absent/socket"}});
+    let new = name(&mut model);
+    assert_eq!([&old, "proxy.conf", &new].map(|it| file(&mut model, it).contains("absent")), [false, false, true]);
+    assert!(pod(&mut model, "Deployment", "db-proxy").to_string().contains(&new));
+    model.run();
+    assert!(!model.with_desired("first", |_, desired, _| desired.files.contains_key(&old)).unwrap());
+}
+
+#[test]
+fn servers_with_replicas_get_a_startup_directive_only_after_a_trial() {
+    let mut model = Model::settled(json!({"topology": "cluster", "config": {"threads": 2}}));
+    model.spec["config"]["unixsocket"] = json!("/absent/socket");
+    assert!(!file(&mut model, "server.conf").contains("absent") && file(&mut model, "trial.conf").contains("absent"));
+    assert_eq!(pod(&mut model, "Deployment", "db-trial")["containers"][0]["resources"]["requests"]["memory"], 0);
+    let (steps, end) = model.run();
+    assert_eq!((steps.iter().filter(|step| step.contains("trial")).count(), end), (1, crate::plan::Next::Done));
+    assert!(file(&mut model, "server.conf").contains("absent"));
+}
+
+#[test]
+fn a_role_s_template_reaches_that_role_alone() {
+    let archive = json!({"url": "s3://backups", "credentialsSecret": "s3"});
+    let mut model = Model::new(json!({"topology": "sentinel", "storage": {"size": "1Gi"}, "archive": archive}));
+    set_secret(&mut model, "s3", "key", "value");
+    model.run();
+    let containers = json!([{"name": "server", "envFrom": [{"configMapRef": {"name": "more"}}]}]);
+    model.spec["server"] =
+        json!({"podTemplate": {"spec": {"initContainers": [{"name": "chown"}], "containers": containers}}});
+    assert!(model.run().0.iter().all(|step| !step.contains("sentinel")));
+    let server = pod(&mut model, "StatefulSet", "db-shard-0");
+    assert_eq!([&server["initContainers"][0]["name"], &server["initContainers"][1]["name"]], ["chown", "init"]);
+    assert_eq!(server["containers"][0]["envFrom"].as_array().unwrap().len(), 2);
+    for (kind, name) in [("StatefulSet", "db-sentinel"), ("Deployment", "db-proxy")] {
+        assert!(!pod(&mut model, kind, name).to_string().contains("chown"));
+    }
+}
+
+#[test]
+fn a_pod_has_an_empty_dir_only_if_it_needs_one() {
+    let mut model = Model::new(json!({"topology": "sentinel", "storage": {"size": "1Gi"}}));
+    assert!(!json!(built(&mut model, "first")).to_string().contains("emptyDir"));
+    let sidecar = json!({"name": "sidecar", "volumeMounts": [{"name": "tmp", "mountPath": "/shared"}]});
+    model.spec["podTemplate"] = json!({"spec": {"containers": [sidecar]}});
+    assert_eq!(pod(&mut model, "Deployment", "db-proxy")["volumes"][1], json!({"name": "tmp", "emptyDir": {}}));
+}
+
+#[test]
+fn the_operator_s_own_template_restarts_no_working_proxy() {
+    let mut model = Model::settled(json!({"topology": "standalone"}));
+    let existing = built(&mut model, "first");
+    let defaults = json!({"spec": {"imagePullSecrets": [{"name": "registry"}], "securityContext": {"fsGroup": null}}});
+    for failure in [None, Some("ErrImagePull".to_owned())] {
+        model.observed.proxies[0].failure = failure.clone();
+        let all = model.with_desired("first", |model, desired, secrets| {
+            objects::build(desired, secrets, &model.observed, &existing, &json!({}), defaults.as_object().unwrap())
+        });
+        for (kind, name, is_new) in [("StatefulSet", "db-shard-0", true), ("Deployment", "db-proxy", failure.is_some())]
+        {
+            let text = objects::find(all.as_ref().unwrap(), kind, name).unwrap().to_string();
+            assert_eq!([text.contains("registry"), !text.contains("fsGroup")], [is_new; 2]);
+        }
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! No replica takes over from a shard's only server, and its replacement may turn out to be unschedulable or unable to start. So the
 //! shard's StatefulSet keeps its template until an empty pod with the new settings has started beside the server.
+//!
+//! Servers with replicas share one configuration file, which any of them reads if it restarts. So new startup directives get a trial
+//! too, in one pod that needs no room.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +21,8 @@ pub struct Trials {
 }
 
 impl Trials {
-    pub fn new(spec: &Spec, revisions: &Revisions, observed: &Observed) -> Trials {
+    /// `is_file_new` says whether the startup directives differ from those that the pods mount.
+    pub fn new(spec: &Spec, revisions: &Revisions, is_file_new: bool, observed: &Observed) -> Trials {
         let is_current = |member: &Member| member.pod.revision == revisions.server;
         let has_passed = |group| {
             let mut pods = observed.trial.iter().flat_map(|trial| &trial.pods);
@@ -26,7 +30,7 @@ impl Trials {
                 || observed.of(group).next().is_some() && observed.of(group).all(is_current)
                 || pods.any(|pod| pod.has_started && pod.revision == revisions.trial(&observed.names, group))
         };
-        let is_needed = spec.shard_size() == 1 && !spec.skip_trial;
+        let is_needed = (spec.shard_size() == 1 || is_file_new) && !spec.skip_trial;
         // The new settings may be the repair.
         let is_broken =
             |group| observed.of(group).next().is_some() && observed.of(group).all(|it| it.pod.failure.is_some());

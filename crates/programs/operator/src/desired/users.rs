@@ -6,7 +6,7 @@ use command::registry::{Mode, Registry};
 use super::secrets::{Secrets, hash};
 use crate::names::SYSTEM_USER;
 use crate::problem::{Cause::InvalidSpec, Problem};
-use crate::resource::User;
+use crate::resource::{Spec, User};
 
 /// Without `@admin`, an application cannot change the users, roles or directives that the operator manages.
 const DEFAULT_RULES: &str = "~* &* +@all -@admin +client|list +client|unblock +slowlog +latency +lastsave";
@@ -17,28 +17,43 @@ pub struct AclFile {
     pub text: String,
     /// A disabled user named after the hash of the file. A server that has it has loaded this version.
     pub marker: String,
+    /// Why some users keep their previous lines.
+    pub problem: Option<Problem>,
 }
 
 pub fn system_line(password: &str) -> String {
     format!("user {SYSTEM_USER} on #{} ~* &* +@all\n", hash(password))
 }
 
-pub fn acl_file(users: &[User], secrets: &Secrets) -> Result<AclFile, Problem> {
-    let line = |name: &str, secret: &str, rules: &str| -> Result<String, Problem> {
+/// One user's fault does not hold back the password of another.
+pub fn acl_file(spec: &Spec, secrets: &Secrets) -> AclFile {
+    let line = |name: &str, (secret, key): (&str, &str), rules: &str| -> Result<String, Problem> {
         let previous = secrets.key(secret, "previousPassword").map(|it| format!(" #{}", hash(it))).unwrap_or_default();
-        Ok(format!("user {name} on #{}{previous} {rules} {PROXY_RULES}\n", hash(secrets.key(secret, "password")?)))
+        Ok(format!("user {name} on #{}{previous} {rules} {PROXY_RULES}\n", hash(secrets.key(secret, key)?)))
     };
-    let mut text = system_line(&secrets.system_password) + &line("default", &secrets.connection, DEFAULT_RULES)?;
     let mut taken = vec!["default", SYSTEM_USER];
-    for User { name, password_secret, rules } in users {
+    let others = spec.users.iter().map(|User { name, password_secret, rules }| {
         let is_plain = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.:@".contains(c));
         InvalidSpec.unless(is_plain, "a user's name may contain only letters, digits and -_.:@")?;
         InvalidSpec.unless(!taken.contains(&name.as_str()), format!("the user name {name} is reserved or repeated"))?;
         taken.push(name);
-        text += &line(name, password_secret, &checked(name, rules)?)?;
+        line(name, (password_secret, "password"), &checked(name, rules)?)
+    });
+    let own =
+        [Ok(system_line(&secrets.system_password)), line("default", secrets.default_password(spec), DEFAULT_RULES)];
+    let results: Vec<_> = own.into_iter().chain(others).collect();
+    let problem = results.iter().find_map(|result| result.clone().err());
+    let mut lines: Vec<String> = results.into_iter().flatten().collect();
+    if problem.is_some() {
+        // No user is removed meanwhile, because the faulty entry may be meant to replace it.
+        let mounted = String::from_utf8_lossy(secrets.mounted.get("users.acl").map_or(&[], Vec::as_slice));
+        let is_replaced = |old: &str| lines.iter().any(|new| new.split(' ').nth(1) == old.split(' ').nth(1));
+        let kept = mounted.lines().filter(|old| old.split(' ').nth(2) == Some("on") && !is_replaced(old));
+        lines.extend(kept.map(|old| format!("{old}\n")).collect::<Vec<_>>());
     }
+    let text = lines.concat();
     let marker = format!("revision-{}", &hash(&text)[..16]);
-    Ok(AclFile { text: format!("{text}user {marker} off\n"), marker })
+    AclFile { text: format!("{text}user {marker} off\n"), marker, problem }
 }
 
 /// The rules as one line. An error does not quote a rule that could be a password.

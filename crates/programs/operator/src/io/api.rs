@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
 use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, GetParams, ListParams, Patch, PatchParams, Preconditions};
 use kube::core::{Request, request};
 use serde_json::Value;
@@ -71,6 +72,16 @@ impl Api {
             return Ok(None);
         }
         optional(self.client.request(self.collection(kind).0.get(name, &GetParams::default())?).await)
+    }
+
+    /// The message of an object's latest Event, if that reports a failure.
+    pub async fn latest_failure(&self, object: &Value) -> Result<Option<String>, Problem> {
+        let params =
+            ListParams::default().fields(&format!("involvedObject.uid={}", observed::text(&object["metadata"]["uid"])));
+        let events = kube::Api::<Event>::namespaced(self.client.clone(), &self.namespace).list(&params).await?;
+        let is_failure = |event: &Event| event.reason.as_ref().is_some_and(|reason| reason.contains("Failed"));
+        let latest = events.into_iter().max_by_key(|event| (event.last_timestamp.clone(), is_failure(event)));
+        Ok(latest.filter(is_failure).and_then(|event| event.message))
     }
 
     /// Server-side apply.

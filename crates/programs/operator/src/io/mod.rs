@@ -2,14 +2,18 @@
 
 mod api;
 mod certificates;
+mod lease;
+mod metrics;
 mod reconcile;
 mod servers;
 
 use std::convert::Infallible;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::core::{NamespaceResourceScope, PartialObjectMeta};
 use kube::runtime::controller::{self, Action};
@@ -41,15 +45,36 @@ pub fn run(options: Options) -> Result<(), Box<dyn std::error::Error>> {
             .with_config(controller::Config::default().concurrency(CONCURRENT_PASSES))
             .shutdown_on_signal();
         let recorder = Recorder::new(client.clone(), api::MANAGER.into());
+        let identity = format!(
+            "{}-{:x}",
+            std::env::var("HOSTNAME").unwrap_or_default(),
+            getrandom::u32().map_err(|error| error.to_string())?
+        );
+        let (pool, recent, managed, passes, failures) =
+            (servers::Pool::default(), Mutex::default(), Mutex::default(), 0.into(), 0.into());
         let context =
-            Arc::new(Context { client, options, recorder, pool: servers::Pool::default(), recent: Mutex::default() });
-        let results = controller.run(pass, |_, never, _| match *never {}, context);
-        let report = |result| async move {
-            if let Err(controller::Error::QueueError(error)) = result {
-                log(&format!("a watch failed: {error}"));
+            Arc::new(Context { client, options, recorder, pool, recent, identity, managed, passes, failures });
+        if let Some(port) = context.options.metrics_port {
+            tokio::spawn(metrics::serve(
+                metrics::listen(port).await?,
+                context.clone(),
+                scoped(&context.client, &context.options),
+            ));
+        }
+        let results = controller.run(pass, |_, never, _| match *never {}, context.clone());
+        let report = |result| {
+            match result {
+                Err(controller::Error::QueueError(error)) => log(&format!("a watch failed: {error}")),
+                Err(controller::Error::ObjectNotFound(gone)) => {
+                    context.managed().remove(&format!("{}/{}", gone.namespace.unwrap_or_default(), gone.name));
+                }
+                _ => {}
             }
+            std::future::ready(())
         };
         results.for_each(report).await;
+        let managed = std::mem::take(&mut *context.managed());
+        join_all(managed.values().map(|it| it.lease.release())).await;
         Ok(())
     })
 }
@@ -63,10 +88,12 @@ async fn pass(resource: Arc<Rubellite>, context: Arc<Context>) -> Result<Action,
     let result = tokio::time::timeout(PASS_TIMEOUT, reconcile::run(&context, namespace.clone(), name.clone())).await;
     // Pods change in bursts, and each change asks for another pass.
     tokio::time::sleep(Duration::from_millis(500)).await;
+    context.passes.fetch_add(1, Relaxed);
     match result {
         Ok(Ok(delay)) => return Ok(Action::requeue(delay)),
         Ok(Err(problem)) => log(&format!("{namespace}/{name}: {}", problem.message)),
         Err(_) => log(&format!("{namespace}/{name}: the pass timed out")),
     }
+    context.failures.fetch_add(1, Relaxed);
     Ok(Action::requeue(IDLE))
 }

@@ -1,9 +1,12 @@
 //! One pass over one resource: observe, apply the objects, take one step, report.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures_util::future::{Either, select};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::runtime::events::{Event, EventType, Recorder};
@@ -12,14 +15,16 @@ use serde_json::{Value, json};
 
 use super::api::{self, Api};
 use super::certificates;
+use super::lease::Holder;
 use super::servers::{Pool, Servers};
+use crate::desired::access::Access;
 use crate::desired::secrets::Secrets;
-use crate::desired::{Desired, Options};
+use crate::desired::{Desired, Options, is_mutual};
 use crate::names::{self, Names};
 use crate::observed::{self, Observed};
 use crate::plan::{self, Action, Next, Step, health};
 use crate::problem::{Cause, Problem};
-use crate::resource::Rubellite;
+use crate::resource::{Rubellite, Status};
 use crate::{objects, status};
 
 const BUSY: Duration = Duration::from_secs(1);
@@ -33,8 +38,27 @@ pub struct Context {
     pub options: Options,
     pub recorder: Recorder,
     pub pool: Pool,
-    /// Each resource's latest step, by UID.
-    pub recent: Mutex<BTreeMap<String, Attempt>>,
+    /// The latest step of each resource, by its UID and whether the step reloads the users.
+    pub recent: Mutex<BTreeMap<(String, bool), Attempt>>,
+    /// This process, as the holder of leases.
+    pub identity: String,
+    /// The resources whose leases it holds, by `namespace/name`.
+    pub managed: Mutex<BTreeMap<String, Managed>>,
+    pub passes: AtomicU64,
+    pub failures: AtomicU64,
+}
+
+pub struct Managed {
+    pub lease: Holder,
+    pub status: Status,
+    /// When the status last changed.
+    since: Instant,
+}
+
+impl Context {
+    pub fn managed(&self) -> MutexGuard<'_, BTreeMap<String, Managed>> {
+        self.managed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[derive(Clone)]
@@ -59,28 +83,42 @@ pub async fn run(context: &Context, namespace: String, name: String) -> Result<D
     let resources = kube::Api::<Rubellite>::namespaced(context.client.clone(), &namespace);
     let resource = resources.get_opt(&name).await?.filter(|it| it.metadata.deletion_timestamp.is_none());
     let Some(resource) = resource else { return Ok(IDLE) };
-    let pass = Pass::observe(
-        context,
-        &resource,
-        Names { resource: name.clone(), namespace, domain: context.options.domain.clone() },
-    )
-    .await?;
-    let next = if resource.spec.paused { Next::Done } else { pass.act().await.unwrap_or_else(Next::Blocked) };
-    let status = status::of(&resource, &pass.observed, &next, &format!("{:.0}", Timestamp::now()));
+    let (key, lease) = (format!("{namespace}/{name}"), Holder::new(&context.client, &resource, &context.identity));
+    if !lease.acquire().await? {
+        context.managed().remove(&key);
+        return Ok(IDLE);
+    }
+    let names = Names { resource: name, namespace, domain: context.options.domain.clone() };
+    let (next, status) = match select(pin!(manage(context, &resources, &resource, names)), pin!(lease.lost())).await {
+        Either::Left((result, _)) => result?,
+        Either::Right(_) => return Err(Cause::ApiError.with("the lease could not be renewed")),
+    };
+    let mut managed = context.managed();
+    let since = managed.get(&key).filter(|it| it.status == status).map_or_else(Instant::now, |it| it.since);
+    managed.insert(key, Managed { lease, status, since });
+    // The longer a wait has lasted, the less often it is checked. A change of a pod starts a pass at once.
+    Ok(if next == Next::Done { IDLE } else { (since.elapsed() / 10).clamp(BUSY, IDLE) })
+}
+
+async fn manage(
+    context: &Context,
+    resources: &kube::Api<Rubellite>,
+    resource: &Rubellite,
+    names: Names,
+) -> Result<(Next, Status), Problem> {
+    let pass = Pass::observe(context, resource, names).await?;
+    let next = pass.act().await.unwrap_or_else(Next::Blocked);
+    let status = status::of(resource, &pass.observed, &next, &format!("{:.0}", Timestamp::now()));
     if resource.status.as_ref() != Some(&status) {
         let known = resource.status.as_ref().and_then(status::warning);
         if let Some((reason, message)) = status::warning(&status).filter(|warning| Some(*warning) != known) {
             pass.record(EventType::Warning, reason, message).await;
         }
-        resources.patch_status(&name, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await?;
+        resources
+            .patch_status(&resource.name_any(), &PatchParams::default(), &Patch::Merge(json!({"status": status})))
+            .await?;
     }
-    Ok(if next == Next::Done {
-        IDLE
-    } else if status::warning(&status).is_some() {
-        BUSY * 3
-    } else {
-        BUSY
-    })
+    Ok((next, status))
 }
 
 impl<'a> Pass<'a> {
@@ -95,20 +133,35 @@ impl<'a> Pass<'a> {
         }
         let mut entropy = [0; 32];
         getrandom::fill(&mut entropy).map_err(|error| Cause::StepFailed.with(error.to_string()))?;
-        let secrets = Secrets::new(&names, found, entropy);
+        let (mut secrets, now) = (Secrets::new(&names, found, entropy), Timestamp::now().as_second());
+        if let Some(tls) = &resource.spec.tls {
+            secrets.certificates = certificates::next(tls, &secrets, is_mutual(&resource.spec), now);
+        }
         let (servers, mut observed) =
             (Servers::new(&secrets, context.pool.clone()), Observed::new(names, resource.spec.topology, &existing));
         servers.ask_all(&mut observed, &resource.spec, &secrets).await;
+        observed.expiry = certificates::expiry(&secrets.mounted, now);
+        observed.refusal = refusal(&api, &observed, &existing).await;
         Ok(Pass { context, resource, api, existing, secrets, servers, observed })
     }
 
     async fn act(&self) -> Result<Next, Problem> {
-        let decision = self.decide().await;
-        if let Some(Next::Step(step)) =
-            decision.clone().ok().or_else(|| plan::repair(&self.resource.spec, &self.observed))
-        {
-            let result = self.take(&step).await;
-            return decision.and_then(|next| result.map(|()| next));
+        let (spec, observed) = (&self.resource.spec, &self.observed);
+        let access = Access::new(spec, &self.secrets, observed);
+        let mut decision =
+            if spec.paused { access.problem.clone().map_or(Ok(Next::Done), Err) } else { self.decide().await };
+        if spec.paused || decision.is_err() {
+            let delivery = self.deliver(&access).await;
+            decision = decision.and_then(|next| delivery.map(|()| next));
+        }
+        // The users are reloaded beside any other step or wait.
+        let reload = plan::reload_users(&access.acl_marker, observed);
+        let main = decision.clone().ok().or_else(|| plan::repair(spec, observed).filter(|_| !spec.paused));
+        for (next, is_reload) in [(main.filter(|main| Some(main) != reload.as_ref()), false), (reload, true)] {
+            if let Some(Next::Step(step)) = next {
+                let result = self.take(&step, is_reload).await;
+                decision = decision.and_then(|next| result.map(|()| next));
+            }
         }
         decision
     }
@@ -122,12 +175,49 @@ impl<'a> Pass<'a> {
             &self.context.options.image,
             health::outage(observed).is_none(),
         )?;
-        certificates::check(&desired.files, &secrets.mounted)?;
         let owner = json!({"apiVersion": Rubellite::api_version(&()), "kind": "Rubellite", "name": resource.name_any(), "uid": resource.uid(), "controller": true});
-        if self.apply(objects::build(&desired, secrets, observed, &self.existing, &owner)?).await? {
+        let wanted =
+            objects::build(&desired, secrets, observed, &self.existing, &owner, &self.context.options.pod_template);
+        if self.apply(wanted).await? {
             return Ok(Next::Wait("the objects are being updated".to_owned()));
         }
-        Ok(plan::next(&desired, observed))
+        for (object, patch) in objects::relabel(&resource.spec, &self.existing) {
+            self.api.merge(observed::text(&object["kind"]), observed::name(object), patch).await?;
+        }
+        let policy = objects::find(&self.existing, "NetworkPolicy", &observed.names.resource);
+        if resource.spec.network_policy == Some(false)
+            && policy.is_some_and(|it| it["metadata"]["ownerReferences"][0]["uid"] == owner["uid"])
+        {
+            self.api.delete("NetworkPolicy", &observed.names.resource, None).await?;
+        }
+        Ok(match plan::next(&desired, observed) {
+            Next::Done if secrets.certificates.is_pending => {
+                Next::Wait("pods and clients get the new CA before the new certificate".to_owned())
+            }
+            next => next,
+        })
+    }
+
+    /// Updates the keys of `access` in the Secrets that exist, and nothing else, so that no other fault can get in the way.
+    async fn deliver(&self, access: &Access) -> Result<(), Problem> {
+        let Pass { resource, secrets, observed, .. } = self;
+        // A generated password counts only once it is stored.
+        let is_unstored = resource.spec.password_secret.is_none() && !secrets.published.contains_key("password");
+        let mounted = if is_unstored { &secrets.certificates.files } else { &access.mounted };
+        let connection = (!is_unstored).then_some(("connection", &access.connection));
+        for (suffix, files) in [("config", mounted), ("system", &access.system)].into_iter().chain(connection) {
+            let (name, mut patch) = (observed.names.with(suffix), json!({"data": objects::secret_data(files)}));
+            let is_own = |it: &&Value| {
+                observed::items(&it["metadata"]["ownerReferences"]).all(|it| it["uid"] == json!(resource.uid()))
+            };
+            let current = objects::find(&self.existing, "Secret", &name).filter(is_own);
+            if let Some(current) = current.filter(|it| !objects::contains(it, &patch)) {
+                patch["metadata"]["resourceVersion"] = current["metadata"]["resourceVersion"].clone();
+                self.api.merge("Secret", &name, patch).await?;
+                self.record(EventType::Normal, "Applied", &format!("applied the credentials in Secret/{name}")).await;
+            }
+        }
+        Ok(())
     }
 
     /// Applies the objects that differ, if the API server accepts all of them. Returns whether there were any.
@@ -165,15 +255,15 @@ impl<'a> Pass<'a> {
         Ok(!changed.is_empty())
     }
 
-    fn recent(&self) -> MutexGuard<'_, BTreeMap<String, Attempt>> {
+    fn recent(&self) -> MutexGuard<'_, BTreeMap<(String, bool), Attempt>> {
         let mut recent = self.context.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.retain(|_, attempt| attempt.time.elapsed() < 3 * REPEAT);
         recent
     }
 
-    async fn take(&self, step: &Step) -> Result<(), Problem> {
-        let uid = self.resource.uid().unwrap_or_default();
-        let last = self.recent().get(&uid).filter(|last| last.step.message == step.message).cloned();
+    async fn take(&self, step: &Step, is_reload: bool) -> Result<(), Problem> {
+        let key = (self.resource.uid().unwrap_or_default(), is_reload);
+        let last = self.recent().get(&key).filter(|last| last.step.message == step.message).cloned();
         match last {
             Some(last) if last.step == *step && last.time.elapsed() < REPEAT => return last.result,
             Some(_) => {}
@@ -183,7 +273,7 @@ impl<'a> Pass<'a> {
             .execute(step)
             .await
             .map_err(|it| Cause::StepFailed.with(format!("{} failed: {}", step.message, it.message)));
-        self.recent().insert(uid, Attempt { step: step.clone(), time: Instant::now(), result: result.clone() });
+        self.recent().insert(key, Attempt { step: step.clone(), time: Instant::now(), result: result.clone() });
         result
     }
 
@@ -228,6 +318,20 @@ impl<'a> Pass<'a> {
             log(&format!("{namespace}/{resource}: cannot publish an Event: {error}"));
         }
     }
+}
+
+/// Only Events say why a StatefulSet creates no pod, or why a claim gets no volume. They are optional, so an error is ignored.
+async fn refusal(api: &Api, observed: &Observed, existing: &[Value]) -> Option<String> {
+    if let Some((group, _)) = observed.expected().find(|(_, name)| observed.member(name).is_none()) {
+        return api.latest_failure(objects::find(existing, "StatefulSet", &observed.names.set(group))?).await.ok()?;
+    }
+    let claim =
+        existing.iter().find(|it| it["kind"] == "PersistentVolumeClaim" && it["status"]["phase"] == "Pending")?;
+    let (name, class) = (observed::name(claim), observed::text(&claim["spec"]["storageClassName"]));
+    let cause = api.latest_failure(claim).await.ok()??;
+    Some(format!(
+        "the claim {name} of the storage class {class:?} is Pending: {cause}. For another class, delete the resource and this claim"
+    ))
 }
 
 pub fn log(line: &str) {

@@ -1,36 +1,44 @@
 //! The Kubernetes objects of a resource, and which of them must be applied.
 
+mod overlay;
 mod pod;
 
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
+use self::overlay::merge;
 use self::pod::selector;
 use crate::desired::Desired;
 use crate::desired::secrets::{Secrets, hash};
-use crate::names::{self, Group, METRICS_PORT, Names, PORT, SYSTEM_USER};
+use crate::names::{self, Group, METRICS_PORT, Names, PORT};
 use crate::observed::{Observed, items, label, name, text};
 use crate::problem::{Cause::Conflict, Problem};
-use crate::resource::Files;
+use crate::resource::{Files, Object, Spec};
 
 /// All objects, the Secrets first. `existing` are those that the resource has now, and `owner` is a reference to it.
+/// `defaults` is the operator's pod template for all resources.
 pub fn build(
     desired: &Desired<'_>,
     secrets: &Secrets,
     observed: &Observed,
     existing: &[Value],
     owner: &Value,
-) -> Result<Vec<Value>, Problem> {
+    defaults: &Object,
+) -> Vec<Value> {
     let names = &observed.names;
     let all = json!({names::INSTANCE: names.resource});
-    let object = |kind: &str, name: &str, labels: &Value, (key, body): (&str, Value)| {
-        let annotations = json!({names::APPLIED: hash(format!("{}{body}", secrets.system_password))[..16]});
-        json!({"kind": kind, "metadata": {"name": name, "labels": labels, "annotations": annotations, "ownerReferences": [owner]}, key: body})
+    let common = json!(desired.spec.common_metadata.clone().unwrap_or_default());
+    let described = |kind: &str, name: &str, labels: &Value, own: &Value, (key, body): (&str, Value)| {
+        let mut metadata =
+            json!({"name": name, "labels": {names::APPLICATION: "rubellite"}, "ownerReferences": [owner]});
+        let applied = hash(format!("{}{common}{own}{body}", secrets.system_password));
+        for overlay in [&common, own, &json!({"labels": labels, "annotations": {names::APPLIED: applied[..16]}})] {
+            merge(&mut metadata, overlay);
+        }
+        json!({"kind": kind, "metadata": metadata, key: body})
     };
-    let secret = |suffix, files: Files| {
-        let data = files.into_iter().map(|(key, bytes)| (key, json!(ByteString(bytes))));
-        object("Secret", &names.with(suffix), &all, ("data", data.collect()))
-    };
+    let object = |kind: &str, name: &str, labels: &Value, body| described(kind, name, labels, &json!({}), body);
+    let secret = |suffix, files| object("Secret", &names.with(suffix), &all, ("data", secret_data(files)));
     let budget = |name: &str, labels: &Value| {
         object(
             "PodDisruptionBudget",
@@ -43,16 +51,29 @@ pub fn build(
     let mut members = all.clone();
     members[names::TOPOLOGY] = json!(observed.topology);
     let headless = json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": members, "ports": ports});
+    let overlay = desired.spec.service_template.clone().unwrap_or_default();
+    let mut service = json!({"ports": ports});
+    merge(&mut service, &Value::Object(overlay.spec));
+    service["selector"] = proxies.clone();
+    let (recorded, deployment) =
+        deployment(desired, observed, defaults, find(existing, "Deployment", &names.with("proxy")));
     let mut objects = vec![
-        secret("config", desired.files.clone()),
-        secret("system", connection(desired, names, SYSTEM_USER, secrets.system_password.as_bytes())),
-        secret("connection", connection(desired, names, "default", secrets.key(&secrets.connection, "password")?)),
+        secret("config", &desired.files),
+        secret("system", &desired.access.system),
+        secret("connection", &desired.access.connection),
         object("NetworkPolicy", &names.resource, &all, ("spec", policy(&members, &all))),
         object("Service", &names.with("pods"), &all, ("spec", headless)),
-        object("Service", &names.resource, &all, ("spec", json!({"selector": proxies, "ports": ports}))),
-        object("Deployment", &names.with("proxy"), &proxies, ("spec", deployment(desired, names))),
+        described("Service", &names.resource, &all, &json!(overlay.metadata.unwrap_or_default()), ("spec", service)),
+        described(
+            "Deployment",
+            &names.with("proxy"),
+            &proxies,
+            &json!({"annotations": {names::TEMPLATE: recorded}}),
+            ("spec", deployment),
+        ),
         budget(&names.with("proxy"), &proxies),
     ];
+    objects.retain(|object| object["kind"] != "NetworkPolicy" || desired.spec.network_policy != Some(false));
     for (&group, &size) in &desired.sets {
         let (name, labels) = (names.set(group), selector(names, Some(group)));
         let current = find(existing, "StatefulSet", &name);
@@ -61,7 +82,7 @@ pub fn build(
                 "StatefulSet",
                 &name,
                 &labels,
-                ("spec", stateful_set(desired, names, group, size, current)),
+                ("spec", stateful_set(desired, names, defaults, group, size, current)),
             ));
         }
         objects.push(budget(&name, &labels));
@@ -69,29 +90,29 @@ pub fn build(
     if let Some(group) = desired.trials.current.filter(|_| desired.is_proven(observed)) {
         let labels = json!({names::INSTANCE: names.resource, names::COMPONENT: "trial"});
         let claim = observed.live_claims().find(|claim| (claim.group, claim.ordinal) == (group, 0));
-        let template = pod::trial(desired, names, group, claim.map(|claim| claim.name.as_str()));
+        let template = pod::trial(desired, names, defaults, group, claim.map(|claim| claim.name.as_str()));
         let spec = json!({"replicas": 1, "selector": {"matchLabels": labels}, "strategy": {"type": "Recreate"}, "template": template});
         objects.push(object("Deployment", &names.with("trial"), &labels, ("spec", spec)));
     }
-    Ok(objects)
+    objects
 }
 
-fn connection(desired: &Desired<'_>, names: &Names, user: &str, password: &[u8]) -> Files {
-    let (scheme, host) =
-        (if desired.spec.tls.is_some() { "rediss" } else { "redis" }, names.service_host(&names.resource));
-    let escape =
-        |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(*byte).to_string() } else { format!("%{byte:02X}") };
-    let url = format!("{scheme}://{user}:{}@{host}:{PORT}", password.iter().map(escape).collect::<String>());
-    let texts = [("url", url), ("host", host), ("port", PORT.to_string()), ("username", user.to_owned())];
-    let mut files = Files::from(texts.map(|(key, text)| (key.to_owned(), text.into_bytes())));
-    files.insert("password".to_owned(), password.to_vec());
-    files
+/// The merge patches that give pods and claims the common labels and annotations without a restart, each with its object.
+pub fn relabel<'a>(spec: &Spec, existing: &'a [Value]) -> impl Iterator<Item = (&'a Value, Value)> {
+    let patch = json!({"metadata": spec.common_metadata.clone().unwrap_or_default()});
+    let indirect = existing.iter().filter(|it| it["kind"] == "Pod" || it["kind"] == "PersistentVolumeClaim");
+    indirect.map(move |object| (object, patch.clone())).filter(|(object, patch)| !contains(object, patch))
+}
+
+pub fn secret_data(files: &Files) -> Value {
+    files.iter().map(|(key, bytes)| (key, json!(ByteString(bytes.clone())))).collect()
 }
 
 /// The cluster bus has no password, so only the resource's own pods reach it. Policies add up, so this one leaves the proxies, and
 /// with them all access by clients, to the namespace's own policies.
 fn policy(members: &Value, all: &Value) -> Value {
-    let operator = json!({"namespaceSelector": {}, "podSelector": {"matchLabels": {"app.kubernetes.io/name": "rubellite-operator"}}});
+    let operator =
+        json!({"namespaceSelector": {}, "podSelector": {"matchLabels": {names::APPLICATION: "rubellite-operator"}}});
     json!({
         "podSelector": {"matchLabels": members},
         "ingress": [
@@ -102,23 +123,50 @@ fn policy(members: &Value, all: &Value) -> Value {
     })
 }
 
-fn deployment(desired: &Desired<'_>, names: &Names) -> Value {
-    json!({
+/// The proxies' Deployment, with its annotation [`names::TEMPLATE`].
+///
+/// Any change of the template replaces the proxies and disconnects their clients. So while they work and their revision stays, they keep
+/// a template that this operator would write differently.
+fn deployment(
+    desired: &Desired<'_>,
+    observed: &Observed,
+    defaults: &Object,
+    current: Option<&Value>,
+) -> (String, Value) {
+    let mut template = pod::template(desired, &observed.names, defaults, None);
+    let mut digest = hash(template.to_string())[..16].to_owned();
+    let is_failing = observed.proxy_failure.is_some() || observed.proxies.iter().any(|pod| pod.failure.is_some());
+    if let Some(current) = current.filter(|_| !is_failing) {
+        let (recorded, old) =
+            (text(&current["metadata"]["annotations"][names::TEMPLATE]), &current["spec"]["template"]);
+        if recorded != digest && old["metadata"]["annotations"][names::REVISION] == desired.revisions.proxy {
+            (digest, template) = (recorded.to_owned(), old.clone());
+        }
+    }
+    let spec = json!({
         "replicas": desired.proxies(),
-        "selector": {"matchLabels": selector(names, None)},
+        "selector": {"matchLabels": selector(&observed.names, None)},
         "strategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}},
-        "template": pod::template(desired, names, None),
-    })
+        "template": template,
+    });
+    (digest, spec)
 }
 
-fn stateful_set(desired: &Desired<'_>, names: &Names, group: Group, size: usize, current: Option<&Value>) -> Value {
+fn stateful_set(
+    desired: &Desired<'_>,
+    names: &Names,
+    defaults: &Object,
+    group: Group,
+    size: usize,
+    current: Option<&Value>,
+) -> Value {
     let mut set = json!({
         "replicas": size,
         "serviceName": names.with("pods"),
         "podManagementPolicy": "Parallel",
         "updateStrategy": {"type": "OnDelete"},
         "selector": {"matchLabels": selector(names, Some(group))},
-        "template": pod::template(desired, names, Some(group)),
+        "template": pod::template(desired, names, defaults, Some(group)),
     });
     set["template"]["metadata"]["labels"][names::TOPOLOGY] = json!(desired.spec.topology);
     if group != Group::Sentinels {

@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
+use super::overlay::merge;
 use crate::desired::Desired;
 use crate::names::{self, Group, METRICS_PORT, MOUNT, Names, PORT};
-use crate::resource::{Resources, Topology};
+use crate::observed::items;
+use crate::resource::{Object, Resources, Topology};
 
 const CONTAINERS: [&str; 4] = ["init", "server", "sentinel", "proxy"];
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -27,20 +29,26 @@ fn component(group: Option<Group>) -> &'static str {
     }
 }
 
-pub fn template(desired: &Desired<'_>, names: &Names, group: Option<Group>) -> Value {
+/// `defaults` is the operator's template for all resources.
+pub fn template(desired: &Desired<'_>, names: &Names, defaults: &Object, group: Option<Group>) -> Value {
     let labels = selector(names, group);
     let apart = |weight: u8, key| json!({"weight": weight, "podAffinityTerm": {"topologyKey": key, "labelSelector": {"matchLabels": labels}}});
     let peers = json!({"matchLabels": {names::INSTANCE: names.resource, names::COMPONENT: component(group)}});
-    let mut volumes = vec![
-        json!({"name": "config", "secret": {"secretName": names.with("config")}}),
-        json!({"name": "tmp", "emptyDir": {}}),
+    let spec = desired.spec;
+    let overlays: Vec<&Object> = [defaults, &spec.pod_template].into_iter().chain(spec.role_template(group)).collect();
+    let mut volumes = vec![json!({"name": "config", "secret": {"secretName": names.with("config")}})];
+    // `kubectl drain` refuses a pod with an emptyDir, so a pod has one only for a cache's files, or if the user's settings refer to it.
+    let settings = json!([overlays, spec.config, spec.proxy, spec.archive]).to_string();
+    let is_cache = group.is_some() && spec.storage.is_none();
+    let needs = [
+        ("tmp", is_cache || settings.contains("tmp")),
+        ("data", is_cache || group.is_none() && settings.contains(r#""data""#)),
     ];
-    if group.is_none() || desired.spec.storage.is_none() {
-        volumes.push(json!({"name": "data", "emptyDir": {}}));
-    }
+    let scratch: Vec<&str> = needs.into_iter().filter(|(_, is_needed)| *is_needed).map(|(name, _)| name).collect();
+    volumes.extend(scratch.iter().map(|name| json!({"name": name, "emptyDir": {}})));
     let mut pod = json!({
         "metadata": {
-            "labels": {"app.kubernetes.io/name": "rubellite"},
+            "labels": {names::APPLICATION: "rubellite"},
             "annotations": {
                 "prometheus.io/scrape": "true", "prometheus.io/port": METRICS_PORT.to_string(),
                 "kubectl.kubernetes.io/default-container": component(group),
@@ -58,24 +66,60 @@ pub fn template(desired: &Desired<'_>, names: &Names, group: Option<Group>) -> V
             "containers": [main(desired, group)],
         },
     });
-    let mut overlay = Value::Object(desired.spec.pod_template.clone());
-    for list in ["/spec/containers", "/spec/initContainers"] {
-        let is_here = |name: &str| name == component(group) || name == "init" && group.is_some();
-        if let Some(Value::Array(containers)) = overlay.pointer_mut(list) {
-            containers.retain(|container| CONTAINERS.iter().all(|name| container["name"] != *name || is_here(name)));
+    let is_evictable = !is_cache || spec.shard_size() > 1;
+    if is_evictable && !scratch.is_empty() {
+        pod["metadata"]["annotations"]["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"] =
+            scratch.join(",").into();
+    }
+    for list in ["containers", "initContainers"] {
+        for container in pod["spec"][list].as_array_mut().into_iter().flatten() {
+            let has_data = group.is_some() || scratch.contains(&"data");
+            let mounts =
+                [("data", "/data", has_data), ("tmp", "/tmp", scratch.contains(&"tmp")), ("config", MOUNT, true)];
+            let mounts = mounts.into_iter().filter(|(.., exists)| *exists);
+            container["volumeMounts"] =
+                mounts.map(|(name, path, _)| json!({"name": name, "mountPath": path})).collect();
+            if !scratch.contains(&"tmp") {
+                merge(
+                    container,
+                    &json!({"env": [{"name": "TMPDIR", "value": if has_data { "/data" } else { "/dev/shm" }}]}),
+                );
+            }
         }
     }
-    merge(&mut pod, &overlay);
+    let mut init_order = Vec::new();
+    for overlay in overlays {
+        let mut overlay = Value::Object(overlay.clone());
+        for list in ["/spec/containers", "/spec/initContainers"] {
+            let is_here = |name: &str| name == component(group) || name == "init" && group.is_some();
+            if let Some(Value::Array(containers)) = overlay.pointer_mut(list) {
+                containers
+                    .retain(|container| CONTAINERS.iter().all(|name| container["name"] != *name || is_here(name)));
+            }
+        }
+        init_order.extend(items(&overlay["spec"]["initContainers"]).map(|it| it["name"].clone()));
+        merge(&mut pod, &overlay);
+    }
+    // `init` needs the volume and the network, which the user's init containers may prepare. It is last unless a template places it.
+    if let Some(Value::Array(containers)) = pod.pointer_mut("/spec/initContainers") {
+        containers.sort_by_key(|it| init_order.iter().position(|name| *name == it["name"]).unwrap_or(usize::MAX));
+    }
+    merge(&mut pod, &json!({"metadata": spec.common_metadata.clone().unwrap_or_default()}));
     let revision = group.map_or(desired.revisions.proxy.as_str(), |group| desired.revision(group));
     merge(&mut pod, &json!({"metadata": {"labels": labels, "annotations": {names::REVISION: revision}}}));
     pod
 }
 
 /// A shard's template, changed to run an empty server that no Service or disruption budget selects.
-pub fn trial(desired: &Desired<'_>, names: &Names, group: Group, claim: Option<&str>) -> Value {
+pub fn trial(desired: &Desired<'_>, names: &Names, defaults: &Object, group: Group, claim: Option<&str>) -> Value {
+    let needs_room = desired.spec.shard_size() == 1;
     let mut volumes = vec![json!({"name": "data", "emptyDir": {}})];
     // No container mounts the claim. It confines the pod to the nodes that can reach the server's volume.
-    volumes.extend(claim.map(|name| json!({"name": "placement", "persistentVolumeClaim": {"claimName": name}})));
+    volumes.extend(
+        claim
+            .filter(|_| needs_room)
+            .map(|name| json!({"name": "placement", "persistentVolumeClaim": {"claimName": name}})),
+    );
     let changes = json!({
         "metadata": {
             "labels": {names::COMPONENT: "trial", names::SHARD: null},
@@ -90,8 +134,13 @@ pub fn trial(desired: &Desired<'_>, names: &Names, group: Group, claim: Option<&
             "containers": [{"name": "server", "command": ["rubellite", "server", format!("{MOUNT}/trial.conf")]}],
         },
     });
-    let mut pod = template(desired, names, Some(group));
+    let mut pod = template(desired, names, defaults, Some(group));
     merge(&mut pod, &changes);
+    if !needs_room {
+        let containers = |name| json!([{"name": name, "resources": {"requests": {"cpu": 0, "memory": 0}}}]);
+        let spec = json!({"affinity": {"podAntiAffinity": null}, "topologySpreadConstraints": null, "initContainers": containers("init"), "containers": containers("server")});
+        merge(&mut pod, &json!({"spec": spec}));
+    }
     pod
 }
 
@@ -121,7 +170,6 @@ fn container(
         "resources": resources.unwrap_or(&Resources::default()),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
-        "volumeMounts": [{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}, {"name": "config", "mountPath": MOUNT}],
     })
 }
 
@@ -131,7 +179,11 @@ fn init(desired: &Desired<'_>, names: &Names, group: Group) -> Value {
 }
 
 fn main(desired: &Desired<'_>, group: Option<Group>) -> Value {
-    let file = if group.is_some() { "/data/rubellite.conf".to_owned() } else { format!("{MOUNT}/proxy.conf") };
+    let file = if group.is_some() {
+        "/data/rubellite.conf".to_owned()
+    } else {
+        format!("{MOUNT}/{}", desired.revisions.proxy_file())
+    };
     let mut command = vec!["rubellite", component(group), &file];
     if group.is_some() && desired.spec.topology == Topology::Cluster {
         command.extend(["--cluster-announce-ip", "$(POD_IP)"]);
@@ -154,25 +206,4 @@ fn main(desired: &Desired<'_>, group: Option<Group>) -> Value {
     };
     main["lifecycle"] = json!({"preStop": {"sleep": {"seconds": delay}}});
     main
-}
-
-/// Merges objects by key, and lists of named objects by name. Any other value is replaced, and `null` removes one.
-fn merge(base: &mut Value, overlay: &Value) {
-    match (base, overlay) {
-        (Value::Object(base), Value::Object(overlay)) => {
-            overlay.iter().for_each(|(key, value)| merge(base.entry(key).or_insert(Value::Null), value));
-            base.retain(|_, value| !value.is_null());
-        }
-        (Value::Array(base), Value::Array(overlay))
-            if base.iter().chain(overlay).all(|item| item["name"].is_string()) =>
-        {
-            for item in overlay {
-                match base.iter_mut().find(|known| known["name"] == item["name"]) {
-                    Some(known) => merge(known, item),
-                    None => base.push(item.clone()),
-                }
-            }
-        }
-        (base, overlay) => *base = overlay.clone(),
-    }
 }

@@ -122,7 +122,7 @@ pub fn failure(observed: &Observed) -> Option<Problem> {
         let state = info.get("archive_state").filter(|state| matches!(*state, "failing" | "fenced"))?;
         Some(format!("the archive of {name} is {state}: {}", info.text("archive_last_error")))
     };
-    match pod.or_else(|| observed.proxy_failure.clone()) {
+    match pod.or_else(|| observed.proxy_failure.clone()).or_else(|| observed.refusal.clone()) {
         Some(message) => Some(Cause::PodFailing.with(message)),
         None => observed.servers().find_map(persistence).map(|message| Cause::PersistenceFailing.with(message)),
     }

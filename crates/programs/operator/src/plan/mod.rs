@@ -17,6 +17,7 @@ mod step;
 mod tests;
 mod trial;
 
+pub use self::settings::users as reload_users;
 pub use self::step::{Action, Next, Step};
 use crate::desired::Desired;
 use crate::observed::Observed;
@@ -31,11 +32,9 @@ pub fn repair(spec: &Spec, observed: &Observed) -> Option<Next> {
 pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
     let spec = desired.spec;
     let wait_unless = |holds: bool, what: &str| (!holds).then(|| Next::Wait(what.to_owned()));
-    let are_proxies_done = observed.proxies.len() == desired.proxies()
-        && observed.proxies.iter().all(|pod| pod.is_ready && pod.revision == desired.revisions.proxy);
     repair(spec, observed)
         .or_else(|| settings::mark_volumes(desired, observed))
-        .or_else(|| settings::users(desired, observed))
+        .or_else(|| settings::users(&desired.access.acl_marker, observed))
         .or_else(|| settings::directives(desired, observed))
         // A full volume may be the reason why the deployment does not settle.
         .or_else(|| settings::grow_volumes(desired, observed))
@@ -60,6 +59,7 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| slots::next(spec, observed))
         .or_else(|| pods::spread_primaries(observed))
         .or_else(|| trial::wait(desired, observed))
-        .or_else(|| wait_unless(are_proxies_done, "not all proxies are up to date and ready"))
+        .or_else(|| wait_unless(desired.are_proxies_done(observed), "not all proxies are up to date and ready"))
+        .or_else(|| settings::await_volumes(desired, observed))
         .unwrap_or(Next::Done)
 }

@@ -13,7 +13,8 @@ use crate::problem::Cause;
 use crate::resource::Spec;
 
 fn is_outdated(desired: &Desired<'_>, member: &Member) -> bool {
-    member.pod.revision != desired.revision(member.group) && !desired.trials.held.contains(&member.group)
+    (member.pod.revision != desired.revision(member.group) || member.pod.is_restart_due)
+        && !desired.trials.held.contains(&member.group)
 }
 
 fn restart(member: &Member) -> Option<Next> {

@@ -3,7 +3,7 @@
 use super::step::{Action, Next, send, step};
 use crate::desired::{Desired, quantity};
 use crate::names::Group;
-use crate::observed::{Member, Observed};
+use crate::observed::{Claim, Member, Observed};
 
 fn loaded(observed: &Observed) -> impl Iterator<Item = &Member> {
     observed.servers().filter(|member| member.report.info.is("loading", "0"))
@@ -36,8 +36,8 @@ pub fn directives(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
 }
 
 /// The kubelet updates a mounted Secret late, so this repeats until each server has loaded the current file.
-pub fn users(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
-    let outdated = loaded(observed).filter(|member| !member.report.users.contains(&desired.acl_marker));
+pub fn users(marker: &String, observed: &Observed) -> Option<Next> {
+    let outdated = loaded(observed).filter(|member| !member.report.users.contains(marker));
     step(
         "ReloadingUsers",
         "reloading the users as the kubelets update their file",
@@ -59,12 +59,26 @@ pub fn mark_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> 
 
 pub fn grow_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     let size = &desired.spec.storage.as_ref()?.size;
-    let small = observed
-        .live_claims()
-        .filter(|it| it.group != Group::Sentinels && quantity::bytes(&it.size) < quantity::bytes(size));
+    // Kubernetes lets a request that has not been met be lowered, to more than the capacity.
+    let is_due = |it: &&Claim| is_below(&it.size, size) || is_below(size, &it.size) && lacks(it, size);
+    let small = observed.live_claims().filter(|it| it.group != Group::Sentinels).filter(is_due);
     step(
         "GrowingVolumes",
         format!("requesting {size} for each volume"),
         small.map(|it| Action::GrowClaim { name: it.name.clone(), size: size.clone() }),
     )
+}
+
+pub fn await_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let size = &desired.spec.storage.as_ref()?.size;
+    let claim = observed.live_claims().find(|it| it.group != Group::Sentinels && lacks(it, size))?;
+    Some(Next::Wait(format!("the volume {} has {} and has not grown to {size}", claim.name, claim.capacity.as_ref()?)))
+}
+
+fn is_below(one: &str, other: &str) -> bool {
+    quantity::bytes(one) < quantity::bytes(other)
+}
+
+fn lacks(claim: &Claim, size: &str) -> bool {
+    claim.capacity.as_ref().is_some_and(|capacity| is_below(capacity, size))
 }

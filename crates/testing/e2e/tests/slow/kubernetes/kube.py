@@ -13,6 +13,8 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[6]
 IMAGE, NEXT_IMAGE = "localhost/rubellite:1", "localhost/rubellite:2"
+RELEASED_IMAGE = "localhost/rubellite:0.4.0"
+CHART = ROOT / "utils/kubernetes/chart"
 OPERATOR = ["-n", "rubellite-system"]
 
 if "KUBE_DIR" not in os.environ or os.environ.get("KUBECONFIG") != f"{os.environ['KUBE_DIR']}/kubeconfig":
@@ -55,20 +57,9 @@ def restricted_namespace(name: str) -> None:
     kubectl("apply", "-f-", stdin={"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
 
-def install_operator(image: str = IMAGE) -> None:
+def install_operator(image: str = IMAGE, chart: Path = CHART, *flags: str) -> None:
     restricted_namespace(OPERATOR[1])
-    run(
-        "helm",
-        "upgrade",
-        "--install",
-        "rubellite",
-        ROOT / "utils/kubernetes/chart",
-        *OPERATOR,
-        "--set",
-        f"image={image}",
-        "--wait",
-        "--force-conflicts",
-    )
+    run("helm", "upgrade", "--install", "rubellite", chart, *OPERATOR, "--set", f"image={image}", "--wait", "--force-conflicts", *flags)
 
 
 def scale_operator(replicas: int) -> None:

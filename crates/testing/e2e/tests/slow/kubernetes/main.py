@@ -8,11 +8,13 @@ import time
 import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import manual
+import operation
 import scenarios
 from deployment import Deployment
-from kube import IMAGE, NEXT_IMAGE, OPERATOR, ROOT, WORK, install_operator, restricted_namespace, run
+from kube import IMAGE, NEXT_IMAGE, OPERATOR, RELEASED_IMAGE, ROOT, WORK, install_operator, restricted_namespace, run
 
 
 def prepare(db: Deployment) -> None:
@@ -42,21 +44,35 @@ def side_by_side(scenario: Callable[[Deployment], None], deployments: list[Deplo
         raise SystemExit(f"FAILED {scenario.__name__}")
 
 
+def link(name: str, target: str) -> None:
+    (WORK / name).unlink(missing_ok=True)
+    (WORK / name).symlink_to(Path(target).absolute())
+
+
+def load_image(server: Path, operator: Path, *tags: str) -> None:
+    run(ROOT / "utils/container/build", server, WORK, "--operator", operator, *(f"--tag={tag}" for tag in tags))
+    run("kube-up", "load", WORK / "image.tar")
+
+
 def main() -> None:
-    alone, paired = {it.__name__: it for it in manual.ALL}, {it.__name__: it for it in scenarios.ALL}
+    alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL]}, {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
+    parser.add_argument("--released", metavar="DIRECTORY", help="the source of 0.4.0 with its programs in target/debug, for the scenario upgrade")
     parser.add_argument("--topology", choices=["sentinel", "cluster"])
     parser.add_argument("names", nargs="*", default=[*alone, *paired], help=" ".join([*alone, *paired]))
     options = parser.parse_args()
     if unknown := set(options.names) - {*alone, *paired}:
         parser.error(f"unknown scenarios: {unknown}")
     WORK.mkdir(exist_ok=True)
+    os.environ["BUSYBOX"] = f"{os.environ['KUBE_TOOLS']}/bin/busybox"
+    if options.released:
+        link("released", options.released)
+        load_image(WORK / "released/target/debug/rubellite", WORK / "released/target/debug/rubellite-operator", RELEASED_IMAGE)
     if options.binaries:
-        server, operator = options.binaries
-        os.environ["BUSYBOX"] = f"{os.environ['KUBE_TOOLS']}/bin/busybox"
-        run(ROOT / "utils/container/build", server, WORK, "--operator", operator, "--tag", IMAGE, "--tag", NEXT_IMAGE)
-        run("kube-up", "load", WORK / "image.tar")
+        link("server", options.binaries[0])
+        link("operator", options.binaries[1])
+        load_image(WORK / "server", WORK / "operator", IMAGE, NEXT_IMAGE)
         run("kube-up", "image", "broken:1", "/bin/false")
         install_operator()
     topologies = [options.topology] if options.topology else ["sentinel", "cluster"]

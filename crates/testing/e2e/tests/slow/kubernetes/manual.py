@@ -2,9 +2,10 @@
 
 import os
 import re
+import subprocess
 
 import s3
-from kube import IMAGE, ROOT, kubectl, run
+from kube import IMAGE, ROOT, WORK, install_operator, kubectl, run
 
 
 def image() -> None:
@@ -22,10 +23,18 @@ def image() -> None:
 
 def guide() -> None:
     s3.start()
-    blocks = re.findall(r"(?<!-->)\n```sh\n(.*?)```", (ROOT / "docs/guide/kubernetes.md").read_text(), re.S)
-    assert len(blocks) >= 8
-    os.environ.update(s3.ENVIRONMENT, IMAGE=IMAGE)
-    run("bash", "-e", "-o", "pipefail", "-xc", "".join(blocks), cwd=ROOT)
+    blocks = re.findall(r"\n```sh\n(.*?)```", (ROOT / "docs/guide/kubernetes.md").read_text(), re.S)
+    assert len(blocks) >= 9
+    # The image gets the programs under test instead of a new build, and goes to the cluster's own registry.
+    script = "".join(blocks).replace("registry.example.com", "10.200.0.1:5000").replace("target/image", f"{WORK}/guide")
+    script = script.replace("utils/container/build", f"utils/container/build {WORK}/server --operator {WORK}/operator")
+    os.environ.update(s3.ENVIRONMENT)
+    with open(WORK / "registry.log", "w") as log, subprocess.Popen(["kube-up", "registry"], stdout=log, stderr=log) as registry:
+        try:
+            run("env", f"SSL_CERT_FILE={WORK.parent}/ca.crt", "bash", "-e", "-o", "pipefail", "-xc", script, cwd=ROOT)
+        finally:
+            registry.kill()
+    install_operator()
 
 
 def examples() -> None:

@@ -188,7 +188,7 @@ def node_failure(db: Deployment) -> None:
 def maintenance(db: Deployment) -> None:
     arrange(db)
     with db.writing("drain"):
-        db.together(lambda: kubectl("drain", VICTIM, "--delete-emptydir-data", "--force"))
+        db.together(lambda: kubectl("drain", VICTIM, "--force"))
         db.together(lambda: kubectl("uncordon", VICTIM))
     with db.writing("deleting the primary"):
         db.kubectl("delete", "pod", db.primary())
