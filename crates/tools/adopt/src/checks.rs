@@ -45,6 +45,7 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
     for server in &old {
         findings.extend(rights(server));
         findings.extend(commands(server));
+        findings.extend(scripts(server));
         if is_here(server) {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
@@ -68,10 +69,7 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
 /// Somebody whom the others have named. A replica that is down is nothing new to them; a primary is.
 fn silent_one(deployment: &Deployment, server: &Server) -> Finding {
     let what = format!("{} belongs to the deployment but is unreachable", server.address);
-    let address = server.address.to_string();
-    let follows =
-        |other: &Server| format!("{}:{}", other.info.text("master_host"), other.info.text("master_port")) == address;
-    match deployment.picture.data().any(follows) {
+    match deployment.picture.replicas_of(server).next().is_some() {
         true => Finding::blocker(what, server.silence(), "start it: it is the primary of other servers"),
         false => Finding::warning(what, server.silence(), "it is skipped; start it to adopt it as well"),
     }
@@ -124,12 +122,24 @@ fn commands(server: &Server) -> Vec<Finding> {
     findings
 }
 
+/// Replication does not carry the script cache, and no command lists it.
+fn scripts(server: &Server) -> Option<Finding> {
+    let count = server.info.int("number_of_cached_scripts").filter(|count| *count > 0)?;
+    Some(Finding::warning(
+        format!("{} has {}, which cannot be copied", server.address, several(count, "cached script")),
+        "EVALSHA gets NOSCRIPT after the switchover. Most libraries then send the script again",
+        "if a client loads its scripts only at startup, run SCRIPT LOAD again or restart it after the switchover",
+    ))
+}
+
 /// Settings and users that are not carried over as they are. A server that does not show them is a finding of [`rights`].
 fn configuration(server: &Server, access: &Access) -> Vec<Finding> {
     match Link::open(access, &server.address).and_then(|mut link| settings::ask(&mut link, true)) {
         Ok(told) => settings::translate(&told).findings,
         Err(_) if !rights(server).is_empty() => Vec::new(),
-        Err(why) => vec![Finding::blocker(format!("the settings of {} cannot be read", server.address), why, "")],
+        Err(why) => {
+            vec![Finding::blocker(format!("the settings of {} cannot be read", server.address), why.to_string(), "")]
+        }
     }
 }
 

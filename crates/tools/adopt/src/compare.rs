@@ -20,6 +20,7 @@ use value::digest::Digest;
 use value::extension::Extension;
 use value::{Limits, ValueType};
 
+use crate::error::{Error, Result};
 use crate::work::{Link, Work};
 
 /// Up to so many keys all are compared, beyond it so many.
@@ -70,7 +71,7 @@ impl Compared {
 }
 
 /// Compares while clients write: all keys where there are few, a sample where there are many.
-pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compared, String> {
+pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compared> {
     let (mut old, mut ours) = (reader(work, old)?, reader(work, ours)?);
     let info = old.info()?;
     let databases: Vec<(i64, i64)> =
@@ -80,12 +81,12 @@ pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compare
     let mut open = Vec::new();
     for (db, keys) in databases {
         let mut look = |work: &mut Work, batch: &[Vec<u8>], old: &mut Link, ours: &mut Link| {
-            work.interrupt.check()?;
+            work.check_interrupt()?;
             compared.looked_at += batch.len() as u64;
             work.screen.progress(&format!("{} of {total} keys", compared.looked_at));
             let alike = alike(old, ours, batch)?;
             open.extend(batch.iter().zip(alike).filter(|(_, alike)| !alike).map(|(key, _)| (db, key.clone())));
-            Ok::<(), String>(())
+            Ok::<(), Error>(())
         };
         select(&mut old, &mut ours, db)?;
         if total > ALL {
@@ -99,7 +100,7 @@ pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compare
         loop {
             let reply = old.ask(&[b"SCAN".as_slice(), &cursor, b"COUNT", BATCH.to_string().as_bytes()])?;
             let [next, keys] = reply.as_array().unwrap_or_default() else {
-                return Err(format!("{}: SCAN", old.address));
+                return Err(old.bad_reply("SCAN"));
             };
             let keys: Vec<Vec<u8>> = texts(keys.as_array().unwrap_or_default());
             look(work, &keys, &mut old, &mut ours)?;
@@ -118,7 +119,7 @@ pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compare
 }
 
 /// The names of a server's search indexes. None for a cluster node, which would have to ask the other shards.
-fn indexes(link: &mut Link) -> Result<BTreeSet<Vec<u8>>, String> {
+fn indexes(link: &mut Link) -> Result<BTreeSet<Vec<u8>>> {
     let info = link.info()?;
     // A server without search replies with an error.
     let listed = if info.is("cluster_enabled", "1") { None } else { link.ask(&[b"FT._LIST".as_slice()]).ok() };
@@ -126,7 +127,7 @@ fn indexes(link: &mut Link) -> Result<BTreeSet<Vec<u8>>, String> {
 }
 
 /// Compares these keys alone, of which none may be written to in the meantime. Those that differ, as text.
-pub fn compare_keys(work: &Work, old: &Address, ours: &Address, keys: &[Key]) -> Result<Vec<String>, String> {
+pub fn compare_keys(work: &Work, old: &Address, ours: &Address, keys: &[Key]) -> Result<Vec<String>> {
     let (mut old, mut ours) = (reader(work, old)?, reader(work, ours)?);
     let mut different = Vec::new();
     for (db, key) in keys {
@@ -139,17 +140,11 @@ pub fn compare_keys(work: &Work, old: &Address, ours: &Address, keys: &[Key]) ->
 }
 
 /// Looks at keys again that were different, until it is known why.
-fn settle(
-    work: &mut Work,
-    old: &mut Link,
-    ours: &mut Link,
-    open: Vec<Key>,
-    compared: &mut Compared,
-) -> Result<(), String> {
+fn settle(work: &mut Work, old: &mut Link, ours: &mut Link, open: Vec<Key>, compared: &mut Compared) -> Result<()> {
     let begun = Instant::now();
     let mut open: Vec<(Key, Option<Value>, Instant)> = open.into_iter().map(|key| (key, None, begun)).collect();
     while !open.is_empty() && begun.elapsed() < LONGEST {
-        work.interrupt.check()?;
+        work.check_interrupt()?;
         work.screen.progress(&format!("comparing {} changed keys again", open.len()));
         let mut left = Vec::new();
         for (key, seen, since) in open {
@@ -176,13 +171,13 @@ fn name(db: i64, key: &[u8]) -> String {
 }
 
 /// A connection that may read a replica, too, in a cluster.
-fn reader(work: &Work, address: &Address) -> Result<Link, String> {
+fn reader(work: &Work, address: &Address) -> Result<Link> {
     let mut link = work.connect(address)?;
     link.try_ask(&["READONLY"])?;
     Ok(link)
 }
 
-fn select(old: &mut Link, ours: &mut Link, db: i64) -> Result<(), String> {
+fn select(old: &mut Link, ours: &mut Link, db: i64) -> Result<()> {
     for link in [old, ours] {
         link.ask(&["SELECT", &db.to_string()])?;
     }
@@ -193,13 +188,13 @@ fn texts(values: &[Value]) -> Vec<Vec<u8>> {
     values.iter().filter_map(Value::as_bytes).map(<[u8]>::to_vec).collect()
 }
 
-fn sample(old: &mut Link, count: usize) -> Result<Vec<Vec<u8>>, String> {
+fn sample(old: &mut Link, count: usize) -> Result<Vec<Vec<u8>>> {
     let keys = texts(&old.pipeline(&vec![vec!["RANDOMKEY"]; count])?);
     Ok(keys.into_iter().collect::<BTreeSet<_>>().into_iter().collect())
 }
 
 /// Of each key whether both have the same.
-fn alike(old: &mut Link, ours: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<bool>, String> {
+fn alike(old: &mut Link, ours: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<bool>> {
     let ask = |words: &[&str]| -> Vec<Vec<Vec<u8>>> {
         let word = |word: &&str| word.as_bytes().to_vec();
         let command = |key: &Vec<u8>| words.iter().map(word).chain([key.clone()]).collect();
@@ -238,7 +233,7 @@ fn payload(value: &Value) -> &[u8] {
 }
 
 /// Reads a value as what it is; of a large one the length.
-fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Result<bool, String> {
+fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Result<bool> {
     let kind = old.ask(&[b"TYPE".as_slice(), key])?;
     let (length, read): (&[&str], &[&str]) = match kind.as_bytes().unwrap_or_default() {
         b"string" => (&["STRLEN", "K"], &["GET", "K"]),
@@ -265,7 +260,7 @@ fn same_value(old: &mut Link, ours: &mut Link, key: &[u8], is_large: bool) -> Re
 
 /// Compares values of a type that has a descriptor: by their decoded payloads, and then by replies. Equal content may be stored
 /// differently, for example in other chunks.
-fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], is_large: bool) -> Result<bool, String> {
+fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], is_large: bool) -> Result<bool> {
     if !is_large
         && decoded(old, key)?
             .zip(decoded(ours, key)?)
@@ -284,7 +279,7 @@ fn same_extension(old: &mut Link, ours: &mut Link, of: &ValueType, key: &[u8], i
     Ok(is_large || !reads.is_empty())
 }
 
-fn decoded(link: &mut Link, key: &[u8]) -> Result<Option<Extension>, String> {
+fn decoded(link: &mut Link, key: &[u8]) -> Result<Option<Extension>> {
     let payload = link.ask(&[b"DUMP".as_slice(), key])?;
     let content =
         rdb::dump::read(payload.as_bytes().unwrap_or_default(), &Limits::default(), Acceptance::Relaxed, true);
@@ -306,7 +301,7 @@ fn sorted(reply: &Value, width: usize) -> Vec<Vec<Vec<u8>>> {
 }
 
 /// What counts of the groups of a stream.
-fn groups(link: &mut Link, key: &[u8]) -> Result<Vec<Vec<Value>>, String> {
+fn groups(link: &mut Link, key: &[u8]) -> Result<Vec<Vec<Value>>> {
     let reply = link.ask(&[b"XINFO".as_slice(), b"GROUPS", key])?;
     let counts = |name: &Value| matches!(name.as_bytes(), Some(b"name" | b"pending" | b"last-delivered-id"));
     let group = |group: &Value| {

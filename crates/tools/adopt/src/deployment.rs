@@ -4,6 +4,7 @@ use inspect::access::Access;
 use inspect::picture::{Picture, Server};
 use inspect::survey::survey;
 
+use crate::error::{Error, Result};
 use crate::recipe::Recipe;
 use crate::{cluster, place};
 
@@ -58,12 +59,9 @@ impl Kind {
 }
 
 impl Deployment {
-    /// Asks the server that was named, and all that belong to it. The error is why nobody could look.
-    pub fn look(access: &Access) -> Result<Deployment, String> {
-        Deployment::of(survey(access).allow_unreachable().map_err(|gap| gap.to_string())?)
-    }
-
-    pub fn of(picture: Picture) -> Result<Deployment, String> {
+    /// Asks the server that was named, and all that belong to it.
+    pub fn look(access: &Access) -> Result<Deployment> {
+        let picture = survey(access).allow_unreachable()?;
         let kind = match &picture {
             picture if picture.data().any(Server::is_in_cluster) => Kind::Cluster,
             picture if picture.sentinels().next().is_some() => Kind::Sentinels,

@@ -21,7 +21,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `words`, `screen` | command line and output |
+//! | `words`, `screen`, `error` | command line, output and errors |
 //! | `deployment`, `finding` | the surveyed deployment, its kind, and preflight findings |
 //! | `checks`, `settings` | checks common to all kinds; configuration and users to carry over |
 //! | `config_file`, `renames` | an old server's files with their includes; its renamed commands |
@@ -40,6 +40,7 @@ mod cluster;
 mod compare;
 mod config_file;
 mod deployment;
+mod error;
 mod finding;
 mod ours;
 mod place;
@@ -60,15 +61,13 @@ use std::io::Write;
 /// Runs `rubellite adopt`: `args` begins with the program's name. The exit code is 0 when what was asked for is done, 1 when
 /// something is in the way, 2 when nobody could look.
 pub fn main(args: &[OsString]) -> i32 {
-    let result = match words::parse(args.get(1..).unwrap_or_default()) {
-        Err(line) => Err((line, 2)),
-        Ok(words::Parsed::Print(text)) => screen::print(&text).map_err(|line| (line, 1)),
-        Ok(words::Parsed::Run(request)) => run::run(&request),
-    };
-    let Err((line, code)) = result else { return 0 };
-    // Nobody may be there to read it.
-    let _ = writeln!(std::io::stderr(), "rubellite adopt: {line}");
-    code
+    let result = words::parse(args.get(1..).unwrap_or_default()).and_then(|parsed| match parsed {
+        words::Parsed::Print(text) => screen::print(&text),
+        words::Parsed::Run(request) => run::run(&request),
+    });
+    let Err(error) = result else { return 0 };
+    let _ = writeln!(std::io::stderr(), "rubellite adopt: {error}");
+    error.exit_code()
 }
 
 /// Runs `rubellite upgrade`, with the same exit codes. `source` is this program's `rubellite_source_id`.

@@ -7,11 +7,12 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use client::{Address, os_text};
+use client::Address;
 use topology::node::{Files, Node};
 use topology::process;
 
 use crate::config_file::ConfigFile;
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::settings::{ACL_FILE, Settings};
@@ -33,15 +34,15 @@ pub fn start(
     work: &mut Work,
     pair: &Pair,
     address: &Address,
-    configure: impl FnOnce(&mut Work) -> Result<Settings, String>,
-) -> Result<(), String> {
+    configure: impl FnOnce(&mut Work) -> Result<Settings>,
+) -> Result<()> {
     let (node, files) = node(&work.record, pair);
     if !files.config.exists() {
         write_config(&files, &configure(work)?)?;
     }
-    if process::running(&node, &files)?.is_none() {
+    if process::running(&node, &files).map_err(Error::process)?.is_none() {
         let at = files.port().unwrap_or(pair.port);
-        process::start(&Node { port: at, ..node }, &files)?;
+        process::start(&Node { port: at, ..node }, &files).map_err(Error::process)?;
     }
     work.wait("waiting for Rubellite to start", |work| {
         if work.connect(address).and_then(|mut link| link.info()).is_ok_and(|info| !info.is_empty()) {
@@ -49,8 +50,11 @@ pub fn start(
         }
         let has_ended = files.process_id().is_some_and(|process_id| !process::is_alive(process_id));
         if has_ended {
-            let (log, words) = (files.log.display(), files.last_words(LAST_WORDS));
-            return Err(format!("{} has exited. The end of {log}:\n{words}", pair.name()));
+            return Err(Error::Exited {
+                name: pair.name(),
+                log: files.log.clone(),
+                lines: files.last_words(LAST_WORDS),
+            });
         }
         Ok(Seen::NotYet(format!("{} is starting", pair.name())))
     })
@@ -58,10 +62,10 @@ pub fn start(
 
 /// Starts those of ours that ran before and do not any more, after the machine was restarted, say. Not one that would begin as a
 /// primary with less than the old server has, which follows it.
-pub fn revive(work: &mut Work) -> Result<(), String> {
+pub fn revive(work: &mut Work) -> Result<()> {
     for pair in work.record.pairs.clone() {
         let (node, files) = node(&work.record, &pair);
-        if !files.config.exists() || process::running(&node, &files)?.is_some() {
+        if !files.config.exists() || process::running(&node, &files).map_err(Error::process)?.is_some() {
             continue;
         }
         let lines = ConfigFile::read(&files.config.to_string_lossy(), &files.folder).lines;
@@ -73,32 +77,28 @@ pub fn revive(work: &mut Work) -> Result<(), String> {
         };
         // In a cluster the others know who leads.
         if !says("replicaof", "") && !says("appendonly", "yes") && !says("cluster-enabled", "yes") {
-            return Err(format!(
-                "{} is not running, and its files may hold less than the old server, which was its replica: \
-                 `rubellite adopt back` makes the old server the primary again",
-                pair.name()
-            ));
+            return Err(Error::StaleFiles(pair.name()));
         }
         let port = files.port().unwrap_or(pair.port);
         let address = Address::tcp(pair.host(), port);
-        start(work, &pair, &address, |_| Err("its configuration file is missing".to_owned()))?;
+        start(work, &pair, &address, |_| Err(Error::file(&files.config)(std::io::ErrorKind::NotFound.into())))?;
         work.screen.tell(&format!("{} was not running, and was restarted", pair.name()));
     }
     Ok(())
 }
 
 /// Stops the server of a pair, if it runs. Its files stay.
-pub fn stop(work: &Work, pair: &Pair) -> Result<(), String> {
+pub fn stop(work: &Work, pair: &Pair) -> Result<()> {
     let (node, files) = node(&work.record, pair);
-    match process::running(&node, &files)? {
-        Some(process_id) => process::stop(&node, process_id),
+    match process::running(&node, &files).map_err(Error::process)? {
+        Some(process_id) => process::stop(&node, process_id).map_err(Error::process),
         None => Ok(()),
     }
 }
 
 /// The configuration file comes last: a start that is resumed takes it for a sign that everything is there.
-fn write_config(files: &Files, settings: &Settings) -> Result<(), String> {
-    fs::create_dir_all(&files.folder).map_err(|error| format!("{}: {}", files.folder.display(), os_text(&error)))?;
+fn write_config(files: &Files, settings: &Settings) -> Result<()> {
+    fs::create_dir_all(&files.folder).map_err(Error::file(&files.folder))?;
     if let Some(users) = &settings.acl_file {
         write_private(&files.folder.join(ACL_FILE), users)?;
     }
@@ -114,8 +114,8 @@ fn write_config(files: &Files, settings: &Settings) -> Result<(), String> {
 }
 
 /// Writes a file atomically. It may hold passwords, so only its owner can read it.
-fn write_private(path: &Path, bytes: &[u8]) -> Result<(), String> {
-    let failed = |error: std::io::Error| format!("{}: {}", path.display(), os_text(&error));
+fn write_private(path: &Path, bytes: &[u8]) -> Result<()> {
+    let failed = Error::file(path);
     let new = path.with_extension("new");
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new).map_err(failed)?;
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(failed)?;

@@ -3,6 +3,7 @@
 use client::Address;
 
 use crate::deployment::Deployment;
+use crate::error::Result;
 use crate::finding::Finding;
 use crate::record::Record;
 use crate::step::Step;
@@ -13,18 +14,18 @@ pub struct Recipe {
     /// What may not fit in this kind alone; `checks` has what may not fit in any.
     pub findings: fn(&Deployment) -> Vec<Finding>,
     /// The old servers that get one of ours, in the order in which they are handed over. The address alone counts; ports of ours are
-    /// given out later. The error is a line for people.
-    pub members: fn(&Deployment) -> Result<Vec<Address>, String>,
+    /// given out later.
+    pub members: fn(&Deployment) -> Result<Vec<Address>>,
     /// For the plan: the files of the old deployment that are rewritten, a line for each.
     pub rewrites: fn(&Deployment) -> Vec<String>,
     /// For the plan: what a reboot does before the service manager knows Rubellite.
-    pub reboot: &'static str,
+    pub reboot: fn(&Deployment) -> &'static str,
     /// What is done up to the hand-over and with it, and undone by `back`, last first.
     pub steps: fn(&Record) -> Vec<Box<dyn Step>>,
     /// What `finish` does. It is never undone.
     pub farewell: fn(&Record) -> Vec<Box<dyn Step>>,
     /// Stops the old servers that still run after `finish`.
-    pub stop_old: fn(&mut Work) -> Result<(), String>,
+    pub stop_old: fn(&mut Work) -> Result<()>,
 }
 
 /// An old server, and the one of ours that is to take its place.

@@ -17,9 +17,10 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use client::{Address, os_text};
+use client::Address;
 
 use crate::deployment::Kind;
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 
 const FILE: &str = "adoption";
@@ -69,10 +70,10 @@ impl Record {
         fs::read_to_string(folder.join(FILE)).is_ok_and(|text| text.lines().all(|line| line != finished))
     }
 
-    /// The one in a folder. The error is a line for people.
-    pub fn open(folder: &Path) -> Result<Option<Record>, String> {
+    /// The one in a folder.
+    pub fn open(folder: &Path) -> Result<Option<Record>> {
         let path = folder.join(FILE);
-        let failed = |error: io::Error| format!("{}: {}", path.display(), os_text(&error));
+        let failed = Error::file(&path);
         let mut file = match OpenOptions::new().read(true).append(true).open(&path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -94,14 +95,14 @@ impl Record {
             file: Some(file),
         };
         for line in text[..whole].lines().filter(|line| !line.starts_with('#')) {
-            record.read(line).ok_or_else(|| format!("{}: cannot parse {line:?}", path.display()))?;
+            record.read(line).ok_or_else(|| record.damaged(line))?;
         }
         Ok(Some(record))
     }
 
-    /// Makes one. The error is a line for people.
-    pub fn create(folder: &Path, kind: Kind, pairs: &[Pair]) -> Result<Record, String> {
-        let failed = |error: io::Error| format!("{}: {}", folder.display(), os_text(&error));
+    /// Makes one.
+    pub fn create(folder: &Path, kind: Kind, pairs: &[Pair]) -> Result<Record> {
+        let failed = Error::file(folder);
         fs::create_dir_all(folder).map_err(failed)?;
         let file =
             OpenOptions::new().read(true).append(true).create_new(true).open(folder.join(FILE)).map_err(failed)?;
@@ -115,9 +116,9 @@ impl Record {
     }
 
     /// Forgets the adoption; the folder and what else is in it stay.
-    pub fn remove(self) -> Result<(), String> {
+    pub fn remove(self) -> Result<()> {
         let path = self.folder.join(FILE);
-        fs::remove_file(&path).map_err(|error| format!("{}: {}", path.display(), os_text(&error)))
+        fs::remove_file(&path).map_err(Error::file(&path))
     }
 
     /// `None`: it was never begun.
@@ -125,7 +126,7 @@ impl Record {
         self.steps.get(step).copied()
     }
 
-    pub fn set_state(&mut self, step: &str, state: State) -> Result<(), String> {
+    pub fn set_state(&mut self, step: &str, state: State) -> Result<()> {
         self.add(&format!("{} {step}", word(state)))
     }
 
@@ -135,7 +136,7 @@ impl Record {
     }
 
     /// Notes something for later. Neither name nor value may have a line break, and the name no space.
-    pub fn set_note(&mut self, name: &str, value: &str) -> Result<(), String> {
+    pub fn set_note(&mut self, name: &str, value: &str) -> Result<()> {
         self.add(&format!("note {name} {value}"))
     }
 
@@ -144,16 +145,20 @@ impl Record {
         self.note("sentinels").unwrap_or_default().split(' ').filter_map(address).collect()
     }
 
-    fn add(&mut self, line: &str) -> Result<(), String> {
+    fn add(&mut self, line: &str) -> Result<()> {
         let line = line.replace(['\n', '\r'], " ");
         self.write(&format!("{line}\n"))?;
-        self.read(&line).ok_or_else(|| format!("cannot record {line:?}"))
+        self.read(&line).ok_or_else(|| self.damaged(&line))
     }
 
-    fn write(&mut self, text: &str) -> Result<(), String> {
+    fn damaged(&self, line: &str) -> Error {
+        Error::DamagedRecord { path: self.folder.join(FILE), line: line.to_owned() }
+    }
+
+    fn write(&mut self, text: &str) -> Result<()> {
         let Some(file) = &mut self.file else { return Ok(()) };
         let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
-        written.map_err(|error| format!("{}: {}", self.folder.join(FILE).display(), os_text(&error)))
+        written.map_err(Error::file(&self.folder.join(FILE)))
     }
 
     fn read(&mut self, line: &str) -> Option<()> {
@@ -194,10 +199,10 @@ fn address(text: &str) -> Option<Address> {
     Some(Address::tcp(host, port.parse().ok()?))
 }
 
-fn lock(file: &File, folder: &Path) -> Result<(), String> {
+fn lock(file: &File, folder: &Path) -> Result<()> {
     file.try_lock().map_err(|error| match error {
-        TryLockError::WouldBlock => format!("another `adopt` is running in {}", folder.display()),
-        TryLockError::Error(error) => format!("{}: {}", folder.display(), os_text(&error)),
+        TryLockError::WouldBlock => Error::Locked(folder.to_owned()),
+        TryLockError::Error(error) => Error::file(folder)(error),
     })
 }
 
@@ -212,7 +217,7 @@ mod tests {
         let pair = |number, host: &str| Pair { number, old: Address::tcp(host, 6379), port: 7000 + number as u16 };
         let pairs = [pair(1, "127.0.0.1"), pair(2, "::1")];
         let mut record = Record::create(dir.path(), Kind::Sentinels, &pairs).unwrap();
-        assert!(Record::open(dir.path()).unwrap_err().contains("another `adopt`"));
+        assert!(Record::open(dir.path()).unwrap_err().to_string().contains("another `adopt`"));
         record.set_state("start-1", State::Begun).unwrap();
         record.set_state("start-1", State::Done).unwrap();
         record.set_state("start-2", State::Begun).unwrap();
@@ -237,6 +242,6 @@ mod tests {
     fn a_file_of_somebody_else_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "kind ring\n").unwrap();
-        assert!(Record::open(dir.path()).unwrap_err().contains("cannot parse \"kind ring\""));
+        assert!(Record::open(dir.path()).unwrap_err().to_string().contains("cannot parse \"kind ring\""));
     }
 }

@@ -10,6 +10,7 @@ use command::registry::{Mode, Registry};
 use inspect::text::shown_bytes;
 
 use crate::config_file::ConfigFile;
+use crate::error::Result;
 use crate::finding::Finding;
 use crate::settings::quoted;
 use crate::work::Link;
@@ -25,7 +26,7 @@ pub struct Hidden {
 }
 
 /// Asks a server; `None` if it refuses ACL CAT or COMMAND.
-pub fn hidden(link: &mut Link) -> Result<Option<Hidden>, String> {
+pub fn hidden(link: &mut Link) -> Result<Option<Hidden>> {
     let names = |reply: &Value| -> Vec<String> {
         let name = |item: &Value| Some(item.as_array().map_or(Some(item), <[Value]>::first)?.as_str()?.to_lowercase());
         reply.as_array().unwrap_or_default().iter().filter_map(name).collect()
@@ -43,7 +44,7 @@ pub fn hidden(link: &mut Link) -> Result<Option<Hidden>, String> {
 }
 
 /// Those of these commands that a server does not know by that name. None if it refuses COMMAND INFO.
-pub fn missing(link: &mut Link, names: &[&str]) -> Result<Vec<String>, String> {
+pub fn missing(link: &mut Link, names: &[&str]) -> Result<Vec<String>> {
     let reply = link.try_ask(&[&["COMMAND", "INFO"], names].concat())?;
     let answers = names.iter().zip(reply.as_array().unwrap_or_default());
     Ok(answers.filter(|(_, info)| info.as_array().is_none()).map(|(name, _)| (*name).to_owned()).collect())

@@ -6,11 +6,12 @@ use std::path::Path;
 
 use client::Address;
 use inspect::access::Access;
-use inspect::text::{several, shell_word, shown};
+use inspect::text::{shell_word, shown};
 use topology::interrupt::Interrupt;
 
 use crate::checks;
 use crate::deployment::Deployment;
+use crate::error::{Error, Result};
 use crate::finding::{self, Finding};
 use crate::ours;
 use crate::recipe::Pair;
@@ -20,35 +21,24 @@ use crate::step::{self, Step};
 use crate::words::{Request, Verb};
 use crate::work::Work;
 
-/// The error is a line for people and the exit code.
-pub fn run(request: &Request) -> Result<(), (String, i32)> {
-    let in_the_way = |line| (line, 1);
-    let record = match (Record::open(&request.folder).map_err(in_the_way)?, request.verb) {
+pub fn run(request: &Request) -> Result<()> {
+    let record = match (Record::open(&request.folder)?, request.verb) {
         (None, Verb::Adopt) => return begin(request),
-        (None, _) => {
-            let folder = request.folder.display();
-            return Err((format!("there is no adoption in {folder}; name its directory with --dir"), 1));
-        }
+        (None, _) => return Err(Error::NoAdoption(request.folder.clone())),
         (Some(record), _) => record,
     };
     let is_finished = record.state(FINISHED) == Some(State::Done);
-    let result = match request.verb {
+    match request.verb {
         Verb::Status => status(&record),
         Verb::Finish if is_finished && request.stops_old => {
             work(&request.access, record).and_then(|mut work| (work.record.kind.recipe().stop_old)(&mut work))
         }
-        _ if is_finished => {
-            Err(format!("the adoption in {} is finished; name another directory with --dir", place(&record)))
-        }
-        Verb::Adopt if !request.apply => Err(format!(
-            "{} holds an unfinished adoption: --apply resumes it, `rubellite adopt back` rolls it back",
-            place(&record)
-        )),
+        _ if is_finished => Err(Error::Finished(record.folder.clone())),
+        Verb::Adopt if !request.apply => Err(Error::Unfinished(record.folder.clone())),
         Verb::Adopt => go_on(request, record),
         Verb::Back => go_back(request, record),
         Verb::Finish => finish(request, record),
-    };
-    result.map_err(in_the_way)
+    }
 }
 
 fn place(record: &Record) -> String {
@@ -56,15 +46,14 @@ fn place(record: &Record) -> String {
 }
 
 /// Looks, tells, and goes on if it is told to.
-fn begin(request: &Request) -> Result<(), (String, i32)> {
-    let in_the_way = |line| (line, 1);
-    let deployment = Deployment::look(&request.access).map_err(|line| (line, 2))?;
+fn begin(request: &Request) -> Result<()> {
+    let deployment = Deployment::look(&request.access)?;
     let recipe = deployment.kind.recipe();
     let mut findings = checks::findings(&deployment, request);
     findings.extend((recipe.findings)(&deployment));
     let pairs = (recipe.members)(&deployment).and_then(|members| pair(members, request.base_port));
-    let pairs = pairs.unwrap_or_else(|line| {
-        findings.push(Finding::blocker(line, "", ""));
+    let pairs = pairs.unwrap_or_else(|error| {
+        findings.push(Finding::blocker(error.to_string(), "", ""));
         Vec::new()
     });
     findings.sort_by_key(|finding| finding.weight);
@@ -80,16 +69,16 @@ fn begin(request: &Request) -> Result<(), (String, i32)> {
         text.push_str(&effects(&deployment, &pairs, &request.folder));
         text.push_str("Clients notice nothing before the switchover. You can roll back until you run `rubellite adopt finish`.\n\n");
     }
-    screen::print(&text).map_err(in_the_way)?;
+    screen::print(&text)?;
     if blocking > 0 {
-        return Err((format!("{}; nothing was changed", several(blocking as i64, "blocker")), 1));
+        return Err(Error::Blocked(blocking));
     }
     if !request.apply && !screen::agrees("Apply this plan? (type 'yes' to accept): ") {
-        return screen::print("Nothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
+        return screen::print("Nothing was changed. Rerun with --apply to carry out the plan.\n");
     }
-    let mut record = Record::create(&request.folder, deployment.kind, &pairs).map_err(in_the_way)?;
-    note_sentinels(&mut record, &deployment).map_err(in_the_way)?;
-    go_on(request, record).map_err(in_the_way)
+    let mut record = Record::create(&request.folder, deployment.kind, &pairs)?;
+    note_sentinels(&mut record, &deployment)?;
+    go_on(request, record)
 }
 
 /// The files that the plan creates and rewrites, and what a reboot does.
@@ -100,7 +89,7 @@ fn effects(deployment: &Deployment, pairs: &[Pair], folder: &Path) -> String {
     });
     let rewritten = (recipe.rewrites)(deployment).into_iter().map(|line| format!("rewrites {line}"));
     let files: String = created.chain(rewritten).map(|line| format!("  {}\n", shown(&line))).collect();
-    format!("\nFiles:\n{files}\nAfter a reboot:\n  {}\n\n", recipe.reboot)
+    format!("\nFiles:\n{files}\nAfter a reboot:\n  {}\n\n", (recipe.reboot)(deployment))
 }
 
 /// How to have the Rubellite servers started at boot.
@@ -114,17 +103,17 @@ fn boot_advice(record: &Record) -> String {
 }
 
 /// A free port for each.
-fn pair(members: Vec<Address>, base_port: u16) -> Result<Vec<Pair>, String> {
+fn pair(members: Vec<Address>, base_port: u16) -> Result<Vec<Pair>> {
     let mut ports = (base_port..=u16::MAX).filter(|port| TcpListener::bind(("0.0.0.0", *port)).is_ok());
     let mut pair = |(number, old)| {
-        let port = ports.next().ok_or(format!("there are no free ports from {base_port} on"))?;
+        let port = ports.next().ok_or(Error::NoFreePort(base_port))?;
         Ok(Pair { number, old, port })
     };
     (1..).zip(members).map(&mut pair).collect()
 }
 
 /// Who watches, and the names of what they watch.
-fn note_sentinels(record: &mut Record, deployment: &Deployment) -> Result<(), String> {
+fn note_sentinels(record: &mut Record, deployment: &Deployment) -> Result<()> {
     let sentinels: Vec<_> = deployment.picture.sentinels().collect();
     let addresses: Vec<String> = sentinels.iter().map(|sentinel| sentinel.address.to_string()).collect();
     let ports: Vec<i64> = record.pairs.iter().map(|pair| i64::from(pair.old_port())).collect();
@@ -143,8 +132,8 @@ fn note_sentinels(record: &mut Record, deployment: &Deployment) -> Result<(), St
     Ok(())
 }
 
-fn work(access: &Access, record: Record) -> Result<Work, String> {
-    let (screen, interrupt) = (Screen::default(), Interrupt::listen()?);
+fn work(access: &Access, record: Record) -> Result<Work> {
+    let (screen, interrupt) = (Screen::default(), Interrupt::listen().map_err(Error::process)?);
     Ok(Work { access: access.clone(), record, screen, interrupt, busy: BTreeMap::new() })
 }
 
@@ -153,14 +142,12 @@ fn same_folder(record: &Record) -> String {
     format!("--dir {}", shell_word(&place(record)))
 }
 
-fn go_on(request: &Request, record: Record) -> Result<(), String> {
+fn go_on(request: &Request, record: Record) -> Result<()> {
     let steps = (record.kind.recipe().steps)(&record);
     let mut work = work(&request.access, record)?;
     let words = format!("{}{}", same_folder(&work.record), request.access.flags);
     let result = ours::revive(&mut work).and_then(|()| step::forward(&mut work, &steps));
-    result.map_err(|line| {
-        format!("{line}\nThe completed steps stay in effect: rerun with --apply to resume, or roll back with `rubellite adopt back {words}`")
-    })?;
+    result.map_err(|cause| Error::Stopped { cause: cause.into(), flags: words.clone() })?;
     let is_primary = work.record.pairs.iter().any(|pair| {
         let port = ours::node(&work.record, pair).1.port().unwrap_or(pair.port);
         work.info(&Address::tcp(pair.host(), port)).is_ok_and(|info| info.is("role", "master"))
@@ -177,16 +164,14 @@ fn go_on(request: &Request, record: Record) -> Result<(), String> {
     ))
 }
 
-fn go_back(request: &Request, record: Record) -> Result<(), String> {
+fn go_back(request: &Request, record: Record) -> Result<()> {
     if record.state(FINISHED).is_some() {
-        return Err(
-            "cannot roll back: `finish` has begun, and some old servers no longer replicate from Rubellite".to_owned()
-        );
+        return Err(Error::FinishBegun);
     }
     let steps = (record.kind.recipe().steps)(&record);
     let mut work = work(&request.access, record)?;
-    if let Err(line) = ours::revive(&mut work) {
-        work.screen.tell(&line);
+    if let Err(error) = ours::revive(&mut work) {
+        work.screen.tell(&error.to_string());
     }
     step::back(&mut work, &steps)?;
     let text = format!(
@@ -197,10 +182,10 @@ fn go_back(request: &Request, record: Record) -> Result<(), String> {
     screen::print(&text)
 }
 
-fn finish(request: &Request, record: Record) -> Result<(), String> {
+fn finish(request: &Request, record: Record) -> Result<()> {
     let recipe = record.kind.recipe();
     if let Some(step) = (recipe.steps)(&record).iter().find(|step| record.state(&step.name()) != Some(State::Done)) {
-        return Err(format!("this step is not complete: {}. Resume with `rubellite adopt … --apply`", step.plan()));
+        return Err(Error::StepIncomplete(step.plan()));
     }
     let steps = (recipe.farewell)(&record);
     let mut work = work(&request.access, record)?;
@@ -220,7 +205,7 @@ fn finish(request: &Request, record: Record) -> Result<(), String> {
     screen::print(&(text + &boot_advice(&work.record)))
 }
 
-fn status(record: &Record) -> Result<(), String> {
+fn status(record: &Record) -> Result<()> {
     let line = |step: &dyn Step| {
         let state = match record.state(&step.name()) {
             Some(State::Done) => "done   ",

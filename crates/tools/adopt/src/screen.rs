@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use inspect::text::shown;
 
+use crate::error::{Error, Result};
+
 /// How often the mark in front of a line turns.
 const TURN: Duration = Duration::from_millis(100);
 
@@ -85,10 +87,10 @@ fn spinner(end: char) -> ProgressStyle {
 }
 
 /// Writes to standard output; nobody reading any more is a reason to stop, as long as nothing has begun.
-pub fn print(text: &str) -> Result<(), String> {
+pub fn print(text: &str) -> Result<()> {
     let mut stdout = io::stdout().lock();
     let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
-    written.map_err(|error| format!("standard output: {}", client::os_text(&error)))
+    written.map_err(Error::Output)
 }
 
 /// Asks for a `yes`; nobody says it where there is no terminal.

@@ -14,10 +14,12 @@ use command::family::Family;
 use command::registry::{Mode as CommandMode, Registry};
 use config::directives::{self, OBSOLETE};
 use config::{Config, Directive, Effect, Generated, Mode, modules};
+use discovery::Fields;
 use inspect::text::{shown, shown_bytes};
 use resp::inline;
 
 use crate::config_file::ConfigFile;
+use crate::error::Result;
 use crate::finding::Finding;
 use crate::renames::{self, Hidden};
 use crate::work::{Link, Work};
@@ -57,6 +59,8 @@ const ITS_OWN: &[&str] = &[
 
 /// Lines of a file that are no settings.
 const STATEMENTS: &[&str] = &["user", "rename-command", "sentinel"];
+
+const BUFFER_LIMITS: &str = "client-output-buffer-limit";
 
 const SEARCH: &str = "search";
 
@@ -114,7 +118,7 @@ impl Told {
 }
 
 /// Asks a server for all its settings. Its files are read if it `is_here`, on this host.
-pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
+pub fn ask(link: &mut Link, is_here: bool) -> Result<Told> {
     let reply = link.ask(&["CONFIG", "GET", "*"])?;
     let bytes = |value: &Value| value.as_bytes().unwrap_or_default().to_vec();
     let settings =
@@ -150,7 +154,7 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told, String> {
 }
 
 /// The settings of an old server, for the Rubellite server that replaces it.
-pub fn take(work: &Work, old: &Address) -> Result<Settings, String> {
+pub fn take(work: &Work, old: &Address) -> Result<Settings> {
     let mut link = work.connect(old)?;
     let told = ask(&mut link, true)?;
     let mut settings = translate(&told);
@@ -159,6 +163,10 @@ pub fn take(work: &Work, old: &Address) -> Result<Settings, String> {
     let shared: Vec<String> = modules.into_iter().filter(|name| Family::named(name.as_bytes()).is_some()).collect();
     if !shared.is_empty() && link.info()?.get("valkey_version").is_none() {
         settings.text.push_str(&format!("redis-replica-modules {}\n", quoted(shared.join(" ").as_bytes())));
+    }
+    // The client-side caches of Jedis and redis-py refuse a server with another name.
+    if Fields::of_reply(&link.try_ask(&["HELLO"])?).is("server", "redis") {
+        settings.text.push_str("extended-redis-compatibility yes\n");
     }
     if let Some(auth) = login(work, &told) {
         settings.text.push_str(&auth);
@@ -210,6 +218,7 @@ pub fn translate(told: &Told) -> Settings {
             Some(folder) if !value.starts_with(b"/") => [folder, b"/", value].concat(),
             _ => value.clone(),
         };
+        let value = if directive.name == BUFFER_LIMITS { buffer_limits(&value, &mut findings) } else { value };
         let Err(reason) = set(&mut config, directive, &value) else { continue };
         if modules::is_of_module(name) {
             findings.push(unsupported(format!("{name} {}", shown_bytes(&value)), reason.as_str()));
@@ -224,7 +233,7 @@ pub fn translate(told: &Told) -> Settings {
     if let Some((_, password)) = told.settings.iter().find(|(name, value)| name == "requirepass" && !value.is_empty()) {
         config.security.requirepass = Some(password.clone());
     }
-    findings.extend(written.iter().filter_map(|name| in_vain(name)));
+    findings.extend(written.iter().filter_map(|name| in_vain(name, &config)));
     findings.extend(files(&told.file));
     let (mut users, refused) = users(&told.users);
     findings.extend(refused);
@@ -316,9 +325,22 @@ fn is_their_default(name: &str, value: &[u8]) -> bool {
         "repl-backlog-size" => value == "1048576",
         "replica-lazy-flush" => value == "no",
         "syslog-ident" => value == "redis" || value == "valkey",
-        "client-output-buffer-limit" => value.starts_with("normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 "),
+
         name => name.starts_with("lazyfree-lazy-") && value == "no",
     }
+}
+
+/// The limits without the default of the replica class: any explicit limit of that class turns off the backlog on disk.
+fn buffer_limits(value: &[u8], findings: &mut Vec<Finding>) -> Vec<u8> {
+    let value = String::from_utf8_lossy(value).replace(" slave 268435456 67108864 60", "");
+    if value.contains("slave") {
+        findings.push(Finding::warning(
+            format!("{BUFFER_LIMITS} replica is carried over"),
+            "a replica that lags beyond it is disconnected; without it, Rubellite serves the replica from disk and throttles writes",
+            "remove that line from Rubellite's configuration file, unless you want the limit",
+        ));
+    }
+    value.into_bytes()
 }
 
 /// As CONFIG SET would, but for what only a file may say.
@@ -331,8 +353,8 @@ fn set(config: &mut Config, directive: &Directive, value: &[u8]) -> Result<bool,
     directive.set(config, &words)
 }
 
-/// A directive that somebody has written down, and that does nothing here.
-fn in_vain(name: &str) -> Option<Finding> {
+/// A directive of the file that is unknown, or that has no effect and is not at its default.
+fn in_vain(name: &str, config: &Config) -> Option<Finding> {
     if STATEMENTS.contains(&name) || OBSOLETE.contains(&name) {
         return None;
     }
@@ -347,7 +369,9 @@ fn in_vain(name: &str) -> Option<Finding> {
     match directives::find(name.as_bytes()) {
         None if modules::is_of_module(name) => Some(unsupported(what, "it is unknown")),
         None => Some(Finding::warning(what, "Rubellite does not know it, so it is left out", "")),
-        Some(Directive { effect: Effect::None(why), .. }) => {
+        Some(directive @ Directive { effect: Effect::None(why), .. })
+            if !directive.same(config, &Config::default()) =>
+        {
             Some(Finding::warning(what, format!("it has no effect in Rubellite: {why}"), ""))
         }
         Some(_) => None,
@@ -465,6 +489,19 @@ mod tests {
             let findings = with("search", arguments).findings;
             assert!(matches!(&findings[..], [only] if only.why.contains("setting of a module")), "{findings:?}");
         }
+    }
+
+    #[test]
+    fn defaults_cause_no_warning_and_no_replica_limit() {
+        let with = |thp: &str, replica: &str| {
+            let limits = format!("normal 0 0 0 slave {replica} 67108864 60 pubsub 1024 0 0");
+            let file = "disable-thp yes\nclient-output-buffer-limit replica 256mb 64mb 60";
+            translate(&told(&[("disable-thp", thp), (BUFFER_LIMITS, &limits)], &[], file))
+        };
+        let sample = with("yes", "268435456");
+        assert!(sample.text.contains("pubsub 1kb") && !sample.text.contains("replica") && sample.findings.is_empty());
+        let changed = with("no", "1073741824");
+        assert!(changed.text.contains("replica 1gb") && changed.findings.len() == 2, "{changed:?}");
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //!   back:     from the last step that was begun to the first: begun noted ─► undo ─► undone noted
 //! ```
 
+use crate::error::Result;
 use crate::record::State;
 use crate::work::Work;
 
@@ -16,21 +17,20 @@ pub trait Step {
     /// A line of the plan: `copy 127.0.0.1:6379 to a server of ours on port 7000`.
     fn plan(&self) -> String;
 
-    /// The error is a line for people, and says what to do.
-    fn run(&self, work: &mut Work) -> Result<(), String>;
+    fn run(&self, work: &mut Work) -> Result<()>;
 
     /// Puts everything back as it was before `run`, whatever part of that has happened.
-    fn undo(&self, work: &mut Work) -> Result<(), String>;
+    fn undo(&self, work: &mut Work) -> Result<()>;
 }
 
 /// Does what is not done yet.
-pub fn forward(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<(), String> {
+pub fn forward(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<()> {
     for step in steps {
         let name = step.name();
         if work.record.state(&name) == Some(State::Done) {
             continue;
         }
-        work.interrupt.check()?;
+        work.check_interrupt()?;
         work.screen.begin(&step.plan());
         work.record.set_state(&name, State::Begun)?;
         let result = step.run(work);
@@ -42,7 +42,7 @@ pub fn forward(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<(), String> {
 }
 
 /// Undoes what was begun, last first.
-pub fn back(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<(), String> {
+pub fn back(work: &mut Work, steps: &[Box<dyn Step>]) -> Result<()> {
     for step in steps.iter().rev() {
         let name = step.name();
         if matches!(work.record.state(&name), None | Some(State::Undone)) {

@@ -9,6 +9,8 @@ use arguments::{Flag, Server, Table, bytes, path};
 use inspect::access::Access;
 use inspect::draft::{self, unknown};
 
+use crate::error::{Error, Result};
+
 /// Where ours live when no folder is named.
 const FOLDER: &str = "rubellite-adopted";
 /// Of the first server of ours, as `rubellite up` has it.
@@ -141,7 +143,11 @@ The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environme
 Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
 ";
 
-pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
+fn usage(reason: impl ToString) -> Error {
+    Error::Usage(reason.to_string())
+}
+
+pub fn parse(words: &[OsString]) -> Result<Parsed> {
     let mut draft = Draft::new(Own {
         verb: None,
         folder: PathBuf::from(FOLDER),
@@ -150,23 +156,21 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
         stops_old: false,
         drops_socket: false,
     });
-    if let Some(text) = draft.read(
-        &TABLE,
-        words,
-        [BEGIN, END],
-        "give one server or one subcommand; the other servers are discovered",
-    )? {
+    if let Some(text) = draft
+        .read(&TABLE, words, [BEGIN, END], "give one server or one subcommand; the other servers are discovered")
+        .map_err(usage)?
+    {
         return Ok(Parsed::Print(text));
     }
-    if draft.server()?.socket.is_some() {
-        return Err("name the server by host and port: that is the address that Rubellite takes over".to_owned());
+    if draft.server().map_err(usage)?.socket.is_some() {
+        return Err(usage("name the server by host and port: that is the address that Rubellite takes over"));
     }
     let verb = draft.own.verb.unwrap_or(Verb::Adopt);
     if draft.own.stops_old && verb != Verb::Finish {
-        return Err("--stop-old belongs to `rubellite adopt finish`".to_owned());
+        return Err(usage("--stop-old belongs to `rubellite adopt finish`"));
     }
     let (access, Own { folder, base_port, apply, stops_old, drops_socket, .. }) =
-        draft.finish(Duration::from_secs(10))?;
+        draft.finish(Duration::from_secs(10)).map_err(usage)?;
     Ok(Parsed::Run(Box::new(Request { verb, access, folder, base_port, apply, stops_old, drops_socket })))
 }
 
@@ -174,11 +178,11 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
 mod tests {
     use super::*;
 
-    fn read(line: &str) -> Result<Request, String> {
+    fn read(line: &str) -> Result<Request> {
         let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
         match parse(&words)? {
             Parsed::Run(request) => Ok(*request),
-            Parsed::Print(text) => Err(text),
+            Parsed::Print(text) => Err(usage(text)),
         }
     }
 
@@ -197,7 +201,7 @@ mod tests {
             ("--nosuch", "--nosuch"),
             ("--help", "Usage: rubellite adopt"),
         ] {
-            assert!(read(line).unwrap_err().contains(expect), "{line}");
+            assert!(read(line).unwrap_err().to_string().contains(expect), "{line}");
         }
     }
 }

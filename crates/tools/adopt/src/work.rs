@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use client::{Address, Client, Value};
 use discovery::Fields;
 use inspect::access::Access;
-use inspect::text::{shown, shown_bytes};
+use inspect::text::shown_bytes;
 use topology::interrupt::Interrupt;
 
 use crate::compare::Key;
+use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::screen::Screen;
 
@@ -45,8 +46,7 @@ pub enum Seen<T> {
 }
 
 impl Work {
-    /// The error is a line for people.
-    pub fn connect(&self, address: &Address) -> Result<Link, String> {
+    pub fn connect(&self, address: &Address) -> Result<Link> {
         if self.record.note("sentinels-login") == Some("no") && self.record.sentinels().contains(address) {
             return Link::open(&self.access.anonymous(), address);
         }
@@ -54,15 +54,20 @@ impl Work {
     }
 
     /// What a server says of itself, all sections.
-    pub fn info(&self, address: &Address) -> Result<Fields, String> {
+    pub fn info(&self, address: &Address) -> Result<Fields> {
         self.connect(address)?.info()
     }
 
+    /// Fails after Ctrl-C.
+    pub fn check_interrupt(&self) -> Result<()> {
+        if self.interrupt.came() { Err(Error::Interrupted) } else { Ok(()) }
+    }
+
     /// Shuts an old server down, and waits until it has exited.
-    pub fn shut_down(&mut self, mut old: Link) -> Result<(), String> {
+    pub fn shut_down(&mut self, mut old: Link) -> Result<()> {
         // Instead of a reply the connection ends.
         if let Some(refusal) = old.try_ask(&["SHUTDOWN"]).ok().as_ref().and_then(Value::as_error) {
-            return Err(format!("{}: SHUTDOWN: {}. Stop it by other means", old.address, shown_bytes(refusal)));
+            return Err(old.refused(&["SHUTDOWN"], refusal));
         }
         self.wait("waiting for an old server to exit", |work| {
             Ok(match work.connect(&old.address) {
@@ -75,10 +80,10 @@ impl Work {
     }
 
     /// Looks until it is there. Ends when nothing has changed for long, when somebody interrupts, and with the error of `look`.
-    pub fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&Work) -> Result<Seen<T>, String>) -> Result<T, String> {
+    pub fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&Work) -> Result<Seen<T>>) -> Result<T> {
         let (mut changed, mut last) = (Instant::now(), String::new());
         loop {
-            self.interrupt.check()?;
+            self.check_interrupt()?;
             match look(self)? {
                 Seen::Is(found) => return Ok(found),
                 Seen::NotYet(state) if state != last => {
@@ -86,7 +91,7 @@ impl Work {
                     (changed, last) = (Instant::now(), state);
                 }
                 Seen::NotYet(_) if changed.elapsed() > PATIENCE => {
-                    return Err(format!("timed out {what} after {} s without progress: {last}", PATIENCE.as_secs()));
+                    return Err(Error::TimedOut { what: what.to_owned(), seconds: PATIENCE.as_secs(), state: last });
                 }
                 Seen::NotYet(_) => {}
             }
@@ -96,40 +101,50 @@ impl Work {
 }
 
 impl Link {
-    /// The error is a line for people.
-    pub fn open(access: &Access, address: &Address) -> Result<Link, String> {
+    pub fn open(access: &Access, address: &Address) -> Result<Link> {
         match access.connect(address) {
             Ok(client) => Ok(Link { address: address.clone(), client }),
-            Err(why) => Err(format!("{address}: {}", shown(&why.to_string()))),
+            Err(reason) => Err(Error::Connect { address: address.clone(), reason }),
         }
     }
 
-    /// The answer. An error of the server is a line for people.
-    pub fn ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, String> {
+    /// The reply, unless it is an error.
+    pub fn ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value> {
         let reply = self.try_ask(words)?;
         match reply.as_error() {
-            // Without arguments, since they may be secret.
-            Some(refusal) => Err(format!("{}: {}: {}", self.address, name(words), shown_bytes(refusal))),
+            Some(refusal) => Err(self.refused(words, refusal)),
             None => Ok(reply),
         }
     }
 
     /// The answer, which may be an error of the server.
-    pub fn try_ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, String> {
-        self.client.call(words).map_err(|error| format!("{}: {}: {error}", self.address, name(words)))
+    pub fn try_ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value> {
+        self.client.call(words).map_err(|reason| self.lost(words, reason))
+    }
+
+    pub fn refused<S: AsRef<[u8]>>(&self, words: &[S], reply: &[u8]) -> Error {
+        Error::Refused { address: self.address.clone(), command: name(words), reply: shown_bytes(reply) }
+    }
+
+    pub fn bad_reply(&self, command: &'static str) -> Error {
+        Error::BadReply { address: self.address.clone(), command }
+    }
+
+    fn lost<S: AsRef<[u8]>>(&self, words: &[S], reason: client::Error) -> Error {
+        Error::Connection { address: self.address.clone(), command: name(words), reason }
     }
 
     /// Many commands at once; answers may be errors of the server.
-    pub fn pipeline<S: AsRef<[u8]>>(&mut self, commands: &[Vec<S>]) -> Result<Vec<Value>, String> {
-        self.client.pipeline(commands).map_err(|error| format!("{}: {error}", self.address))
+    pub fn pipeline<S: AsRef<[u8]>>(&mut self, commands: &[Vec<S>]) -> Result<Vec<Value>> {
+        self.client.pipeline(commands).map_err(|reason| self.lost(commands.first().map_or(&[], Vec::as_slice), reason))
     }
 
-    pub fn info(&mut self) -> Result<Fields, String> {
+    pub fn info(&mut self) -> Result<Fields> {
         Ok(Fields::of_info(&self.ask(&["INFO", "all"])?))
     }
 
     /// A setting; `None` if the server does not know it or does not tell.
-    pub fn setting(&mut self, name: &str) -> Result<Option<String>, String> {
+    pub fn setting(&mut self, name: &str) -> Result<Option<String>> {
         let reply = self.try_ask(&["CONFIG", "GET", name])?;
         Ok(Fields::of_reply(&reply).get(name).map(str::to_owned))
     }

@@ -6,6 +6,7 @@
 use super::hand_over::lead;
 use super::join::forget;
 use super::members::{self, Member, Side};
+use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::step::Step;
 use crate::work::{Seen, Work};
@@ -20,7 +21,7 @@ pub fn steps(_: &Record) -> Vec<Box<dyn Step>> {
     vec![Box::new(Forget)]
 }
 
-pub fn stop_old(work: &mut Work) -> Result<(), String> {
+pub fn stop_old(work: &mut Work) -> Result<()> {
     for member in members::all(work).into_iter().filter(|member| member.side == Side::Old) {
         // Another node may have got the address since.
         if work.record.note(&format!("node-{}", member.pair)) == Some(member.node.id.as_str()) {
@@ -40,13 +41,13 @@ impl Step for Forget {
         "remove the old nodes from the cluster (CLUSTER FORGET)".to_owned()
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         // One of the old nodes may have been elected since.
         lead(work, Side::Ours)?;
         let members = members::all(work);
         let (ours, old): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|member| member.side == Side::Ours);
         if let Some(pair) = work.record.pairs.iter().find(|pair| ours.iter().all(|member| member.pair != pair.number)) {
-            return Err(format!("{} is unreachable and would not forget the old nodes: start it first", pair.ours()));
+            return Err(Error::Unreachable(pair.ours()));
         }
         for member in &old {
             // Nobody would vote for it; it need not try. A server that does not let us say so is as good.
@@ -77,7 +78,7 @@ impl Step for Forget {
         Ok(())
     }
 
-    fn undo(&self, _: &mut Work) -> Result<(), String> {
-        Err("the old nodes were removed from the cluster".to_owned())
+    fn undo(&self, _: &mut Work) -> Result<()> {
+        Err(Error::FinishBegun)
     }
 }

@@ -8,13 +8,13 @@ use cluster_admin::Node;
 use inspect::picture::Server;
 use inspect::text::several;
 
-use super::hand_over::moving;
 use super::members::{open_slots, own, uncovered};
 use crate::deployment::{Deployment, is_here};
+use crate::error::{Error, Result};
 use crate::finding::{Finding, blocking};
 
 /// The nodes that answer. Those that do not are a finding.
-pub fn members(deployment: &Deployment) -> Result<Vec<Address>, String> {
+pub fn members(deployment: &Deployment) -> Result<Vec<Address>> {
     Ok(nodes(deployment).map(|(server, _)| server.address.clone()).collect())
 }
 
@@ -48,7 +48,11 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     }
     let open = open_slots(own());
     if !open.is_empty() {
-        findings.push(Finding::blocker("a reshard is under way", moving(&open.to_string()), ""));
+        findings.push(Finding::blocker(
+            "a reshard is under way",
+            Error::SlotsMigrating(open.to_string()).to_string(),
+            "",
+        ));
     }
     let gaps = uncovered(own());
     if !gaps.is_empty() {
@@ -100,7 +104,7 @@ fn of_node(server: &Server, node: &Node, members: &[(&Server, Node)]) -> Vec<Fin
             "Replace its nodes one by one, as docs/guide/moving.md describes.",
         ));
     }
-    if node.is_replica() && !server.info.is("master_link_status", "up") {
+    if node.is_replica() && !server.info.is_linked() {
         findings.push(Finding::blocker(
             format!("the replication link of {place} is down"),
             "It is missing writes, and could not be promoted.",

@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use super::members::{self, Member, Side, open_slots, uncovered};
+use crate::error::{Error, Result};
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
 
@@ -23,23 +24,23 @@ impl Step for HandOver {
         "switch over: fail each primary over to its Rubellite replica, one shard at a time".to_owned()
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         lead(work, Side::Ours)
     }
 
-    fn undo(&self, work: &mut Work) -> Result<(), String> {
+    fn undo(&self, work: &mut Work) -> Result<()> {
         lead(work, Side::Old)
     }
 }
 
 /// Has this side lead everywhere, and the other follow.
-pub fn lead(work: &mut Work, side: Side) -> Result<(), String> {
+pub fn lead(work: &mut Work, side: Side) -> Result<()> {
     loop {
         let next = work.wait("waiting for a replica that can be promoted", |work| {
             let members = members::all(work);
             let open = open_slots(members.iter().map(|member| &member.node));
             if !open.is_empty() {
-                return Err(moving(&open.to_string()));
+                return Err(Error::SlotsMigrating(open.to_string()));
             }
             Ok(match next(&members, side) {
                 Next::HandOver(from, to) => {
@@ -66,13 +67,6 @@ fn would_vote(work: &Work, voter: &Member, from: &Member, to: &Member) -> bool {
     nodes.map_or(true, |nodes| {
         nodes.iter().any(|node| node.id == to.node.id && node.primary.as_ref() == Some(&from.node.id))
     })
-}
-
-/// Why nothing is done while slots are on their way.
-pub fn moving(slots: &str) -> String {
-    format!(
-        "slots are migrating: {slots}. Wait for the migration, or end it with `rubellite cli --cluster fix`, and rerun the command"
-    )
 }
 
 /// What is to be done next.
@@ -105,7 +99,7 @@ fn next(members: &[Member], side: Side) -> Next<'_> {
     }
 }
 
-fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<(), String> {
+fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<()> {
     let begun = Instant::now();
     let mut asked = None;
     work.wait("waiting for the failover", |work| urge(&mut work.connect(&to.address)?, &mut asked))?;
@@ -116,7 +110,7 @@ fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<(), String> 
 
 /// Looks whether a replica leads now. If not it is asked to take over, and asked again when that has not come about. `asked` is
 /// when it was asked last.
-pub fn urge(replica: &mut Link, asked: &mut Option<Instant>) -> Result<Seen<()>, String> {
+pub fn urge(replica: &mut Link, asked: &mut Option<Instant>) -> Result<Seen<()>> {
     let own = members::own(&members::nodes(replica)?);
     if own.is_some_and(|own| !own.is_replica() && !own.slots.is_empty()) {
         return Ok(Seen::Is(()));

@@ -7,6 +7,7 @@ use inspect::text::several;
 
 use super::members::{self, Side};
 use crate::compare;
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::step::Step;
 use crate::work::{Seen, Work};
@@ -25,7 +26,7 @@ impl Step for Join {
         format!("add {} to the cluster as a replica in the shard of {}", self.0.ours(), self.0.old)
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         let old = members::old_id(work, self.0.number, &self.0.old)?;
         introduce(work, &self.0)?;
         let ours = self.0.ours();
@@ -33,14 +34,10 @@ impl Step for Join {
             // Any old node can tell whose shard it is: the one beside ours may be gone.
             let told = told_by_old(work)?;
             let Some(primary) = primary(&told, &old) else {
-                return Err(format!(
-                    "{} is no longer in the cluster: roll back with `rubellite adopt back`",
-                    self.0.old
-                ));
+                return Err(Error::LeftCluster(self.0.old.clone()));
             };
             let mut link = work.connect(&ours)?;
-            let own = members::own(&members::nodes(&mut link)?)
-                .ok_or_else(|| format!("{ours} is missing from its own CLUSTER NODES"))?;
+            let own = members::myself(&mut link)?;
             if own.id == primary.id {
                 // It was elected meanwhile.
                 return Ok(Seen::Is(()));
@@ -64,12 +61,12 @@ impl Step for Join {
         })
     }
 
-    fn undo(&self, work: &mut Work) -> Result<(), String> {
+    fn undo(&self, work: &mut Work) -> Result<()> {
         let members = members::all(work);
         let ours = members.iter().find(|member| member.side == Side::Ours && member.pair == self.0.number);
         let id = match (ours, work.record.note(&noted(&self.0))) {
             (Some(ours), _) if ours.leads() => {
-                return Err(format!("{} is a primary again: rerun the command", ours.address));
+                return Err(Error::PrimaryAgain(ours.address.clone()));
             }
             (Some(ours), _) => ours.node.id.clone(),
             (None, Some(id)) => NodeId::new(id),
@@ -96,10 +93,10 @@ fn noted(pair: &Pair) -> String {
 }
 
 /// Makes ours known to the cluster, unless it is.
-fn introduce(work: &mut Work, pair: &Pair) -> Result<(), String> {
+fn introduce(work: &mut Work, pair: &Pair) -> Result<()> {
     let mut link = work.connect(&pair.ours())?;
     let nodes = members::nodes(&mut link)?;
-    let own = members::own(&nodes).ok_or_else(|| format!("{} is missing from its own CLUSTER NODES", pair.ours()))?;
+    let own = members::own(&nodes).ok_or_else(|| link.bad_reply("CLUSTER NODES"))?;
     work.record.set_note(&noted(pair), own.id.as_str())?;
     if nodes.len() > 1 {
         return Ok(());
@@ -109,7 +106,7 @@ fn introduce(work: &mut Work, pair: &Pair) -> Result<(), String> {
         link.ask(&["FLUSHALL"])?;
     }
     let members = members::all(work);
-    let old = members.iter().find(|member| member.side == Side::Old).ok_or("all old nodes are unreachable")?;
+    let old = members.iter().find(|member| member.side == Side::Old).ok_or(Error::NoOldNode)?;
     // By the address that the cluster uses: ours is known from then on by the one from which it calls, and another may lead here alone.
     let Address::Tcp { host, .. } = &old.address else { return Ok(()) };
     let host = if old.node.host.is_empty() { host } else { &old.node.host };
@@ -120,12 +117,12 @@ fn introduce(work: &mut Work, pair: &Pair) -> Result<(), String> {
 }
 
 /// The cluster, in the words of the first old node that answers.
-fn told_by_old(work: &Work) -> Result<Vec<Node>, String> {
+fn told_by_old(work: &Work) -> Result<Vec<Node>> {
     let told = work.record.pairs.iter().find_map(|pair| {
         let nodes = members::nodes(&mut work.connect(&pair.old).ok()?).ok()?;
         Some((nodes, pair.old.clone()))
     });
-    let (mut nodes, address) = told.ok_or("all old nodes are unreachable")?;
+    let (mut nodes, address) = told.ok_or(Error::NoOldNode)?;
     // A node may not know its own address, and the way by which it was reached is good.
     if let (Some(own), Address::Tcp { host, port }) = (nodes.iter_mut().find(|node| node.has_flag("myself")), address) {
         (own.host, own.port) = (host, port);
@@ -149,11 +146,10 @@ fn primary<'a>(nodes: &'a [Node], id: &NodeId) -> Option<&'a Node> {
 }
 
 /// Has a node forget another. That it does not know it is as good.
-pub fn forget(work: &Work, member: &members::Member, id: &NodeId) -> Result<(), String> {
-    let reply = work.connect(&member.address)?.try_ask(&["CLUSTER", "FORGET", id.as_str()])?;
-    match reply.as_error().map(String::from_utf8_lossy) {
-        Some(text) if !text.contains("Unknown node") => Err(format!("{}: CLUSTER FORGET: {text}", member.address)),
-        _ => Ok(()),
+pub fn forget(work: &Work, member: &members::Member, id: &NodeId) -> Result<()> {
+    match work.connect(&member.address)?.ask(&["CLUSTER", "FORGET", id.as_str()]) {
+        Err(Error::Refused { reply, .. }) if reply.contains("Unknown node") => Ok(()),
+        other => other.map(drop),
     }
 }
 
@@ -169,7 +165,7 @@ impl Step for Compare {
         format!("compare the data of {} and {}", self.0.old, self.0.ours())
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         let old = twin(work, &self.0)?;
         let found = compare::compare(work, &old, &self.0.ours())?;
         work.screen.tell(&found.line());
@@ -181,26 +177,24 @@ impl Step for Compare {
             return Ok(());
         }
         let shown: Vec<&str> = found.different.iter().map(String::as_str).take(SHOWN).collect();
-        let count = found.different.len();
-        Err(format!("{count} keys differ between {old} and {}: {}", self.0.ours(), shown.join(", ")))
+        Err(Error::KeysDiffer { old, keys: shown.join(", ") })
     }
 
-    fn undo(&self, _: &mut Work) -> Result<(), String> {
+    fn undo(&self, _: &mut Work) -> Result<()> {
         Ok(())
     }
 }
 
 /// The old node beside ours, or another of its shard when that is gone.
-fn twin(work: &Work, pair: &Pair) -> Result<Address, String> {
+fn twin(work: &Work, pair: &Pair) -> Result<Address> {
     let members = members::all(work);
     let ours = members.iter().find(|member| member.side == Side::Ours && member.pair == pair.number);
-    let ours = ours.ok_or_else(|| format!("{} is unreachable", pair.ours()))?;
+    let ours = ours.ok_or_else(|| Error::Unreachable(pair.ours()))?;
     let shard = ours.node.primary.as_ref().unwrap_or(&ours.node.id);
     let is_of_it = |member: &&members::Member| member.node.id == *shard || member.node.primary.as_ref() == Some(shard);
     let old = members.iter().filter(|member| member.side == Side::Old).filter(is_of_it);
     let twin = old.min_by_key(|member| member.pair != pair.number);
-    twin.map(|member| member.address.clone())
-        .ok_or_else(|| format!("no old node is left to compare {} with", pair.ours()))
+    twin.map(|member| member.address.clone()).ok_or(Error::NoOldNode)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use client::Address;
 use cluster_admin::{Node, NodeId, Slot, SlotSet};
 use discovery::Fields;
 
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::work::{Link, Work};
 
@@ -41,16 +42,21 @@ pub fn all(work: &Work) -> Vec<Member> {
     places.filter_map(|(side, pair, address)| member(work, side, pair, address).ok()).collect()
 }
 
-fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Member, String> {
+fn member(work: &Work, side: Side, pair: usize, address: Address) -> Result<Member> {
     let mut link = work.connect(&address)?;
-    let node = own(&nodes(&mut link)?).ok_or("it is missing from its own CLUSTER NODES")?;
-    let is_linked = link.info()?.is("master_link_status", "up");
+    let node = myself(&mut link)?;
+    let is_linked = link.info()?.is_linked();
     Ok(Member { side, pair, address, node, is_linked })
 }
 
-/// Whom a node knows, itself included. The error is a line for people.
-pub fn nodes(link: &mut Link) -> Result<Vec<Node>, String> {
-    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|error| format!("{}: {error}", link.address))
+/// Whom a node knows, itself included.
+pub fn nodes(link: &mut Link) -> Result<Vec<Node>> {
+    Node::parse_all(&link.ask(&["CLUSTER", "NODES"])?).map_err(|_| link.bad_reply("CLUSTER NODES"))
+}
+
+/// A node's own line of `CLUSTER NODES`.
+pub fn myself(link: &mut Link) -> Result<Node> {
+    own(&nodes(link)?).ok_or_else(|| link.bad_reply("CLUSTER NODES"))
 }
 
 /// What a node says of itself.
@@ -71,13 +77,12 @@ pub fn uncovered<'a>(nodes: impl Iterator<Item = &'a Node>) -> SlotSet {
 }
 
 /// The id of an old node, noted while it lives, so that its shard is known afterwards.
-pub fn old_id(work: &mut Work, pair: usize, old: &Address) -> Result<NodeId, String> {
+pub fn old_id(work: &mut Work, pair: usize, old: &Address) -> Result<NodeId> {
     let name = format!("node-{pair}");
     if let Some(id) = work.record.note(&name) {
         return Ok(NodeId::new(id));
     }
-    let own =
-        own(&nodes(&mut work.connect(old)?)?).ok_or_else(|| format!("{old} is missing from its own CLUSTER NODES"))?;
+    let own = myself(&mut work.connect(old)?)?;
     work.record.set_note(&name, own.id.as_str())?;
     Ok(own.id)
 }
@@ -85,7 +90,7 @@ pub fn old_id(work: &mut Work, pair: usize, old: &Address) -> Result<NodeId, Str
 /// How far a replica is with the copy of its primary's data; `None` when it has all of it. As long as something happens, the text
 /// changes.
 pub fn copying(replica: &Fields, primary: Option<&Fields>) -> Option<String> {
-    if replica.is("role", "slave") && replica.is("master_link_status", "up") && !replica.is("loading", "1") {
+    if replica.is("role", "slave") && replica.is_linked() && !replica.is("loading", "1") {
         return None;
     }
     if let Some(why) = replica.get("master_link_down_reason") {
@@ -102,9 +107,10 @@ pub fn copying(replica: &Fields, primary: Option<&Fields>) -> Option<String> {
 }
 
 /// The address in digits, which CLUSTER MEET wants.
-pub fn digits(host: &str) -> Result<IpAddr, String> {
-    let mut found = (host, 0).to_socket_addrs().map_err(|error| format!("{host}: {}", client::os_text(&error)))?;
-    found.next().map(|address| address.ip()).ok_or_else(|| format!("{host} has no address"))
+pub fn digits(host: &str) -> Result<IpAddr> {
+    let found =
+        (host, 0).to_socket_addrs().and_then(|mut found| found.next().ok_or(std::io::ErrorKind::NotFound.into()));
+    found.map(|address| address.ip()).map_err(|reason| Error::Resolve { host: host.to_owned(), reason })
 }
 
 #[cfg(test)]

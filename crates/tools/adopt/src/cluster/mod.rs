@@ -27,8 +27,10 @@ pub const RECIPE: Recipe = Recipe {
     findings: findings::findings,
     members: findings::members,
     rewrites: findings::rewrites,
-    reboot: "Rubellite does not start at boot until you add it to your service manager. After the switchover the old nodes would \
-             come back as replicas without their primaries, and the cluster would be down until you start the Rubellite nodes.",
+    reboot: |_| {
+        "Rubellite does not start at boot until you add it to your service manager. After the switchover the old nodes would \
+             come back as replicas without their primaries, and the cluster would be down until you start the Rubellite nodes."
+    },
     steps,
     farewell: farewell::steps,
     stop_old: farewell::stop_old,

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpListener;
 
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::settings::Settings;
 use crate::step::Step;
@@ -24,28 +25,26 @@ impl Step for Start {
         format!("start a Rubellite node on port {} with the settings of {}", self.0.port, self.0.old)
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         ours::start(work, &self.0, &self.0.ours(), |work| configuration(work, &self.0))
     }
 
-    fn undo(&self, work: &mut Work) -> Result<(), String> {
+    fn undo(&self, work: &mut Work) -> Result<()> {
         ours::stop(work, &self.0)?;
         // The next time the old node may be set otherwise.
         let (_, files) = ours::node(&work.record, &self.0);
         match fs::remove_file(&files.config) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(format!("{}: {}", files.config.display(), client::os_text(&error)))
-            }
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::file(&files.config)(error)),
             _ => Ok(()),
         }
     }
 }
 
 /// The later line of two wins, so what belongs to the node alone comes behind what was taken over.
-fn configuration(work: &Work, pair: &Pair) -> Result<Settings, String> {
+fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
     let taken = settings::take(work, &pair.old)?;
     let port = pair.port;
-    let bus = bus_port(port).ok_or_else(|| format!("there is no free port for the cluster bus of port {port}"))?;
+    let bus = bus_port(port).ok_or(Error::NoFreePort(port.saturating_add(BUS)))?;
     let own_port =
         if work.access.server.is_secure { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
     // It is on the same machine, so whoever reaches the old node there reaches ours.

@@ -7,6 +7,7 @@ use inspect::text;
 
 use super::doors::{self, Door};
 use crate::compare;
+use crate::error::{Error, Result};
 use crate::ours;
 use crate::recipe::Pair;
 use crate::settings::{self, Settings, quoted};
@@ -41,7 +42,7 @@ impl Step for Start {
         format!("start Rubellite ({}) on port {port} as a replica, with the settings of {old}", self.0.name())
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         let pair = &self.0;
         let doors = doors::give(work, pair)?;
         let ours = pair.ours();
@@ -49,7 +50,7 @@ impl Step for Start {
         Ok(())
     }
 
-    fn undo(&self, work: &mut Work) -> Result<(), String> {
+    fn undo(&self, work: &mut Work) -> Result<()> {
         ours::stop(work, &self.0)?;
         // The next adoption may find other settings. What was copied stays.
         let (_, files) = ours::node(&work.record, &self.0);
@@ -59,7 +60,7 @@ impl Step for Start {
 }
 
 /// The old server's settings, at our ports, and nobody learns of it.
-fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Settings, String> {
+fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Settings> {
     let mut settings = settings::take(work, &pair.old)?;
     let mut link = work.connect(&pair.old)?;
     for (name, _) in ANNOUNCED {
@@ -86,10 +87,10 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Setting
 }
 
 /// The door at which other servers come in.
-pub fn link_door<'a>(link: &mut crate::work::Link, doors: &'a [Door]) -> Result<&'a Door, String> {
+pub fn link_door<'a>(link: &mut crate::work::Link, doors: &'a [Door]) -> Result<&'a Door> {
     let is_secure = link.setting("tls-replication")?.is_some_and(|value| value == "yes");
     let name = if is_secure { "tls-port" } else { "port" };
-    doors.iter().find(|door| door.name == name).or(doors.first()).ok_or_else(|| format!("{}: no port", link.address))
+    doors.iter().find(|door| door.name == name).or(doors.first()).ok_or_else(|| Error::NoPorts(link.address.clone()))
 }
 
 impl Step for Compare {
@@ -101,39 +102,36 @@ impl Step for Compare {
         format!("wait for the full sync of {}, and compare the data", self.0.name())
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         let pair = &self.0;
         wait_for_copy(work, pair)?;
         let compared = compare::compare(work, &pair.old, &pair.ours())?;
         work.screen.tell(&compared.line());
         if !compared.different.is_empty() {
             let named = compared.different.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
-            return Err(format!(
-                "these keys differ between Rubellite and {}: {named}. There was no switchover; roll back with `rubellite adopt back`",
-                pair.old
-            ));
+            return Err(Error::KeysDiffer { old: pair.old.clone(), keys: named });
         }
         work.busy.insert(pair.number, compared.busy);
         Ok(())
     }
 
-    fn undo(&self, _: &mut Work) -> Result<(), String> {
+    fn undo(&self, _: &mut Work) -> Result<()> {
         Ok(())
     }
 }
 
 /// Until ours has a whole copy, and its link stands.
-pub fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<(), String> {
+pub fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<()> {
     let (old, ours) = (pair.old.clone(), pair.ours());
     let mut refused: Option<(String, Instant)> = None;
     work.wait("waiting for the full sync", move |work| {
         let info = work.info(&ours)?;
-        if info.is("master_link_status", "up") && !info.is("master_sync_in_progress", "1") {
+        if info.is_linked() && !info.is("master_sync_in_progress", "1") {
             return Ok(Seen::Is(()));
         }
         match (info.get("master_link_down_reason"), &refused) {
             (Some(why), Some((before, since))) if why == before && since.elapsed() > REFUSED => {
-                return Err(format!("the full sync from {old} failed: {why}. That server is unchanged"));
+                return Err(Error::SyncFailed { from: old.clone(), reason: why.to_owned() });
             }
             (Some(why), Some((before, _))) if why == before => {}
             (why, _) => refused = why.map(|why| (why.to_owned(), Instant::now())),

@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::work::Work;
@@ -66,8 +67,8 @@ pub fn noted(record: &Record, pair: &Pair) -> Option<Vec<Door>> {
     record.note(&format!("doors-{}", pair.number))?.split(' ').map(Door::read).collect()
 }
 
-/// Gives ports to a pair, and notes them. The error is a line for people.
-pub fn give(work: &mut Work, pair: &Pair) -> Result<Vec<Door>, String> {
+/// Gives ports to a pair, and notes them.
+pub fn give(work: &mut Work, pair: &Pair) -> Result<Vec<Door>> {
     if let Some(doors) = noted(&work.record, pair) {
         return Ok(doors);
     }
@@ -81,7 +82,7 @@ pub fn give(work: &mut Work, pair: &Pair) -> Result<Vec<Door>, String> {
         doors.push(Door { name: name.to_owned(), public, ours, aside: free(work)? });
     }
     if doors.iter().all(|door| door.public != pair.old_port()) {
-        return Err(format!("{} reports other ports than this one; a proxy or port mapping is in between", pair.old));
+        return Err(Error::PortMapped(pair.old.clone()));
     }
     let text = doors.iter().map(Door::text).collect::<Vec<_>>().join(" ");
     work.record.set_note(&format!("doors-{}", pair.number), &text)?;
@@ -89,10 +90,10 @@ pub fn give(work: &mut Work, pair: &Pair) -> Result<Vec<Door>, String> {
 }
 
 /// A port that is free, behind all that were given out.
-pub fn free(work: &mut Work) -> Result<u16, String> {
+pub fn free(work: &mut Work) -> Result<u16> {
     let last = work.record.note("last-port").and_then(|port| port.parse().ok());
     let last = last.or_else(|| work.record.pairs.iter().map(|pair| pair.port).max()).unwrap_or(1024);
-    let port = (last.saturating_add(1)..=u16::MAX).find(|port| is_free(*port)).ok_or("there is no free port left")?;
+    let port = (last.saturating_add(1)..=u16::MAX).find(|port| is_free(*port)).ok_or(Error::NoFreePort(last))?;
     work.record.set_note("last-port", &port.to_string())?;
     Ok(port)
 }

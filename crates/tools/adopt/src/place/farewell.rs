@@ -6,6 +6,7 @@ use discovery::sentinel::Instance;
 
 use super::doors::{self, Who};
 use super::seat;
+use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::step::Step;
@@ -34,7 +35,7 @@ fn released(pair: &Pair) -> String {
     format!("released-{}", pair.number)
 }
 
-pub fn stop_old(work: &mut Work) -> Result<(), String> {
+pub fn stop_old(work: &mut Work) -> Result<()> {
     for pair in work.record.pairs.clone() {
         let doors = doors::noted(&work.record, &pair).unwrap_or_default();
         let moved = work.record.note(&released(&pair)).and_then(|port| port.parse().ok());
@@ -54,8 +55,6 @@ pub fn stop_old(work: &mut Work) -> Result<(), String> {
     Ok(())
 }
 
-const FINAL: &str = "this cannot be undone";
-
 impl Step for Release {
     fn name(&self) -> String {
         format!("release-{}", self.0.number)
@@ -65,14 +64,14 @@ impl Step for Release {
         format!("detach the old server of {}", self.0.old)
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
-        let doors = doors::noted(&work.record, &self.0).ok_or("the adoption's record has no ports for this server")?;
+    fn run(&self, work: &mut Work) -> Result<()> {
+        let doors = doors::noted(&work.record, &self.0).ok_or_else(|| Error::NoPorts(self.0.old.clone()))?;
         let Some(mut old) = seat::find(work, &self.0, &doors, Who::Old)? else {
             work.screen.tell("it is not running, or was detached before");
             return Ok(());
         };
         if old.is_public {
-            return Err(format!("{} is still the old server", self.0.old));
+            return Err(Error::NotSwitchedOver(self.0.old.clone()));
         }
         // Before it becomes a primary, so that it never accepts a write to its stale data.
         old.link.ask(&["CONFIG", "SET", "min-replicas-max-lag", "10"])?;
@@ -99,8 +98,8 @@ impl Step for Release {
         Ok(())
     }
 
-    fn undo(&self, _: &mut Work) -> Result<(), String> {
-        Err(FINAL.to_owned())
+    fn undo(&self, _: &mut Work) -> Result<()> {
+        Err(Error::FinishBegun)
     }
 }
 
@@ -113,12 +112,12 @@ impl Step for Forget {
         format!("reset the Sentinel {} so that it forgets the old servers", self.0)
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         forget(work, &self.0)
     }
 
-    fn undo(&self, _: &mut Work) -> Result<(), String> {
-        Err(FINAL.to_owned())
+    fn undo(&self, _: &mut Work) -> Result<()> {
+        Err(Error::FinishBegun)
     }
 }
 
@@ -131,16 +130,16 @@ impl Step for Watcher {
         format!("keep the Sentinel {} running", self.0)
     }
 
-    fn run(&self, _: &mut Work) -> Result<(), String> {
+    fn run(&self, _: &mut Work) -> Result<()> {
         Ok(())
     }
 
-    fn undo(&self, work: &mut Work) -> Result<(), String> {
+    fn undo(&self, work: &mut Work) -> Result<()> {
         forget(work, &self.0)
     }
 }
 
-fn forget(work: &mut Work, sentinel: &Address) -> Result<(), String> {
+fn forget(work: &mut Work, sentinel: &Address) -> Result<()> {
     let names: Vec<String> = work.record.note("watched").unwrap_or_default().split(' ').map(str::to_owned).collect();
     for name in names.iter().filter(|name| !name.is_empty()) {
         let primary = monitored(work, sentinel, name)?;
@@ -162,7 +161,7 @@ fn forget(work: &mut Work, sentinel: &Address) -> Result<(), String> {
 }
 
 /// The primary that a Sentinel monitors under this name.
-fn monitored(work: &Work, sentinel: &Address, name: &str) -> Result<Instance, String> {
+fn monitored(work: &Work, sentinel: &Address, name: &str) -> Result<Instance> {
     let reply = work.connect(sentinel)?.ask(&["SENTINEL", "MASTER", name])?;
-    Instance::parse(&reply).ok_or_else(|| format!("{sentinel}: cannot parse the reply to SENTINEL MASTER"))
+    Instance::parse(&reply).ok_or_else(|| Error::BadReply { address: sentinel.clone(), command: "SENTINEL MASTER" })
 }

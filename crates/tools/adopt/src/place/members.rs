@@ -1,20 +1,21 @@
 //! Who gets one of ours, and what is in the way of that.
 
 use client::Address;
-use inspect::picture::Server;
+use inspect::picture::{Server, order};
 use inspect::text::shown;
 
 use crate::deployment::{Deployment, is_here};
+use crate::error::{Error, Result};
 use crate::finding::Finding;
 
-/// The servers on this machine that are not ours yet, the primary first. The error is a line for people.
-pub fn members(deployment: &Deployment) -> Result<Vec<Address>, String> {
+/// The servers on this machine that are not ours yet, the primary first.
+pub fn members(deployment: &Deployment) -> Result<Vec<Address>> {
     let mut here: Vec<&Server> = old(deployment).filter(|server| is_here(server)).collect();
     if here.is_empty() {
         let all_are_ours = old(deployment).next().is_none();
         return Err(match all_are_ours {
-            true => "there is nothing to adopt: these servers are Rubellite already".to_owned(),
-            false => "none of these servers runs on this host".to_owned(),
+            true => Error::AlreadyRubellite,
+            false => Error::NoLocalServer,
         });
     }
     here.sort_by_key(|server| server.is_replica());
@@ -27,15 +28,12 @@ fn old(deployment: &Deployment) -> impl Iterator<Item = &Server> {
 
 /// The address by which the others know a server: ours will follow, and be followed, there.
 fn address(deployment: &Deployment, server: &Server) -> Address {
-    let Address::Tcp { port, .. } = server.address else { return server.address.clone() };
-    let port = i64::from(port);
-    let sentinels = deployment.picture.sentinels().filter(|sentinel| !sentinel.is_unverified);
-    let watched = sentinels.flat_map(|sentinel| &sentinel.watched);
-    let watched = watched.filter_map(|primary| Some((primary.get("ip")?, primary.int("port")?)));
-    let followed = deployment.picture.data().filter(|other| other.is_replica());
-    let followed = followed.filter_map(|other| Some((other.info.get("master_host")?, other.info.int("master_port")?)));
-    let mut known = watched.chain(followed).filter(|(_, at)| !server.is_replica() && *at == port);
-    known.next().map_or_else(|| server.address.clone(), |(host, port)| Address::tcp(host, port as u16))
+    let picture = &deployment.picture;
+    let monitors = picture.monitors(server).filter(|(sentinel, _)| !sentinel.is_unverified);
+    let watched = monitors.filter_map(|(_, it)| Some(Address::tcp(it.get("ip")?, it.get("port")?.parse().ok()?)));
+    let followed = picture.replicas_of(server).filter_map(|replica| replica.info.primary());
+    let mut known = watched.chain(followed).filter(|it| !server.is_replica() && order(it).1 == order(&server.address).1);
+    known.next().unwrap_or_else(|| server.address.clone())
 }
 
 /// The configuration files of the old servers on this host, and those of the Sentinels.
@@ -48,6 +46,21 @@ pub fn rewrites(deployment: &Deployment) -> Vec<String> {
     let servers = old(deployment).filter(|server| is_here(server)).filter_map(|server| line(server, why));
     let why = "the Sentinel records the replicas that come and go";
     servers.chain(deployment.picture.sentinels().filter_map(|server| line(server, why))).collect()
+}
+
+/// What a reboot does after the switchover. Only a configuration file keeps the old server's new port and role.
+pub fn reboot(deployment: &Deployment) -> &'static str {
+    match deployment.picture.data().any(|server| is_here(server) && server.info.text("config_file").is_empty()) {
+        true => {
+            "Rubellite does not start at boot until you add it to your service manager. An old server without a configuration \
+                 file would come back on its original port and in its original role, with stale data: disable its service."
+        }
+        false => {
+            "Rubellite does not start at boot until you add it to your service manager. After the switchover the old server would \
+             come back as a replica on another port, and nothing would listen on the original port until you start Rubellite or run \
+             `rubellite adopt back`."
+        }
+    }
 }
 
 pub fn findings(deployment: &Deployment) -> Vec<Finding> {
@@ -114,7 +127,7 @@ mod tests {
 
     fn server(host: &str, port: u16, info: &str, is_here: bool) -> Server {
         let mut server = Server::new(Address::tcp(host, port), String::new());
-        server.info = Fields::of_lines(&format!("redis_version:7.0.15\nconfig_file:/c\n{info}"));
+        server.info = Fields::of_lines(&format!("redis_version:7.0.15\nconfig_file:/c\nmaster_replid:1\n{info}"));
         if is_here {
             server.process.set("here", "yes");
         }
@@ -130,10 +143,20 @@ mod tests {
             server("10.0.0.2", 6379, follows, false),
         ];
         let deployment = Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Replicas };
-        assert_eq!(members(&deployment), Ok(vec![Address::tcp("10.0.0.1", 6379), Address::tcp("10.0.0.1", 6380)]));
+        assert_eq!(members(&deployment).unwrap(), [Address::tcp("10.0.0.1", 6379), Address::tcp("10.0.0.1", 6380)]);
         let findings = findings(&deployment);
         assert_eq!(findings.len(), 1, "{findings:?}");
         assert!(findings[0].what.contains("10.0.0.2:6379 runs on another host"));
+    }
+
+    #[test]
+    fn only_a_configuration_file_makes_the_old_server_a_replica_after_a_reboot() {
+        for (file, expect) in [("/c", "as a replica"), ("", "in its original role")] {
+            let mut server = server("h", 1, "", true);
+            server.info = Fields::of_lines(&format!("role:master\nconfig_file:{file}"));
+            let picture = Picture { servers: vec![server], ..Picture::default() };
+            assert!(reboot(&Deployment { picture, kind: Kind::One }).contains(expect));
+        }
     }
 
     #[test]

@@ -34,9 +34,7 @@ pub const RECIPE: Recipe = Recipe {
     findings: members::findings,
     members: members::members,
     rewrites: members::rewrites,
-    reboot: "Rubellite does not start at boot until you add it to your service manager. After the switchover the old server would \
-             come back as a replica on another port, and nothing would listen on the original port until you start Rubellite or run \
-             `rubellite adopt back`.",
+    reboot: members::reboot,
     steps,
     farewell: farewell::steps,
     stop_old: farewell::stop_old,

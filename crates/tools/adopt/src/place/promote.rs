@@ -14,11 +14,11 @@
 use std::time::{Duration, Instant};
 
 use discovery::Fields;
-use inspect::text::shown_bytes;
 
 use super::doors::Door;
 use super::seat::{SEND_AWAY, Seated};
 use crate::compare::{self, Key};
+use crate::error::{Error, Result};
 use crate::work::{Link, Work};
 
 /// How long writes wait at most, and how long for the heir to have everything.
@@ -47,7 +47,7 @@ pub struct Succession<'a> {
 
 impl Succession<'_> {
     /// How long writes had to wait.
-    pub fn carry_out(mut self, work: &mut Work) -> Result<Duration, String> {
+    pub fn carry_out(mut self, work: &mut Work) -> Result<Duration> {
         self.come_close(work)?;
         let begun = Instant::now();
         self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"])?;
@@ -55,16 +55,20 @@ impl Succession<'_> {
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
-            return Err(why);
+            return Err(self.aborted(why));
         }
         if let Err(why) = self.change_places() {
             self.put_back();
-            return Err(format!("{why}. Writes continue on {}", self.leader.link.address));
+            return Err(self.aborted(why));
         }
         Ok(begun.elapsed())
     }
 
-    fn change_places(&mut self) -> Result<(), String> {
+    fn aborted(&self, cause: Error) -> Error {
+        Error::SwitchoverAborted { cause: cause.into(), primary: self.leader.link.address.clone() }
+    }
+
+    fn change_places(&mut self) -> Result<()> {
         let (host, port) = (self.public.0, self.public.1.to_string());
         let before = replication(&mut self.leader.link)?.int("master_repl_offset");
         self.heir.link.ask(&["REPLICAOF", "NO", "ONE"])?;
@@ -75,13 +79,15 @@ impl Succession<'_> {
         commands.push(["REPLICAOF", host, &port].map(str::to_owned).to_vec());
         commands.push(["INFO", "replication"].map(str::to_owned).to_vec());
         let replies = self.leader.link.pipeline(&commands)?;
-        if let Some(refusal) = replies.iter().find_map(|reply| reply.as_error()) {
-            return Err(format!("{}: {}", self.leader.link.address, shown_bytes(refusal)));
+        if let Some((words, refusal)) =
+            commands.iter().zip(&replies).find_map(|(words, reply)| Some((words, reply.as_error()?)))
+        {
+            return Err(self.leader.link.refused(words, refusal));
         }
         let after = replies.last().and_then(|info| Fields::of_info(info).int("master_repl_offset"));
         // This program may have been held up for longer than the pause.
         if !matches!((before, after), (Some(before), Some(after)) if [0, PING].contains(&(after - before))) {
-            return Err("a write arrived during the switchover; try again".to_owned());
+            return Err(Error::LateWrite);
         }
         self.heir.open(self.doors)
     }
@@ -96,55 +102,45 @@ impl Succession<'_> {
         let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
     }
 
-    fn come_close(&mut self, work: &mut Work) -> Result<(), String> {
+    fn come_close(&mut self, work: &mut Work) -> Result<()> {
         let begun = Instant::now();
         loop {
-            work.interrupt.check()?;
+            work.check_interrupt()?;
             let (is_up, behind) = self.behind()?;
             if is_up && behind < CLOSE {
                 return Ok(());
             }
             work.screen.progress(&format!("{} is {behind} bytes behind", self.heir.link.address));
             if begun.elapsed() > TO_COME_CLOSE {
-                let (heir, leader) = (&self.heir.link.address, &self.leader.link.address);
-                return Err(match is_up {
-                    true => {
-                        format!("{heir} cannot catch up with the write load on {leader}; try again later")
-                    }
-                    false => format!("the replication link from {heir} to {leader} is down; nothing was changed"),
-                });
+                let heir = self.heir.link.address.clone();
+                return Err(self.aborted(if is_up { Error::Lagging(heir) } else { Error::LinkDown(heir) }));
             }
             std::thread::sleep(INTERVAL * 50);
         }
     }
 
     /// Whether the heir's link stands, and how many bytes it is behind.
-    fn behind(&mut self) -> Result<(bool, i64), String> {
+    fn behind(&mut self) -> Result<(bool, i64)> {
         let led = replication(&mut self.leader.link)?.int("master_repl_offset").unwrap_or(0);
         let heir = replication(&mut self.heir.link)?;
-        Ok((heir.is("master_link_status", "up"), led - heir.int("slave_repl_offset").unwrap_or(0)))
+        Ok((heir.is_linked(), led - heir.int("slave_repl_offset").unwrap_or(0)))
     }
 
-    fn catch_up(&mut self, begun: Instant) -> Result<(), String> {
+    fn catch_up(&mut self, begun: Instant) -> Result<()> {
         loop {
             let (is_up, behind) = self.behind()?;
             if is_up && behind <= 0 {
                 return Ok(());
             }
             if begun.elapsed() > TO_CATCH_UP {
-                return Err(format!(
-                    "{} did not catch up within {} s; writes continue on {}. Try again when the write load is lower",
-                    self.heir.link.address,
-                    TO_CATCH_UP.as_secs(),
-                    self.leader.link.address
-                ));
+                return Err(Error::Lagging(self.heir.link.address.clone()));
             }
             std::thread::sleep(INTERVAL);
         }
     }
 
     /// Counts all keys, and compares those that have not stood still before.
-    fn check_data(&mut self, work: &Work) -> Result<(), String> {
+    fn check_data(&mut self, work: &Work) -> Result<()> {
         let (led, heir) = (keyspace(&mut self.leader.link)?, keyspace(&mut self.heir.link)?);
         for (db, fields) in led.numbered("db") {
             let keys = |fields: &Fields| fields.int("keys").unwrap_or(0);
@@ -152,36 +148,29 @@ impl Succession<'_> {
             // Those whose time is over are counted by some, and not by others.
             let missing = keys(&fields) - keys(&others);
             if missing.abs() > fields.int("expires").unwrap_or(0) {
-                let (leader, heir) = (&self.leader.link.address, &self.heir.link.address);
-                return Err(format!(
-                    "database {db} has {} keys in {leader} and {} in {heir}; writes continue on {leader}",
-                    keys(&fields),
-                    keys(&others)
-                ));
+                return Err(Error::KeyCountsDiffer {
+                    db: db.to_owned(),
+                    primary: keys(&fields),
+                    replica: keys(&others),
+                });
             }
         }
         if self.busy.is_empty() {
             return Ok(());
         }
         let different = compare::compare_keys(work, &self.leader.link.address, &self.heir.link.address, &self.busy)?;
-        match different.first() {
-            None => Ok(()),
-            Some(key) => Err(format!(
-                "the key {key} differs between the two servers; writes continue on {}",
-                self.leader.link.address
-            )),
-        }
+        different.into_iter().next().map_or(Ok(()), |key| Err(Error::KeyDiffers(key)))
     }
 }
 
-pub fn replication(link: &mut Link) -> Result<Fields, String> {
+pub fn replication(link: &mut Link) -> Result<Fields> {
     section(link, "replication")
 }
 
-fn keyspace(link: &mut Link) -> Result<Fields, String> {
+fn keyspace(link: &mut Link) -> Result<Fields> {
     section(link, "keyspace")
 }
 
-fn section(link: &mut Link, name: &str) -> Result<Fields, String> {
+fn section(link: &mut Link, name: &str) -> Result<Fields> {
     Ok(Fields::of_info(&link.ask(&["INFO", name])?))
 }

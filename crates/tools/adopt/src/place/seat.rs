@@ -14,6 +14,7 @@ use discovery::Fields;
 use super::copy::{ANNOUNCED, link_door};
 use super::doors::{self, Door, Who};
 use super::promote::{Succession, replication};
+use crate::error::{Error, Result};
 use crate::ours;
 use crate::recipe::Pair;
 use crate::step::Step;
@@ -43,12 +44,12 @@ impl Step for Exchange {
         )
     }
 
-    fn run(&self, work: &mut Work) -> Result<(), String> {
+    fn run(&self, work: &mut Work) -> Result<()> {
         let doors = doors::give(work, &self.0)?;
         seat(work, &self.0, &doors, Who::Ours)
     }
 
-    fn undo(&self, work: &mut Work) -> Result<(), String> {
+    fn undo(&self, work: &mut Work) -> Result<()> {
         match doors::noted(&work.record, &self.0) {
             Some(doors) => seat(work, &self.0, &doors, Who::Old),
             None => Ok(()),
@@ -70,20 +71,20 @@ impl Seated {
     }
 
     /// Takes the public ports.
-    pub fn open(&mut self, doors: &[Door]) -> Result<(), String> {
+    pub fn open(&mut self, doors: &[Door]) -> Result<()> {
         doors.iter().try_for_each(|door| self.link.ask(&door.command(door.public)).map(drop))?;
         self.is_public = true;
         Ok(())
     }
 
     /// Leaves them.
-    pub fn close(&mut self, doors: &[Door]) -> Result<(), String> {
+    pub fn close(&mut self, doors: &[Door]) -> Result<()> {
         doors.iter().try_for_each(|door| self.link.ask(&door.command(door.private(self.who))).map(drop))?;
         self.is_public = false;
         Ok(())
     }
 
-    fn follow(&mut self, host: &str, port: u16) -> Result<(), String> {
+    fn follow(&mut self, host: &str, port: u16) -> Result<()> {
         self.link.ask(&["REPLICAOF", host, &port.to_string()])?;
         self.info = self.link.info()?;
         Ok(())
@@ -91,12 +92,10 @@ impl Seated {
 }
 
 /// Looks for a server at the ports where it may be. It is known by its configuration file: another adoption may have been quicker.
-pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option<Seated>, String> {
+pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option<Seated>> {
     let (_, files) = ours::node(&work.record, pair);
-    let door = doors
-        .iter()
-        .find(|door| door.public == pair.old_port())
-        .ok_or("the adoption's record has no ports for this server")?;
+    let door =
+        doors.iter().find(|door| door.public == pair.old_port()).ok_or_else(|| Error::NoPorts(pair.old.clone()))?;
     for (port, is_public) in [(door.public, true), (door.private(who), false)] {
         let Ok(mut link) = work.connect(&Address::tcp(pair.host(), port)) else { continue };
         let info = link.info()?;
@@ -113,19 +112,14 @@ pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option
 }
 
 /// Makes one of the two what the other was: `heir` has the public ports, and leads if this pair does.
-fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), String> {
+fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<()> {
     let found = find(work, pair, doors, heir)?;
     let other = find(work, pair, doors, heir.other())?;
     let (mut heir, mut other) = match (found, other) {
         (Some(heir), Some(other)) => (heir, other),
         (Some(heir), None) if heir.who == Who::Old => return alone(work, pair, heir, doors),
-        (Some(_), None) => {
-            return Err(format!(
-                "{} is unreachable, and the switchover has not happened. Restart it and rerun the command; Rubellite keeps its data",
-                pair.old
-            ));
-        }
-        (None, _) => return Err(format!("{} is unreachable", name(pair, heir))),
+        (None, _) if heir == Who::Ours => return Err(Error::Unreachable(pair.ours())),
+        _ => return Err(Error::Unreachable(pair.old.clone())),
     };
     // A pause that was left behind would keep what its primary sends from a replica.
     heir.link.ask(&["CLIENT", "UNPAUSE"])?;
@@ -135,10 +129,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
         if other.is_public { &mut heir } else { &mut other }.follow(pair.host(), public)?;
     }
     if heir.is_public && other.leads() {
-        return Err(format!(
-            "the Sentinels have promoted {}; run SENTINEL FAILOVER, and rerun the command when the primary is at one of the original addresses",
-            other.link.address
-        ));
+        return Err(Error::SentinelsPromoted(other.link.address));
     }
     if other.leads() && !other.is_public {
         // Cut off between the two: what was begun is finished first.
@@ -165,7 +156,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
             if let Err(why) = other.close(doors).and_then(|()| heir.open(doors)) {
                 let _ = heir.close(doors);
                 let _ = other.open(doors);
-                return Err(format!("{why}. Nothing was changed"));
+                return Err(why);
             }
         }
     }
@@ -189,7 +180,7 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<(), S
 
 /// Ends the connections that came by ports at which a server does not listen any more. A Sentinel that kept one would take the server for
 /// two, and order the one of the private port, which is a primary against all expectation, to follow itself.
-pub fn end_connections(link: &mut Link, ports: &[u16]) -> Result<(), String> {
+pub fn end_connections(link: &mut Link, ports: &[u16]) -> Result<()> {
     let own = link.ask(&["CLIENT", "ID"])?.as_int();
     let list = link.ask(&["CLIENT", "LIST"])?;
     for client in list.as_str().unwrap_or_default().lines().map(|line| Fields::of_words(line, ' ')) {
@@ -202,15 +193,8 @@ pub fn end_connections(link: &mut Link, ports: &[u16]) -> Result<(), String> {
     Ok(())
 }
 
-fn name(pair: &Pair, who: Who) -> String {
-    match who {
-        Who::Old => format!("the old server of {}", pair.old),
-        Who::Ours => pair.name(),
-    }
-}
-
 /// The old server takes its place again though ours is gone.
-fn alone(work: &mut Work, pair: &Pair, mut old: Seated, doors: &[Door]) -> Result<(), String> {
+fn alone(work: &mut Work, pair: &Pair, mut old: Seated, doors: &[Door]) -> Result<()> {
     let follows_ours = old.info.is("master_host", pair.host())
         && doors.iter().any(|door| old.info.int("master_port") == Some(i64::from(door.public)));
     if !old.leads() && follows_ours {
@@ -226,15 +210,15 @@ fn alone(work: &mut Work, pair: &Pair, mut old: Seated, doors: &[Door]) -> Resul
 }
 
 /// Where the one who leaves goes, nobody may be.
-fn check_free(doors: &[Door], leaves: Who) -> Result<(), String> {
+fn check_free(doors: &[Door], leaves: Who) -> Result<()> {
     match doors.iter().map(|door| door.private(leaves)).find(|port| !doors::is_free(*port)) {
-        Some(port) => Err(format!("port {port} is in use; nothing was changed. Free it and rerun the command")),
+        Some(port) => Err(Error::PortInUse(port)),
         None => Ok(()),
     }
 }
 
 /// The leader will have to log in at its heir. Passwords are the same on both, so it is the heir's own.
-fn know_password(work: &mut Work, pair: &Pair, heir: &mut Link, leader: &mut Link) -> Result<(), String> {
+fn know_password(work: &mut Work, pair: &Pair, heir: &mut Link, leader: &mut Link) -> Result<()> {
     for name in LOGIN {
         let (needed, known) = (heir.setting(name)?.unwrap_or_default(), leader.setting(name)?.unwrap_or_default());
         if !needed.is_empty() && known.is_empty() {
@@ -246,7 +230,7 @@ fn know_password(work: &mut Work, pair: &Pair, heir: &mut Link, leader: &mut Lin
 }
 
 /// What has to be so in the end, whether all this was done now or before.
-fn settle(work: &mut Work, pair: &Pair, heir: &mut Seated, other: &mut Seated, leads: bool) -> Result<(), String> {
+fn settle(work: &mut Work, pair: &Pair, heir: &mut Seated, other: &mut Seated, leads: bool) -> Result<()> {
     announce(work, pair, heir, true)?;
     announce(work, pair, other, false)?;
     if !leads {
@@ -267,7 +251,7 @@ fn settle(work: &mut Work, pair: &Pair, heir: &mut Seated, other: &mut Seated, l
 }
 
 /// Whoever sits at the public port is told to clients by Sentinels, and the other is not.
-fn announce(work: &Work, pair: &Pair, server: &mut Seated, is_public: bool) -> Result<(), String> {
+fn announce(work: &Work, pair: &Pair, server: &mut Seated, is_public: bool) -> Result<()> {
     for (name, hidden) in ANNOUNCED {
         let Some(noted) = work.record.note(&format!("{name}-{}", pair.number)) else { continue };
         let is_last = name == "replica-priority" && server.who == Who::Old && noted != "0";
@@ -289,11 +273,11 @@ pub fn rewrite(work: &mut Work, server: &mut Seated) {
 }
 
 /// Until the one that has left has everything that is written from now on.
-fn follows(work: &mut Work, other: &mut Seated) -> Result<(), String> {
+fn follows(work: &mut Work, other: &mut Seated) -> Result<()> {
     let address = other.link.address.clone();
     work.wait("waiting for the replica to sync", |_| {
         let info = replication(&mut other.link)?;
-        if info.is("master_link_status", "up") && !info.is("master_sync_in_progress", "1") {
+        if info.is_linked() && !info.is("master_sync_in_progress", "1") {
             return Ok(Seen::Is(()));
         }
         Ok(Seen::NotYet(match info.get("master_sync_read_bytes") {

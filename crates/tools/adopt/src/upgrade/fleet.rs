@@ -79,11 +79,11 @@ impl Fleet {
     }
 
     pub fn connect(&self, at: usize) -> Result<Link, String> {
-        Link::open(&self.seats[at].access, &self.seats[at].address)
+        Ok(Link::open(&self.seats[at].access, &self.seats[at].address)?)
     }
 
     pub fn info(&self, at: usize) -> Result<Fields, String> {
-        self.connect(at)?.info()
+        Ok(self.connect(at)?.info()?)
     }
 
     /// The run ID of the server that answers at an address, which may be another name of one of the seats.

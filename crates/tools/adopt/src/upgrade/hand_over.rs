@@ -32,7 +32,7 @@ impl Upgrade {
             Way::Alone => self.by_itself(from, to)?,
             Way::Cluster => {
                 let mut asked = None;
-                self.wait("waiting for the failover", |fleet| urge(&mut fleet.connect(to)?, &mut asked))?;
+                self.wait("waiting for the failover", |fleet| Ok(urge(&mut fleet.connect(to)?, &mut asked)?))?;
                 asked
             }
             Way::Sentinels(name) => {
@@ -58,7 +58,7 @@ impl Upgrade {
     /// Has a server do something. Clients are sent away while roles change, and we are one, so a lost connection is tried again.
     fn tell(&mut self, at: usize, words: &[&str]) -> Result<(), String> {
         self.wait("sending a command", |fleet| {
-            let reply = fleet.connect(at).and_then(|mut link| link.try_ask(words));
+            let reply = fleet.connect(at).and_then(|mut link| Ok(link.try_ask(words)?));
             match reply.as_ref().map(Value::as_error) {
                 Ok(None) => Ok(Seen::Is(())),
                 Ok(Some(refusal)) => {

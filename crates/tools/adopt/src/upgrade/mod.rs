@@ -35,7 +35,11 @@ use crate::screen;
 pub fn main(words: &[OsString], source: &str) -> Result<(), (String, i32)> {
     match words::parse(words) {
         Err(line) => Err((line, 2)),
-        Ok(words::Parsed::Print(text)) => screen::print(&text).map_err(|line| (line, 1)),
+        Ok(words::Parsed::Print(text)) => print(&text).map_err(|line| (line, 1)),
         Ok(words::Parsed::Run(request)) => run::run(&request, look::Release::ours(source)),
     }
+}
+
+fn print(text: &str) -> Result<(), String> {
+    Ok(screen::print(text)?)
 }

@@ -9,9 +9,9 @@ use topology::interrupt::Interrupt;
 use super::effects;
 use super::fleet::Fleet;
 use super::look::{Release, offset, read};
-use super::views;
 use super::words::{Request, Target};
-use crate::screen::{self, Screen};
+use super::{print, views};
+use crate::screen::Screen;
 use crate::work::Seen;
 
 /// How often is looked.
@@ -32,7 +32,7 @@ pub fn run(request: &Request, ours: Release) -> Result<(), (String, i32)> {
     let code = if matches!(request.target, Target::Folder(_)) { 1 } else { 2 };
     let fleet = Fleet::open(&request.target).map_err(|line| (line, code))?;
     let servers = fleet.look();
-    screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet, &servers))).map_err(in_the_way)?;
+    print(&format!("This program is {ours}.\n\n{}\n", table(&fleet, &servers))).map_err(in_the_way)?;
     let is_down = servers.iter().any(|server| server.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
     let members = read(&fleet.names(), &servers, &ours, &|address| fleet.run_id_at(address))
@@ -40,19 +40,19 @@ pub fn run(request: &Request, ours: Release) -> Result<(), (String, i32)> {
     let homes = members.homes(request.same_primaries);
     let steps = members.steps(&homes);
     if steps.is_empty() {
-        return screen::print("All servers already run this version.\n").map_err(in_the_way);
+        return print("All servers already run this version.\n").map_err(in_the_way);
     }
-    screen::print(&plan(&members, &steps, &homes)).map_err(in_the_way)?;
-    effects::describe(&fleet, &servers, &members, &steps).and_then(|text| screen::print(&text)).map_err(in_the_way)?;
+    print(&plan(&members, &steps, &homes)).map_err(in_the_way)?;
+    effects::describe(&fleet, &servers, &members, &steps).and_then(|text| print(&text)).map_err(in_the_way)?;
     let mut dangers: Vec<String> = members.dangers(&steps).iter().map(with_remedy).collect();
     dangers.extend(effects::missing_commands(&fleet, &members, &steps).map_err(in_the_way)?);
     if !dangers.is_empty() {
         return Err((dangers.join("\n"), 1));
     }
     if !request.apply {
-        return screen::print("\nNothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
+        return print("\nNothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
     }
-    screen::print("\n").map_err(in_the_way)?;
+    print("\n").map_err(in_the_way)?;
     let interrupt = Interrupt::listen().map_err(in_the_way)?;
     let mut upgrade = Upgrade { fleet, screen: Screen::default(), ours, within: request.within, interrupt };
     upgrade.go(&homes, &steps).map_err(|line| {
@@ -130,7 +130,7 @@ impl Upgrade {
             self.screen.end(settled.is_ok());
             members = settled?;
         }
-        screen::print(&format!("All servers run {} now.\n", self.ours))
+        print(&format!("All servers run {} now.\n", self.ours))
     }
 
     /// Waits until all are well and every replica has what its primary had when it was first seen to follow.

@@ -1,0 +1,151 @@
+//! Why an adoption cannot start or go on.
+
+use std::fmt::Display;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use client::{Address, os_text};
+use inspect::access::Failure;
+use inspect::survey::Gap;
+use inspect::text::{several, shown};
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Each message names the server or file, and the remedy if there is one. Text from a server is escaped.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    // The command line and the survey.
+    #[error("{0}")]
+    Usage(String),
+    #[error(transparent)]
+    Survey(#[from] Gap),
+    #[error("{}; nothing was changed", several(*.0 as i64, "blocker"))]
+    Blocked(usize),
+    #[error("there is nothing to adopt: these servers are Rubellite already")]
+    AlreadyRubellite,
+    #[error("none of these servers runs on this host")]
+    NoLocalServer,
+
+    // Connections.
+    #[error("{address}: {}", shown(&reason.to_string()))]
+    Connect { address: Address, reason: Failure },
+    #[error("{address}: {command}: {reason}")]
+    Connection { address: Address, command: String, reason: client::Error },
+    /// An error reply. The command is named without its arguments, which may be secret.
+    #[error("{address}: {command}: {reply}")]
+    Refused { address: Address, command: String, reply: String },
+    #[error("{address}: cannot parse the reply to {command}")]
+    BadReply { address: Address, command: &'static str },
+    #[error("{0} is unreachable. Start it, and rerun the command")]
+    Unreachable(Address),
+    #[error("timed out {what} after {seconds} s without progress: {state}")]
+    TimedOut { what: String, seconds: u64, state: String },
+
+    // This host.
+    #[error("{}: {}", path.display(), os_text(reason))]
+    File { path: PathBuf, reason: io::Error },
+    #[error("standard output: {}", os_text(.0))]
+    Output(io::Error),
+    #[error("{host}: {}", os_text(reason))]
+    Resolve { host: String, reason: io::Error },
+    #[error("there is no free port from {0} on")]
+    NoFreePort(u16),
+    #[error("port {0} is in use; nothing was changed. Free it and rerun the command")]
+    PortInUse(u16),
+    /// Starting, finding or stopping a process has failed.
+    #[error("{0}")]
+    Process(String),
+    #[error("{name} has exited. The end of {}:\n{lines}", log.display())]
+    Exited { name: String, log: PathBuf, lines: String },
+    #[error("interrupted")]
+    Interrupted,
+
+    // The record.
+    #[error("there is no adoption in {}; name its directory with --dir", .0.display())]
+    NoAdoption(PathBuf),
+    #[error("another `adopt` is running in {}", .0.display())]
+    Locked(PathBuf),
+    #[error("{}: cannot parse {line:?}", path.display())]
+    DamagedRecord { path: PathBuf, line: String },
+    #[error("the adoption's record has no ports for {0}")]
+    NoPorts(Address),
+    #[error("the adoption in {} is finished; name another directory with --dir", .0.display())]
+    Finished(PathBuf),
+    #[error("{} holds an unfinished adoption: --apply resumes it, `rubellite adopt back` rolls it back", .0.display())]
+    Unfinished(PathBuf),
+    #[error("this step is not complete: {0}. Resume with `rubellite adopt … --apply`")]
+    StepIncomplete(String),
+    #[error("cannot roll back: `finish` has begun, and some old servers no longer replicate from Rubellite")]
+    FinishBegun,
+    #[error(
+        "{cause}\nThe completed steps stay in effect: rerun with --apply to resume, or roll back with `rubellite adopt back {flags}`"
+    )]
+    Stopped { cause: Box<Error>, flags: String },
+
+    // Replication and the switchover.
+    #[error("{0} reports other ports than this one; a proxy or port mapping is in between")]
+    PortMapped(Address),
+    #[error("the full sync from {from} failed: {reason}. That server is unchanged")]
+    SyncFailed { from: Address, reason: String },
+    #[error(
+        "these keys differ between Rubellite and {old}: {keys}. There was no switchover; roll back with `rubellite adopt back`"
+    )]
+    KeysDiffer { old: Address, keys: String },
+    #[error("the key {0} differs between the two servers")]
+    KeyDiffers(String),
+    #[error("database {db} has {primary} keys on the primary and {replica} on the replica")]
+    KeyCountsDiffer { db: String, primary: i64, replica: i64 },
+    #[error("the replication link of {0} is down")]
+    LinkDown(Address),
+    #[error("{0} cannot catch up; try again when the write load is lower")]
+    Lagging(Address),
+    #[error("a write arrived during the switchover; try again")]
+    LateWrite,
+    #[error("{cause}. Writes continue on {primary}")]
+    SwitchoverAborted { cause: Box<Error>, primary: Address },
+    #[error(
+        "{0} is not running, and its files may hold less than the old server, which was its replica: \
+         `rubellite adopt back` makes the old server the primary again"
+    )]
+    StaleFiles(String),
+    #[error(
+        "the Sentinels have promoted {0}; run SENTINEL FAILOVER, and rerun the command when the primary is at one of the original addresses"
+    )]
+    SentinelsPromoted(Address),
+    #[error("{0} is still the old server")]
+    NotSwitchedOver(Address),
+
+    // Clusters.
+    #[error("all old nodes are unreachable")]
+    NoOldNode,
+    #[error("{0} is no longer in the cluster: roll back with `rubellite adopt back`")]
+    LeftCluster(Address),
+    #[error("{0} is a primary again: rerun the command")]
+    PrimaryAgain(Address),
+    #[error(
+        "slots are migrating: {0}. Wait for the migration, or end it with `rubellite cli --cluster fix`, and rerun the command"
+    )]
+    SlotsMigrating(String),
+}
+
+impl Error {
+    /// For `map_err`.
+    pub fn file(path: &Path) -> impl Fn(io::Error) -> Error + Copy {
+        move |reason| Error::File { path: path.to_owned(), reason }
+    }
+
+    pub fn process(reason: impl Display) -> Error {
+        Error::Process(reason.to_string())
+    }
+
+    pub fn exit_code(&self) -> i32 {
+        if matches!(self, Error::Usage(_) | Error::Survey(_)) { 2 } else { 1 }
+    }
+}
+
+/// For `upgrade`, whose errors are text.
+impl From<Error> for String {
+    fn from(error: Error) -> String {
+        error.to_string()
+    }
+}
