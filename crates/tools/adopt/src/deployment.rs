@@ -4,7 +4,7 @@ use inspect::access::Access;
 use inspect::picture::{Picture, Server};
 use inspect::survey::survey;
 
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::recipe::Recipe;
 use crate::{cluster, place};
 

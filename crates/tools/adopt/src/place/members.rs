@@ -32,7 +32,8 @@ fn address(deployment: &Deployment, server: &Server) -> Address {
     let monitors = picture.monitors(server).filter(|(sentinel, _)| !sentinel.is_unverified);
     let watched = monitors.filter_map(|(_, it)| Some(Address::tcp(it.get("ip")?, it.get("port")?.parse().ok()?)));
     let followed = picture.replicas_of(server).filter_map(|replica| replica.info.primary());
-    let mut known = watched.chain(followed).filter(|it| !server.is_replica() && order(it).1 == order(&server.address).1);
+    let mut known =
+        watched.chain(followed).filter(|it| !server.is_replica() && order(it).1 == order(&server.address).1);
     known.next().unwrap_or_else(|| server.address.clone())
 }
 
@@ -136,7 +137,7 @@ mod tests {
 
     #[test]
     fn the_primary_comes_first_under_the_name_that_others_use() {
-        let follows = "role:slave\nmaster_host:10.0.0.1\nmaster_port:6379";
+        let follows = "role:slave\nmaster_host:10.0.0.1\nmaster_port:6379\nmaster_link_status:up";
         let servers = vec![
             server("10.0.0.1", 6380, follows, true),
             server("localhost", 6379, "role:master", true),
