@@ -9,6 +9,7 @@
 mod checks;
 mod repeat;
 mod report;
+mod survival;
 mod verdict;
 
 pub use checks::{Finding, Gravity, Remedy};

@@ -1,6 +1,7 @@
 //! Reads `INFO durability`, so that `doctor`, `top` and the console give the same explanations.
 
 use discovery::Fields;
+use resp::Value;
 
 use crate::text::shown;
 
@@ -52,6 +53,12 @@ pub fn has_member(primary: &Fields, replica: &Fields) -> bool {
 
 fn member_lines(primary: &Fields) -> impl Iterator<Item = Fields> {
     primary.numbered("durability_replica").map(|(_, line)| line).filter(|line| line.is("member", "1"))
+}
+
+/// From `DURABILITY STATUS`: the name of each witness, and whether it is up.
+pub(crate) fn witnesses(status: &Value) -> Vec<(String, bool)> {
+    let seats = status.field("witnesses").and_then(Value::as_array).unwrap_or_default().iter().map(Fields::of_reply);
+    seats.map(|seat| (seat.text("name").to_owned(), seat.is("status", "up"))).collect()
 }
 
 /// Why a primary refuses or holds writes.

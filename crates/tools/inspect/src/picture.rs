@@ -56,6 +56,8 @@ pub struct Server {
     pub events: Vec<(String, i64)>,
     /// The cluster as this node sees it.
     pub nodes: Vec<Node>,
+    /// Of a primary with `durability replicated`: the names of its witnesses, and whether each is up.
+    pub witnesses: Vec<(String, bool)>,
     /// Of a Sentinel: what it watches. Besides its own words `usable` has its answer to CKQUORUM.
     pub watched: Vec<Fields>,
     /// Of a Sentinel: the primary, the other Sentinels and the replicas of each group, with the name of the group.
@@ -160,6 +162,7 @@ impl Server {
             histograms: BTreeMap::new(),
             events: Vec::new(),
             nodes: Vec::new(),
+            witnesses: Vec::new(),
             watched: Vec::new(),
             instances: Vec::new(),
             clock: None,

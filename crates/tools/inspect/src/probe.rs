@@ -13,7 +13,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::access::{Access, Failure};
 use crate::picture::Server;
 use crate::text::shown_bytes;
-use crate::{acl, facts, machine};
+use crate::{acl, durability, facts, machine};
 
 /// Settings whose values are secrets.
 const SECRETS: [&str; 6] =
@@ -42,7 +42,7 @@ pub struct Depth {
     pub histograms: bool,
     /// `CLIENT LIST`.
     pub clients: bool,
-    /// Directives, users, latency events, the clock, and the process if it runs on this machine.
+    /// Directives, users, witnesses, latency events, the clock, and the process if it runs on this machine.
     pub settings: bool,
 }
 
@@ -223,6 +223,9 @@ impl Reading<'_> {
             self.server.events = self.list(&["LATENCY", "LATEST"])?.iter().filter_map(event).collect();
             self.server.users =
                 self.list(&["ACL", "LIST"])?.iter().filter_map(Value::as_bytes).map(acl::mask).collect();
+            if durability::is_primary(&self.server.info) {
+                self.server.witnesses = durability::witnesses(&self.ask(&["DURABILITY", "STATUS"])?);
+            }
             self.clock()?;
         }
         Ok(())

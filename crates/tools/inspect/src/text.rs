@@ -29,6 +29,15 @@ pub fn shortened(text: &str, most: usize) -> String {
     }
 }
 
+/// The first few of a list, and the number of the others.
+pub fn listed(items: &[String]) -> String {
+    const MOST: usize = 4;
+    match items.split_at_checked(MOST) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} others", first.join(", "), rest.len()),
+        _ => items.join(", "),
+    }
+}
+
 /// One word of a command line, whatever it holds.
 pub fn shell_word(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,[]".contains(c);

@@ -41,6 +41,27 @@ fn replicas_and_sentinels_are_found_from_any_of_them() {
 }
 
 #[test]
+fn top_does_not_count_its_own_commands() {
+    let primary = Server::start(&[]);
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    let Some((_, text)) = run(&["top", "--once", "-i", "0.2", &primary.port().to_string()]) else { return };
+    assert!(text.contains("\n 0 ops/s") && !text.contains("\ninfo ") && !text.contains("slowlog|get"), "{text}");
+}
+
+#[test]
+fn a_replica_limit_that_turns_off_throttling_is_reported() {
+    let primary = Server::start(&[]);
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    let is_reported = || Some(run(&["doctor", &primary.port().to_string()])?.1.contains("[throttling-off]"));
+    let Some(before) = is_reported() else { return };
+    // These are the values that `CONFIG GET` shows by default.
+    primary.run("CONFIG SET client-output-buffer-limit \"replica 256mb 64mb 60\"");
+    assert_eq!((before, is_reported()), (false, Some(true)));
+}
+
+#[test]
 fn a_server_that_goes_is_away_until_it_is_back() {
     let mut server = Server::start(&[]);
     let place = format!("127.0.0.1:{}", server.port());

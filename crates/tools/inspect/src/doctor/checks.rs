@@ -14,9 +14,12 @@ mod sentinel;
 mod serving;
 mod sites;
 mod speed;
+mod survival;
 
 use discovery::Fields;
 
+use super::survival::group::Group;
+use super::survival::{Risk, risks};
 use crate::picture::{Picture, Server};
 
 /// One thing that can be wrong.
@@ -66,6 +69,8 @@ pub enum Look {
     Proxy(fn(&Server) -> Option<Case>),
     /// All servers together.
     All(fn(&Picture) -> Option<Case>),
+    /// Each way in which one failure would end the service of a group.
+    Risk(for<'g> fn(&'g Group<'g>, Risk<'g>) -> Option<Case>),
 }
 
 /// What was seen at one place, and what to do there.
@@ -120,6 +125,7 @@ const CHECKS: &[&[Check]] = &[
     replication::CHECKS,
     cluster::CHECKS,
     sentinel::CHECKS,
+    survival::CHECKS,
     sites::CHECKS,
     proxy::CHECKS,
     access::CHECKS,
@@ -130,14 +136,18 @@ const CHECKS: &[&[Check]] = &[
 
 /// Every finding, the worst first.
 pub fn examine(picture: &Picture) -> Vec<Finding> {
+    let groups = Group::all(picture);
+    let risks = risks(&groups);
     let all = CHECKS.iter().flat_map(|subject| subject.iter());
-    let mut findings: Vec<Finding> =
-        all.map(|check| Finding { check, cases: cases(check, picture) }).filter(|f| !f.cases.is_empty()).collect();
+    let mut findings: Vec<Finding> = all
+        .map(|check| Finding { check, cases: cases(check, picture, &risks) })
+        .filter(|f| !f.cases.is_empty())
+        .collect();
     findings.sort_by_key(|finding| finding.check.gravity);
     findings
 }
 
-fn cases(check: &Check, picture: &Picture) -> Vec<Case> {
+fn cases<'g>(check: &Check, picture: &Picture, risks: &[(&'g Group<'g>, Risk<'g>)]) -> Vec<Case> {
     let at = |server: &Server, case: Option<Case>| case.map(|case| Case { place: server.address.to_string(), ..case });
     match &check.look {
         Look::Data(look) => picture.data().filter_map(|server| at(server, look(server))).collect(),
@@ -157,6 +167,7 @@ fn cases(check: &Check, picture: &Picture) -> Vec<Case> {
             proxies.filter_map(|proxy| at(proxy, look(proxy))).collect()
         }
         Look::All(look) => look(picture).into_iter().collect(),
+        Look::Risk(look) => risks.iter().filter_map(|(group, risk)| look(group, *risk)).collect(),
     }
 }
 

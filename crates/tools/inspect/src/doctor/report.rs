@@ -16,14 +16,13 @@ use super::checks::{Case, Finding, Gravity, Remedy};
 use super::verdict::Verdict;
 use crate::picture::Server;
 use crate::sites::Site;
-use crate::text::{bytes, several, shown, span};
+use crate::text::{bytes, listed, several, shown, span};
 
 /// Where sentences begin, and where they are wrapped.
 const MARGIN: usize = 9;
 const WIDTH: usize = 100;
 
-/// Places and commands that are listed before the rest is only counted. JSON has them all.
-const PLACES: usize = 4;
+/// The remedies that are printed for a finding. JSON has them all.
 const REMEDIES: usize = 6;
 
 pub fn text(verdict: &Verdict) -> String {
@@ -37,9 +36,6 @@ pub fn text(verdict: &Verdict) -> String {
         out.push_str(&format!("Site {}{note}\n", shown(&site.name)));
         out.extend(site.picture.servers.iter().map(|server| format!("{}\n", line(server))));
         out.extend(site.links().iter().map(|link| format!("  link to {}: {}\n", shown(&link.peer), link.describe())));
-    }
-    if verdict.left_out() > 0 {
-        out.push_str(&format!("and {} more servers, not checked\n", verdict.left_out()));
     }
     for finding in &verdict.findings {
         out.push('\n');
@@ -99,7 +95,7 @@ fn write(out: &mut String, finding: &Finding, is_bold: bool) {
         }
     }
     if remedies.len() > REMEDIES {
-        wrap(out, "Repeat for the other servers.");
+        wrap(out, "There are more steps; --json lists them all.");
     }
 }
 
@@ -112,13 +108,8 @@ fn by_fact(cases: &[Case]) -> Vec<(String, &str)> {
             None => facts.push((vec![&case.place], &case.fact)),
         }
     }
-    let named = |places: Vec<&str>| {
-        let mut text = places.iter().take(PLACES).map(|place| shown(place)).collect::<Vec<_>>().join(", ");
-        if places.len() > PLACES {
-            text.push_str(&format!(" and {} others", places.len() - PLACES));
-        }
-        text
-    };
+    let named =
+        |places: Vec<&str>| listed(&places.into_iter().filter(|it| !it.is_empty()).map(shown).collect::<Vec<_>>());
     facts.into_iter().map(|(places, fact)| (named(places), fact)).collect()
 }
 
@@ -176,7 +167,15 @@ pub fn json(verdict: &Verdict) -> String {
     });
     let (servers, findings) = (Value::from_iter(servers), Value::from_iter(findings));
     let sites = Value::from_iter(verdict.sites().map(site));
-    let report = json!({ "servers": servers, "left_out": verdict.left_out(), "findings": findings, "sites": sites });
+    let points = verdict.single_points_of_failure.iter().map(|(kind, name)| json!({ "kind": kind, "name": name }));
+    let report = json!({
+        "servers": servers,
+        "left_out": verdict.left_out(),
+        "findings": findings,
+        "sites": sites,
+        "single_points_of_failure": Value::from_iter(points),
+        "unchecked": verdict.unchecked(),
+    });
     printable(&report.to_string()) + "\n"
 }
 

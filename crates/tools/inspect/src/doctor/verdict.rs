@@ -1,6 +1,9 @@
 //! The result of all checks on all sites. `doctor`, `top` and the console show this one value.
 
+use placement::Domain;
+
 use super::checks::{self, Finding, Gravity};
+use super::survival::{self, group::Group};
 use crate::picture::Server;
 use crate::sites::Site;
 use crate::text::{several, shown};
@@ -10,12 +13,23 @@ pub struct Verdict {
     sites: Vec<Site>,
     /// The most severe first.
     pub findings: Vec<Finding>,
+    /// The zones and hosts that the deployment would not survive, each as `zone` or `host` and its name.
+    pub single_points_of_failure: Vec<(&'static str, String)>,
+    /// What those do not cover.
+    unknowns: Vec<String>,
 }
 
 impl Verdict {
     pub fn of(sites: Vec<Site>) -> Verdict {
         let mut findings: Vec<Finding> = Vec::new();
+        let (mut single_points_of_failure, mut unknowns) = (Vec::new(), Vec::new());
         for site in &sites {
+            let groups = Group::all(&site.picture);
+            unknowns.extend(survival::unchecked(&site.picture, &groups));
+            single_points_of_failure.extend(survival::single_points_of_failure(&groups).iter().map(|it| match *it {
+                Domain::Zone(name) => ("zone", name.to_owned()),
+                Domain::Host(name) => ("host", name.to_owned()),
+            }));
             for mut finding in checks::examine(&site.picture) {
                 for case in finding.cases.iter_mut().filter(|case| case.place.is_empty() && sites.len() > 1) {
                     case.fact = format!("site {}: {}", shown(&site.name), case.fact);
@@ -27,7 +41,9 @@ impl Verdict {
             }
         }
         findings.sort_by_key(|finding| finding.check.gravity);
-        Verdict { sites, findings }
+        single_points_of_failure.sort();
+        single_points_of_failure.dedup();
+        Verdict { sites, findings, single_points_of_failure, unknowns }
     }
 
     /// The active-active sites, starting with that of the given address. Empty for other deployments.
@@ -52,7 +68,13 @@ impl Verdict {
             (count > 0).then(|| several(count as i64, name))
         });
         let counts: Vec<String> = counts.collect();
-        if counts.is_empty() { "No problems found.".to_owned() } else { format!("Found: {}.", counts.join(", ")) }
+        let found =
+            if counts.is_empty() { "No problems found".to_owned() } else { format!("Found: {}", counts.join(", ")) };
+        if self.unchecked().is_empty() {
+            format!("{found}.")
+        } else {
+            format!("{found}, but some checks could not run.")
+        }
     }
 
     /// What the verdict does not cover, each reason once.
@@ -77,6 +99,10 @@ impl Verdict {
         let site = |site: &Site| Some(format!("site {}: {}", shown(&site.name), site.unchecked.as_ref()?));
         lines.extend(self.sites.iter().filter_map(site));
         lines.extend(reasons.into_iter().map(|(reason, places)| format!("{reason} at {}", places.join(", "))));
+        if self.left_out() > 0 {
+            lines.push(format!("{} beyond the limit of a survey", several(self.left_out() as i64, "server")));
+        }
+        lines.extend(self.unknowns.iter().cloned());
         lines
     }
 }

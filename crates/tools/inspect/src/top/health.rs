@@ -8,11 +8,8 @@ use crate::text::{several, shown};
 /// The summary and the findings, in at most `most` lines.
 pub fn findings(verdict: Option<&Verdict>, most: usize) -> Vec<Line> {
     let Some(verdict) = verdict else { return Line::block(vec![Line::new(Style::Plain, " Checking…")], most) };
-    let hint = match (verdict.unchecked().is_empty(), verdict.findings.is_empty()) {
-        (false, _) => " Some checks could not run; see rubellite doctor.",
-        (true, false) => " See rubellite doctor.",
-        (true, true) => "",
-    };
+    let hint =
+        if verdict.unchecked().is_empty() && verdict.findings.is_empty() { "" } else { " See rubellite doctor." };
     let mut lines = vec![Line::new(Style::Plain, format!(" {}{hint}", verdict.summary()))];
     for check in verdict.findings.iter().map(|finding| finding.check) {
         let style = if check.gravity == Gravity::Advice { Style::Plain } else { Style::Alarm };

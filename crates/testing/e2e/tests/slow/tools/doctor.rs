@@ -1,8 +1,11 @@
 //! The remedies of `rubellite doctor`, applied to Rubellite, Redis and Valkey.
 
-use e2e::{Program, Server};
+use std::process::Command;
 
-use crate::support::doctor::run;
+use e2e::{Output, Program, Server};
+use serde_json::Value;
+
+use crate::support::doctor::{rubellite, run};
 
 #[test]
 fn a_remedy_does_away_with_its_finding() {
@@ -22,5 +25,42 @@ fn a_remedy_does_away_with_its_finding() {
             !text.contains("nothing-kept") && text.starts_with("{\"servers\":[{\"address\":\"127.0.0.1:"),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn the_remedies_give_a_replica_the_users_and_settings_of_its_primary() {
+    let Some(tool) = rubellite(&[]) else { return };
+    for program in std::iter::once(Program::ours()).chain(Program::peers()) {
+        let primary = Server::start_program(&program, &["--notify-keyspace-events", "Ex"]);
+        let replica = Server::start_program(&program, &["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+        replica.wait_for_info("master_link_status", "up");
+        let remedies = || {
+            let (_, text) = run(&["doctor", &primary.port().to_string(), "--json"]).expect("our program");
+            let report: Value = serde_json::from_str(&text).unwrap();
+            let items = |value: &Value| value.as_array().cloned().unwrap_or_default();
+            let findings = items(&report["findings"]).into_iter().filter(|it| it["check"] == "replica-differs");
+            let remedies = findings.flat_map(|it| items(&it["cases"])).flat_map(|case| items(&case["do"]));
+            remedies.filter_map(|remedy| Some(remedy["run"].as_str()?.to_owned())).collect::<Vec<_>>()
+        };
+        for user in ["\"$(missing);\"", "rotated", "limited"] {
+            primary.connect().expect(&format!("ACL SETUSER {user} on >secret ~app:* &news +@read -keys"), "OK");
+        }
+        replica.connect().expect("ACL SETUSER rotated on >former ~app:* &news +@read -keys", "OK");
+        replica.connect().expect("ACL SETUSER limited on >secret ~other:* +get", "OK");
+        let commands = remedies();
+        assert_eq!(commands.len(), 4, "{}: {commands:?}", program.name);
+        for line in commands {
+            let mut shell = Command::new("sh");
+            shell.arg("-c").arg(line.replacen("rubellite", "\"$0\"", 1).replace("<password>", "secret"));
+            shell.arg(tool.get_program());
+            assert_eq!(Output::of(shell).stdout, "OK\n", "{}: {line}", program.name);
+        }
+        assert_eq!(remedies(), [""; 0], "{}", program.name);
+        for user in ["\"$(missing);\"", "rotated", "limited"] {
+            let mut client = replica.connect();
+            client.expect(&format!("AUTH {user} secret"), "OK");
+            assert!(!client.run("GET app:1").is_error(), "{}: {user}", program.name);
+        }
     }
 }

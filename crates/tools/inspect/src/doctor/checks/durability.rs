@@ -86,7 +86,7 @@ fn unsafe_candidate(picture: &Picture, server: &Server) -> Option<Case> {
         return None;
     }
     let (is_eligible, setting) = if server.is_in_cluster() {
-        let myself = server.nodes.iter().find(|node| node.has_flag("myself"))?;
+        let myself = server.myself()?;
         (!myself.has_flag("nofailover"), "cluster-replica-no-failover yes")
     } else {
         (server.info.int("slave_priority")? != 0, "replica-priority 0")

@@ -2,6 +2,7 @@
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look, failover};
+use crate::access::Failure;
 use crate::picture::Server;
 use crate::text::{bytes, shown, span};
 
@@ -103,6 +104,24 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "throttling-off",
+        gravity: Advice,
+        title: "client-output-buffer-limit replica turns off throttling",
+        why: "A replica that falls behind is disconnected at that limit and may need a full sync. Without the limit it is \
+              served from disk, and writes are slowed down to its pace.",
+        look: Look::Data(|server| {
+            let has_peers = server.is_replica() || server.info.int("connected_slaves")? > 0;
+            let is_wanted =
+                server.config.is("repl-throttle", "yes") && server.config.int("repl-backlog-disk-size")? > 0;
+            (has_peers && is_wanted && server.info.is("repl_output_limit_set", "1")).then(|| {
+                Case::new("client-output-buffer-limit is set for replicas").say(
+                    "Remove that line from the configuration file, and restart the server. If you prefer the limit, set \
+                     repl-throttle no.",
+                )
+            })
+        }),
+    },
+    Check {
         name: "backlog-disk-failed",
         gravity: Warning,
         title: "The replication backlog cannot use the disk",
@@ -138,38 +157,14 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
-        name: "smaller-replica",
-        gravity: Warning,
-        title: "A replica has a lower maxmemory than its primary",
-        why: "After a failover, it may evict keys or reject writes.",
-        look: Look::All(|picture| {
-            let limit =
-                |server: &Server| server.info.int("maxmemory").map(|limit| if limit == 0 { i64::MAX } else { limit });
-            let primary = picture.data().find(|server| !server.is_replica() && !server.is_in_cluster())?;
-            let smaller = picture.data().find(|server| server.is_replica() && limit(server) < limit(primary))?;
-            let of = |server: &Server| match server.info.int("maxmemory").unwrap_or(0) {
-                0 => "none".to_owned(),
-                limit => bytes(limit),
-            };
-            Some(
-                Case::new(format!("{}: {}; {}: {}", smaller.address, of(smaller), primary.address, of(primary)))
-                    .tell(smaller, &format!("CONFIG SET maxmemory {}", primary.info.int("maxmemory")?)),
-            )
-        }),
-    },
-    Check {
         name: "out-of-reach",
         gravity: Warning,
         title: "A server is unreachable",
         why: "No checks were run on it.",
         look: Look::All(|picture| {
-            let away: Vec<String> = picture
-                .servers
-                .iter()
-                .filter(|server| server.info.is_empty() && !server.lacks_login())
-                .map(reason)
-                .collect();
-            let remedy = if away.iter().all(|reason| reason.contains("Connection refused")) {
+            let silent = || picture.servers.iter().filter(|server| server.info.is_empty() && !server.lacks_login());
+            let away: Vec<String> = silent().map(reason).collect();
+            let remedy = if silent().all(|server| server.away == Some(Failure::NotListening)) {
                 "Nothing listens on that port. Check the server's log and restart it."
             } else {
                 "Check that the server is running and reachable from this host."
@@ -234,10 +229,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("small-backlog", "connected_slaves:2; instantaneous_output_repl_kbps:900000"),
     ("full-copies", "connected_slaves:1; sync_partial_err:50"),
     ("writes-throttled", "repl_throttling:1; repl_throttled_ms:90000"),
+    ("throttling-off", "connected_slaves:1; repl_output_limit_set:1; repl-throttle=yes; repl-backlog-disk-size=9"),
     ("backlog-disk-failed", "repl_backlog_disk_status:err"),
     ("replica-takes-writes", "role:slave; master_link_status:up; replica-read-only=no"),
     ("no-way-back", "connected_slaves:1; masterauth="),
-    ("smaller-replica", "another; role:slave; master_link_status:up; maxmemory:1000"),
     ("out-of-reach", "another; away Connection refused"),
     ("clocks-differ", "another; role:slave; master_link_status:up; clock 5000"),
     ("versions-differ", "another; role:slave; master_link_status:up; valkey_version:8.0.0"),

@@ -1,6 +1,6 @@
-//! Whether somebody will notice when the primary dies, and be able to agree on it.
+//! Whether Sentinels monitor a primary, and could fail it over now.
 
-use super::Gravity::{Advice, Danger, Warning};
+use super::Gravity::{Advice, Danger};
 use super::{Case, Check, Look, failover};
 use crate::hello;
 use crate::text::shown;
@@ -38,30 +38,6 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
-        name: "few-sentinels",
-        gravity: Danger,
-        title: "Fewer than three Sentinels monitor a primary",
-        why: "If one Sentinel fails, for example with the primary's host, no failover is possible.",
-        look: Look::Watched(|_, _, primary| {
-            let all = primary.int("num-other-sentinels")? + 1;
-            (all < 3).then(|| {
-                Case::new(format!("{}: {all}", shown(primary.text("name"))))
-                    .say("Start more on separate hosts: rubellite sentinel /path/to/sentinel.conf")
-            })
-        }),
-    },
-    Check {
-        name: "nobody-to-promote",
-        gravity: Warning,
-        title: "A monitored primary has no replica",
-        why: "The Sentinels have no replica to promote.",
-        look: Look::Watched(|_, _, primary| {
-            let replicas = primary.int("num-slaves").or(primary.int("num-replicas"))?;
-            (replicas == 0)
-                .then(|| Case::new(shown(primary.text("name"))).say("On another server: REPLICAOF <host> <port>"))
-        }),
-    },
-    Check {
         name: "nobody-watches",
         gravity: Advice,
         title: "No automatic failover",
@@ -81,7 +57,5 @@ pub const CHECKS: &[Check] = &[
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("quorum-unreachable", "sentinel; watched name=m usable=NOQUORUM"),
     ("watched-down", "sentinel; watched name=m flags=master,s_down"),
-    ("few-sentinels", "sentinel; watched name=m num-other-sentinels=0"),
-    ("nobody-to-promote", "sentinel; watched name=m num-slaves=0"),
     ("nobody-watches", "connected_slaves:1; client id=1 name=app"),
 ];

@@ -1,0 +1,335 @@
+//! What the loss of a process, a host or a zone would cost, and the commands that prevent it. `doctor/survival.rs` finds the risks.
+
+use placement::{Distance, Domain};
+
+use super::Gravity::{Danger, Warning};
+use super::cluster::manager;
+use super::{Case, Check, Look};
+use crate::doctor::survival::group::{Failover, Group, Member, Replica, Shard};
+use crate::doctor::survival::takeover::{Difference, Lack, Obstacle};
+use crate::doctor::survival::{Risk, Shortage};
+use crate::text::{bytes, listed, shell_word, shown};
+
+pub const CHECKS: &[Check] = &[
+    Check {
+        name: "few-sentinels",
+        gravity: Danger,
+        title: "Fewer than three Sentinels monitor a primary",
+        why: "If one Sentinel fails, for example with the primary's host, no failover is possible.",
+        look: Look::Risk(|group, risk| {
+            let (Failover::Sentinels { name, .. }, Risk::FewVoters(count)) = (&group.failover, risk) else {
+                return None;
+            };
+            let case = at(&group.shards[0].primary, format!("{}: {count}", shown(name)));
+            Some(case.say("Start more on separate hosts: rubellite sentinel /path/to/sentinel.conf"))
+        }),
+    },
+    Check {
+        name: "few-primaries",
+        gravity: Warning,
+        title: "The cluster has fewer than three primaries",
+        why: "If one fails, no majority remains to authorize a failover.",
+        look: Look::Risk(|group, risk| {
+            let (Failover::Cluster, Risk::FewVoters(count)) = (&group.failover, risk) else { return None };
+            let case = Case::new(format!("{count} primaries with slots"));
+            let case = with_manager(case, group, "add-node <new-host:port>", "");
+            Some(with_manager(case, group, "rebalance", " --cluster-use-empty-primaries"))
+        }),
+    },
+    Check {
+        name: "primary-alone",
+        gravity: Warning,
+        title: "A primary with slots has no replica",
+        why: "If it fails, its slots are unavailable until it recovers.",
+        look: Look::Risk(|group, risk| {
+            let (Failover::Cluster, Risk::NoReplica(shard)) = (&group.failover, risk) else { return None };
+            let case = match shard.replicas.is_empty() {
+                true => at(&shard.primary, "it has no replica"),
+                false => at(&shard.primary, "its replicas are down").say("Restart them, or add a new one:"),
+            };
+            Some(add_replica(case, group, shard))
+        }),
+    },
+    Check {
+        name: "nobody-to-promote",
+        gravity: Warning,
+        title: "A monitored primary has no replica",
+        why: "The Sentinels have no replica to promote.",
+        look: Look::Risk(|group, risk| {
+            let (Failover::Sentinels { name, .. }, Risk::NoReplica(shard)) = (&group.failover, risk) else {
+                return None;
+            };
+            Some(add_replica(at(&shard.primary, shown(name)), group, shard))
+        }),
+    },
+    Check {
+        name: "one-host",
+        gravity: Warning,
+        title: "A primary and all of its replicas are on one host",
+        why: "If that host fails, the whole shard is unavailable.",
+        look: Look::Risk(|group, risk| match risk {
+            Risk::OneMachine(host) => Some(
+                Case::new(format!("the whole deployment runs on {}", shown(host)))
+                    .say("That is fine for development. In production, spread it over at least three hosts."),
+            ),
+            Risk::Colocated(domain @ Domain::Host(_), shard) => Some(colocated(group, domain, shard)),
+            _ => None,
+        }),
+    },
+    Check {
+        name: "one-zone",
+        gravity: Warning,
+        title: "A primary and all of its replicas are in one zone",
+        why: "If that zone fails, the whole shard is unavailable.",
+        look: Look::Risk(|group, risk| {
+            let Risk::Colocated(domain @ Domain::Zone(_), shard) = risk else { return None };
+            Some(colocated(group, domain, shard))
+        }),
+    },
+    Check {
+        name: "majority-at-risk",
+        gravity: Warning,
+        title: "One host or zone holds too many of the votes",
+        why: "Without it no failover can be authorized, and the service stops until it is back.",
+        look: Look::Risk(|group, risk| match risk {
+            Risk::NoMajority(domain, shortage) => Some(no_majority(group, domain, shortage)),
+            Risk::NoWitnessMajority(domain, shard, shortage) => Some(
+                at(&shard.primary, too_few(group, domain, "its witnesses", shard.witnesses.len(), shortage))
+                    .say(format!("Run the Sentinels or cluster nodes {}.", spread_over(domain))),
+            ),
+            _ => None,
+        }),
+    },
+    Check {
+        name: "no-successor",
+        gravity: Warning,
+        title: "No replica would take over from a primary",
+        why: "Its keys would be unavailable until it is back.",
+        look: Look::Risk(|group, risk| {
+            let Risk::NoSuccessor(domain, shard) = risk else { return None };
+            Some(no_successor(group, domain, shard))
+        }),
+    },
+    Check {
+        name: "too-few-copies-left",
+        gravity: Warning,
+        title: "Writes would stop without one host or zone",
+        why: "A primary refuses writes while it has fewer copies than durability-min-copies or min-replicas-to-write require.",
+        look: Look::Risk(|group, risk| {
+            let Risk::FewCopies(domain, shard, shortage) = risk else { return None };
+            let case = at(&shard.primary, too_few(group, domain, "its copies", shard.copies().count(), shortage));
+            Some(add_replica(case.say("Lower that setting, or add a replica elsewhere."), group, shard))
+        }),
+    },
+    Check {
+        name: "replica-differs",
+        gravity: Warning,
+        title: "A replica would not serve the clients of its primary",
+        why: "Users and settings are not replicated. Clients that need these would fail after a failover.",
+        look: Look::Risk(|_, risk| match risk {
+            Risk::Differs(_, _, Difference::Setting { name: "maxmemory", .. }) => None,
+            Risk::Differs(shard, replica, difference) => Some(differs(shard, &replica.member, difference)),
+            _ => None,
+        }),
+    },
+    Check {
+        name: "smaller-replica",
+        gravity: Warning,
+        title: "A replica has a lower maxmemory than its primary",
+        why: "After a failover, it may evict keys or reject writes.",
+        look: Look::Risk(|_, risk| {
+            let Risk::Differs(shard, replica, it @ Difference::Setting { name: "maxmemory", .. }) = risk else {
+                return None;
+            };
+            Some(differs(shard, &replica.member, it))
+        }),
+    },
+];
+
+/// More planned failovers than this are left to `cluster-spread-primaries`, where the servers have it.
+const FEW_FAILOVERS: usize = 3;
+
+fn at(member: &Member<'_>, fact: impl Into<String>) -> Case {
+    Case { place: member.address.to_string(), ..Case::new(fact) }
+}
+
+/// A command for a member; none if it could not be read.
+fn on(case: Case, member: &Member<'_>, words: &str) -> Case {
+    member.server.into_iter().fold(case, |case, server| case.tell(server, words))
+}
+
+fn with_manager(case: Case, group: &Group<'_>, verb: &str, rest: &str) -> Case {
+    let server = group.members().find_map(|member| member.server);
+    server.into_iter().fold(case, |case, server| case.run(manager(server, verb) + rest))
+}
+
+fn add_replica(case: Case, group: &Group<'_>, shard: &Shard<'_>) -> Case {
+    match (&group.failover, &shard.primary.address) {
+        (Failover::Cluster, _) => {
+            let flags = format!(" --cluster-replica --cluster-primary-id {}", shell_word(shard.primary.id));
+            with_manager(case, group, "add-node <new-host:port>", &flags)
+        }
+        (_, client::Address::Tcp { port, .. }) => {
+            case.say(format!("On a server on another host: REPLICAOF {} {port}", shown(&shard.primary.host)))
+        }
+        _ => case.say("On a server on another host: REPLICAOF <host> <port>"),
+    }
+}
+
+fn describe(group: &Group<'_>, domain: Domain<'_>) -> String {
+    shown(&group.twin(domain).map_or(domain.to_string(), |twin| format!("{domain} ({twin})")))
+}
+
+fn too_few(
+    group: &Group<'_>,
+    domain: Domain<'_>,
+    what: &str,
+    all: usize,
+    Shortage { left, needed }: Shortage,
+) -> String {
+    format!("the loss of {} would leave {left} of {what} ({all} in all, {needed} needed)", describe(group, domain))
+}
+
+fn spread_over(domain: Domain<'_>) -> &'static str {
+    match domain {
+        Domain::Zone(_) => "in at least three zones, with fewer than half of them in each",
+        Domain::Host(_) => "on at least three hosts, with fewer than half of them on each",
+    }
+}
+
+fn no_majority(group: &Group<'_>, domain: Domain<'_>, shortage: Shortage) -> Case {
+    let Failover::Sentinels { name, sentinels, .. } = &group.failover else {
+        let primaries = group.shards.iter().map(|shard| &shard.primary);
+        let lost: Vec<String> = primaries.filter(|primary| primary.is_in(domain)).map(Member::name).collect();
+        let fact = too_few(group, domain, "the primaries", group.shards.len(), shortage);
+        return spread_primaries(Case::new(format!("{fact}. It has {}", listed(&lost))), group, domain);
+    };
+    let case = at(&group.shards[0].primary, too_few(group, domain, "its Sentinels", sentinels.len(), shortage));
+    let majority = sentinels.len() / 2 + 1;
+    if shortage.left >= majority {
+        let words = format!("SENTINEL SET {} quorum {majority}", shell_word(name));
+        sentinels.iter().fold(case, |case, sentinel| on(case, &sentinel.member, &words))
+    } else if sentinels.iter().any(|sentinel| sentinel.member.is_down) {
+        case.say("Start the Sentinels that are down, or remove decommissioned ones with SENTINEL RESET.")
+    } else {
+        case.say(format!("Run the Sentinels {}.", spread_over(domain)))
+    }
+}
+
+fn spread_primaries(mut case: Case, group: &Group<'_>, domain: Domain<'_>) -> Case {
+    let mut layout = group.layout();
+    let plan = layout.spread_primaries();
+    plan.iter().for_each(|failover| layout.apply(*failover));
+    if layout.without(domain).is_some_and(|loss| loss.missing_majority.is_some()) {
+        let goal = spread_over(domain);
+        return case.say(format!("No failover can repair this. Add replicas so that the primaries can run {goal}."));
+    }
+    let settings = || group.members().filter_map(|member| member.server?.config.get("cluster-spread-primaries"));
+    if plan.len() <= FEW_FAILOVERS || settings().next().is_none() {
+        if plan.len() > 1 {
+            case = case.say("Run these one at a time:");
+        }
+        for failover in plan {
+            case = on(case, &group.shards[failover.shard].replicas[failover.replica].member, "CLUSTER FAILOVER");
+        }
+    }
+    if settings().any(|value| value == "no") {
+        let case = case.say("To let the cluster spread its primaries by itself, now and after every failover:");
+        with_manager(case, group, "call", " CONFIG SET cluster-spread-primaries yes")
+    } else if settings().next().is_some() {
+        case.say("cluster-spread-primaries is on, so the cluster will repair this by itself.")
+    } else {
+        case
+    }
+}
+
+fn colocated(group: &Group<'_>, domain: Domain<'_>, shard: &Shard<'_>) -> Case {
+    let case = at(&shard.primary, format!("the loss of {} would leave no copy", describe(group, domain)));
+    let is_own = |(owner, _): &(&Shard<'_>, _)| std::ptr::eq(*owner, shard);
+    match exchanges(group).into_iter().find(|pair| pair.iter().any(is_own)) {
+        Some([(one, its), (other, others)]) => {
+            let case = case.say("Exchange replicas between shards. Each needs a full sync, so wait for it in between:");
+            let case = on(case, others, &format!("CLUSTER REPLICATE {}", shell_word(one.primary.id)));
+            on(case, its, &format!("CLUSTER REPLICATE {}", shell_word(other.primary.id)))
+        }
+        None => add_replica(case, group, shard),
+    }
+}
+
+/// Pairs of replicas that can trade their primaries, so that both shards span two hosts and zones. No shard is in two pairs.
+fn exchanges<'g>(group: &'g Group<'g>) -> Vec<[(&'g Shard<'g>, &'g Member<'g>); 2]> {
+    let covers = |shard: &Shard<'_>, replica: &Member<'_>| {
+        let wanted = if shard.primary.zone.is_empty() { Distance::OtherHost } else { Distance::OtherZone };
+        shard.primary.place().distance(replica.place()) >= wanted
+    };
+    let is_exposed = |shard: &Shard<'_>| !shard.replicas.iter().any(|replica| covers(shard, &replica.member));
+    let movable = |shard: &'g Shard<'g>| {
+        shard.replicas.iter().filter(|it| it.obstacle.is_none()).map(move |replica| (shard, &replica.member))
+    };
+    // Exposed shards are taken first, because an exchange between two of them repairs both.
+    let mut free: Vec<&Shard<'_>> = group.shards.iter().collect();
+    free.sort_by_cached_key(|shard| !is_exposed(shard));
+    let mut pairs = Vec::new();
+    while free.first().is_some_and(|shard| is_exposed(shard)) {
+        let Some((shard, own)) = movable(free.remove(0)).next() else { continue };
+        let mut candidates = free.iter().flat_map(|other| movable(other));
+        if let Some(partner) = candidates.find(|(other, replica)| covers(shard, replica) && covers(other, own)) {
+            free.retain(|other| !std::ptr::eq(*other, partner.0));
+            pairs.push([(shard, own), partner]);
+        }
+    }
+    pairs
+}
+
+fn no_successor(group: &Group<'_>, domain: Option<Domain<'_>>, shard: &Shard<'_>) -> Case {
+    let outside = shard.replicas.iter().filter(|it| domain.is_none_or(|domain| !it.member.is_in(domain)));
+    let blocked: Vec<_> =
+        outside.filter_map(|Replica { member, obstacle, .. }| Some((member, obstacle.as_ref()?))).collect();
+    let reasons: Vec<String> = blocked.iter().map(|(member, why)| format!("{} {why}", member.name())).collect();
+    let scope = domain.map(|domain| format!("outside {}, ", describe(group, domain))).unwrap_or_default();
+    let case = at(&shard.primary, format!("{scope}{}", listed(&reasons)));
+    let setting = blocked.iter().find_map(|(member, why)| match why {
+        Obstacle::PriorityZero => Some((member, "CONFIG SET replica-priority 100")),
+        Obstacle::NoFailover => Some((member, "CONFIG SET cluster-replica-no-failover no")),
+        _ => None,
+    });
+    match setting {
+        Some((member, words)) => on(case, member, words),
+        None => case.say("Start the replica if it is down. If this lasts, see its log."),
+    }
+}
+
+fn differs(shard: &Shard<'_>, replica: &Member<'_>, difference: &Difference) -> Case {
+    match difference {
+        Difference::User { name, lack, rules } => {
+            let lack = match lack {
+                Lack::Missing => "is missing",
+                Lack::Disabled => "is disabled",
+                Lack::Password => "does not accept a password that the primary accepts",
+                Lack::Permissions => "has other permissions than on the primary",
+            };
+            let case = at(replica, format!("the user {} {lack}", shown(name)));
+            on(case, replica, &format!("ACL SETUSER {} {rules}", shell_word(name))).say(
+                "To keep users across restarts, run ACL SAVE if there is an aclfile, and otherwise CONFIG REWRITE.",
+            )
+        }
+        Difference::Setting { name, primary: wanted, replica: actual } => {
+            let value = |text: &str| match text.parse() {
+                Ok(0) if *name == "maxmemory" => "unlimited".to_owned(),
+                Ok(limit) if *name == "maxmemory" => bytes(limit),
+                _ => shell_word(text),
+            };
+            let (own, expected) = (value(actual), value(wanted));
+            let case = at(replica, format!("{name} is {own}, and {expected} on its primary {}", shard.primary.name()));
+            match *name {
+                "databases" | "cluster-databases" | "port" | "tls-port" => {
+                    case.say(format!("Set {name} in the replica's configuration file, and restart it."))
+                }
+                _ => on(case, replica, &format!("CONFIG SET {name} {}", shell_word(wanted))),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,262 @@
+//! A deployment is one line. Shards are separated by `|`, the primary comes first, and Sentinels follow `+`. Each member is
+//! a host, with `/zone` if it has one. Members are numbered from 0 in that order, and have the port 7000 plus their number.
+
+use std::collections::BTreeMap;
+
+use client::Address;
+use discovery::sentinel::Instance;
+use discovery::{Fields, Node};
+
+use crate::access::Failure;
+use crate::doctor::checks::{Remedy, examine};
+use crate::doctor::survival::{self, group::Group};
+use crate::picture::{Picture, Server};
+
+const CONFIG: &str =
+    "replica-priority:100\ndatabases:16\nmaxmemory:0\ntls-port:0\nnotify-keyspace-events:\ncluster-spread-primaries:no";
+const DEFAULT_USER: &str = "user default on nopass ~* &* +@all";
+
+fn deployment(text: &str) -> Picture {
+    let (data, sentinels) = text.split_once('+').unwrap_or((text, ""));
+    let is_cluster = data.contains('|');
+    let (mut servers, mut nodes) = (Vec::<Server>::new(), Vec::new());
+    let server = |number: usize, place: &str, info: String| {
+        let (host, zone) = place.split_once('/').unwrap_or((place, ""));
+        Server {
+            info: Fields::of_lines(&format!("run_id:r{number} availability_zone:{zone} {info}").replace(' ', "\n")),
+            config: Fields::of_lines(CONFIG),
+            users: vec![DEFAULT_USER.to_owned()],
+            ..Server::new(Address::tcp(host, 7000 + number as u16), "cli".to_owned())
+        }
+    };
+    for shard in data.split('|') {
+        let first = servers.len();
+        for place in shard.split_whitespace() {
+            let number = servers.len();
+            let (info, line) =
+                match servers.get(first).map(|primary| primary.address.to_string().replace(':', " master_port:")) {
+                    None => ("role:master".to_owned(), format!("master - 0 0 1 connected {number}")),
+                    Some(of) => (
+                        format!("role:slave master_link_status:up master_host:{of}"),
+                        format!("slave n{first} 0 0 1 connected"),
+                    ),
+                };
+            servers.push(server(number, place, format!("cluster_enabled:{} {info}", u8::from(is_cluster))));
+            nodes.push(Node::parse(&format!("n{number} {}@0 {line}", servers[number].address)).unwrap());
+        }
+    }
+    for (number, server) in servers.iter_mut().enumerate().filter(|_| is_cluster) {
+        server.nodes = nodes.clone();
+        server.nodes[number].flags.push("myself".to_owned());
+    }
+    let first = servers.len();
+    for place in sentinels.split_whitespace() {
+        servers.push(server(servers.len(), place, "redis_mode:sentinel".to_owned()));
+    }
+    let addresses: Vec<Address> = servers.iter().map(|server| server.address.clone()).collect();
+    for (own, sentinel) in servers.iter_mut().enumerate().skip(first) {
+        let entry = format!("name=m runid=r0 quorum=2 num-other-sentinels={}", addresses.len() - first - 1);
+        sentinel.watched.push(Fields::of_words(&entry, ' '));
+        for (number, address) in addresses.iter().enumerate().skip(1).filter(|(number, _)| *number != own) {
+            let fields = format!("runid=s{number} flags={}", if number < first { "slave" } else { "sentinel" });
+            let instance = Instance { address: address.clone(), fields: Fields::of_words(&fields, ' ') };
+            sentinel.instances.push(("m".to_owned(), instance));
+        }
+    }
+    Picture { servers, ..Picture::default() }
+}
+
+/// The facts and commands of the checks in this file, by name.
+fn findings(picture: &Picture) -> BTreeMap<&'static str, Vec<String>> {
+    let own = examine(picture).into_iter().filter(|it| super::CHECKS.iter().any(|own| own.name == it.check.name));
+    let line = |case: &super::Case| {
+        let remedies = case.remedies.iter().map(|(Remedy::Run(text) | Remedy::Say(text))| format!("; {text}"));
+        format!("{} {}{}", case.place, case.fact, remedies.collect::<String>())
+    };
+    own.map(|finding| (finding.check.name, finding.cases.iter().map(line).collect())).collect()
+}
+
+/// `names` are all checks that fire, `fatal` all single points of failure, and `texts` parts of the report.
+#[track_caller]
+fn check(picture: &Picture, names: &str, fatal: &str, texts: &[&str]) {
+    let (found, groups) = (findings(picture), Group::all(picture));
+    assert_eq!(Vec::from_iter(found.keys().copied()).join(" "), names, "{found:#?}");
+    let points = survival::single_points_of_failure(&groups);
+    assert_eq!(Vec::from_iter(points.iter().map(ToString::to_string)).join(", "), fatal, "{found:#?}");
+    let report = [found.into_values().flatten().collect(), survival::unchecked(picture, &groups)].concat().join("\n");
+    texts.iter().for_each(|text| assert!(report.contains(text), "{text}\n{report}"));
+    assert!(!texts.is_empty() || report.is_empty(), "{report}");
+}
+
+fn changed(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
+    let mut picture = deployment(text);
+    change(&mut picture.servers);
+    picture
+}
+
+const CLUSTER: &str = "a b | b c | c a";
+const SENTINEL: &str = "a b + a b c";
+
+/// For the test that every check has an example.
+pub fn examples() -> Vec<Picture> {
+    let layouts = ["a + a b", "a | b", "a a + a b c", "a/x b/x + c/y d/z e/z", "a b | a c | c b"];
+    let mut all = Vec::from(layouts.map(deployment));
+    all.push(changed(SENTINEL, |it| it[1].config.set("replica-priority", 0)));
+    all.push(changed(SENTINEL, |it| it[1].config = Fields::of_lines("maxmemory:5\ndatabases:1")));
+    all.push(changed(SENTINEL, |it| it[0].config.set("min-replicas-to-write", 1)));
+    all
+}
+
+#[test]
+fn a_layout_that_survives_everything_has_no_findings() {
+    for text in [CLUSTER, SENTINEL, "a/x b/y | c/y d/z | e/z f/x", "a/x b/x | b/x c/x | c/x a/x", "a/x b/y + a b c/z"] {
+        check(&deployment(text), "", "", &[]);
+    }
+}
+
+#[test]
+fn one_machine_gets_one_note() {
+    for text in ["a a | a a | a a", "a a a + a a a", "a a"] {
+        check(&deployment(text), "one-host", "host a", &["the whole deployment runs on a"]);
+        assert_eq!(findings(&deployment(text))["one-host"].len(), 1);
+    }
+    check(&deployment("a"), "", "host a", &[]);
+}
+
+#[test]
+fn crowded_primaries_are_spread_by_failovers_where_that_helps() {
+    let repair =
+        ["leave 1 of the primaries (3 in all, 2 needed). It has a:7000, a:7002", "-h b -p 7001 CLUSTER FAILOVER"];
+    check(&deployment("a b | a c | c b"), "majority-at-risk", "host a", &repair);
+    check(&deployment("a b | a c | c b"), "majority-at-risk", "host a", &["SET cluster-spread-primaries yes"]);
+    check(&deployment("a/x b/y | c/x d/z | e/z f/y"), "majority-at-risk", "zone x", &["-p 7001 CLUSTER FAILOVER"]);
+    check(&deployment("a/x b/y | a/x c/z | c/z b/y"), "majority-at-risk", "zone x, host a", &["host a (zone x)"]);
+    let two_hosts = deployment("a b | a b | b a");
+    check(&two_hosts, "majority-at-risk", "host a", &["No failover can repair this"]);
+    assert!(!format!("{:?}", findings(&two_hosts)).contains("cluster-spread-primaries"));
+}
+
+#[test]
+fn a_host_is_recognized_under_its_name_and_its_address() {
+    let picture = changed("db b + 10.0.0.1 10.0.0.1 b", |it| it[0].ips = vec!["10.0.0.1".parse().unwrap()]);
+    check(&picture, "majority-at-risk", "host db", &["leave 1 of its Sentinels"]);
+}
+
+#[test]
+fn sentinels_need_a_majority_and_their_quorum() {
+    check(&deployment("a b + a a b"), "majority-at-risk", "host a", &["on at least three hosts"]);
+    let quorum = |of: &[usize]| changed(SENTINEL, |it| of.iter().for_each(|at| it[*at].watched[0].set("quorum", 3)));
+    check(&quorum(&[3, 4]), "majority-at-risk", "host a", &["3 needed", "-p 7003 SENTINEL SET m quorum 2"]);
+    check(&quorum(&[2, 3]), "", "", &[]);
+    let one_down = changed(SENTINEL, |it| it[4].instances[2].1.fields.set("flags", "sentinel,s_down"));
+    check(&one_down, "majority-at-risk", "host a", &["Start the Sentinels that are down"]);
+    check(&deployment("a b + a b"), "few-sentinels", "host a", &["m: 2"]);
+}
+
+#[test]
+fn a_shard_on_one_host_or_in_one_zone_is_told_how_to_get_a_replica_elsewhere() {
+    let exchange = ["-p 7003 CLUSTER REPLICATE n0; cli -h a -p 7001 CLUSTER REPLICATE n2"];
+    check(&deployment("a a | b b | c a"), "one-host", "host a, host b", &exchange);
+    check(&deployment("a/x d/x | b/y c/z | c/z b/y"), "one-zone", "zone x", &exchange.map(|_| "CLUSTER REPLICATE n0"));
+    check(&deployment("a a + a b c"), "one-host", "host a", &["REPLICAOF a 7000"]);
+    let add = "add-node <new-host:port> a:7000 --cluster-replica --cluster-primary-id n0";
+    check(&deployment("a | b c | c a"), "primary-alone", "host a", &[add]);
+}
+
+#[test]
+fn a_replica_that_is_never_promoted_does_not_count() {
+    let never =
+        |at: usize| move |it: &mut [Server]| it[at].config = Fields::of_lines("replica-priority:0\ndatabases:1");
+    let repair = "CONFIG SET replica-priority 100";
+    check(&changed(SENTINEL, never(1)), "no-successor", "host a", &["b:7001 has replica-priority 0", repair]);
+    check(&changed("a a b + a b c", never(2)), "no-successor", "host a", &["outside host a, b:7002", repair]);
+    check(&changed("a b c + a b c", never(2)), "", "", &[]);
+    let flagged = changed(CLUSTER, |it| it[0].nodes[3].flags.push("nofailover".to_owned()));
+    check(&flagged, "no-successor", "host b", &["-p 7003 CONFIG SET cluster-replica-no-failover no"]);
+    let indexing = changed(CLUSTER, |it| {
+        [("ready", "no"), ("ready_reason", "x")].into_iter().for_each(|(name, value)| it[1].info.set(name, value))
+    });
+    check(&indexing, "no-successor", "host a", &["b:7001 is not ready: x"]);
+}
+
+#[test]
+fn a_replica_needs_the_users_of_its_primary() {
+    let with = |line: &str| {
+        changed(SENTINEL, |it| {
+            it[0].users.push("user app on #1 ~a* ~b* resetchannels -@all +get +set".to_owned());
+            it[1].users.push(line.to_owned());
+        })
+    };
+    for (line, expected) in [
+        (
+            "user other on nopass",
+            r"app is missing; cli -h b -p 7001 ACL SETUSER app on \><password> '~a*' '~b*' -@all +get +set",
+        ),
+        ("user app off #1 ~a* ~b* -@all +get +set", "ACL SETUSER app on;"),
+        ("user app on #2 ~a* ~b* -@all +get +set", r"ACL SETUSER app \><password>;"),
+        ("user app on #1 ~a* ~b* -@all +get", "ACL SETUSER app resetkeys resetchannels '~a*' '~b*' -@all +get +set;"),
+    ] {
+        check(&with(line), "replica-differs", "host a", &[expected]);
+    }
+    check(&with("user app on sanitize-payload #2 #1 ~b* ~a* alldbs -@all +set +get"), "", "", &[]);
+    let one_of_two = changed("a b c + a b c", |it| it[2].users[0] = "user default on #1 ~* &* +@all".to_owned());
+    check(&one_of_two, "replica-differs", "", &["ACL SETUSER default nopass"]);
+}
+
+#[test]
+fn a_replica_needs_the_settings_that_clients_rely_on() {
+    let with = |name, primary, replica| {
+        changed(CLUSTER, |it| {
+            [(2, primary), (3, replica)].into_iter().for_each(|(at, value)| it[at].config.set(name, value))
+        })
+    };
+    check(&with("tls-port", "1", "0"), "replica-differs", "host b", &["tls-port is 0, and 1 on its primary b:7002"]);
+    check(&with("cluster-databases", "4", "1"), "replica-differs", "host b", &["configuration file"]);
+    check(&with("notify-keyspace-events", "xE", "AK"), "replica-differs", "host b", &["SET notify-keyspace-events xE"]);
+    check(&with("maxmemory", "0", "1024"), "smaller-replica", "host b", &["CONFIG SET maxmemory 0"]);
+    for (name, primary, replica) in
+        [("tls-port", "1", "2"), ("maxmemory", "5", "0"), ("notify-keyspace-events", "xE", "AKE")]
+    {
+        check(&with(name, primary, replica), "", "", &[]);
+    }
+}
+
+fn durable(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
+    changed(text, |it| {
+        let fields = [("reason", "none"), ("witnesses", "3"), ("replica0", "copy=c,member=1")];
+        fields.into_iter().for_each(|(name, value)| it[0].info.set(&format!("durability_{name}"), value));
+        it[0].witnesses = Vec::from([2, 3, 4].map(|number| (format!("s{number}-group"), true)));
+        it[1].info.set("durability_copy", "c");
+        change(it);
+    })
+}
+
+#[test]
+fn replicated_durability_needs_the_in_sync_set_and_its_witnesses() {
+    check(&durable(SENTINEL, |_| ()), "", "", &[]);
+    check(&deployment("a b + b b c"), "", "", &[]);
+    check(&durable("a b + b b c", |_| ()), "majority-at-risk", "host b", &["leave 1 of its witnesses"]);
+    check(&durable(SENTINEL, |it| it[0].witnesses[2].1 = false), "majority-at-risk", "host a, host b", &["witnesses"]);
+    check(&durable(SENTINEL, |it| it[1].info.set("durability_copy", "d")), "no-successor", "host a", &["in-sync set"]);
+    let two_copies = durable(SENTINEL, |it| it[0].info.set("durability_min_copies", 2));
+    check(&two_copies, "too-few-copies-left", "host a, host b", &["leave 1 of its copies (2 in all, 2 needed)"]);
+}
+
+#[test]
+fn what_is_unknown_is_reported() {
+    let unreadable = |it: &mut [Server]| {
+        it[1] = Server { away: Some(Failure::TimedOut), ..Server::new(it[1].address.clone(), String::new()) }
+    };
+    for (picture, expected) in [
+        (changed(CLUSTER, unreadable), "users and settings of their primary: b:7001"),
+        (changed(SENTINEL, |it| it[0].users.clear()), "users and settings of their primary: b:7001"),
+        (deployment("a/x b/y + a b c"), "no known availability-zone: c:7004"),
+        (durable(SENTINEL, |it| it[0].witnesses.clear()), "witnesses of these primaries run: a:7000"),
+        (changed(CLUSTER, |it| it[0].nodes[2].flags.push("fail".to_owned())), "primaries are down: b:7002"),
+        (changed(CLUSTER, |it| it.iter_mut().for_each(|it| it.nodes.clear())), "without CLUSTER NODES"),
+    ] {
+        check(&picture, "", "", &[expected]);
+    }
+    let unread = changed("a b", |it| it[0].clients.push(Fields::of_words("name=sentinel-1-cmd", ' ')));
+    check(&unread, "", "", &["none could be read"]);
+}
