@@ -257,10 +257,13 @@ mod tests {
             ["a:1", "config", "get", "x"]
         );
         let request = request("--cluster rebalance a:1 --cluster-weight x=1 y=2.5 --cluster-threshold 3.5");
-        assert_eq!((request.weights, request.threshold), (Some(vec!["x=1".to_owned(), "y=2.5".to_owned()]), 3.5));
+        assert_eq!((request.weights, request.threshold), (Some(vec!["x=1".to_owned(), "y=2.5".to_owned()]), Some(3.5)));
         for line in [
             "--cluster",
             "--cluster check a --cluster info a",
+            "--cluster rebalance a:1 --cluster-by keys",
+            "--cluster rebalance a:1 --cluster-threshold few",
+            "--cluster rebalance a:1 --cluster-sample 0",
             "--cluster check a:1 --cluster-weight x=1 --cluster-weight y=2",
         ] {
             assert!(parse_line(line).is_err(), "{line}");

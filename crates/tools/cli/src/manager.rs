@@ -16,6 +16,7 @@
 mod apply;
 mod atomic;
 mod backup;
+mod balance_error;
 mod check;
 mod cluster;
 mod create;
@@ -25,24 +26,31 @@ mod execute;
 mod fix;
 mod help;
 mod import;
+mod measure;
 mod membership;
 mod plan_json;
 mod progress;
 mod rebalance;
 mod request;
 mod reshard;
+mod shards;
 mod show;
+mod transfer;
 mod words;
 mod zones;
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs;
 
 use arguments::number::leading_int;
 use cluster_admin::Plan;
+use parking_lot::Mutex;
+use serde_json::{Map, Value};
 
-pub use request::Request;
+pub use balance_error::BalanceError;
+pub use measure::slot_memory;
+pub use rebalance::{amount, spread_by_memory};
+pub use request::{By, Request};
 
 use crate::failure::{Failure, fatal};
 use crate::format::Style;
@@ -72,7 +80,7 @@ struct Manager {
     /// Standard output is for a program: nothing but the plan goes there.
     is_silent: bool,
     /// Nodes that were given a password and have none, by host and port.
-    without_password: RefCell<BTreeSet<(String, u16)>>,
+    without_password: Mutex<BTreeSet<(String, u16)>>,
 }
 
 /// That the subcommand has failed and said so.
@@ -145,7 +153,7 @@ pub fn run(mut options: Options, vocabulary: Vocabulary) -> Result<i32, Failure>
         words,
         has_colours: screen::has_colours(),
         is_silent,
-        without_password: RefCell::default(),
+        without_password: Mutex::default(),
     };
     (command.run)(&manager).map(|()| 0)
 }
@@ -219,6 +227,11 @@ impl Manager {
 
     /// A plan before it is executed: kept in a file where that is wished, printed in a dry run. Whether to go on.
     fn announce(&self, plan: &Plan) -> Result<bool, Failure> {
+        self.announce_with(plan, Map::new())
+    }
+
+    /// The same, with more fields for `--json`.
+    fn announce_with(&self, plan: &Plan, details: Map<String, Value>) -> Result<bool, Failure> {
         if let Some(path) = &self.request.plan {
             let aside = path.with_extension("aside");
             let written = fs::write(&aside, plan.to_string()).and_then(|()| fs::rename(&aside, path));
@@ -227,7 +240,7 @@ impl Manager {
             })?;
         }
         if self.request.dry_run {
-            let text = if self.is_silent { plan_json::line(plan) } else { plan.to_string() };
+            let text = if self.is_silent { plan_json::line(plan, details) } else { plan.to_string() };
             screen::print(text.as_bytes())?;
         }
         Ok(!self.request.dry_run)

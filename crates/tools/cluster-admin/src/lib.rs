@@ -24,11 +24,13 @@
 
 #![forbid(unsafe_code)]
 
+pub mod capacity;
 pub mod check;
 pub mod command;
 pub mod create;
 pub mod execute;
 pub mod fix;
+pub mod load;
 pub mod order;
 mod picture;
 mod plan;
@@ -38,13 +40,15 @@ mod reshard;
 mod step;
 #[cfg(test)]
 mod testing;
+mod transfer;
 mod zones;
 
 pub use discovery::{Node, NodeId};
 pub use newtypes::{Slot, SlotSet};
 pub use picture::Picture;
 pub use plan::{Plan, PlanError};
-pub use rebalance::{Balance, Rebalance, Transfer, Weights};
+pub use rebalance::{Balance, Rebalance, Weights};
 pub use remaining::Obstacle;
 pub use reshard::{Portion, reshard};
 pub use step::Step;
+pub use transfer::{Schedule, Transfer};

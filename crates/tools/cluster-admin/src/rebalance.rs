@@ -1,7 +1,8 @@
 //! As many slots for each primary as its weight says.
 
-use crate::NodeId;
 use crate::picture::Picture;
+use crate::transfer::Transfer;
+use crate::{Node, NodeId};
 use newtypes::{Slot, SlotSet};
 
 /// What each primary shall have, and when it is near enough.
@@ -15,19 +16,20 @@ pub struct Weights {
     pub threshold: f32,
 }
 
+impl Weights {
+    /// The primaries that take part, each with its weight.
+    pub(crate) fn of<'p>(&self, picture: &'p Picture) -> Vec<(&'p Node, f32)> {
+        let weight = |id: &NodeId| self.named.iter().rev().find(|(named, _)| named == id).map_or(1.0, |(_, w)| *w);
+        let involved = picture.primaries().filter(|node| self.use_empty || !node.slots.is_empty());
+        involved.map(|node| (node, weight(&node.id))).collect()
+    }
+}
+
 /// A node and how many slots it has too many, or too few when negative.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Balance {
     pub node: NodeId,
     pub slots: i64,
-}
-
-/// Slots from one node to another.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transfer {
-    pub from: NodeId,
-    pub to: NodeId,
-    pub slots: Vec<Slot>,
 }
 
 /// What there is to do.
@@ -40,22 +42,26 @@ pub struct Rebalance {
 }
 
 impl Rebalance {
-    /// `None` when every node is within the threshold, or no node has any weight. A threshold of zero is never exceeded, as
-    /// with the peers. O(primaries × slots).
+    /// `None` when every node is within the threshold or as close as whole slots allow, or no node has any weight. A threshold of
+    /// zero is never exceeded, as in Redis. O(primaries × slots).
     pub fn of(picture: &Picture, weights: &Weights) -> Option<Rebalance> {
-        let weight = |id: &NodeId| weights.named.iter().rev().find(|(named, _)| named == id).map_or(1.0, |(_, w)| *w);
-        let involved: Vec<_> = picture.primaries().filter(|node| weights.use_empty || !node.slots.is_empty()).collect();
-        let total_weight: f32 = involved.iter().map(|node| weight(&node.id)).sum();
+        let involved = weights.of(picture);
+        let total_weight: f32 = involved.iter().map(|(_, weight)| weight).sum();
         if total_weight <= 0.0 {
             return None;
         }
+        let mean_weight = total_weight / involved.iter().filter(|(_, weight)| *weight > 0.0).count() as f32;
         let mut is_off = false;
-        let mut balances = Vec::new();
-        for node in &involved {
+        let (mut balances, mut allowances) = (Vec::new(), Vec::new());
+        for (node, weight) in &involved {
             let has = node.slots.len() as i64;
-            let expected = ((Slot::COUNT as f32 / total_weight) * weight(&node.id)) as i64;
+            let expected = ((Slot::COUNT as f32 / total_weight) * weight) as i64;
+            // Its part of the rounding remainder: at most one slot if the weights are equal.
+            let allowance = if *weight > 0.0 { ((weight / mean_weight).round() as i64).max(1) } else { 0 };
             balances.push(Balance { node: node.id.clone(), slots: has - expected });
+            allowances.push(allowance);
             is_off |= weights.threshold > 0.0
+                && !(0..=allowance).contains(&(has - expected))
                 && match has {
                     0 => expected > 1,
                     has => (100.0 - 100.0 * expected as f64 / has as f64).abs() > f64::from(weights.threshold),
@@ -64,21 +70,30 @@ impl Rebalance {
         if !is_off {
             return None;
         }
-        // Rounding leaves slots that nobody expects: those that lack some get them, else they would stay where they are.
-        // A node without weight, which is to be emptied, gets none.
-        let mut unexpected: i64 = balances.iter().map(|balance| balance.slots).sum();
-        let lacks = |balance: &Balance| balance.slots <= 0 && weight(&balance.node) > 0.0;
-        while unexpected > 0 && balances.iter().any(lacks) {
-            for balance in balances.iter_mut().filter(|balance| lacks(balance)) {
-                if unexpected > 0 {
-                    balance.slots -= 1;
-                    unexpected -= 1;
-                }
-            }
-        }
+        spread_remainder(&mut balances, allowances);
         balances.sort_by_key(|balance| balance.slots);
         let transfers = transfers(picture, balances.clone());
         Some(Rebalance { total_weight, balances, transfers })
+    }
+}
+
+/// Assigns the slots that rounding leaves over: first to the nodes that receive slots anyway, as Redis does, then to those that
+/// can keep them, then to the rest. With this order, a caller that plans again after each transfer also converges.
+fn spread_remainder(balances: &mut [Balance], mut allowances: Vec<i64>) {
+    let mut remainder: i64 = balances.iter().map(|balance| balance.slots).sum();
+    let turns: [fn(i64) -> bool; 3] = [|slots| slots < 0, |slots| slots > 0, |_| true];
+    for has_turn in turns {
+        let mut before = 0;
+        while remainder != before {
+            before = remainder;
+            for (balance, allowance) in balances.iter_mut().zip(&mut allowances) {
+                if remainder > 0 && *allowance > 0 && has_turn(balance.slots) {
+                    balance.slots -= 1;
+                    *allowance -= 1;
+                    remainder -= 1;
+                }
+            }
+        }
     }
 }
 
@@ -147,6 +162,38 @@ mod tests {
         let rebalance = Rebalance::of(&picture, &drain).unwrap();
         apply(&mut picture, &rebalance.transfers);
         assert_eq!(picture.nodes.iter().map(|node| node.slots.len()).collect::<Vec<_>>(), [8192, 0, 8192]);
+    }
+
+    #[test]
+    fn the_remainder_is_spread() {
+        for shards in [5, 29, 100] {
+            let mut picture = cluster(shards - 1);
+            picture.nodes.extend(nodes(shards).pop());
+            let rebalance = Rebalance::of(&picture, &weights(true)).unwrap();
+            apply(&mut picture, &rebalance.transfers);
+            let fair = Slot::COUNT / shards;
+            assert!(picture.nodes.iter().all(|node| (fair..=fair + 1).contains(&node.slots.len())), "{shards}");
+            assert_eq!(Rebalance::of(&picture, &Weights { threshold: 0.001, ..weights(true) }), None);
+        }
+    }
+
+    /// As the operator does. With 330 shards, one slot is more than the threshold.
+    #[test]
+    fn planning_again_after_each_transfer_converges() {
+        for (before, after) in [(329, 330), (331, 330)] {
+            let mut picture = cluster(before);
+            picture.nodes.extend(nodes(after).into_iter().skip(before));
+            let weights = Weights { named: (after..before).map(|n| (id(n), 0.0)).collect(), ..weights(true) };
+            let mut steps = 0;
+            while let Some(Rebalance { transfers, .. }) = Rebalance::of(&picture, &weights) {
+                let slots: SlotSet = transfers[0].slots.iter().copied().collect();
+                picture.node_mut(&transfers[0].from).unwrap().slots.subtract(&slots);
+                picture.node_mut(&transfers[0].to).unwrap().slots.unite(&slots);
+                steps += 1;
+                assert!(steps < 100, "{before} to {after} shards");
+            }
+            assert!(picture.nodes[..after].iter().all(|node| (49..=50).contains(&node.slots.len())));
+        }
     }
 
     proptest! {

@@ -3,10 +3,11 @@
 use std::ffi::OsString;
 
 use arguments::Action::{Switch, Value, Words};
-use arguments::number::{leading_float, leading_int};
+use arguments::number::leading_int;
 use arguments::{Flag, bytes, path};
 
 use super::Draft;
+use crate::manager::{By, amount};
 
 /// Behind the flags of the tool itself.
 pub const FLAGS: &[Flag<Draft>] = &[
@@ -109,9 +110,33 @@ pub const FLAGS: &[Flag<Draft>] = &[
     Flag::new(
         &["--cluster-threshold"],
         Some("<percent>"),
-        "rebalance: skip if no node is unbalanced by more than this percentage (default 2).",
+        "rebalance: skip if no node is unbalanced by more than this percentage (default 2; 10 by memory or cpu).",
         Value(|d, v| {
-            d.options.manager.threshold = leading_float(v) as f32;
+            d.options.manager.threshold = Some(amount(v).ok_or_else(|| invalid("threshold", v, "a percentage"))?);
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--cluster-by"],
+        Some("<slots|memory|cpu>"),
+        "rebalance: what to even out (default slots).",
+        Value(|d, v| {
+            d.options.manager.by = match v.to_ascii_lowercase().as_slice() {
+                b"slots" => By::Slots,
+                b"memory" => By::Memory,
+                b"cpu" => By::Cpu,
+                _ => return Err(invalid("by", v, "slots, memory or cpu")),
+            };
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--cluster-sample"],
+        Some("<seconds>"),
+        "rebalance: for how long --cluster-by cpu measures (default 5).",
+        Value(|d, v| {
+            let seconds = String::from_utf8_lossy(v).parse().ok().filter(|seconds| (1..=86_400).contains(seconds));
+            d.options.manager.sample_seconds = seconds.ok_or_else(|| invalid("sample", v, "1 to 86400 seconds"))?;
             Ok(())
         }),
     ),
@@ -236,6 +261,10 @@ fn take_words(draft: &mut Draft, words: &[OsString]) -> usize {
         draft.options.manager.words = own;
     }
     count
+}
+
+fn invalid(flag: &str, value: &[u8], expected: &str) -> String {
+    format!("Invalid value {:?} for --cluster-{flag}: expected {expected}.", String::from_utf8_lossy(value))
 }
 
 fn take_weights(draft: &mut Draft, words: &[OsString]) -> Result<usize, String> {

@@ -5,10 +5,11 @@
 
 use std::fs;
 
-use cluster_admin::{Node, Plan, Step};
+use cluster_admin::{Node, Plan, Step, Transfer};
 
 use super::Manager;
 use super::cluster::Cluster;
+use super::progress::Style;
 use crate::failure::{Failure, fatal};
 
 const NOBODY: &str = "No node in the plan is reachable.";
@@ -31,21 +32,24 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         plan.steps.len(),
         plan.name
     ))?;
+    let (moves, others): (Vec<Step>, Vec<Step>) =
+        left.steps.iter().cloned().partition(|step| plan.name != "fix" && matches!(step, Step::Move { .. }));
+    let transfers = Transfer::group(&moves);
+    let sizes = cluster.check_capacity(&transfers, None).or_else(|error| manager.abort(error))?;
+    let style = if plan.name == "rebalance" { Style::Transfers } else { Style::Slots };
     if !manager.announce(&left)? || left.steps.is_empty() {
         return Ok(());
     }
     if !manager.confirm("Apply the remaining steps?", false)? {
         return Err(super::FAILED);
     }
-    let (moves, others): (Vec<Step>, Vec<Step>) =
-        left.steps.into_iter().partition(|step| plan.name != "fix" && matches!(step, Step::Move { .. }));
     for step in others.iter().filter(|step| step.slot().is_some()) {
         cluster.must_execute(step)?;
     }
     let rest = others.into_iter().filter(|step| step.slot().is_none()).collect();
     cluster.execute_all(&Plan { steps: rest, ..plan })?;
-    cluster.transfer_all(&moves)?;
-    if !moves.is_empty() {
+    cluster.transfer_and_show(&transfers, &sizes, style)?;
+    if !moves.is_empty() && style == Style::Slots {
         manager.print("\n")?;
     }
     manager.good("[OK] The plan is complete.\n")
@@ -84,7 +88,7 @@ fn assemble<'a>(manager: &'a Manager, plan: &Plan) -> Result<Cluster<'a>, Failur
     for (host, port) in &places {
         if let Ok(mut cluster) = Cluster::load(manager, host, *port, false) {
             // Nodes may still be at the last commands of a manager that was killed.
-            cluster.settle()?;
+            cluster.await_migrations()?;
             let repaired = plan.repaired_slots();
             if !repaired.is_empty() {
                 cluster.insist_on_all_primaries("slots")?;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use client::Value;
 use cluster_admin::{NodeId, Slot, SlotSet};
 
+use super::balance_error::BalanceError;
 use super::cluster::Cluster;
 use super::execute::Voice;
 use crate::failure::Failure;
@@ -38,10 +39,9 @@ const UNAVAILABLE: [&str; 6] =
 
 /// What became of a batch.
 pub enum Batch {
-    /// These slots have moved, each with so many keys.
-    Moved(Vec<usize>),
-    /// So many slots must move key by key.
-    Declined(usize),
+    Moved,
+    /// These slots must move key by key.
+    Declined,
     /// The two nodes cannot migrate atomically, for this reason.
     Unavailable(String),
 }
@@ -71,38 +71,47 @@ impl Cluster<'_> {
         Some(reply.as_error().is_some_and(|text| text.ends_with(b"by slot migration clients")))
     }
 
-    /// Moves the first of these slots, as many as make a batch.
-    pub fn migrate_batch(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId) -> Result<Batch, Failure> {
-        let slots = &slots[..slots.len().min(BATCH_SLOTS)];
-        let mut counts = self.key_counts(from, slots);
+    /// The key counts of the first of these slots, as many as make a batch.
+    pub fn next_batch(&mut self, slots: &[Slot], from: &NodeId) -> Vec<usize> {
+        let mut counts = self.key_counts(from, &slots[..slots.len().min(BATCH_SLOTS)]);
         counts.truncate(batch_len(&counts));
-        let slots = &slots[..counts.len()];
+        counts
+    }
+
+    /// A target that runs out of memory fails the batch. `MIGRATE` would make it evict keys.
+    pub fn migrate_batch(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId) -> Result<Batch, BalanceError> {
         // An import would delete them without asking, whatever `--cluster-replace` says.
         if self.key_counts(to, slots).iter().any(|count| *count > 0) {
-            return Ok(Batch::Declined(slots.len()));
+            return Ok(Batch::Declined);
         }
         let mut attempt = 1;
         loop {
-            let Err(why) = self.run_job(slots, from, to, Voice::Quiet)? else { return Ok(Batch::Moved(counts)) };
+            let Err(why) = self.run_job(slots, from, to, Voice::Quiet)? else { return Ok(Batch::Moved) };
             let mentions = |parts: &[&str]| parts.iter().any(|part| why.contains(part));
             if mentions(&PASSING) && attempt < ATTEMPTS {
                 thread::sleep(RETRY_DELAY * attempt);
                 attempt += 1;
-            } else if mentions(&UNAVAILABLE) || mentions(&["(OOM)"]) && self.evicts(to) {
+            } else if mentions(&UNAVAILABLE) && !mentions(&["OOM"]) {
                 return Ok(Batch::Unavailable(why));
             } else {
-                return self.migration_failed(&why);
+                return Err(BalanceError::Migration(why));
             }
         }
     }
 
     /// `--cluster-use-atomic-slot-migration`: one job for all slots, without a fallback.
-    pub fn migrate_slots(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
+    pub fn migrate_slots(
+        &mut self,
+        slots: &[Slot],
+        from: &NodeId,
+        to: &NodeId,
+        voice: Voice,
+    ) -> Result<(), BalanceError> {
         if voice == Voice::Loud {
             let (ranges, from, to) = (shown(slots), self.address(from), self.address(to));
             self.manager.print(&format!("Moving slot range {ranges} from {from} to {to} via atomic slot migration"))?;
         }
-        self.run_job(slots, from, to, voice)?.or_else(|why| self.migration_failed(&why))
+        self.run_job(slots, from, to, voice)?.map_err(BalanceError::Migration)
     }
 
     /// Waits briefly until every node knows who has the slots, because the next step or a check may ask any of them.
@@ -113,17 +122,36 @@ impl Cluster<'_> {
         }
     }
 
-    /// Such a node can take more keys one by one than in an import, whose keys it may not evict.
-    fn evicts(&mut self, id: &NodeId) -> bool {
-        let info = self.ask(id, &["INFO", "memory"]).unwrap_or(Value::Null);
-        info.as_str().is_some_and(|text| !text.contains("maxmemory_policy:noeviction"))
+    /// Waits briefly until every node knows that `owner` has these slots, whatever other transfers do meanwhile.
+    pub fn await_owner(&mut self, owner: &NodeId, slots: &[Slot]) {
+        let began = Instant::now();
+        for id in self.ids() {
+            while !self.sees_owner(&id, owner, slots).unwrap_or(true) && began.elapsed() < PROPAGATION {
+                thread::sleep(POLL.0 * 5);
+            }
+        }
     }
 
-    fn migration_failed<T>(&self, why: &str) -> Result<T, Failure> {
-        self.manager.fail(&format!("Atomic slot migration failed: {why}\n"))
+    /// Waits for the jobs that are running, such as one that an interrupted manager started, and reads the cluster again.
+    pub fn await_migrations(&mut self) -> Result<(), Failure> {
+        let is_running = |job: &Value| !matches!(field(job, "state"), "success" | "failed" | "cancelled" | "");
+        let primaries: Vec<NodeId> = self.picture.reachable_primaries().map(|node| node.id.clone()).collect();
+        for id in &primaries {
+            let mut has_said = false;
+            while let Ok(jobs) = self.ask(id, &["CLUSTER", "GETSLOTMIGRATIONS"])
+                && jobs.as_array().unwrap_or_default().iter().any(is_running)
+            {
+                if !std::mem::replace(&mut has_said, true) {
+                    self.manager.info(&format!(">>> Waiting for a slot migration on {} to end\n", self.address(id)))?;
+                }
+                thread::sleep(POLL.1);
+            }
+        }
+        self.await_propagation();
+        self.settle()
     }
 
-    fn key_counts(&mut self, at: &NodeId, slots: &[Slot]) -> Vec<usize> {
+    pub fn key_counts(&mut self, at: &NodeId, slots: &[Slot]) -> Vec<usize> {
         let count = |slot: &Slot| vec!["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()];
         let commands: Vec<_> = slots.iter().map(count).collect();
         let replies = self.link(at).and_then(|link| link.pipeline(&commands).ok()).unwrap_or_default();
@@ -137,7 +165,7 @@ impl Cluster<'_> {
         from: &NodeId,
         to: &NodeId,
         voice: Voice,
-    ) -> Result<Result<(), String>, Failure> {
+    ) -> Result<Result<(), String>, BalanceError> {
         let ranges = shown(slots);
         let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"];
         words.extend(ranges.split([' ', '-']).chain(["NODE", to.as_str()]));
@@ -153,7 +181,7 @@ impl Cluster<'_> {
             };
             let Some(job) = find(&jobs, "slot_ranges", &ranges) else {
                 // The log of finished jobs may be switched off, and a source that becomes a replica may clear it.
-                let has_moved = self.owns(to, slots);
+                let has_moved = self.sees_owner(to, to, slots) == Some(true);
                 return Ok(has_moved.then_some(()).ok_or("Slot migration not found in GETSLOTMIGRATIONS".to_owned()));
             };
             match field(job, "state") {
@@ -162,12 +190,12 @@ impl Cluster<'_> {
                 "failed" => break (field(job, "name").to_owned(), field(job, "message").to_owned()),
                 "failover-granted" if granted.get_or_insert_with(Instant::now).elapsed() > CLAIM => {
                     let (source, target) = (self.address(from), self.address(to));
-                    return self.migration_failed(&format!(
+                    return Err(BalanceError::Migration(format!(
                         "{target} has not claimed slots {ranges}, which are unavailable until its shard answers. If that \
                          shard is gone for good, send CLUSTER SETSLOT {} NODE {} to {source}.",
                         slots[0],
                         from.as_str()
-                    ));
+                    )));
                 }
                 _ => {}
             }
@@ -188,9 +216,10 @@ impl Cluster<'_> {
         }))
     }
 
-    fn owns(&mut self, id: &NodeId, slots: &[Slot]) -> bool {
-        let nodes = self.nodes(id).unwrap_or_default();
-        nodes.iter().any(|node| node.id == *id && slots.iter().all(|slot| node.slots.contains(*slot)))
+    /// `None` if the node does not answer.
+    fn sees_owner(&mut self, at: &NodeId, owner: &NodeId, slots: &[Slot]) -> Option<bool> {
+        let nodes = self.nodes(at).ok()?;
+        Some(nodes.iter().any(|node| node.id == *owner && slots.iter().all(|slot| node.slots.contains(*slot))))
     }
 }
 

@@ -13,7 +13,6 @@ use cluster_admin::{Node, NodeId, Picture, Slot};
 use discovery::Fields;
 
 use super::execute::Voice;
-use super::progress::Progress;
 use super::{FAILED, Manager};
 use crate::failure::Failure;
 use crate::screen::complain;
@@ -32,8 +31,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Cluster<'a> {
     pub manager: &'a Manager,
     pub picture: Picture,
-    /// Of the slots that a subcommand moves.
-    pub progress: Progress,
     pub links: BTreeMap<NodeId, Client>,
     /// What a check has found wrong.
     pub errors: usize,
@@ -63,7 +60,7 @@ impl Manager {
         match self.options.server.log_in(&mut link).unwrap_or_else(|error| Login::Refused(error.to_string())) {
             Login::Done => {}
             Login::Needless(_) => {
-                if self.without_password.borrow_mut().insert((host.to_owned(), port)) {
+                if self.without_password.lock().insert((host.to_owned(), port)) {
                     complain!("Warning: {host}:{port} does not require a password.");
                 }
             }
@@ -77,7 +74,7 @@ impl Manager {
 
     /// How `MIGRATE` shall authenticate at the receiver: as we do. A password that the receiver does not need would make it fail.
     pub fn credentials(&self, receiver: &Node) -> Vec<Vec<u8>> {
-        let is_needless = self.without_password.borrow().contains(&(receiver.host.clone(), receiver.port));
+        let is_needless = self.without_password.lock().contains(&(receiver.host.clone(), receiver.port));
         match (&self.options.server.user, self.options.server.password.as_ref().filter(|_| !is_needless)) {
             (Some(user), Some(password)) => vec![b"AUTH2".to_vec(), user.clone(), password.clone()],
             (None, Some(password)) => vec![b"AUTH".to_vec(), password.clone()],
@@ -125,14 +122,7 @@ impl Manager {
 
 impl<'a> Cluster<'a> {
     pub fn new(manager: &'a Manager) -> Self {
-        Cluster {
-            manager,
-            picture: Picture::default(),
-            progress: Progress::new(0),
-            links: BTreeMap::new(),
-            errors: 0,
-            are_strange: false,
-        }
+        Cluster { manager, picture: Picture::default(), links: BTreeMap::new(), errors: 0, are_strange: false }
     }
 
     /// Asks a node whom it knows, and each of those what it says of itself. Nodes that do not answer or are said to be failed are

@@ -27,6 +27,8 @@ const COMMANDS: &[(&str, &str, &[&str])] = &[
             "simulate",
             "pipeline <arg>",
             "threshold <arg>",
+            "by <slots|memory|cpu>",
+            "sample <seconds>",
             "replace",
         ],
     ),

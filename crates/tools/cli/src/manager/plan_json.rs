@@ -2,13 +2,16 @@
 
 use cluster_admin::{Plan, Step};
 use plaintext::json::printable;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-pub fn line(plan: &Plan) -> String {
+/// `details` are further fields.
+pub fn line(plan: &Plan, details: Map<String, Value>) -> String {
     let nodes =
         Value::from_iter(plan.nodes.iter().map(|(id, address)| json!({ "id": id.as_str(), "address": address })));
     let steps = Value::from_iter(plan.steps.iter().map(step));
-    printable(&json!({ "plan": plan.name, "nodes": nodes, "steps": steps }).to_string()) + "\n"
+    let mut object = json!({ "plan": plan.name, "nodes": nodes, "steps": steps });
+    details.into_iter().for_each(|(name, value)| object[name] = value);
+    printable(&object.to_string()) + "\n"
 }
 
 fn step(step: &Step) -> Value {
@@ -30,6 +33,6 @@ mod tests {
         let plan = Plan::parse("rubellite-plan 1 fix\u{9b}\nnode a h:1\nclose slot 3 at a").unwrap();
         let expect =
             r#"{"plan":"fix\u009b","nodes":[{"id":"a","address":"h:1"}],"steps":[{"step":"close","slot":3,"at":"a"}]}"#;
-        assert_eq!(line(&plan), format!("{expect}\n"));
+        assert_eq!(line(&plan, Map::new()), format!("{expect}\n"));
     }
 }

@@ -1,62 +1,107 @@
-//! `--cluster rebalance`: as many slots for each primary as its weight says.
+//! `--cluster rebalance`: gives each primary the share of the slots, the memory or the CPU time that its weight asks for.
 
-use cluster_admin::{NodeId, Plan, Rebalance, Step, Weights};
+use std::time::Duration;
 
-use super::Manager;
+use arguments::Server;
+use arguments::number::leading_float;
+use cluster_admin::load::{self, Leveling, Loads};
+use cluster_admin::{NodeId, Plan, Rebalance, Slot, Transfer, Weights, check, fix};
+
+use super::balance_error::BalanceError;
 use super::cluster::Cluster;
 use super::execute::Voice;
-use super::progress::Progress;
+use super::progress::Style;
+use super::request::By;
+use super::shards::Shards;
+use super::transfer::Event;
+use super::words::Words;
+use super::{Manager, Request};
 use crate::failure::Failure;
-use arguments::number::leading_float;
+use crate::options::Options;
+use crate::vocabulary::Vocabulary;
+
+/// The default threshold for slot counts, in percent.
+const SLOTS_THRESHOLD: f32 = 2.0;
+/// With fewer bytes in the whole cluster, the keys say nothing about where data will grow, and slots are counted instead.
+const LITTLE_DATA: u64 = 256 << 10;
+/// A cluster whose commands take less CPU time than this in each second is idle.
+const IDLE_MICROS: u64 = 200;
 
 pub fn run(manager: &Manager) -> Result<(), Failure> {
     let (host, port) = manager.place(&manager.request.words)?;
-    let mut cluster = Cluster::load(manager, &host, port, false)?;
     let request = &manager.request;
+    let mut cluster = Cluster::load(manager, &host, port, request.by != By::Slots)?;
     let weights = Weights {
         named: cluster.weights(request.weights.as_deref().unwrap_or_default())?,
         use_empty: request.use_empty,
-        threshold: request.threshold,
+        threshold: request.threshold.unwrap_or(if request.by == By::Slots { SLOTS_THRESHOLD } else { load::THRESHOLD }),
     };
-    cluster.check(true)?;
-    if cluster.errors > 0 {
-        return manager.fail("*** Please fix your cluster problems before rebalancing\n");
-    }
-    let Some(rebalance) = Rebalance::of(&cluster.picture, &weights) else {
-        manager.announce(&Plan::new("rebalance", &cluster.picture, Vec::new()))?;
-        return manager.warn(&format!(
-            "*** No rebalancing needed! All nodes are within the {:.2}% threshold.\n",
-            request.threshold
-        ));
-    };
-    manager.info(&format!(
-        ">>> Rebalancing across {} nodes. Total weight = {:.2}\n",
-        rebalance.balances.len(),
-        rebalance.total_weight
-    ))?;
-    if manager.options.verbose {
-        for balance in &rebalance.balances {
-            manager.print(&format!("{} balance is {} slots\n", cluster.address(&balance.node), balance.slots))?;
-        }
-    }
-    let steps = rebalance.transfers.iter().flat_map(|transfer| {
-        let (from, to) = (&transfer.from, &transfer.to);
-        transfer.slots.iter().map(|slot| Step::Move { slot: *slot, from: from.clone(), to: to.clone() })
+    let planned = cluster.prepare().and_then(|()| match request.by {
+        By::Slots => cluster.plan_by_slots(&weights),
+        By::Memory | By::Cpu => cluster.plan_by_load(&weights),
     });
-    if !manager.announce(&Plan::new("rebalance", &cluster.picture, steps.collect()))? {
-        return Ok(());
+    let Planned { transfers, shards, sizes, is_even } = planned.or_else(|error| manager.abort(error))?;
+    let plan = Plan::new("rebalance", &cluster.picture, transfers.iter().flat_map(Transfer::steps).collect());
+    let proceeds = manager.announce_with(&plan, shards.as_ref().map(Shards::json).unwrap_or_default())?;
+    let threshold = weights.threshold;
+    if transfers.is_empty() {
+        return manager.warn(&match is_even {
+            true => format!("*** No rebalancing needed! All nodes are within the {threshold:.2}% threshold.\n"),
+            false => "*** No slots were moved: moving slots would not make the shards more even.\n".to_owned(),
+        });
     }
-    cluster.progress = Progress::new(rebalance.transfers.iter().map(|transfer| transfer.slots.len()).sum());
-    for transfer in &rebalance.transfers {
-        let (from, to) = (cluster.address(&transfer.from), cluster.address(&transfer.to));
-        manager.print(&format!("Moving {} slots from {from} to {to}\n", transfer.slots.len()))?;
-        match request.simulate {
-            true => manager.print(&"#".repeat(transfer.slots.len()))?,
-            false => cluster.transfer(&transfer.slots, &transfer.from, &transfer.to, Voice::Quiet)?,
+    if proceeds && request.simulate {
+        for Transfer { from, to, slots } in &transfers {
+            let (from, to, count) = (cluster.address(from), cluster.address(to), slots.len());
+            manager.print(&format!("Moving {count} slots from {from} to {to}\n{}\n", "#".repeat(count)))?;
         }
-        manager.print("\n")?;
+    } else if proceeds {
+        cluster.transfer_and_show(&transfers, &sizes, Style::Transfers)?;
     }
     Ok(())
+}
+
+/// Spreads the slots of the cluster that `server` belongs to over all primaries, including empty ones, so that each has the same
+/// amount of data. Prints nothing to standard output and asks nothing. After an interruption, another call finishes the work.
+///
+/// `progress` gets the number of slots that have moved and the number that will. Returns the hot slots: those with more data than a
+/// shard's share.
+pub fn spread_by_memory(server: &Server, progress: &mut dyn FnMut(usize, usize)) -> Result<Vec<Slot>, BalanceError> {
+    let vocabulary = Vocabulary::of("rubellite");
+    let manager = Manager {
+        options: Options { server: server.clone(), ..Options::new(false) },
+        request: Request { by: By::Memory, ..Request::default() },
+        vocabulary,
+        words: Words::of(&vocabulary),
+        has_colours: false,
+        is_silent: true,
+        without_password: Default::default(),
+    };
+    let unreachable = |_| BalanceError::Unreachable(vec![format!("{}:{}", server.host, server.port)]);
+    let mut cluster = Cluster::load(&manager, &server.host, server.port, true).map_err(unreachable)?;
+    cluster.prepare()?;
+    let weights = Weights { named: Vec::new(), use_empty: true, threshold: load::THRESHOLD };
+    let Planned { transfers, shards, sizes, .. } = cluster.plan_by_load(&weights)?;
+    let (mut moved, total) = (0, transfers.iter().map(|transfer| transfer.slots.len()).sum());
+    progress(moved, total);
+    cluster.transfer_all(&transfers, &sizes, Voice::Quiet, &mut |event| {
+        if let Event::Moved(slots) = event {
+            moved += slots;
+            progress(moved, total);
+        }
+        Ok(())
+    })?;
+    Ok(shards.map(|shards| shards.hot_slots()).unwrap_or_default())
+}
+
+/// Transfers for which the targets have room.
+struct Planned {
+    transfers: Vec<Transfer>,
+    /// The shards before and after, if a load was measured.
+    shards: Option<Shards>,
+    sizes: Loads,
+    /// Whether all shards end within the threshold.
+    is_even: bool,
 }
 
 impl Cluster<'_> {
@@ -64,14 +109,119 @@ impl Cluster<'_> {
     fn weights(&self, words: &[String]) -> Result<Vec<(NodeId, f32)>, Failure> {
         let mut weights = Vec::new();
         for word in words {
-            let Some((name, weight)) = word.split_once('=') else {
-                return self.manager.fail(&format!("*** invalid input {word}\n"));
+            let parsed = word.split_once('=').and_then(|(name, weight)| Some((name, amount(weight.as_bytes())?)));
+            let Some((name, weight)) = parsed else {
+                return self.manager.refuse(&format!("*** invalid input {word}"));
             };
             let Some(node) = self.picture.node_by_prefix(name) else {
-                return self.manager.fail(&format!("*** No such {} node {name}\n", self.manager.words.primary));
+                return self.manager.refuse(&format!("*** No such {} node {name}", self.manager.words.primary));
             };
-            weights.push((node.id.clone(), leading_float(weight.as_bytes()) as f32));
+            weights.push((node.id.clone(), weight));
         }
         Ok(weights)
+    }
+
+    /// Finishes what an interrupted run has left, and checks the cluster.
+    fn prepare(&mut self) -> Result<(), BalanceError> {
+        let unreachable = self.picture.nodes.iter().filter(|node| !node.reachable);
+        let unreachable: Vec<String> = unreachable.map(|node| node.address()).collect();
+        if !unreachable.is_empty() {
+            return Err(BalanceError::Unreachable(unreachable));
+        }
+        self.await_migrations()?;
+        // By slots, an open slot is refused, as in Redis.
+        let request = &self.manager.request;
+        if request.by != By::Slots && !request.dry_run && !request.simulate {
+            self.close_open_slots()?;
+        }
+        self.check(true)?;
+        if self.errors > 0 { Err(BalanceError::Unhealthy) } else { Ok(()) }
+    }
+
+    fn close_open_slots(&mut self) -> Result<(), BalanceError> {
+        let open: Vec<Slot> = check::open_slots(&self.picture).into_keys().collect();
+        if open.is_empty() {
+            return Ok(());
+        }
+        self.manager.info(&format!(">>> Closing {} slots that an interrupted move left open\n", open.len()))?;
+        self.count_keys(&open)?;
+        let repairs: Vec<_> = open.iter().map(|slot| fix::open_slot(&self.picture, *slot)).collect();
+        let steps: Vec<_> = repairs.iter().flat_map(|repair| repair.steps().cloned()).collect();
+        self.check_capacity(&Transfer::group(&steps), None)?;
+        for step in &steps {
+            self.execute(step, Voice::Quiet)?;
+        }
+        self.await_propagation();
+        Ok(self.settle()?)
+    }
+
+    fn plan_by_slots(&mut self, weights: &Weights) -> Result<Planned, BalanceError> {
+        let manager = self.manager;
+        let mut transfers = Vec::new();
+        if let Some(rebalance) = Rebalance::of(&self.picture, weights) {
+            let (nodes, weight) = (rebalance.balances.len(), rebalance.total_weight);
+            manager.info(&format!(">>> Rebalancing across {nodes} nodes. Total weight = {weight:.2}\n"))?;
+            for balance in rebalance.balances.iter().filter(|_| manager.options.verbose) {
+                manager.print(&format!("{} balance is {} slots\n", self.address(&balance.node), balance.slots))?;
+            }
+            transfers = rebalance.transfers;
+        }
+        let sizes = self.check_capacity(&transfers, None)?;
+        Ok(Planned { transfers, shards: None, sizes, is_even: true })
+    }
+
+    fn plan_by_load(&mut self, weights: &Weights) -> Result<Planned, BalanceError> {
+        let (manager, by) = (self.manager, self.manager.request.by);
+        let seconds = manager.request.sample_seconds;
+        let (loads, leveling) = if by == By::Memory {
+            manager.info(">>> Measuring the memory of each slot...\n")?;
+            let loads = self.memory_loads()?;
+            let leveling = if loads.total() < LITTLE_DATA {
+                manager.warn("*** The cluster has very little data, so slots are counted instead.\n")?;
+                let transfers = Rebalance::of(&self.picture, weights).map(|it| it.transfers).unwrap_or_default();
+                Leveling { transfers, hot: Vec::new(), is_even: true }
+            } else {
+                Leveling::of(&self.picture, weights, &loads)
+            };
+            (loads, leveling)
+        } else {
+            manager.info(&format!(">>> Measuring the CPU time of each slot for {seconds} s...\n"))?;
+            let mut loads = self.cpu_loads(Duration::from_secs(seconds))?;
+            if loads.total() < IDLE_MICROS * seconds {
+                manager.warn("*** The cluster is idle, so there is no load to balance.\n")?;
+                loads = Loads::default();
+            }
+            let leveling = Leveling::of(&self.picture, weights, &loads);
+            (loads, leveling)
+        };
+        let shards = Shards::new(&manager.request, &self.picture, &loads, &leveling);
+        manager.print(&shards.table())?;
+        shards.warnings().try_for_each(|line| manager.warn(&line))?;
+        let Leveling { transfers, is_even, .. } = leveling;
+        let sizes = self.check_capacity(&transfers, (by == By::Memory).then_some(&loads))?;
+        Ok(Planned { transfers, shards: Some(shards), sizes, is_even })
+    }
+}
+
+/// A weight or a threshold. Redis reads a word that is no number as 0, which would drain the node.
+pub fn amount(text: &[u8]) -> Option<f32> {
+    let digits = text.trim_ascii_start();
+    let digits = digits.strip_prefix(b"+").unwrap_or(digits);
+    let is_number = digits.strip_prefix(b".").unwrap_or(digits).first().is_some_and(u8::is_ascii_digit);
+    Some(leading_float(text) as f32).filter(|amount| is_number && *amount < 1e30)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_weight_is_a_number_that_is_not_negative() {
+        for (text, weight) in [("0", 0.0), ("2.5", 2.5), (".5", 0.5), ("+3", 3.0), ("5%", 5.0)] {
+            assert_eq!(amount(text.as_bytes()), Some(weight));
+        }
+        for text in ["", "two", "-1", "nan", "inf", "1e99", "."] {
+            assert_eq!(amount(text.as_bytes()), None, "{text}");
+        }
     }
 }

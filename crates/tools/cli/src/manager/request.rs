@@ -2,6 +2,14 @@
 
 use std::path::PathBuf;
 
+/// What `rebalance` evens out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum By {
+    Slots,
+    Memory,
+    Cpu,
+}
+
 /// A subcommand with its flags. The defaults are the peers'.
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -22,8 +30,11 @@ pub struct Request {
     pub timeout_ms: i64,
     /// Keys of one `MIGRATE`.
     pub pipeline: i64,
-    /// Percent.
-    pub threshold: f32,
+    /// Percent. The default depends on `by`.
+    pub threshold: Option<f32>,
+    pub by: By,
+    /// For how long CPU time is measured.
+    pub sample_seconds: u64,
     pub yes: bool,
     pub simulate: bool,
     pub replace: bool,
@@ -58,7 +69,9 @@ impl Default for Request {
             slots: 0,
             timeout_ms: 60_000,
             pipeline: 10,
-            threshold: 2.0,
+            threshold: None,
+            by: By::Slots,
+            sample_seconds: 5,
             yes: false,
             simulate: false,
             replace: false,

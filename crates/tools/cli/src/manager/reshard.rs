@@ -1,21 +1,14 @@
 //! `--cluster reshard`: so many slots from these nodes to that one, asked for step by step or told by flags.
 
-use std::collections::BTreeMap;
+use cluster_admin::{Node, NodeId, Plan, Portion, Slot, Transfer};
 
-use cluster_admin::{Node, NodeId, Plan, Portion, Slot, Step};
-
-use super::atomic::{Batch, shown};
+use super::atomic::shown;
 use super::cluster::Cluster;
-use super::execute::{Halt, Voice};
-use super::progress::Progress;
+use super::progress::Style;
 use super::show::node_info;
 use super::{FAILED, Manager};
 use crate::failure::{Failure, fatal};
 use arguments::number::leading_int;
-
-/// So many slots are on their way at once. Clients are sent after their keys meanwhile, and whoever interrupts the manager has
-/// them to close.
-const TOGETHER: usize = 16;
 
 pub fn run(manager: &Manager) -> Result<(), Failure> {
     let (host, port) = manager.place(&manager.request.words)?;
@@ -43,7 +36,10 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let portions = cluster_admin::reshard(&givers, slots);
     manager.print("  Resharding plan:\n")?;
     portions.iter().try_for_each(|portion| show(manager, portion))?;
-    let plan = Plan::new("reshard", &cluster.picture, moves(&portions, &target));
+    let transfer = |Portion { from, slots }| Transfer { from, to: target.clone(), slots };
+    let transfers: Vec<Transfer> = portions.into_iter().map(transfer).collect();
+    let sizes = cluster.check_capacity(&transfers, None).or_else(|error| manager.abort(error))?;
+    let plan = Plan::new("reshard", &cluster.picture, transfers.iter().flat_map(Transfer::steps).collect());
     if !manager.announce(&plan)? {
         return Ok(());
     }
@@ -51,11 +47,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     if !manager.request.yes && !manager.consent(question)? {
         return Err(FAILED);
     }
-    cluster.progress = Progress::new(portions.iter().map(|portion| portion.slots.len()).sum());
-    for portion in &portions {
-        cluster.transfer(&portion.slots, &portion.from, &target, Voice::Loud)?;
-    }
-    Ok(())
+    cluster.transfer_and_show(&transfers, &sizes, Style::Slots)
 }
 
 fn how_many(manager: &Manager) -> Result<usize, Failure> {
@@ -76,14 +68,6 @@ fn show(manager: &Manager, portion: &Portion) -> Result<(), Failure> {
         return manager.print(&lines);
     }
     manager.print(&format!("    Moving slot range {} from {}\n", shown(&portion.slots), portion.from))
-}
-
-fn moves(portions: &[Portion], to: &NodeId) -> Vec<Step> {
-    let of = |portion: &Portion| -> Vec<Step> {
-        let step = |slot: &Slot| Step::Move { slot: *slot, from: portion.from.clone(), to: to.clone() };
-        portion.slots.iter().map(step).collect()
-    };
-    portions.iter().flat_map(of).collect()
 }
 
 impl Cluster<'_> {
@@ -138,87 +122,5 @@ impl Cluster<'_> {
                 sources.push(source);
             }
         }
-    }
-
-    /// Moves slots from one node to another: atomically where that is possible, otherwise key by key.
-    pub fn transfer(&mut self, mut slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
-        let manager = self.manager;
-        self.wait_until_acquainted()?;
-        if manager.request.atomic == Some(true) {
-            self.migrate_slots(slots, from, to, voice)?;
-            slots
-                .iter()
-                .for_each(|slot| self.picture.apply(&Step::Move { slot: *slot, from: from.clone(), to: to.clone() }));
-            self.await_propagation();
-            return manager.print(&"#".repeat(slots.len()));
-        }
-        if manager.request.atomic.is_some() || !self.supports_atomic_migration(from, to) {
-            return self.transfer_keys(slots, from, to, voice);
-        }
-        while !slots.is_empty() {
-            let moved = match self.migrate_batch(slots, from, to)? {
-                Batch::Moved(counts) => {
-                    for (slot, keys) in slots.iter().zip(&counts).filter(|_| voice == Voice::Loud) {
-                        self.show_move(*slot, from, to, voice)?;
-                        manager.print(&format!("{}\n", ".".repeat(*keys)))?;
-                    }
-                    self.note_moved(&slots[..counts.len()], from, to, voice)?;
-                    counts.len()
-                }
-                Batch::Declined(count) => self.transfer_keys(&slots[..count], from, to, voice).map(|()| count)?,
-                Batch::Unavailable(why) => {
-                    manager
-                        .warn(&format!("[WARNING] Moving keys with MIGRATE. Atomic slot migration failed: {why}\n"))?;
-                    self.transfer_keys(slots, from, to, voice).map(|()| slots.len())?
-                }
-            };
-            slots = &slots[moved..];
-        }
-        self.await_propagation();
-        Ok(())
-    }
-
-    fn transfer_keys(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
-        slots.chunks(TOGETHER).try_for_each(|slots| match self.move_slots(slots, from, to, voice) {
-            Ok(()) => self.note_moved(slots, from, to, voice),
-            Err(Halt::Failure(failure)) => Err(failure),
-            Err(Halt::Refused { text, .. } | Halt::Told(text)) => self.manager.fail(&self.move_failed(&text, voice)),
-        })
-    }
-
-    /// Prints a mark for each slot that has arrived, and now and then the time remaining.
-    fn note_moved(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, voice: Voice) -> Result<(), Failure> {
-        let manager = self.manager;
-        for slot in slots {
-            self.picture.apply(&Step::Move { slot: *slot, from: from.clone(), to: to.clone() });
-        }
-        // Redis marks slots only where it does not show them otherwise.
-        let has_marks = !manager.words.is_redis || voice == Voice::Quiet;
-        if has_marks {
-            manager.print(&"#".repeat(slots.len()))?;
-        }
-        let Some(line) = self.progress.advance(slots.len()) else { return Ok(()) };
-        manager.print(if has_marks { "\n" } else { "" })?;
-        manager.info(&line)
-    }
-
-    fn move_failed(&self, text: &str, voice: Voice) -> String {
-        match (self.manager.words.is_redis, voice) {
-            (false, _) => format!("clusterManagerMoveSlot failed: {text}\n"),
-            (true, Voice::Loud) => format!("clusterManagerMoveSlot: {text}\n"),
-            (true, Voice::Quiet) => format!("*** clusterManagerMoveSlot: {text}\n"),
-        }
-    }
-
-    /// Does the moves of a plan, those of one way together.
-    pub fn transfer_all(&mut self, steps: &[Step]) -> Result<(), Failure> {
-        let mut ways: BTreeMap<(NodeId, NodeId), Vec<Slot>> = BTreeMap::new();
-        for step in steps {
-            if let Step::Move { slot, from, to } = step {
-                ways.entry((from.clone(), to.clone())).or_default().push(*slot);
-            }
-        }
-        self.progress = Progress::new(ways.values().map(Vec::len).sum());
-        ways.into_iter().try_for_each(|((from, to), slots)| self.transfer(&slots, &from, &to, Voice::Loud))
     }
 }

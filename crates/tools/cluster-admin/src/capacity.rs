@@ -1,0 +1,102 @@
+//! Whether the targets of a plan have the memory for its keys. A full target would evict keys or refuse writes.
+
+use std::collections::BTreeMap;
+
+use discovery::Fields;
+
+use crate::{NodeId, Transfer};
+
+/// The share of `maxmemory` that a plan may fill, in percent.
+pub const FULL: u64 = 90;
+
+/// A node's memory, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// Keys, values and their tables: what moves with the slots.
+    pub data: u64,
+    /// What counts against the limit.
+    pub used: u64,
+    /// `maxmemory`; 0 for none.
+    pub limit: u64,
+}
+
+/// A target that would be too full.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Overflow {
+    pub node: NodeId,
+    pub needed: u64,
+    pub limit: u64,
+}
+
+impl Memory {
+    /// From `INFO memory` of Rubellite, Valkey or Redis.
+    pub fn of(info: &Fields) -> Memory {
+        let field_or_rest = |name: &str, others: &[&str]| match info.get(name) {
+            Some(_) => info.number(name),
+            None => others.iter().fold(info.number("used_memory"), |rest, it| rest.saturating_sub(info.number(it))),
+        };
+        // `used_memory_dataset` would leave out the tables.
+        let not_data = [
+            "used_memory_startup",
+            "used_memory_scripts",
+            "mem_clients_normal",
+            "mem_total_replication_buffers",
+            "mem_cluster_links",
+            "mem_aof_buffer",
+        ];
+        Memory {
+            data: field_or_rest("mem_keyspace", &not_data),
+            used: field_or_rest("mem_counted_for_evict", &["mem_not_counted_for_evict"]),
+            limit: info.number("maxmemory"),
+        }
+    }
+
+    /// Fails if `bytes` more would fill `node` beyond `percent` of its limit. Empty slots always fit.
+    pub fn admit(self, node: &NodeId, bytes: u64, percent: u64) -> Result<(), Overflow> {
+        let needed = self.used.saturating_add(bytes);
+        match bytes > 0 && self.limit > 0 && needed > self.limit / 100 * percent {
+            true => Err(Overflow { node: node.clone(), needed, limit: self.limit }),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Fails for the first target that the transfers would fill beyond [`FULL`]. What a target gives away is not deducted, because it
+/// may leave last.
+pub fn check(
+    transfers: &[Transfer],
+    memory: impl Fn(&NodeId) -> Memory,
+    bytes: impl Fn(&Transfer) -> u64,
+) -> Result<(), Overflow> {
+    let mut incoming: BTreeMap<&NodeId, u64> = BTreeMap::new();
+    for transfer in transfers {
+        let sum = incoming.entry(&transfer.to).or_default();
+        *sum = sum.saturating_add(bytes(transfer));
+    }
+    incoming.into_iter().try_for_each(|(node, bytes)| memory(node).admit(node, bytes, FULL))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::id;
+
+    #[test]
+    fn all_transfers_to_a_target_count_together() {
+        let transfers = [0, 1].map(|from| Transfer { from: id(from), to: id(2), slots: Vec::new() });
+        let check = |used, limit, bytes| check(&transfers, |_| Memory { data: 0, used, limit }, |_| bytes);
+        assert_eq!(check(500, 1000, 200), Ok(()));
+        assert_eq!(check(500, 1000, 201), Err(Overflow { node: id(2), needed: 902, limit: 1000 }));
+        assert_eq!(check(500, 0, u64::MAX), Ok(()));
+        assert_eq!(check(1000, 1000, 0), Ok(()));
+    }
+
+    #[test]
+    fn valkey_has_other_fields() {
+        let valkey =
+            "used_memory:900\nused_memory_startup:100\nmem_aof_buffer:50\nmem_not_counted_for_evict:50\nmaxmemory:7";
+        assert_eq!(Memory::of(&Fields::of_lines(valkey)), Memory { data: 750, used: 850, limit: 7 });
+        let ours = format!("{valkey}\nmem_keyspace:0\nmem_counted_for_evict:3");
+        assert_eq!(Memory::of(&Fields::of_lines(&ours)), Memory { data: 0, used: 3, limit: 7 });
+    }
+}
