@@ -83,7 +83,13 @@ fn main() {
                         .expect("it is the primary");
                 }
                 let offset = bus.offset;
-                bus.tell(Event::Replication(Replication { offset, data_offset: offset, link, hollow: false }));
+                bus.tell(Event::Replication(Replication {
+                    offset,
+                    data_offset: offset,
+                    link,
+                    hollow: false,
+                    is_shutting_down: false,
+                }));
                 bus.tell(Event::Timer);
             }
             Err(RecvTimeoutError::Disconnected) => return,
@@ -148,9 +154,9 @@ impl Bus {
 
     fn act(&mut self, action: Action) {
         match action {
-            Action::Connect { link, ip, port } => {
+            Action::Connect { link, host, port } => {
                 let news = self.news.clone();
-                thread::spawn(move || news.send(News::Connected(link, TcpStream::connect((ip, port)).ok())));
+                thread::spawn(move || news.send(News::Connected(link, TcpStream::connect((host, port)).ok())));
             }
             Action::Send { link, bytes } => {
                 let sent = self.streams.get_mut(&link).is_some_and(|stream| stream.write_all(&bytes).is_ok());

@@ -54,6 +54,8 @@ pub struct Replication {
     pub link: PrimaryLink,
     /// On a replica: a full sync has taken what was here, and not brought what is to take its place.
     pub hollow: bool,
+    /// A shutdown is under way. It may still be aborted.
+    pub is_shutting_down: bool,
 }
 
 /// A replica's link to its primary.
@@ -77,10 +79,8 @@ pub enum Action {
     RefreshConfig,
     /// What the data plane decides by has changed.
     ViewChanged(Arc<View>),
-    /// Open a connection to a bus port; answered by `LinkUp`, `Refused` or `LinkDown`.
-    Connect { link: LinkId, ip: IpAddr, port: u16 },
-    /// The same, to a host name that is to be resolved first (an announced hostname, or one of `cluster-seeds`).
-    ConnectName { link: LinkId, host: Vec<u8>, port: u16 },
+    /// Open a connection to a bus port at an IP address or host name; answered by `LinkUp`, `Refused` or `LinkDown`.
+    Connect { link: LinkId, host: String, port: u16 },
     /// Close a connection, with what is yet to be sent; no `LinkDown` is wanted.
     Close { link: LinkId },
     /// Send a packet. Broadcasts share the bytes.

@@ -32,6 +32,7 @@ use crate::recovery::{Loaded, Recovery};
 use crate::role::Followed;
 use crate::seek::Seek;
 use crate::slots::Slots;
+use crate::spread::Spread;
 use crate::stats::Stats;
 use crate::successor::Nomination;
 use crate::tick::PERIOD_MS;
@@ -53,6 +54,9 @@ pub struct Cluster {
     pub(crate) election: Election,
     pub(crate) nomination: Option<Nomination>,
     pub(crate) manual: Manual,
+    pub(crate) spread: Spread,
+    /// Since when this replica has been the one to move to an orphaned primary.
+    pub(crate) migrant_since: Option<i64>,
     pub(crate) migrations: Migrations,
     pub(crate) health: Health,
     pub(crate) blacklist: Blacklist,
@@ -75,7 +79,7 @@ pub struct Cluster {
     pub(crate) ticks: u64,
     pub(crate) next_tick: i64,
     pub(crate) wall: WallClock,
-    last_turn: i64,
+    pub(crate) last_turn: i64,
     view: Arc<View>,
 }
 
@@ -122,6 +126,8 @@ impl Cluster {
             election: Election::default(),
             nomination: None,
             manual: Manual::default(),
+            spread: Spread::default(),
+            migrant_since: None,
             migrations: Migrations::default(),
             health: Health::new(),
             blacklist: Blacklist::default(),
@@ -132,6 +138,7 @@ impl Cluster {
                 data_offset: 0,
                 link: PrimaryLink::Down { since: now.unix },
                 hollow: false,
+                is_shutting_down: false,
             },
             followed: Followed::default(),
             upstream: Upstream::default(),
@@ -218,6 +225,7 @@ impl Cluster {
         let moved = self.slots.moved.take();
         let todo = std::mem::take(&mut self.todo);
         if todo.save {
+            self.spread.unsettle(t.now);
             out.push(match todo.fsync {
                 true => Action::SaveConfig { bytes: self.describe_file() },
                 false => Action::ConfigChanged { by: todo.due },
@@ -304,6 +312,9 @@ impl Cluster {
 
     /// Takes over changed directives.
     pub fn configure(&mut self, now: Now, config: Config, out: &mut Outbox) {
+        if config.spread_primaries && !self.config.spread_primaries {
+            self.spread.enable();
+        }
         self.config = config;
         self.turn(now, out, |cluster, _| {
             cluster.introduce();
@@ -412,7 +423,13 @@ impl Cluster {
         from_primary: bool,
         out: &mut Outbox,
     ) -> Result<(), Error> {
-        self.command(now, out, |cluster, t| cluster.begin_failover(t, mode, replica.filter(|_| from_primary)))
+        self.command(now, out, |cluster, t| {
+            cluster.begin_failover(t, mode, replica.filter(|_| from_primary))?;
+            if !from_primary {
+                cluster.spread.hold(t.now);
+            }
+            Ok(())
+        })
     }
 
     /// `CLUSTER RESET`.

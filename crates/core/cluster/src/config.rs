@@ -49,6 +49,8 @@ pub struct Config {
     pub migration_barrier: u64,
     /// `cluster-allow-replica-migration`.
     pub allow_replica_migration: bool,
+    /// `cluster-spread-primaries`.
+    pub spread_primaries: bool,
     /// `cluster-require-full-coverage`.
     pub require_full_coverage: bool,
     /// `cluster-link-sendbuf-limit`, bytes; 0: none.
@@ -91,6 +93,7 @@ impl Default for Config {
             replica_no_failover: false,
             migration_barrier: 1,
             allow_replica_migration: true,
+            spread_primaries: false,
             require_full_coverage: true,
             link_sendbuf_limit: 0,
             manual_failover_timeout_ms: 5000,

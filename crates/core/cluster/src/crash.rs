@@ -20,7 +20,7 @@ use crate::cluster::Cluster;
 use crate::codec::header::STOPPING;
 use crate::codec::{Flags, Header, Kind};
 use crate::id::LinkId;
-use crate::node::Key;
+use crate::node::{Key, Node};
 use crate::turn::Turn;
 
 /// How often a voter repeats its report.
@@ -36,6 +36,16 @@ pub(crate) struct Process {
     /// The first and the last of an unbroken series of refusals.
     pub refused: Option<(i64, i64)>,
     reported_at: i64,
+}
+
+impl Node {
+    /// Whether it was reached at its present address without a proxy or NAT.
+    fn is_direct(&self) -> bool {
+        self.process
+            .direct_at
+            .as_ref()
+            .is_some_and(|(ip, port)| *ip == self.address.ip && *port == self.address.bus_port)
+    }
 }
 
 /// Never 0, which stands for no digest.
@@ -66,7 +76,9 @@ impl Cluster {
         if node.link == Some(id) {
             let is_direct =
                 ends.is_some_and(|(local, peer)| header.route == route_digest(local, peer, node.address.bus_port));
-            node.process.direct_at = is_direct.then(|| (node.address.ip.clone(), node.address.bus_port));
+            if !is_direct || !node.is_direct() {
+                node.process.direct_at = is_direct.then(|| (node.address.ip.clone(), node.address.bus_port));
+            }
         }
     }
 
@@ -91,11 +103,7 @@ impl Cluster {
             && !node.replicas.is_empty()
             && !node.is(Flags::PFAIL | Flags::FAIL)
             && !node.process.is_stopping
-            && node
-                .process
-                .direct_at
-                .as_ref()
-                .is_some_and(|(ip, port)| (ip, *port) == (&node.address.ip, node.address.bus_port))
+            && node.is_direct()
     }
 
     /// The time of the first refusal, if a node has refused connections for the whole grace.

@@ -141,6 +141,8 @@ impl Cluster {
             return;
         };
         t.notice(|| format!("Clear FAIL state for node {}: {why}.", self.called(key)));
+        let quiet_ms = self.quiet_ms();
+        self.nodes[key].outages.add(t.now, quiet_ms);
         self.nodes[key].flags.clear(Flags::FAIL);
         let me = self.nodes.myself_mut();
         if me.replica_of == Some(key) {

@@ -83,6 +83,7 @@ mod tests {
             flags: Flags::default(),
             state: 0,
             message_flags: 0,
+            placement: 0,
             durability: 1,
             route: 0,
         }

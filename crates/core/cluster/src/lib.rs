@@ -44,6 +44,7 @@ mod role;
 mod seek;
 mod slot_commands;
 mod slots;
+mod spread;
 mod stats;
 mod successor;
 mod taken;

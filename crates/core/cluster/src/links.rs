@@ -101,10 +101,8 @@ fn new(now: i64, node: Option<Key>) -> Link {
 
 /// Connects to an IP address or a host name.
 fn dial(link: LinkId, host: &[u8], port: u16) -> Action {
-    match std::str::from_utf8(host).ok().and_then(|text| text.parse::<IpAddr>().ok()) {
-        Some(ip) => Action::Connect { link, ip, port },
-        None => Action::ConnectName { link, host: host.to_vec(), port },
-    }
+    let host = String::from_utf8_lossy(host).into_owned();
+    Action::Connect { link, host: host.parse().map_or(host, |ip: IpAddr| ip.to_canonical().to_string()), port }
 }
 
 impl Cluster {

@@ -13,6 +13,7 @@
 use crate::codec::Flags;
 use crate::id::{Epoch, LinkId, NodeId, ShardId};
 use newtypes::SlotSet;
+use placement::Place;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::{Index, IndexMut};
 
@@ -47,6 +48,10 @@ pub(crate) struct Node {
     /// What it last said about `durability replicated`; `None` if it has no such feature.
     pub participation: Option<crate::durability::Participation>,
     pub process: crate::crash::Process,
+    /// The last [`crate::codec::Header::placement`] that it sent; for this node, only its offers.
+    pub placement: u8,
+    /// Its recent returns from FAIL.
+    pub outages: crate::spread::Setbacks,
     /// The last epoch in which it has asked for votes.
     pub asked_in: Epoch,
 
@@ -62,7 +67,7 @@ pub(crate) struct Node {
     pub reached: i64,
     pub meet_sent: i64,
     pub failed_at: i64,
-    pub orphaned_since: i64,
+    pub orphaned_since: Option<i64>,
     pub connect_tried: i64,
     pub inbound_lost: i64,
     /// Who says that it cannot be reached, and when that was last said.
@@ -115,6 +120,8 @@ impl Node {
             is_new: false,
             participation: None,
             process: Default::default(),
+            placement: 0,
+            outages: Default::default(),
             asked_in: Epoch(0),
             link: None,
             inbound: None,
@@ -125,7 +132,7 @@ impl Node {
             reached: 0,
             meet_sent: 0,
             failed_at: 0,
-            orphaned_since: 0,
+            orphaned_since: None,
             connect_tried: 0,
             inbound_lost: now,
             reports: BTreeMap::new(),
@@ -155,6 +162,12 @@ impl Node {
     /// A primary with slots: they vote, and their number is the cluster's size.
     pub fn votes(&self) -> bool {
         self.is_primary() && self.slot_count > 0
+    }
+
+    /// Nodes with the same IP address count as one host.
+    pub fn place(&self) -> Place<'_> {
+        let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
+        Place { host: text(&self.address.ip), zone: text(&self.announced.availability_zone) }
     }
 
     /// Neither being met nor out of reach.
@@ -271,6 +284,13 @@ impl Nodes {
             self[primary].replicas = replicas;
             self[primary].flags.set(Flags::MIGRATE_TO);
         }
+    }
+
+    /// The primaries with slots, in an order that is the same on every node and after a failover.
+    pub fn primaries_by_slot(&self) -> Vec<Key> {
+        let mut keys = Vec::from_iter(self.iter().filter(|(_, node)| node.votes()).map(|(key, _)| key));
+        keys.sort_by_cached_key(|key| self[*key].slots.iter().next());
+        keys
     }
 
     /// How many of a node's replicas have not failed.

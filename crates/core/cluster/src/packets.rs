@@ -153,6 +153,7 @@ impl Cluster {
         }
         node.offset = header.offset;
         self.hear_participation(sender, header);
+        self.hear_placement(t, sender, header);
         self.note_process(sender, link, header);
         if header.message_flags & PAUSED != 0 && self.nodes.myself().replica_of == Some(sender) {
             self.hear_pause(t, header.offset);
@@ -463,6 +464,7 @@ impl Cluster {
             Body::Publish { sharded, channel, message } => self.hear_publish(t, sharded, channel, message),
             Body::AuthRequest => {
                 self.note_rival(t, sender, header.current_epoch);
+                self.note_foreign_failover(t.now, sender, header);
                 self.vote_if_right(t, sender, header);
             }
             Body::AuthAck => self.hear_vote(sender, header),

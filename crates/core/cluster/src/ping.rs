@@ -10,7 +10,7 @@
 //! of three only: a tenth would make each voter's traffic grow with the square of the cluster's size.
 
 use crate::cluster::Cluster;
-use crate::codec::header::{HAS_EXTENSIONS, Header, PAUSED, STOPPING};
+use crate::codec::header::{DISTRUSTS, HAS_EXTENSIONS, Header, PAUSED, STOPPING};
 use crate::codec::{Extensions, Flags, Gossip, Kind, packet};
 use crate::id::LinkId;
 use crate::node::{Key, Node};
@@ -52,6 +52,7 @@ impl Cluster {
             flags: me.flags,
             state: u8::from(!self.health.ok),
             message_flags,
+            placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
             route: 0,
         }
@@ -86,6 +87,9 @@ impl Cluster {
             header.offset = self.offset_for_primary();
         }
         header.message_flags |= HAS_EXTENSIONS;
+        if to.is_some_and(|key| self.distrusts(key, t.now)) {
+            header.placement |= DISTRUSTS;
+        }
         header.route = self.route_of(id);
         let extensions = understands.then(|| self.extensions(t.now));
         self.send(t, id, kind, packet::ping(kind, &header, &entries, extensions.as_ref()));

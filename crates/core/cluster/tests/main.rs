@@ -5,4 +5,5 @@ mod failover;
 mod life;
 mod migration;
 mod net;
+mod placement;
 mod restart;

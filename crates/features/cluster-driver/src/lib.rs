@@ -144,10 +144,7 @@ impl<'s> Bus<'s> {
         while let Some(action) = self.outgoing.next(done, now) {
             any = true;
             match action {
-                Action::Connect { link, ip, port } => network.connect(link, &ip.to_canonical().to_string(), port),
-                Action::ConnectName { link, host, port } => {
-                    network.connect(link, &String::from_utf8_lossy(&host), port)
-                }
+                Action::Connect { link, host, port } => network.connect(link, &host, port),
                 Action::Send { link, bytes } => self.send(link, bytes, network),
                 Action::Close { link } => network.close(link),
                 Action::Migration(task) => self.do_task(locks, task, network),

@@ -198,7 +198,8 @@ impl Bus {
                     true => PrimaryLink::Up { heard: now.unix },
                     false => PrimaryLink::Down { since: UnixMillis(START_MS) },
                 };
-                let replication = Replication { offset: OFFSET, data_offset: OFFSET, link, hollow: false };
+                let replication =
+                    Replication { offset: OFFSET, data_offset: OFFSET, link, hollow: false, is_shutting_down: false };
                 self.nodes[n].machine.handle(now, Event::Replication(replication), &mut out);
                 Event::Timer
             }
@@ -224,8 +225,11 @@ impl Bus {
     fn carry_out(&mut self, n: usize, action: Action) {
         match action {
             Action::SaveConfig { .. } => self.nodes[n].busy_until = self.nodes[n].busy_until.max(self.now) + FSYNC,
-            Action::Connect { link, ip, .. } => {
-                let Some(to) = pid_of(ip).map(Pid::index).filter(|to| self.nodes[*to].is_up) else { return };
+            Action::Connect { link, host, .. } => {
+                let Some(to) = host.parse().ok().and_then(pid_of).map(Pid::index).filter(|to| self.nodes[*to].is_up)
+                else {
+                    return;
+                };
                 let other = LinkId::inbound(self.serial);
                 self.nodes[n].peers.insert(link, (to, other));
                 self.nodes[to].peers.insert(other, (n, link));

@@ -34,6 +34,7 @@ scenarios! {
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
     cluster_restart: "cluster-restart.txt",
+    cluster_spread: "cluster-spread.txt",
     cluster_zones: "cluster-zones.txt",
     durable: "durable.txt",
     files: "files.txt",

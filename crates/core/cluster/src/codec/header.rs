@@ -28,6 +28,17 @@ pub(crate) const HAS_EXTENSIONS: u8 = 1 << 2;
 /// A bit of [`Header::durability`]: the sender is shutting down in order.
 pub(crate) const STOPPING: u8 = 1 << 4;
 
+/// A bit of [`Header::placement`]: the sender sets the other bits.
+pub(crate) const KNOWS_PLACEMENT: u8 = 1;
+/// The sender is a spare replica ([`crate::replica_migration`]).
+pub(crate) const MAY_MIGRATE: u8 = 1 << 1;
+/// The sender is a replica that would take over to [spread the primaries](crate::spread).
+pub(crate) const MAY_TAKE_OVER: u8 = 1 << 2;
+/// No replica may start such a failover now.
+pub(crate) const UNSETTLED: u8 = 1 << 3;
+/// The receiver may not start one, because it has failed repeatedly.
+pub(crate) const DISTRUSTS: u8 = 1 << 4;
+
 /// Everything in the header that is not about the packet itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Header {
@@ -50,6 +61,8 @@ pub(crate) struct Header {
     pub state: u8,
     /// [`PAUSED`], [`FORCE_ACK`], [`HAS_EXTENSIONS`].
     pub message_flags: u8,
+    /// [`KNOWS_PLACEMENT`] and the bits after it, in a byte that Redis and Valkey leave zero and ignore.
+    pub placement: u8,
     /// A [`crate::Participation`], and [`STOPPING`].
     pub durability: u8,
     /// In a pong to a Rubellite node, a digest of the connection's addresses ([`crate::crash`]); otherwise 0.
@@ -81,7 +94,7 @@ impl Header {
         let bus_port = cursor.u16()?;
         let flags = Flags(cursor.u16()?);
         let state = cursor.u8()?;
-        let [message_flags, _, durability] = *cursor.array()?;
+        let [message_flags, placement, durability] = *cursor.array()?;
         let header = Header {
             port,
             second_port,
@@ -96,6 +109,7 @@ impl Header {
             flags,
             state,
             message_flags,
+            placement,
             durability,
             route,
         };
@@ -125,7 +139,7 @@ impl Header {
         out.extend_from_slice(&self.bus_port.to_be_bytes());
         out.extend_from_slice(&self.flags.0.to_be_bytes());
         out.push(self.state);
-        out.extend_from_slice(&[self.message_flags, 0, self.durability]);
+        out.extend_from_slice(&[self.message_flags, self.placement, self.durability]);
         debug_assert_eq!(out.len(), LENGTH);
         out
     }

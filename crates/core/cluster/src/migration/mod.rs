@@ -201,6 +201,10 @@ impl Migrations {
         self.last_number
     }
 
+    pub fn is_active(&self) -> bool {
+        !self.running.is_empty() || !self.handovers.is_empty()
+    }
+
     pub fn running_jobs(&self) -> Vec<RunningJob> {
         self.running.iter().map(Job::for_view).collect()
     }
@@ -237,7 +241,7 @@ impl Cluster {
 
     /// Does whatever the time, the role and the slot table now allow. Runs at the end of every call.
     pub(crate) fn advance_migrations(&mut self, t: &mut Turn<'_>) {
-        if !self.migrations.running.is_empty() || !self.migrations.handovers.is_empty() {
+        if self.migrations.is_active() {
             self.resume_handovers(t);
             self.for_each_job(t, |cluster, t, job, side| match side {
                 Side::Export(export) => cluster.advance_export(t, job, export),

@@ -25,6 +25,9 @@ use std::net::{IpAddr, Ipv4Addr};
 pub const START: i64 = 1_700_000_000_000;
 pub const TIMEOUT: i64 = 1000;
 const STEP: i64 = 10;
+/// The offset of a header field, and one of its bits.
+const PLACEMENT_BYTE: usize = 2254;
+const MAY_TAKE_OVER: u8 = 1 << 2;
 
 /// What a node holds, as commands ask for it.
 #[derive(Default, Clone)]
@@ -59,6 +62,11 @@ pub struct Sim {
     pub heard: i64,
     /// A full sync has taken its data and not brought the new.
     pub hollow: bool,
+    pub is_shutting_down: bool,
+    /// Its headers lack what only this release sends.
+    pub is_foreign: bool,
+    /// As a replica, it stays so many bytes behind.
+    pub lag: u64,
     /// False for a replica that accepts any full sync, as Redis does.
     pub compares_offsets: bool,
     pub follows: Option<IpAddr>,
@@ -91,6 +99,8 @@ pub struct Net {
     set_back: i64,
     pub nodes: Vec<Sim>,
     pub cut: BTreeSet<(usize, usize)>,
+    /// The first node of each pair does not see what the second one offers.
+    pub blind: Vec<(usize, usize)>,
     pub config: Config,
     /// Nodes do not announce the names under which they can be found.
     nameless: bool,
@@ -117,6 +127,7 @@ impl Net {
             set_back: 0,
             nodes: Vec::new(),
             cut: BTreeSet::new(),
+            blind: Vec::new(),
             config,
             nameless,
             mail: BTreeMap::new(),
@@ -156,6 +167,9 @@ impl Net {
             held: SlotSet::new(),
             heard: self.now,
             hollow: false,
+            is_shutting_down: false,
+            is_foreign: false,
+            lag: 0,
             compares_offsets: true,
             follows: None,
             source: None,
@@ -249,13 +263,9 @@ impl Net {
     fn act(&mut self, at: usize, action: Action, out: &mut Outbox) {
         let now = self.clocks();
         match action {
-            Action::Connect { link, ip, port } => {
+            Action::Connect { link, host, port } => {
                 assert_eq!(port, 16379);
-                let to = self.at_ip(ip);
-                self.dial(at, link, to);
-            }
-            Action::ConnectName { link, host, .. } => {
-                let to = self.nodes.iter().position(|node| node.hostname.as_bytes() == host);
+                let to = self.nodes.iter().position(|node| node.hostname == host || host.parse() == Ok(node.ip));
                 self.dial(at, link, to);
             }
             Action::Send { link, bytes } => {
@@ -265,7 +275,12 @@ impl Net {
                 {
                     let delay = STEP + (self.nodes[at].distance - self.nodes[to].distance).abs();
                     self.sent += 1;
-                    self.mail.insert((self.now + delay, self.sent), (to, Mail::Bytes(other, bytes.to_vec())));
+                    let mut bytes = bytes.to_vec();
+                    if let Some(placement) = bytes.get_mut(PLACEMENT_BYTE) {
+                        *placement &= if self.nodes[at].is_foreign { 0 } else { !0 };
+                        *placement &= if self.blind.contains(&(to, at)) { !MAY_TAKE_OVER } else { !0 };
+                    }
+                    self.mail.insert((self.now + delay, self.sent), (to, Mail::Bytes(other, bytes)));
                 }
                 self.nodes[at].cluster.handle(now, Event::Sent { link, bytes: count }, out);
             }
@@ -445,7 +460,7 @@ impl Net {
                 source.filter(|from| self.nodes[*from].up && !self.nodes[*from].frozen && self.can_reach(at, *from));
             self.nodes[at].source = source.filter(|from| self.nodes[at].source == source || self.handshake(at, *from));
             if let Some(from) = self.nodes[at].source {
-                self.nodes[at].offset = self.nodes[from].offset;
+                self.nodes[at].offset = self.nodes[from].offset - self.nodes[at].lag;
                 self.nodes[at].heard = self.now;
             }
             let (offset, heard) = (self.nodes[at].offset, UnixMillis(self.nodes[at].heard - self.set_back));
@@ -454,8 +469,11 @@ impl Net {
             } else {
                 PrimaryLink::Down { since: heard }
             };
-            let hollow = self.nodes[at].hollow;
-            self.tell(at, Event::Replication(Replication { offset, data_offset: offset, link, hollow }));
+            let Sim { hollow, is_shutting_down, .. } = self.nodes[at];
+            self.tell(
+                at,
+                Event::Replication(Replication { offset, data_offset: offset, link, hollow, is_shutting_down }),
+            );
         }
     }
 

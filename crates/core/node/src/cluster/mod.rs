@@ -337,7 +337,7 @@ fn needs(action: &Action) -> Needs {
         | Action::RefreshConfig
         | Action::DeliverPublish { .. }
         | Action::Log { .. } => Needs::Nothing,
-        Action::Connect { .. } | Action::ConnectName { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
+        Action::Connect { .. } | Action::Close { .. } | Action::Send { .. } => Needs::Wire,
         Action::Migration(Task::Propagate(_)) => Needs::GlobalLock,
         Action::Migration(_) => Needs::Wire,
         Action::ViewChanged(_)

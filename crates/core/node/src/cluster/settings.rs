@@ -46,6 +46,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         replica_no_failover: c.replica_no_failover,
         migration_barrier: u64::from(c.migration_barrier),
         allow_replica_migration: c.allow_replica_migration,
+        spread_primaries: c.spread_primaries,
         require_full_coverage: c.require_full_coverage,
         link_sendbuf_limit: c.link_sendbuf_limit,
         manual_failover_timeout_ms: u64::from(c.manual_failover_timeout),

@@ -97,11 +97,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
                 server.clients.mailboxes[who.thread].post(Message::ShardLost { client: who.client, channel });
             }
         }
-        Action::Connect { .. }
-        | Action::ConnectName { .. }
-        | Action::Close { .. }
-        | Action::Send { .. }
-        | Action::Migration(_) => {}
+        Action::Connect { .. } | Action::Close { .. } | Action::Send { .. } | Action::Migration(_) => {}
     }
 }
 
@@ -238,7 +234,8 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
         0 if !hollow => u64::from(server.engine.counts().values().any(|tally| tally.keys > 0)),
         offset => offset,
     };
-    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow }
+    let is_shutting_down = server.life.shutdown.is_under_way();
+    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow, is_shutting_down }
 }
 
 /// Reports that to the state machine. It must precede the machine's other events.

@@ -53,6 +53,8 @@ section! {
     migration_barrier: u32 = 1 => "cluster-migration-barrier", int(0, INT_MAX);
     /// Let replicas migrate to primaries that have none.
     allow_replica_migration: bool = true => "cluster-allow-replica-migration", YES_NO;
+    /// Let this replica take over by a planned failover when a zone or host has half of the primaries or more.
+    spread_primaries: bool = false => "cluster-spread-primaries", YES_NO;
     /// Reject commands while any slot is not served.
     require_full_coverage: bool = true => "cluster-require-full-coverage", YES_NO;
     /// Serve reads while the cluster is down.

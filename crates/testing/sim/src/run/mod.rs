@@ -18,6 +18,7 @@ mod proxy;
 mod site_values;
 mod site_watch;
 mod sites;
+mod spread;
 mod watch;
 
 use std::cell::OnceCell;
@@ -540,7 +541,7 @@ impl<'s> World<'s> {
             return Some(why);
         }
         if self.cluster.is_some() {
-            return self.discord();
+            return self.discord().or_else(|| self.crowded_zone());
         }
         let primaries: Vec<Pid> = self.processes[..self.servers]
             .iter()
