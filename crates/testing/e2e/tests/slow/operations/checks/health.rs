@@ -67,7 +67,7 @@ fn sentinels_agree(deployment: &Deployment, primary: &Node, replicas: usize) -> 
     Ok(())
 }
 
-fn field(pairs: &Reply, name: &str) -> String {
+pub fn field(pairs: &Reply, name: &str) -> String {
     pairs.items().chunks(2).find(|pair| pair[0].text() == name).map(|pair| pair[1].text()).unwrap_or_default()
 }
 

@@ -3,7 +3,7 @@
 use e2e::{Program, Reply};
 use serde_json::Value;
 
-use crate::operations::deployment::{Deployment, Kind, Node};
+use crate::operations::deployment::{Deployment, Domain, Kind, Node};
 use crate::operations::finding::{Check, Checked, ensure};
 use crate::operations::workload::jobs::{TAGS, marker};
 
@@ -52,6 +52,31 @@ pub fn tools_report_outage(deployment: &Deployment) -> Checked {
         ensure!(Status, is_named, "doctor does not report that {node} is down: {}", report["findings"]);
     }
     Ok(())
+}
+
+/// What `doctor` says about the loss of each host and zone.
+pub struct Prediction(Value);
+
+impl Prediction {
+    /// Fails if `doctor` could not check everything.
+    pub fn of(deployment: &Deployment) -> Checked<Prediction> {
+        let report = doctor(deployment)?;
+        let unchecked = &report["unchecked"];
+        ensure!(Status, items(unchecked).next().is_none(), "doctor could not check {unchecked}");
+        Ok(Prediction(report))
+    }
+
+    pub fn is_fatal(&self, domain: Domain) -> bool {
+        let name = |point: &Value| ["kind", "name"].map(|field| point[field].as_str().unwrap_or_default()).join(" ");
+        items(&self.0["single_points_of_failure"]).any(|point| name(point) == domain.to_string())
+    }
+
+    /// The commands of a check that go to one server; `None` if the check has found nothing.
+    pub fn commands(&self, check: &str) -> Option<Vec<&str>> {
+        let finding = items(&self.0["findings"]).find(|finding| finding["check"] == check)?;
+        let commands = items(&finding["cases"][0]["do"]).filter_map(|remedy| remedy["run"].as_str());
+        Some(commands.filter(|command| !command.contains(" --cluster ")).collect())
+    }
 }
 
 fn seed(deployment: &Deployment) -> &Node {

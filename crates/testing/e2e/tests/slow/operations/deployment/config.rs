@@ -1,5 +1,6 @@
 //! Generates configuration files, as a configuration management tool would.
 
+use super::hosts::LOCAL;
 use super::{Deployment, Kind, NodeId};
 use crate::operations::connection::Access;
 use crate::operations::features::{FEATURES, Feature, Scope, Topology};
@@ -40,6 +41,10 @@ impl Deployment {
         let features = FEATURES.iter().filter(|definition| self.setup.has(definition.feature));
         let all = BASE.iter().chain(features.flat_map(|definition| definition.directives));
         let mut lines: Vec<&str> = all.filter(|(scope, _)| is_in_scope(kind, *scope)).map(|(_, line)| *line).collect();
+        if self[id].host != LOCAL {
+            // The clients of the test keep track of ports only, and connect to 127.0.0.1.
+            lines.push("bind $HOST 127.0.0.1; bind-source-addr $HOST; availability-zone $ZONE");
+        }
         match (kind, self.setup.topology) {
             (Kind::Server, Topology::Cluster) => lines.push("cluster-enabled yes"),
             (Kind::Server, _) if id != primary => lines.push("replicaof $PRIMARY"),
@@ -48,7 +53,9 @@ impl Deployment {
         let variables = [
             ("$PORT", self[id].port().to_string()),
             ("$METRICS_PORT", self[id].metrics_port.to_string()),
-            ("$PRIMARY", format!("127.0.0.1 {}", self[primary].port())),
+            ("$PRIMARY", format!("{} {}", self[primary].host.address, self[primary].port())),
+            ("$HOST", self[id].host.address.to_owned()),
+            ("$ZONE", self[id].host.zone.to_owned()),
             ("$SEEDS", self.addresses(self.seed_kind()).join(" ")),
             ("$ARCHIVE", self.archive.url.clone()),
             ("$SITE", if kind == Kind::Remote { "remote" } else { "local" }.to_owned()),

@@ -1,6 +1,7 @@
 //! The processes of one run. Roles are never remembered: the servers are asked for them.
 
 mod config;
+mod hosts;
 mod node;
 
 use std::ops::{Index, IndexMut};
@@ -13,6 +14,7 @@ use super::finding::{Check, Checked, ensure, eventually};
 use crate::support::archive::Archive;
 use crate::support::tls;
 use config::Secrets;
+pub use hosts::{Domain, Level};
 pub use node::{Info, Kind, Node};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,7 +46,9 @@ impl Deployment {
         let [remotes, proxies] = [Feature::Sites, Feature::Proxy].map(|feature| usize::from(self.setup.has(feature)));
         let counts =
             [(Kind::Server, servers), (Kind::Remote, remotes), (Kind::Sentinel, sentinels), (Kind::Proxy, proxies)];
-        self.nodes.extend(counts.into_iter().flat_map(|(kind, count)| vec![kind; count]).map(Node::new));
+        for kind in counts.into_iter().flat_map(|(kind, count)| vec![kind; count]) {
+            self.nodes.push(Node::new(kind, self.host_for(kind, &[])));
+        }
         for id in self.select(|_| true) {
             self.configure(id, NodeId(0));
             self[id].start();
@@ -60,7 +64,8 @@ impl Deployment {
 
     /// Adds a configured node without starting it.
     pub fn add(&mut self, kind: Kind, primary: NodeId) -> NodeId {
-        self.nodes.push(Node::new(kind));
+        let shard = if kind == Kind::Server { [vec![primary], self.replicas_of(primary)].concat() } else { Vec::new() };
+        self.nodes.push(Node::new(kind, self.host_for(kind, &shard)));
         let id = NodeId(self.nodes.len() - 1);
         self.configure(id, primary);
         id

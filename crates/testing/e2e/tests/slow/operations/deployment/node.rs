@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use e2e::{Program, Reply, Server, ports};
 
+use super::hosts::{Host, LOCAL};
 use crate::operations::connection::{Access, Connection};
 use crate::operations::finding::{Check, Checked, ensure};
 
@@ -34,6 +35,7 @@ enum State {
 
 pub struct Node {
     pub kind: Kind,
+    pub host: Host,
     pub access: Access,
     pub metrics_port: u16,
     /// False once it has been removed from the deployment.
@@ -60,7 +62,7 @@ impl Info {
 
 impl Node {
     /// A stopped node with its own ports and an empty directory.
-    pub fn new(kind: Kind) -> Node {
+    pub fn new(kind: Kind, host: Host) -> Node {
         let process = match kind {
             Kind::Server | Kind::Remote => Server::prepare_file(&Program::ours(), "server.conf", ""),
             Kind::Sentinel => Server::prepare_sentinel(&Program::ours(), ""),
@@ -68,6 +70,7 @@ impl Node {
         };
         Node {
             kind,
+            host,
             access: Access::default(),
             metrics_port: ports::claim(),
             is_member: true,
@@ -80,7 +83,7 @@ impl Node {
 
     /// Starts a server outside the deployment on a copy of a directory.
     pub fn standalone(directory: &Path, directives: &str) -> Node {
-        let mut node = Node::new(Kind::Server);
+        let mut node = Node::new(Kind::Server, LOCAL);
         node.copy_from(directory);
         node.write_config(&format!("bind 127.0.0.1\nport {}\nthreads 1\nsave \"\"\n{directives}", node.port()));
         node.start();
@@ -92,7 +95,7 @@ impl Node {
     }
 
     pub fn address(&self) -> String {
-        self.process.address().to_string()
+        format!("{}:{}", self.host.address, self.port())
     }
 
     pub fn directory(&self) -> &Path {

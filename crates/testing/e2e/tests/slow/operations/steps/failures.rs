@@ -39,13 +39,6 @@ pub fn primary_loses_disk(scene: &mut Scene) -> Checked {
     })
 }
 
-/// The primary and a Sentinel die together.
-pub fn host_dies(scene: &mut Scene) -> Checked {
-    let victims = [scene.primary()?, scene.any(Kind::Sentinel)?];
-    fail(scene, Kind::Server, &victims, Node::kill)?;
-    start_after_outage(scene, &victims)
-}
-
 pub fn replica_dies(scene: &mut Scene) -> Checked {
     let (_, replica) = scene.pair()?;
     scene.nodes[replica].kill();
@@ -71,11 +64,11 @@ pub fn site_dies(scene: &mut Scene) -> Checked {
     start_after_outage(scene, &victims)
 }
 
-fn start(scene: &mut Scene, victims: &[NodeId]) {
+pub fn start(scene: &mut Scene, victims: &[NodeId]) {
     victims.iter().for_each(|id| scene.start(*id));
 }
 
-fn start_after_outage(scene: &mut Scene, victims: &[NodeId]) -> Checked {
+pub fn start_after_outage(scene: &mut Scene, victims: &[NodeId]) -> Checked {
     scene.wait_for_service()?;
     scene.observe(eventually(|| status::tools_report_outage(&scene.nodes)));
     start(scene, victims);
@@ -83,7 +76,7 @@ fn start_after_outage(scene: &mut Scene, victims: &[NodeId]) -> Checked {
 }
 
 /// Kills or freezes nodes that include a primary of `site`.
-fn fail(scene: &mut Scene, site: Kind, victims: &[NodeId], how: fn(&mut Node)) -> Checked {
+pub fn fail(scene: &mut Scene, site: Kind, victims: &[NodeId], how: fn(&mut Node)) -> Checked {
     with_allowed_loss(scene, site, |scene| {
         victims.iter().for_each(|id| how(&mut scene.nodes[*id]));
         Ok(())

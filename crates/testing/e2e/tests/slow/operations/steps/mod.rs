@@ -1,17 +1,18 @@
 //! The tables of operations and failures.
 //!
-//! A step begins with a healthy deployment, and ends with as many nodes as before, all running. It checks nothing itself, except that
-//! its commands succeed: the same checks follow every step.
+//! A step begins with a healthy deployment, and ends with as many nodes as before, all running. It checks only that its commands
+//! succeed and that the tools are right about what it does: the same other checks follow every step.
 
 mod backups;
 mod batches;
+mod domains;
 mod failures;
 mod membership;
 mod restarts;
 mod settings;
 mod slots;
 
-use super::deployment::Kind;
+use super::deployment::{Kind, Level};
 use super::features::Feature::{self, *};
 use super::features::Topology::{self, *};
 use super::features::{ANY, Setup, WITH_FAILOVER, WITH_REPLICAS};
@@ -73,7 +74,8 @@ pub const FAILURES: &[Step] = &[
     step("primary-dies", WITH_FAILOVER, &[], failures::primary_dies),
     step("primary-hangs", WITH_FAILOVER, &[], failures::primary_hangs),
     step("primary-loses-disk", WITH_FAILOVER, &[], failures::primary_loses_disk),
-    step("host-dies", &[Sentinel], &[], failures::host_dies),
+    step("host-dies", WITH_FAILOVER, &[], |scene| domains::lose(scene, Level::Host)),
+    step("zone-dies", WITH_FAILOVER, &[], |scene| domains::lose(scene, Level::Zone)),
     step("replica-dies", WITH_REPLICAS, &[], failures::replica_dies),
     step("all-crash", ANY, &[Aof], failures::all_crash),
     step("proxy-crashes", ANY, &[Proxy], failures::proxy_crashes),

@@ -104,13 +104,15 @@ impl Workload {
     /// Waits until each client of a site has succeeded with a request that it sent after this call.
     pub fn wait_for_progress(&self, site: Kind) -> Checked {
         let since = self.position();
-        eventually(|| {
-            for (record, id) in self.each().zip(&since.0).filter(|(record, _)| record.site == site) {
-                let has_succeeded = record.ledger.has_succeeded_after(*id);
-                ensure!(Service, has_succeeded, "{} makes no progress: {}", record.key(), record.last_error);
-            }
-            Ok(())
-        })
+        eventually(|| self.has_progressed(site, &since))
+    }
+
+    pub fn has_progressed(&self, site: Kind, since: &Position) -> Checked {
+        for (record, id) in self.each().zip(&since.0).filter(|(record, _)| record.site == site) {
+            let has_succeeded = record.ledger.has_succeeded_after(*id);
+            ensure!(Service, has_succeeded, "{} makes no progress: {}", record.key(), record.last_error);
+        }
+        Ok(())
     }
 
     /// Each client's first unexpected error since the last call.
