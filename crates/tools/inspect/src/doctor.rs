@@ -16,7 +16,6 @@ pub use checks::{Finding, Gravity, Remedy};
 pub use repeat::{Glance, repeat};
 pub use verdict::Verdict;
 
-use crate::probe::Depth;
 use crate::sites;
 use crate::survey::Surveyor;
 use crate::text::shown;
@@ -25,7 +24,7 @@ use crate::words::Request;
 /// The text for standard output and the exit code. The error says why the server could not be inspected.
 pub(crate) fn run(request: &Request) -> Result<(String, i32), String> {
     let access = &request.access;
-    let verdict = Verdict::of(sites::survey(&mut Surveyor::new(access, Depth::ALL), &[access.server.address()]));
+    let verdict = Verdict::of(sites::survey(&mut Surveyor::single_use(access), &[access.server.address()]));
     let asked = verdict.servers().next().ok_or("no server to check")?;
     if asked.info.is_empty() {
         return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));

@@ -12,7 +12,7 @@
 //! Invariants
 //! 1. Only read-only commands are sent for a reading (all are in `probe.rs` and `hello.rs`).
 //! 2. Checks and views are pure functions of a `Picture`, the collected state.
-//! 3. Missing or forbidden data produce no finding; the report lists what could not be queried.
+//! 3. Missing or forbidden data produce no finding; the summary and the report say what could not be checked.
 //! 4. Key and client names are escaped, so they cannot inject terminal sequences or alter a suggested command (`text.rs`).
 //! 5. Passwords are never printed, nor sent to an address from a Sentinel hello message (`survey.rs`).
 //! 6. Only the checks of `doctor` decide what is a problem. `top` and the console show their verdict.

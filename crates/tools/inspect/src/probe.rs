@@ -26,7 +26,7 @@ const BLUR_MS: i64 = 200;
 pub(crate) const RETRY_FORBIDDEN: Duration = Duration::from_secs(300);
 
 /// Servers that are read at the same time.
-const AT_ONCE: usize = 32;
+pub(crate) const AT_ONCE: usize = 32;
 
 /// What one reply may cost.
 const LIMITS: Limits = Limits { depth: 32, text: 64 << 20, elements: 4_000_000 };

@@ -15,7 +15,7 @@ use client::Address;
 
 use crate::access::{Access, Failure};
 use crate::picture::{Picture, Server, order};
-use crate::probe::{self, Depth, Probe, RETRY_FORBIDDEN};
+use crate::probe::{self, AT_ONCE, Depth, Probe, RETRY_FORBIDDEN};
 use crate::text::{several, shown};
 use crate::{hello, machine};
 
@@ -24,7 +24,7 @@ const MOST: usize = 500;
 
 /// Reads the server that was named, and all that belong to it. Other active-active sites do not.
 pub fn survey(access: &Access) -> Survey {
-    Surveyor::new(access, Depth::ALL).survey(&[access.server.address()])
+    Surveyor::single_use(access).survey(&[access.server.address()])
 }
 
 /// The result of a survey, which may have gaps. To get at the servers, a caller says which gaps it accepts.
@@ -103,6 +103,7 @@ impl Survey {
 pub struct Surveyor {
     access: Access,
     depth: Depth,
+    keeps_connections: bool,
     /// By address, and by whether it gets the password.
     probes: BTreeMap<(Address, bool), Probe>,
     /// Servers that have rejected the user. Each further attempt would be an entry in their `ACL LOG`.
@@ -114,8 +115,13 @@ pub struct Surveyor {
 impl Surveyor {
     /// Sentinels are found from a server only with `depth.clients`.
     pub fn new(access: &Access, depth: Depth) -> Self {
-        let access = access.clone();
-        Surveyor { access, depth, probes: BTreeMap::new(), rejected: BTreeMap::new(), heard: BTreeMap::new() }
+        let (probes, rejected, heard) = Default::default();
+        Surveyor { access: access.clone(), depth, keeps_connections: true, probes, rejected, heard }
+    }
+
+    /// Closes each connection after its reading, so that a large deployment needs few file descriptors.
+    pub(crate) fn single_use(access: &Access) -> Self {
+        Surveyor { keeps_connections: false, ..Surveyor::new(access, Depth::ALL) }
     }
 
     /// Lets the next survey log in to these servers even if they have just rejected that.
@@ -150,7 +156,7 @@ impl Surveyor {
             next.retain(|address| known.insert(address.clone()));
             let room = MOST.saturating_sub(picture.servers.len()).min(next.len());
             picture.left_out += next.split_off(room).len();
-            let servers = self.read(logs_in, &next);
+            let servers: Vec<Server> = next.chunks(AT_ONCE).flat_map(|batch| self.read(logs_in, batch)).collect();
             next = servers.iter().flat_map(Server::neighbours).collect();
             servers.into_iter().for_each(|server| add(picture, server));
         }
@@ -163,7 +169,9 @@ impl Surveyor {
         let probe = |it: &Address| self.probes.remove(&key(it)).unwrap_or_else(|| Probe::new(&access, it.clone()));
         let mut probes: Vec<Probe> = due.map(probe).collect();
         let mut read = probe::read_all(&mut probes, self.depth).into_iter();
-        self.probes.extend(probes.into_iter().map(|probe| (key(probe.address()), probe)));
+        if self.keeps_connections {
+            self.probes.extend(probes.into_iter().map(|probe| (key(probe.address()), probe)));
+        }
         let server = |address| self.rejected.get(address).map(|(_, server)| server.clone()).or_else(|| read.next());
         let servers: Vec<Server> = addresses.iter().filter_map(server).collect();
         for server in servers.iter().filter(|server| server.failure().is_some_and(|failure| failure.is_denial())) {
