@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use client::os_text;
+use crate::Error;
 
 const KEY: [&str; 5] = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"];
 const DAYS: &str = "3650";
@@ -22,15 +22,15 @@ pub fn place(topology: &Path) -> PathBuf {
     topology.join("tls")
 }
 
-/// Makes them, unless they are there. The error is a line for people.
-pub fn make(topology: &Path) -> Result<(), String> {
+/// Makes them, unless they are there.
+pub fn make(topology: &Path) -> Result<(), Error> {
     let place = place(topology);
     if place.exists() {
         return Ok(());
     }
     // They appear whole or not at all.
     let unfinished = topology.join("tls.unfinished");
-    let failed = |error: std::io::Error| format!("{}: {}", unfinished.display(), os_text(&error));
+    let failed = Error::file(&unfinished);
     match fs::remove_dir_all(&unfinished) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
@@ -52,17 +52,17 @@ pub fn make(topology: &Path) -> Result<(), String> {
     fs::rename(&unfinished, &place).map_err(failed)
 }
 
-fn openssl(folder: &Path, words: &[&str]) -> Result<(), String> {
+fn openssl(folder: &Path, words: &[&str]) -> Result<(), Error> {
     let output = Command::new("openssl").args(words).current_dir(folder).stdin(Stdio::null()).output();
     let output = output.map_err(|error| match error.kind() {
-        ErrorKind::NotFound => "--tls needs `openssl` to generate certificates, and it was not found".to_owned(),
-        _ => format!("openssl: {}", os_text(&error)),
+        ErrorKind::NotFound => Error::NoOpenssl,
+        _ => Error::system("openssl")(error),
     })?;
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    Err(format!("openssl {} failed:\n{}", words.join(" "), said.trim_end()))
+    let output = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
+    Err(Error::Command { command: format!("openssl {}", words.join(" ")), output })
 }
 
 /// The lines of a node's configuration that let it speak nothing but TLS. `quoted` makes a word of a path.

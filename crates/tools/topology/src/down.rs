@@ -3,13 +3,11 @@
 use crate::folder::Folder;
 use crate::node::Program;
 use crate::words::Down;
-use crate::{process, proxy, screen};
+use crate::{Error, process, proxy, screen};
 
-/// The error is a line for people. A node that cannot be stopped does not keep the others running.
-pub fn run(down: &Down) -> Result<(), String> {
-    let Some(folder) = Folder::open(&down.folder)? else {
-        return Err(format!("there is no topology in {}", down.folder.display()));
-    };
+/// A node that cannot be stopped does not keep the others running.
+pub fn run(down: &Down) -> Result<(), Error> {
+    let folder = Folder::existing(&down.folder)?;
     let mut failed = Vec::new();
     // In the order of their start, since a primary that stops first has given its replicas everything; but before it
     // whoever would find another one.
@@ -22,8 +20,8 @@ pub fn run(down: &Down) -> Result<(), String> {
         });
         match stopped {
             Ok(what) => screen::print(&format!("{} {what}\n", node.name))?,
-            Err(line) => failed.push(line),
+            Err(error) => failed.push(error),
         }
     }
-    if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
+    if failed.is_empty() { Ok(()) } else { Err(Error::Several(failed)) }
 }

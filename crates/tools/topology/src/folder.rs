@@ -18,8 +18,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use client::os_text;
-
+use crate::error::{Damage, Error};
 use crate::shape::{Shape, Sizes};
 
 const FILE: &str = "topology";
@@ -52,26 +51,30 @@ impl Drop for Folder {
 }
 
 impl Folder {
-    /// The topology in a folder; `None` if there is none. The error is a line for people.
-    pub fn open(path: &Path) -> Result<Option<Folder>, String> {
+    /// The topology in a folder; `None` if there is none.
+    pub fn open(path: &Path) -> Result<Option<Folder>, Error> {
         let file = path.join(FILE);
         let mut lock = match File::open(&file) {
             Ok(lock) => lock,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(format!("{}: {}", file.display(), os_text(&error))),
+            Err(error) => return Err(Error::file(&file)(error)),
         };
         take(&lock, path)?;
         let mut text = String::new();
-        lock.read_to_string(&mut text).map_err(|error| format!("{}: {}", file.display(), os_text(&error)))?;
-        let known = understand(&text).map_err(|reason| format!("{}: {reason}", file.display()))?;
+        lock.read_to_string(&mut text).map_err(Error::file(&file))?;
+        let known = understand(&text).map_err(|reason| Error::Damaged { path: file.clone(), reason })?;
         let Known { shape, sizes, is_formed, members } = known;
-        let path = fs::canonicalize(path).map_err(|error| format!("{}: {}", path.display(), os_text(&error)))?;
+        let path = fs::canonicalize(path).map_err(Error::file(path))?;
         Ok(Some(Folder { path, shape, sizes, is_formed, members, lock }))
     }
 
-    /// Makes a new one. The error is a line for people.
-    pub fn create(path: &Path, shape: Shape, sizes: Sizes) -> Result<Folder, String> {
-        let failed = |error: io::Error| format!("{}: {}", path.display(), os_text(&error));
+    pub fn existing(path: &Path) -> Result<Folder, Error> {
+        Folder::open(path)?.ok_or_else(|| Error::NoTopology(path.to_owned()))
+    }
+
+    /// Makes a new one.
+    pub fn create(path: &Path, shape: Shape, sizes: Sizes) -> Result<Folder, Error> {
+        let failed = Error::file(path);
         fs::create_dir_all(path).map_err(failed)?;
         let mut lock = OpenOptions::new().write(true).create_new(true).open(path.join(FILE)).map_err(failed)?;
         take(&lock, path)?;
@@ -81,33 +84,33 @@ impl Folder {
     }
 
     /// Writes down that the nodes need not be formed again.
-    pub fn note_formed(&self) -> Result<(), String> {
+    pub fn note_formed(&self) -> Result<(), Error> {
         self.add(FORMED)
     }
 
     /// Writes down that there are to be more nodes, of which the first `members` are there.
-    pub fn grow(&mut self, sizes: Sizes, members: usize) -> Result<(), String> {
+    pub fn grow(&mut self, sizes: Sizes, members: usize) -> Result<(), Error> {
         self.add(&format!("primaries {}\nreplicas {}\nmembers {members}\n", sizes.primaries, sizes.replicas))?;
         (self.sizes, self.members) = (sizes, Some(members));
         Ok(())
     }
 
     /// Writes down that so many nodes are members.
-    pub fn note_members(&self, members: usize) -> Result<(), String> {
+    pub fn note_members(&self, members: usize) -> Result<(), Error> {
         self.add(&format!("members {members}\n"))
     }
 
-    fn add(&self, lines: &str) -> Result<(), String> {
+    fn add(&self, lines: &str) -> Result<(), Error> {
         let file = self.path.join(FILE);
         let written = OpenOptions::new().append(true).open(&file).and_then(|mut file| file.write_all(lines.as_bytes()));
-        written.map_err(|error| format!("{}: {}", file.display(), os_text(&error)))
+        written.map_err(Error::file(&file))
     }
 }
 
-fn take(lock: &File, path: &Path) -> Result<(), String> {
+fn take(lock: &File, path: &Path) -> Result<(), Error> {
     lock.try_lock().map_err(|error| match error {
-        TryLockError::WouldBlock => format!("another `up` or `down` is running on {}", path.display()),
-        TryLockError::Error(error) => format!("{}: {}", path.display(), os_text(&error)),
+        TryLockError::WouldBlock => Error::Locked(path.to_owned()),
+        TryLockError::Error(error) => Error::file(path)(error),
     })
 }
 
@@ -130,11 +133,11 @@ struct Known {
     members: Option<usize>,
 }
 
-fn understand(text: &str) -> Result<Known, String> {
+fn understand(text: &str) -> Result<Known, Damage> {
     let (mut is_formed, mut named_by_role, mut members) = (false, true, None);
     let (mut shape, mut base_port, mut sites, mut primaries, mut replicas) = (None, None, Some(1), None, None);
     for line in text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty()) {
-        let not_understood = || format!("invalid line {line:?}");
+        let not_understood = || Damage::Line(line.to_owned());
         let (name, value) = line.split_once(' ').ok_or_else(not_understood)?;
         let size = || value.parse::<u16>().map(Some).map_err(|_| not_understood());
         match name {
@@ -158,7 +161,7 @@ fn understand(text: &str) -> Result<Known, String> {
         named_by_role,
     });
     let known = shape.zip(sizes).map(|(shape, sizes)| Known { shape, sizes, is_formed, members });
-    known.ok_or_else(|| "the topology type or node counts are missing".to_owned())
+    known.ok_or(Damage::Incomplete)
 }
 
 #[cfg(test)]
@@ -173,7 +176,7 @@ mod tests {
         let sizes = Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false };
         let folder = Folder::create(&path, Shape::PrimaryReplica, sizes).unwrap();
         assert!(folder.path.is_absolute());
-        assert!(Folder::open(&path).unwrap_err().contains("another `up` or `down`"));
+        assert!(matches!(Folder::open(&path), Err(Error::Locked(_))));
         let _inherited = folder.lock.try_clone().unwrap();
         drop(folder);
         let folder = Folder::open(&path).unwrap().unwrap();

@@ -1,55 +1,39 @@
 //! A cluster takes in new nodes: as primaries until there are as many as were asked for, then as replicas of whoever has the fewest.
 //!
 //! The cluster manager does it, `rubellite cli --cluster`, so that slots move as they do by hand, with their keys and under load.
-//! What was interrupted is finished by the next `up`: a node that knows others has joined, and a primary without slots is given some.
+//! What was interrupted is finished by the next `up`: `add-node` resumes, and a primary without slots is given some.
 
 use std::process::{Command, Stdio};
 
-use client::os_text;
-
-use crate::facts;
+use crate::Error;
 use crate::node::{Files, Node};
-use crate::shape::Sizes;
+use crate::shape::{Sizes, cluster};
 
-/// The nodes from `members` on join. The error is for people.
-pub fn grow(sizes: &Sizes, nodes: &[Node], files: &[Files], members: usize) -> Result<(), String> {
-    let (Some(first), Some(its_files)) = (nodes.first(), files.first()) else { return Ok(()) };
-    let entrance = format!("127.0.0.1:{}", first.port);
-    for (at, (node, own)) in nodes.iter().zip(files).enumerate().skip(members) {
-        if known(node, own)?.len() > 1 {
-            continue;
+/// Adds the nodes from `members` on.
+pub fn grow(sizes: &Sizes, nodes: &[Node], files: &[Files], members: usize) -> Result<(), Error> {
+    let picture = cluster::connect(nodes, files)?.picture;
+    let entrance = picture.nodes[0].address();
+    let (mut primaries, mut has_empty_primary) = (0, false);
+    for (at, node) in picture.nodes.iter().enumerate() {
+        let is_new = at >= members && node.slots.is_empty() && !node.is_replica();
+        let is_replica = node.is_replica() || is_new && primaries >= sizes.primaries;
+        if is_new && (is_replica || picture.is_alone(&node.id)) {
+            let address = node.address();
+            let words = ["add-node", &address, &entrance].into_iter().chain(is_replica.then_some("--cluster-replica"));
+            manage(&words.collect::<Vec<_>>(), &files[at])?;
         }
-        let primaries = own_lines(&nodes[..at], files)?.iter().filter(|node| !node.is_replica()).count();
-        let place = format!("127.0.0.1:{}", node.port);
-        let mut words = vec!["add-node", &place, &entrance];
-        if primaries >= usize::from(sizes.primaries) {
-            words.push("--cluster-replica");
-        }
-        manage(&words, own)?;
+        primaries += u16::from(!is_replica);
+        has_empty_primary |= !is_replica && node.slots.is_empty();
     }
-    if own_lines(nodes, files)?.iter().any(|node| !node.is_replica() && node.slots.is_empty()) {
-        manage(&["rebalance", &entrance, "--cluster-use-empty-primaries"], its_files)?;
+    if has_empty_primary {
+        manage(&["rebalance", &entrance, "--cluster-use-empty-primaries"], &files[0])?;
     }
     Ok(())
 }
 
-/// What each node says of itself: the others hear of a new replica a little later.
-fn own_lines(nodes: &[Node], files: &[Files]) -> Result<Vec<cluster_admin::Node>, String> {
-    let known: Result<Vec<_>, _> = nodes.iter().zip(files).map(|(node, files)| known(node, files)).collect();
-    Ok(known?.into_iter().flatten().filter(|node| node.has_flag("myself")).collect())
-}
-
-/// Whom a node knows, itself included.
-fn known(node: &Node, files: &Files) -> Result<Vec<cluster_admin::Node>, String> {
-    let silent = || format!("{} is unreachable", node.name);
-    let reply = facts::connect(node, files).ok_or_else(silent)?.call(&["CLUSTER", "NODES"]);
-    let reply = reply.map_err(|_| silent())?;
-    cluster_admin::Node::parse_all(&reply).map_err(|_| format!("{} is not a cluster node", node.name))
-}
-
 /// Runs the manager, and gives its last lines where it fails.
-fn manage(words: &[&str], files: &Files) -> Result<(), String> {
-    let failed = |error: std::io::Error| format!("cannot start the cluster manager: {}", os_text(&error));
+fn manage(words: &[&str], files: &Files) -> Result<(), Error> {
+    let failed = Error::system("cannot start the cluster manager");
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
     command.args(["cli", "--no-auth-warning"]);
     if let Some(tls) = files.tls() {
@@ -72,5 +56,5 @@ fn manage(words: &[&str], files: &Files) -> Result<(), String> {
     let said = String::from_utf8_lossy(&said).into_owned();
     let lines: Vec<&str> = said.lines().filter(|line| !line.trim().is_empty()).collect();
     let last = lines[lines.len().saturating_sub(crate::process::LAST_WORDS)..].join("\n");
-    Err(format!("{} failed:\n{last}", words.join(" ")))
+    Err(Error::Command { command: words.join(" "), output: last })
 }

@@ -6,18 +6,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
+use crate::Error;
+
 /// Whether somebody wants this to end.
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// From now on signals are noted. The error is a line for people.
-    pub fn listen() -> Result<Interrupt, String> {
+    /// From now on signals are noted.
+    pub fn listen() -> Result<Interrupt, Error> {
         let came = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
             // In this order, so that the first signal does not find its own mark.
             flag::register_conditional_shutdown(signal, 1, came.clone())
                 .and_then(|_| flag::register(signal, came.clone()))
-                .map_err(|error| format!("cannot install signal handlers: {}", client::os_text(&error)))?;
+                .map_err(Error::system("cannot install signal handlers"))?;
         }
         Ok(Interrupt(came))
     }
@@ -27,7 +29,7 @@ impl Interrupt {
     }
 
     /// An error when it came.
-    pub fn check(&self) -> Result<(), String> {
-        if self.came() { Err("interrupted".to_owned()) } else { Ok(()) }
+    pub fn check(&self) -> Result<(), Error> {
+        if self.came() { Err(Error::Interrupted) } else { Ok(()) }
     }
 }

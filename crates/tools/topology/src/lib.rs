@@ -15,7 +15,8 @@
 //! 2. A process is signalled only after it is identified as part of this deployment, by its INFO (process ID and
 //!    configuration file) or its working directory.
 //! 3. Waits poll for a state and time out when there is no progress (`PATIENCE`).
-//! 4. If `up` fails or is interrupted, it stops what it started.
+//! 4. If `up` fails or is interrupted, it stops what it started. Nodes that have joined and only report that they are not ready
+//!    keep running.
 //!
 //! `--tls` creates a private CA and TLS-only nodes (`certificates.rs`). `--metrics-port` writes files for Prometheus and
 //! Grafana (`monitoring.rs`). `--proxy` adds a proxy in front of the nodes (`proxy.rs`).
@@ -32,13 +33,15 @@ pub mod admin;
 mod certificates;
 mod down;
 mod durable;
-mod facts;
+mod error;
 mod folder;
 pub mod group;
 mod grow;
+mod health;
 pub mod interrupt;
 mod monitoring;
 pub mod node;
+mod probe;
 pub mod process;
 mod proxy;
 mod screen;
@@ -51,6 +54,8 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::time::Duration;
 
+pub use error::Error;
+
 /// How long nothing may change before waiting ends.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -59,7 +64,7 @@ const INTERVAL: Duration = Duration::from_millis(25);
 
 /// Runs `up`: `args` begins with the program's name. The result is the exit code.
 pub fn up_main(args: &[OsString]) -> i32 {
-    finish(words::Up::parse(args.get(1..).unwrap_or_default()).and_then(|request| match request {
+    finish(words::Up::parse(args.get(1..).unwrap_or_default()).map_err(Error::from).and_then(|request| match request {
         words::Request::Help => screen::print(words::UP_HELP),
         words::Request::Run(up) => up::run(&up),
     }))
@@ -67,24 +72,27 @@ pub fn up_main(args: &[OsString]) -> i32 {
 
 /// Runs `status`.
 pub fn status_main(args: &[OsString]) -> i32 {
-    finish(words::Down::parse(args.get(1..).unwrap_or_default(), "status").and_then(|request| match request {
-        words::Request::Help => screen::print(words::STATUS_HELP),
-        words::Request::Run(asked) => status::run(&asked.folder),
+    finish(words::Down::parse(args.get(1..).unwrap_or_default(), "status").map_err(Error::from).and_then(|request| {
+        match request {
+            words::Request::Help => screen::print(words::STATUS_HELP),
+            words::Request::Run(asked) => status::run(&asked.folder),
+        }
     }))
 }
 
 /// Runs `down`.
 pub fn down_main(args: &[OsString]) -> i32 {
-    finish(words::Down::parse(args.get(1..).unwrap_or_default(), "down").and_then(|request| match request {
-        words::Request::Help => screen::print(words::DOWN_HELP),
-        words::Request::Run(down) => down::run(&down),
+    finish(words::Down::parse(args.get(1..).unwrap_or_default(), "down").map_err(Error::from).and_then(|request| {
+        match request {
+            words::Request::Help => screen::print(words::DOWN_HELP),
+            words::Request::Run(down) => down::run(&down),
+        }
     }))
 }
 
-/// The error is a line for standard error.
-fn finish(result: Result<(), String>) -> i32 {
-    let Err(line) = result else { return 0 };
+fn finish(result: Result<(), Error>) -> i32 {
+    let Err(error) = result else { return 0 };
     // Nobody may be there to read it.
-    let _ = writeln!(std::io::stderr(), "rubellite: {line}");
+    let _ = writeln!(std::io::stderr(), "rubellite: {error}");
     1
 }

@@ -12,8 +12,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use client::os_text;
-
+use crate::error::{Error, Usage};
 use crate::node::Node;
 use crate::screen::shell_word;
 
@@ -27,9 +26,8 @@ fn place(topology: &Path) -> PathBuf {
     topology.join("monitoring")
 }
 
-/// Gives each node its port: the one in its file, or else the next from `wished` on, or from that of the first node on. The error is a
-/// line for people.
-pub fn assign(nodes: &mut [Node], topology: &Path, wished: Option<u16>) -> Result<(), String> {
+/// Gives each node its port: the one in its file, or else the next from `wished` on, or from that of the first node on.
+pub fn assign(nodes: &mut [Node], topology: &Path, wished: Option<u16>) -> Result<(), Error> {
     let first = wished.or_else(|| nodes.first()?.files(topology).metrics_port());
     let taken: Vec<u16> = nodes.iter().map(|node| node.port).collect();
     for (at, node) in nodes.iter_mut().enumerate() {
@@ -38,22 +36,20 @@ pub fn assign(nodes: &mut [Node], topology: &Path, wished: Option<u16>) -> Resul
         node.metrics_port = files.metrics_port();
         let Some(first) = first.filter(|_| wished.is_some() || !is_written) else { continue };
         let port = usize::from(first) + at;
-        let port = u16::try_from(port).ok().filter(|port| *port != 0 && !taken.contains(port)).ok_or_else(|| {
-            format!("{} cannot serve metrics on port {port}; choose others with --metrics-port", node.name)
-        })?;
+        let port = u16::try_from(port)
+            .ok()
+            .filter(|port| *port != 0 && !taken.contains(port))
+            .ok_or_else(|| Usage::MetricsPort { node: node.name.clone(), port })?;
         if is_written && node.metrics_port != Some(port) {
-            return Err(format!(
-                "{} lacks \"metrics-port {port}\"; add it while the node is stopped, or choose another directory with --dir",
-                files.config.display()
-            ));
+            return Err(Error::MissingDirective { config: files.config, directive: format!("metrics-port {port}") });
         }
         node.metrics_port = Some(port);
     }
     Ok(())
 }
 
-/// Writes the files, if any node serves metrics. The error is a line for people.
-pub fn write(topology: &Path, nodes: &[Node]) -> Result<(), String> {
+/// Writes the files, if any node serves metrics.
+pub fn write(topology: &Path, nodes: &[Node]) -> Result<(), Error> {
     let group = topology.file_name().unwrap_or_default().to_string_lossy();
     let group = group.replace(|letter: char| !letter.is_alphanumeric() && letter != '_', "-");
     let target = |node: &Node| {
@@ -65,7 +61,7 @@ pub fn write(topology: &Path, nodes: &[Node]) -> Result<(), String> {
         return Ok(());
     }
     let folder = place(topology);
-    write_files(&folder, &targets).map_err(|error| format!("{}: {}", folder.display(), os_text(&error)))
+    write_files(&folder, &targets).map_err(Error::file(&folder))
 }
 
 fn write_files(folder: &Path, targets: &str) -> io::Result<()> {
@@ -91,7 +87,7 @@ pub fn hint(topology: &Path, nodes: &[Node]) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn nodes(count: u16, topology: &Path, wished: Option<u16>) -> Result<Vec<Node>, String> {
+    fn nodes(count: u16, topology: &Path, wished: Option<u16>) -> Result<Vec<Node>, Error> {
         let mut nodes: Vec<Node> = (0..count).map(|at| Node::new(&format!("n{at}"), 7000 + at)).collect();
         assign(&mut nodes, topology, wished).map(|()| nodes)
     }
@@ -106,7 +102,7 @@ mod tests {
         }
         assert_eq!(nodes(3, path, None).unwrap()[2].metrics_port, Some(9123));
         assert!(nodes(2, path, Some(9121)).is_ok());
-        assert!(nodes(2, path, Some(9200)).unwrap_err().contains("lacks \"metrics-port 9200\""));
+        assert!(nodes(2, path, Some(9200)).unwrap_err().to_string().contains("lacks \"metrics-port 9200\""));
     }
 
     #[test]

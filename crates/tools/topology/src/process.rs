@@ -6,12 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use client::os_text;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
-use crate::facts;
 use crate::node::{Files, Node, Program};
-use crate::{INTERVAL, PATIENCE};
+use crate::{Error, INTERVAL, PATIENCE, probe};
 
 /// How long a process may keep silent before it is asked to stop once more.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
@@ -19,23 +17,23 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// Lines of a log that are shown when a node fails.
 pub const LAST_WORDS: usize = 5;
 
-/// Whether a node's port is free. The error is a line for people.
-pub fn check_port(node: &Node) -> Result<(), String> {
-    let check = |port: u16, flag: &str| {
-        TcpListener::bind(("127.0.0.1", port)).map(drop).map_err(|error| {
-            format!("port {port} of {} cannot be used: {}; choose others with {flag}", node.name, os_text(&error))
-        })
+/// Whether a node's port is free.
+pub fn check_port(node: &Node) -> Result<(), Error> {
+    let check = |port: u16, flag| {
+        let bound = TcpListener::bind(("127.0.0.1", port));
+        bound.map(drop).map_err(|source| Error::PortInUse { node: node.name.clone(), port, flag, source })
     };
     check(node.port, "--base-port")?;
     node.metrics_port.map_or(Ok(()), |port| check(port, "--metrics-port"))
 }
 
-/// Starts a node in the background, in a session of its own. The error is a line for people.
-pub fn start(node: &Node, files: &Files) -> Result<(), String> {
+/// Starts a node in the background, in a session of its own.
+pub fn start(node: &Node, files: &Files) -> Result<(), Error> {
     check_port(node)?;
     // What a former life has left names nobody, and the new one writes its own when it listens.
     let _ = std::fs::remove_file(&files.pid);
-    let failed = |error: std::io::Error| format!("cannot start {}: {}", node.name, os_text(&error));
+    let action = format!("cannot start {}", node.name);
+    let failed = Error::system(&action);
     let program = std::env::current_exe().map_err(failed)?;
     // `daemonize yes` makes the process that we start exit when the server has started, or has failed to.
     let output = Command::new(program)
@@ -49,11 +47,14 @@ pub fn start(node: &Node, files: &Files) -> Result<(), String> {
         return Ok(());
     }
     if output.stderr.trim_ascii_end().ends_with(log_text::start::DAEMON_FAILED.as_bytes()) {
-        let (log, words) = (files.log.display(), files.last_words(LAST_WORDS));
-        return Err(format!("{} has exited. Last lines of {log}:\n{words}", node.name));
+        return Err(exited(node, files));
     }
     let said = [output.stderr, output.stdout].concat();
-    Err(format!("{} failed to start:\n{}", node.name, String::from_utf8_lossy(&said).trim_end()))
+    Err(Error::NotStarted { node: node.name.clone(), output: String::from_utf8_lossy(&said).trim_end().to_owned() })
+}
+
+pub(crate) fn exited(node: &Node, files: &Files) -> Error {
+    Error::Exited { node: node.name.clone(), log: files.log.clone(), lines: files.last_words(LAST_WORDS) }
 }
 
 fn program_of(node: &Node) -> &'static str {
@@ -65,15 +66,14 @@ fn program_of(node: &Node) -> &'static str {
 }
 
 /// The process of a node that runs; `None` if none does. The error says that one runs that cannot be recognised.
-pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, String> {
+pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, Error> {
     let Some(process_id) = files.process_id() else { return Ok(None) };
     if !is_alive(process_id) {
         return Ok(None);
     }
-    let facts = facts::ask(node, files);
-    if let Some(facts) = facts
-        && facts.process_id == process_id
-        && facts.config_file == files.config.to_string_lossy()
+    if let Some(info) = probe::info(node, files)
+        && probe::process_id(&info) == Some(process_id)
+        && info.is("config_file", &files.config.to_string_lossy())
     {
         return Ok(Some(process_id));
     }
@@ -83,32 +83,31 @@ pub fn running(node: &Node, files: &Files) -> Result<Option<i32>, String> {
         // Its file was left behind, and its number belongs to someone else now.
         Some(false) => Ok(None),
         None if !is_alive(process_id) => Ok(None),
-        None => Err(format!(
-            "process {process_id} of {} does not respond on port {}, so it may be an unrelated process; stop it \
-             manually or remove {}",
-            node.name,
-            node.port,
-            files.pid.display()
-        )),
+        None => Err(Error::Unrecognized {
+            node: node.name.clone(),
+            port: node.port,
+            process_id,
+            pid_file: files.pid.clone(),
+        }),
     }
 }
 
-/// Asks a process to stop and waits for its end. The error is a line for people.
+/// Asks a process to stop and waits for its end.
 ///
 /// It is asked again and again: a server that writes its first append-only file refuses to end until it has it.
-pub fn stop(node: &Node, process_id: i32) -> Result<(), String> {
+pub fn stop(node: &Node, process_id: i32) -> Result<(), Error> {
     let Some(pid) = Pid::from_raw(process_id) else { return Ok(()) };
     let begun = Instant::now();
     let mut asked = None;
     while is_alive(process_id) {
         if begun.elapsed() > PATIENCE {
-            return Err(format!("{} (process {process_id}) is still running after the shutdown request", node.name));
+            return Err(Error::StillRunning { node: node.name.clone(), process_id });
         }
         if asked.is_none_or(|at: Instant| at.elapsed() > ASK_AGAIN) {
             asked = Some(Instant::now());
             match kill_process(pid, Signal::TERM) {
                 Err(error) if is_alive(process_id) => {
-                    return Err(format!("cannot stop {}: {error}", node.name));
+                    return Err(Error::System { action: format!("cannot stop {}", node.name), source: error.into() });
                 }
                 _ => {}
             }

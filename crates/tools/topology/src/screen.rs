@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
+use crate::Error;
 use crate::node::Node;
 
 /// What each node is about.
@@ -100,10 +101,10 @@ pub fn shell_word(path: &Path) -> String {
 }
 
 /// Writes to standard output; nobody reading any more is a reason to stop.
-pub fn print(text: &str) -> Result<(), String> {
+pub fn print(text: &str) -> Result<(), Error> {
     let mut stdout = io::stdout().lock();
     let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
-    written.map_err(|error| format!("standard output: {}", client::os_text(&error)))
+    written.map_err(Error::system("standard output"))
 }
 
 #[cfg(test)]

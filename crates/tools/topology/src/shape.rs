@@ -1,12 +1,15 @@
 //! The shapes that a topology can have, each a recipe.
 
 mod active_active;
-mod cluster;
+pub mod cluster;
 mod primary_replica;
 mod sentinel;
 
-use crate::facts::Answers;
+use std::fmt;
+
+use crate::error::{Error, Usage};
 use crate::node::{Files, Node};
+use crate::probe::Answers;
 
 /// What a shape is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,19 +42,19 @@ pub struct Wish {
     pub replicas: Option<u16>,
 }
 
-/// Makes one thing of nodes. The error is a line for people.
-pub type Form = fn(&Sizes, &[Node], &[Files]) -> Result<(), String>;
+/// Makes one thing of nodes.
+pub type Form = fn(&Sizes, &[Node], &[Files]) -> Result<(), Error>;
 
 /// How to make a shape.
 pub struct Recipe {
     pub sizes: Sizes,
-    /// The nodes, in the order in which they are started. The error is a line for people.
-    pub nodes: fn(&Sizes) -> Result<Vec<Node>, String>,
+    /// The nodes, in the order in which they are started.
+    pub nodes: fn(&Sizes) -> Result<Vec<Node>, Usage>,
     /// Makes one thing of nodes that all answer, where they do not make themselves known to each other. Called by each `up` until
     /// it has succeeded: it must finish what was begun, and leave alone what was formed and then changed.
     pub form: Option<Form>,
-    /// What a node that answers still lacks, given what all nodes say; `None` when it is where it should be.
-    pub lacks: fn(at: usize, nodes: &[Node], facts: &Answers) -> Option<String>,
+    /// What a node that answers lacks as part of this shape, given what all nodes report. See `health.rs`.
+    pub lacks: fn(at: usize, nodes: &[Node], answers: &Answers) -> Option<String>,
     /// Arguments of `rubellite cli` that show it at work.
     pub hints: fn(&[Node], &Answers) -> Vec<String>,
 }
@@ -65,10 +68,9 @@ const SHAPES: [(&str, Shape); 4] = [
 ];
 
 impl Shape {
-    /// The error is a line for people.
-    pub fn named(name: &str) -> Result<Shape, String> {
+    pub fn named(name: &str) -> Result<Shape, Usage> {
         let shape = SHAPES.iter().find(|(known, _)| *known == name).map(|(_, shape)| *shape);
-        shape.ok_or_else(|| format!("unknown topology {name:?}; choose one of: {}", Shape::names()))
+        shape.ok_or_else(|| Usage::UnknownShape(name.to_owned()))
     }
 
     pub fn name(self) -> &'static str {
@@ -109,13 +111,22 @@ impl Wish {
 
 impl Sizes {
     /// A port for each of `count` nodes.
-    fn ports(&self, count: u32) -> Result<impl Iterator<Item = u16>, String> {
+    fn ports(&self, count: u32) -> Result<impl Iterator<Item = u16>, Usage> {
         let first = self.base_port;
         let last = u32::from(first) + count.saturating_sub(1);
         if first == 0 || last > u32::from(u16::MAX) {
-            return Err(format!("{count} nodes starting at port {first} need ports outside 1 to 65535"));
+            return Err(Usage::Ports { first, count });
         }
         Ok(first..=last as u16)
+    }
+}
+
+/// As the flags of `up`.
+impl fmt::Display for Sizes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Sizes { base_port, sites, primaries, replicas, .. } = self;
+        let sites = if *sites > 1 { format!(" --sites {sites}") } else { String::new() };
+        write!(f, "--base-port {base_port}{sites} --primaries {primaries} --replicas {replicas}")
     }
 }
 
@@ -130,7 +141,9 @@ mod tests {
             let recipe = shape.recipe();
             assert!((recipe.nodes)(&recipe.sizes).is_ok_and(|nodes| nodes.len() > 1), "{name}");
         }
-        assert!(Shape::named("ring").is_err_and(|line| line.contains("primary-replica, sentinel, cluster")));
+        assert!(
+            Shape::named("ring").is_err_and(|error| error.to_string().contains("primary-replica, sentinel, cluster"))
+        );
     }
 
     #[test]

@@ -13,14 +13,17 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::facts::{self, Answers, Facts};
+use discovery::{Fields, Unready};
+
 use crate::folder::Folder;
+use crate::health::{self, Lack};
 use crate::interrupt::Interrupt;
 use crate::node::{Files, Node, Program};
+use crate::probe::{self, Answers};
 use crate::screen::{self, Progress};
-use crate::shape::{Recipe, Shape, Sizes};
+use crate::shape::{Recipe, Shape};
 use crate::words::Up;
-use crate::{INTERVAL, PATIENCE, certificates, durable, grow, monitoring, process, proxy, status};
+use crate::{Error, INTERVAL, PATIENCE, certificates, durable, grow, monitoring, process, proxy, status};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -40,8 +43,7 @@ struct Topology {
     files: Vec<Files>,
 }
 
-/// The error is a line for people.
-pub fn run(up: &Up) -> Result<(), String> {
+pub fn run(up: &Up) -> Result<(), Error> {
     let interrupt = Interrupt::listen()?;
     let recipe = up.shape.recipe();
     let folder = match Folder::open(&up.folder)? {
@@ -64,10 +66,7 @@ pub fn run(up: &Up) -> Result<(), String> {
         let is_plain =
             |node: &Node| node.files(&folder.path).config.exists() && node.files(&folder.path).tls().is_none();
         if nodes.iter().any(is_plain) {
-            return Err(format!(
-                "{} holds nodes without TLS; choose another directory with --dir",
-                folder.path.display()
-            ));
+            return Err(Error::WithoutTls(folder.path.clone()));
         }
         certificates::make(&folder.path)?;
     }
@@ -89,23 +88,19 @@ pub fn run(up: &Up) -> Result<(), String> {
     let result = raising.raise();
     raising.progress.end(|at| raising.states[at] == READY);
     match result {
-        Ok(facts) => topology.show(&facts),
-        Err(line) => {
+        Ok(answers) => topology.show(&answers),
+        Err(error @ Error::StillUnready(_)) => Err(error),
+        Err(error) => {
             raising.stop();
-            Err(if raising.interrupt.came() {
-                "interrupted; the nodes started so far were stopped".to_owned()
-            } else {
-                line
-            })
+            Err(if raising.interrupt.came() { Error::RolledBack } else { error })
         }
     }
 }
 
 /// A folder that exists is taken as it is, so wishes that contradict it are refused. A cluster may grow.
-fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
-    let place = folder.path.display();
+fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, Error> {
     if folder.shape != up.shape {
-        return Err(format!("{place} holds a different topology: {}", folder.shape.name()));
+        return Err(Error::OtherShape { path: folder.path.clone(), shape: folder.shape });
     }
     let (is, wished) = (folder.sizes, up.wish.over(&folder.sizes));
     if wished == is {
@@ -122,70 +117,41 @@ fn check_same(up: &Up, mut folder: Folder) -> Result<Folder, String> {
         folder.grow(wished, before)?;
         return Ok(folder);
     }
-    let Sizes { base_port, sites, primaries, replicas, .. } = is;
-    let sites = if sites > 1 { format!(" --sites {sites}") } else { String::new() };
-    let grows =
-        if folder.shape == Shape::Cluster { ", and can only grow, while all its nodes are healthy" } else { "" };
-    Err(format!(
-        "{place} exists with --base-port {base_port}{sites} --primaries {primaries} --replicas {replicas}{grows}; \
-         choose another directory with --dir"
-    ))
+    Err(Error::OtherSizes { path: folder.path.clone(), sizes: is, can_grow: folder.shape == Shape::Cluster })
 }
 
 /// A configuration file that exists must be of this topology, or its node would be waited for in vain.
-fn check_configured(node: &Node, files: &Files) -> Result<(), String> {
+fn check_configured(node: &Node, files: &Files) -> Result<(), Error> {
     match files.port() {
-        Some(port) if port != node.port => Err(format!(
-            "{} sets port {port}, but {} should use port {}; correct it, or choose another directory with --dir",
-            files.config.display(),
-            node.name,
-            node.port
-        )),
+        Some(port) if port != node.port => {
+            Err(Error::OtherPort { config: files.config.clone(), node: node.name.clone(), port, expected: node.port })
+        }
         _ => Ok(()),
     }
 }
 
 impl Topology {
     /// Writes the files that are missing.
-    fn configure(&self) -> Result<(), String> {
+    fn configure(&self) -> Result<(), Error> {
         for (node, files) in self.nodes.iter().zip(&self.files) {
-            let failed = |error| format!("{}: {}", files.config.display(), client::os_text(&error));
-            node.configure(files).map_err(failed)?;
+            node.configure(files).map_err(Error::file(&files.config))?;
             check_configured(node, files)?;
         }
         monitoring::write(&self.folder.path, &self.nodes)
     }
 
-    fn lacks(&self, at: usize, facts: &Answers) -> Option<String> {
-        match &facts[at] {
-            None => Some("is not responding yet".to_owned()),
-            Some(Facts { loading: Some(percent), .. }) => Some(format!("is loading its data, {percent} %")),
-            Some(facts) if at >= self.own => proxy::lacks(facts),
-            Some(_) if durable::needs_sentinels_first(&self.nodes, facts) => None,
-            Some(_) => {
-                let count = facts.len().min(self.own);
-                (self.recipe.lacks)(at, &self.nodes[..count], &facts[..count])
-                    .or_else(|| durable::lacks(at, &self.nodes, facts))
-            }
-        }
-    }
-
     /// A process that has ended will never answer. One that has not written its file yet may still come.
-    fn check_alive(&self, at: usize, since: Instant) -> Result<(), String> {
+    fn check_alive(&self, at: usize, since: Instant) -> Result<(), Error> {
         let files = &self.files[at];
         let is_gone = match files.process_id() {
             Some(process_id) => !process::is_alive(process_id),
             None => since.elapsed() > TO_WRITE_ITS_FILE,
         };
-        if !is_gone {
-            return Ok(());
-        }
-        let words = files.last_words(process::LAST_WORDS);
-        Err(format!("{} has exited. Last lines of {}:\n{words}", self.nodes[at].name, files.log.display()))
+        if is_gone { Err(process::exited(&self.nodes[at], files)) } else { Ok(()) }
     }
 
-    fn show(&self, facts: &Answers) -> Result<(), String> {
-        let mut text = format!("\n{}\nTry next:\n", status::table(&self.nodes, &self.files, facts, &[]));
+    fn show(&self, answers: &Answers) -> Result<(), Error> {
+        let mut text = format!("\n{}\nTry next:\n", status::table(&self.nodes, &self.files, answers, &[]));
         let authority = certificates::place(&self.folder.path).join("ca.crt");
         let secure = if authority.exists() {
             format!("--tls --cacert {} ", screen::shell_word(&authority))
@@ -194,7 +160,7 @@ impl Topology {
         };
         let (nodes, proxy) = self.nodes.split_at(self.own);
         let through_proxy = proxy.iter().map(|proxy| format!("-p {} MSET a 1 b 2 c 3", proxy.port));
-        for hint in through_proxy.chain((self.recipe.hints)(nodes, &facts[..self.own])) {
+        for hint in through_proxy.chain((self.recipe.hints)(nodes, &answers[..self.own])) {
             text.push_str(&format!("  rubellite cli {secure}{hint}\n"));
         }
         // A proxy or a Sentinel comes last, and knows all other nodes.
@@ -218,21 +184,21 @@ struct Raising<'a> {
 }
 
 impl Raising<'_> {
-    fn raise(&mut self) -> Result<Vec<Option<Facts>>, String> {
+    fn raise(&mut self) -> Result<Vec<Option<Fields>>, Error> {
         let nodes = &self.topology.nodes;
         let servers = nodes.iter().filter(|node| node.program == Program::Server).count();
-        let mut facts = Vec::new();
+        let mut answers = Vec::new();
         for stage in [0..servers, servers..self.topology.own, self.topology.own..nodes.len()] {
             if !stage.is_empty() {
                 self.start(stage.clone())?;
-                facts = self.wait(stage.end)?;
+                answers = self.wait(stage.end)?;
             }
         }
-        Ok(facts)
+        Ok(answers)
     }
 
     /// Starts those of a range that do not run.
-    fn start(&mut self, range: Range<usize>) -> Result<(), String> {
+    fn start(&mut self, range: Range<usize>) -> Result<(), Error> {
         for at in range {
             let (node, files) = (&self.topology.nodes[at], &self.topology.files[at]);
             if process::running(node, files)?.is_some() {
@@ -252,7 +218,7 @@ impl Raising<'_> {
     }
 
     /// Asks the first `count` nodes until every one of them is where it should be.
-    fn wait(&mut self, count: usize) -> Result<Vec<Option<Facts>>, String> {
+    fn wait(&mut self, count: usize) -> Result<Vec<Option<Fields>>, Error> {
         let Topology { folder, recipe, nodes: all, own, files: all_files } = self.topology;
         let (nodes, files) = (&all[..*own], &all_files[..*own]);
         // A cluster is formed and grown before its proxy starts.
@@ -262,32 +228,28 @@ impl Raising<'_> {
         let mut members = folder.members.filter(|members| is_shaping && *members < nodes.len());
         loop {
             self.interrupt.check()?;
-            let ask = |(node, files)| facts::ask(node, files);
-            let facts: Vec<Option<Facts>> = all.iter().zip(all_files).take(count).map(ask).collect();
-            if facts.iter().all(|facts| facts.as_ref().is_some_and(|facts| facts.loading.is_none()))
-                && let Some(form) = form.take()
-            {
+            let answers: Vec<_> =
+                all.iter().zip(all_files).take(count).map(|(node, files)| probe::info(node, files)).collect();
+            let are_loaded = answers.iter().all(|info| info.as_ref().is_some_and(|info| !info.is("loading", "1")));
+            if let Some(form) = form.take_if(|_| are_loaded) {
                 form(&folder.sizes, nodes, files)?;
                 folder.note_formed()?;
                 continue;
             }
-            if facts.iter().all(|facts| facts.as_ref().is_some_and(|facts| facts.loading.is_none()))
-                && let Some(members) = members.take()
-            {
+            if let Some(members) = members.take_if(|_| are_loaded) {
                 (members..nodes.len()).for_each(|at| self.progress.tell(at, "is joining the cluster"));
                 grow::grow(&folder.sizes, nodes, files, members)?;
                 folder.note_members(nodes.len())?;
                 changed = Instant::now();
                 continue;
             }
-            let mut is_well = true;
-            for at in 0..count {
-                let lacking = self.topology.lacks(at, &facts);
-                is_well &= lacking.is_none();
-                if facts[at].is_none() {
+            let lacks: Vec<_> = (0..count).map(|at| health::lack(recipe, at, all, &answers)).collect();
+            for (at, lack) in lacks.iter().enumerate() {
+                if answers[at].is_none() {
                     self.topology.check_alive(at, changed)?;
                 }
-                let lacking = lacking.or_else(|| durable::awaits_sentinels(at, all, &facts));
+                let lacking =
+                    lack.as_ref().map(Lack::to_string).or_else(|| durable::awaits_sentinels(at, all, &answers));
                 let state = lacking.unwrap_or_else(|| READY.to_owned());
                 if self.states[at] != state {
                     changed = Instant::now();
@@ -295,17 +257,14 @@ impl Raising<'_> {
                     self.states[at] = state;
                 }
             }
-            if is_well {
-                return Ok(facts);
+            if lacks.iter().all(Option::is_none) {
+                return Ok(answers);
             }
             if changed.elapsed() > PATIENCE {
                 let lacking = all.iter().zip(&self.states).take(count).filter(|(_, state)| *state != READY);
                 let lacking: Vec<String> = lacking.map(|(node, state)| format!("{} {state}", node.name)).collect();
-                return Err(format!(
-                    "timed out after {} s without progress: {}",
-                    PATIENCE.as_secs(),
-                    lacking.join(", ")
-                ));
+                let have_joined = lacks.iter().flatten().all(|lack| matches!(lack, Lack::Server(Unready::Reported(_))));
+                return Err(if have_joined { Error::StillUnready(lacking) } else { Error::TimedOut(lacking) });
             }
             std::thread::sleep(INTERVAL);
         }

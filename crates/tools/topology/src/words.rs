@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::durable;
+use crate::error::Usage;
 use crate::shape::{Shape, Wish};
 
 /// Where a topology lives when no folder is named.
@@ -25,8 +25,8 @@ to a cluster if --primaries or --replicas is higher than before.
                        (sentinel and cluster only)
   --tls                accept only TLS connections, with generated certificates (needs openssl)
   --proxy              start a proxy in front of a cluster or a Sentinel group, on the port below the first node
-  --metrics-port <p>   metrics port of the first node; the others use consecutive ports. Files for
-                       Prometheus and Grafana are written to monitoring/ in the directory
+  --metrics-port <p>   metrics port of the first node; the others use consecutive ports, and a proxy the one
+                       below. Files for Prometheus and Grafana are written to monitoring/ in the directory
 
 Ctrl-C stops the nodes started so far. Exit code: 0 when the topology is healthy, otherwise 1.
 ";
@@ -77,8 +77,7 @@ pub struct Down {
 }
 
 impl Up {
-    /// The error is a line for people.
-    pub fn parse(words: &[OsString]) -> Result<Request<Up>, String> {
+    pub fn parse(words: &[OsString]) -> Result<Request<Up>, Usage> {
         let mut shape = None;
         let mut up = Up {
             shape: Shape::PrimaryReplica,
@@ -91,72 +90,75 @@ impl Up {
         };
         let mut words = words.iter();
         while let Some(word) = words.next() {
-            let mut value = || words.next().ok_or(format!("{} needs a value", word.display()));
             match word.to_str() {
                 Some("-h" | "--help") => return Ok(Request::Help),
                 Some("--durable") => up.is_durable = true,
                 Some("--dir") => up.folder = folder(words.next())?,
                 Some("--tls") => up.is_secure = true,
                 Some("--proxy") => up.has_proxy = true,
-                Some("--base-port") => up.wish.base_port = Some(number("--base-port", value()?)?),
-                Some("--metrics-port") => up.metrics_port = Some(number("--metrics-port", value()?)?),
-                Some("--sites") => up.wish.sites = Some(number("--sites", value()?)?),
-                Some("--primaries") => up.wish.primaries = Some(number("--primaries", value()?)?),
-                Some("--replicas") => up.wish.replicas = Some(number("--replicas", value()?)?),
+                Some("--base-port") => up.wish.base_port = Some(number("--base-port", words.next())?),
+                Some("--metrics-port") => up.metrics_port = Some(number("--metrics-port", words.next())?),
+                Some("--sites") => up.wish.sites = Some(number("--sites", words.next())?),
+                Some("--primaries") => up.wish.primaries = Some(number("--primaries", words.next())?),
+                Some("--replicas") => up.wish.replicas = Some(number("--replicas", words.next())?),
                 Some(name) if shape.is_none() && !name.starts_with('-') => shape = Some(Shape::named(name)?),
-                _ => return Err(format!("unknown argument {:?}; try rubellite up --help", word.display().to_string())),
+                _ => return Err(unknown(word, "up")),
             }
         }
-        up.shape = shape.ok_or_else(|| format!("specify a topology: {}", Shape::names()))?;
-        if up.has_proxy && !up.shape.has_failover() {
-            return Err("--proxy needs the topology sentinel or cluster".to_owned());
-        }
-        if up.wish.sites.is_some() && up.shape != Shape::ActiveActive {
-            return Err("--sites needs the topology active-active".to_owned());
-        }
-        if up.is_durable {
-            durable::check(up.shape, up.wish.replicas)?;
+        up.shape = shape.ok_or(Usage::NoShape)?;
+        let has_failover = up.shape.has_failover();
+        let conflicts = [
+            (up.has_proxy && !has_failover, "--proxy", "the topology sentinel or cluster"),
+            (up.wish.sites.is_some() && up.shape != Shape::ActiveActive, "--sites", "the topology active-active"),
+            (
+                up.is_durable && !has_failover,
+                "--durable",
+                "the topology sentinel or cluster, whose nodes are the witnesses",
+            ),
+            (up.is_durable && up.wish.replicas == Some(0), "--durable", "at least one replica per primary"),
+        ];
+        if let Some((_, flag, what)) = conflicts.into_iter().find(|(applies, ..)| *applies) {
+            return Err(Usage::Needs { flag, what });
         }
         Ok(Request::Run(up))
     }
 }
 
 impl Down {
-    /// `verb` is the word that was typed. The error is a line for people.
-    pub fn parse(words: &[OsString], verb: &str) -> Result<Request<Down>, String> {
+    /// `verb` is the word that was typed.
+    pub fn parse(words: &[OsString], verb: &'static str) -> Result<Request<Down>, Usage> {
         let mut down = Down { folder: PathBuf::from(FOLDER) };
         let mut words = words.iter();
         while let Some(word) = words.next() {
             match word.to_str() {
                 Some("-h" | "--help") => return Ok(Request::Help),
                 Some("--dir") => down.folder = folder(words.next())?,
-                _ => {
-                    return Err(format!(
-                        "unknown argument {:?}; try rubellite {verb} --help",
-                        word.display().to_string()
-                    ));
-                }
+                _ => return Err(unknown(word, verb)),
             }
         }
         Ok(Request::Run(down))
     }
 }
 
-fn folder(value: Option<&OsString>) -> Result<PathBuf, String> {
+fn folder(value: Option<&OsString>) -> Result<PathBuf, Usage> {
     let value = value.filter(|value| !value.is_empty());
-    value.map(PathBuf::from).ok_or_else(|| "--dir needs a value".to_owned())
+    value.map(PathBuf::from).ok_or(Usage::NoValue("--dir"))
 }
 
-fn number(flag: &str, value: &OsString) -> Result<u16, String> {
-    let number = value.to_str().and_then(|text| text.parse().ok());
-    number.ok_or_else(|| format!("{flag} needs a number up to 65535, not {:?}", value.display().to_string()))
+fn number(flag: &'static str, value: Option<&OsString>) -> Result<u16, Usage> {
+    let value = value.ok_or(Usage::NoValue(flag))?.display().to_string();
+    value.parse().map_err(|_| Usage::NotANumber { flag, value })
+}
+
+fn unknown(word: &OsString, verb: &'static str) -> Usage {
+    Usage::UnknownArgument { word: word.display().to_string(), verb }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn up(line: &str) -> Result<Up, String> {
+    fn up(line: &str) -> Result<Up, Usage> {
         let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
         Up::parse(&words).map(|request| match request {
             Request::Run(up) => up,
@@ -186,7 +188,7 @@ mod tests {
             ("cluster --dir", "--dir needs a value"),
             ("cluster --replicas many", "--replicas needs a number up to 65535, not \"many\""),
         ] {
-            assert_eq!(up(line), Err(expect.to_owned()), "{line}");
+            assert_eq!(up(line).unwrap_err().to_string(), expect, "{line}");
         }
         assert!(Down::parse(&["everything".into()], "down").is_err());
     }

@@ -48,7 +48,7 @@ impl Fleet {
     pub fn open(target: &Target) -> Result<Fleet, String> {
         match target {
             Target::Folder(path) => {
-                let group = Group::open(path)?;
+                let group = Group::open(path).map_err(|error| error.to_string())?;
                 let seats = group.nodes.iter().map(|(node, files)| seat(node, files)).collect::<Result<_, _>>()?;
                 Ok(Fleet { seats, starter: Starter::Folder(group), verified: None })
             }
@@ -98,7 +98,7 @@ impl Fleet {
     /// Ends a server and starts it anew. The error is for people.
     pub fn restart(&self, at: usize, within: Duration) -> Result<(), String> {
         match &self.starter {
-            Starter::Folder(group) => group.restart(at),
+            Starter::Folder(group) => group.restart(at).map_err(|error| error.to_string()),
             Starter::Command(command) => command::run(command, &self.seats[at].address, within),
             Starter::Nobody => Err("--restart is missing".to_owned()),
         }

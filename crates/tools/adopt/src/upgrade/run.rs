@@ -53,7 +53,7 @@ pub fn run(request: &Request, ours: Release) -> Result<(), (String, i32)> {
         return print("\nNothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
     }
     print("\n").map_err(in_the_way)?;
-    let interrupt = Interrupt::listen().map_err(in_the_way)?;
+    let interrupt = Interrupt::listen().map_err(|error| in_the_way(error.to_string()))?;
     let mut upgrade = Upgrade { fleet, screen: Screen::default(), ours, within: request.within, interrupt };
     upgrade.go(&homes, &steps).map_err(|line| {
         let standing = table(&upgrade.fleet, &upgrade.fleet.look());
@@ -198,7 +198,7 @@ impl Upgrade {
     ) -> Result<T, String> {
         let begun = Instant::now();
         loop {
-            self.interrupt.check()?;
+            self.interrupt.check().map_err(|error| error.to_string())?;
             match look(&self.fleet)? {
                 Seen::Is(found) => return Ok(found),
                 Seen::NotYet(state) if begun.elapsed() > self.within => {

@@ -1,8 +1,11 @@
 //! Active-active sites. Each is a primary with its replicas, or a cluster, made by the recipe of that shape.
 
+use discovery::Kind;
+
 use super::{Recipe, Sizes, cluster, primary_replica};
-use crate::facts::{Answers, Role};
+use crate::error::{Error, Usage};
 use crate::node::{Files, Node};
+use crate::probe::Answers;
 
 pub const RECIPE: Recipe = Recipe {
     sizes: Sizes { base_port: 7000, sites: 3, primaries: 1, replicas: 0, named_by_role: false },
@@ -22,9 +25,9 @@ fn site_name(at: usize) -> String {
     format!("site-{}", at + 1)
 }
 
-fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
+fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
     if !(2..=MOST_SITES).contains(&sizes.sites) || sizes.primaries == 0 {
-        return Err(format!("active-active needs 2 to {MOST_SITES} sites, each with at least one primary"));
+        return Err(Usage::Sites { most: MOST_SITES });
     }
     let recipe = if sizes.primaries > 1 { cluster::nodes } else { primary_replica::nodes };
     let ports = sizes.ports(nodes_per_site(sizes).min(u32::from(u16::MAX)) * u32::from(sizes.sites))?;
@@ -50,7 +53,7 @@ fn as_peer(at: usize, nodes: &[Node]) -> String {
     format!("{}={}", site_name(at), addresses.join(","))
 }
 
-fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
+fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), Error> {
     if sizes.primaries == 1 {
         return Ok(());
     }
@@ -58,21 +61,17 @@ fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
     nodes.chunks(size).zip(files.chunks(size)).try_for_each(|(nodes, files)| cluster::form(sizes, nodes, files))
 }
 
-fn lacks(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
-    let own = facts[at].as_ref()?;
-    let in_its_site = match own.role {
-        _ if own.cluster_is_ok.is_some() => cluster::lacks(at, nodes, facts),
-        Role::Replica { .. } => primary_replica::lacks(at, nodes, facts),
-        _ => None,
-    };
-    let is_cut_off = !own.absent_peers.is_empty();
-    in_its_site.or_else(|| is_cut_off.then(|| format!("has no link to {}", own.absent_peers.join(", "))))
+fn lacks(at: usize, nodes: &[Node], answers: &Answers) -> Option<String> {
+    let info = answers[at].as_ref()?;
+    let absent: Vec<&str> = info.absent_sites().map(|(name, _)| name).collect();
+    let in_its_site = cluster::lacks(at, nodes, answers).filter(|_| info.is_cluster());
+    in_its_site.or_else(|| (!absent.is_empty()).then(|| format!("has no link to {}", absent.join(", "))))
 }
 
-fn hints(nodes: &[Node], facts: &Answers) -> Vec<String> {
-    let primaries = nodes.iter().zip(facts.iter().flatten()).filter(|(_, facts)| facts.role.is_primary());
+fn hints(nodes: &[Node], answers: &Answers) -> Vec<String> {
+    let primaries = nodes.iter().zip(answers.iter().flatten()).filter(|(_, info)| info.kind() == Some(Kind::Primary));
     let targets: Vec<String> = primaries
-        .map(|(node, facts)| format!("{}-p {}", if facts.cluster_is_ok.is_some() { "-c " } else { "" }, node.port))
+        .map(|(node, info)| format!("{}-p {}", if info.is_cluster() { "-c " } else { "" }, node.port))
         .collect();
     let [first, .., last] = &targets[..] else { return Vec::new() };
     vec![
@@ -86,7 +85,6 @@ fn hints(nodes: &[Node], facts: &Answers) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::Facts;
 
     #[test]
     fn every_node_lists_all_nodes_of_the_other_sites() {
@@ -98,12 +96,5 @@ mod tests {
         for sites in [0, 1, 9] {
             assert!(nodes(&Sizes { sites, ..RECIPE.sizes }).is_err());
         }
-    }
-
-    #[test]
-    fn a_primary_is_well_when_its_links_are_up() {
-        let cut_off = Facts { absent_peers: vec!["site-2".to_owned()], ..Facts::default() };
-        assert_eq!(lacks(0, &[], &[Some(cut_off)]).as_deref(), Some("has no link to site-2"));
-        assert_eq!(lacks(0, &[], &[Some(Facts::default())]), None);
     }
 }

@@ -8,8 +8,9 @@ use cluster_admin::create::Layout;
 
 use super::{Recipe, Sizes};
 use crate::admin::Admin;
-use crate::facts::{self, Answers, Role};
+use crate::error::{Error, Usage};
 use crate::node::{Files, Node};
+use crate::probe::{self, Answers};
 
 pub const RECIPE: Recipe = Recipe {
     sizes: Sizes { base_port: 7000, sites: 1, primaries: 3, replicas: 1, named_by_role: false },
@@ -25,9 +26,9 @@ const LEAST_PRIMARIES: u16 = 3;
 /// The cluster bus has the port that is so much higher.
 const BUS: u16 = 10_000;
 
-pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
+pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
     if sizes.primaries < LEAST_PRIMARIES {
-        return Err(format!("a cluster needs at least {LEAST_PRIMARIES} primaries for automatic failover"));
+        return Err(Usage::TooFewPrimaries(LEAST_PRIMARIES));
     }
     let ports = sizes.ports(u32::from(sizes.primaries) * (u32::from(sizes.replicas) + 1))?;
     let nodes: Vec<Node> = (1..)
@@ -41,31 +42,34 @@ pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
         .collect();
     match nodes.last().and_then(|node| node.port.checked_add(BUS)) {
         Some(_) => Ok(nodes),
-        None => Err(format!("each node needs a cluster bus port, {BUS} higher; choose a lower --base-port")),
+        None => Err(Usage::BusPort(BUS)),
     }
 }
 
-/// Empty nodes become a cluster. What was begun is brought to its end.
-pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), String> {
+pub fn connect(nodes: &[Node], files: &[Files]) -> Result<Admin, Error> {
     let mut admin = Admin::default();
     for (node, files) in nodes.iter().zip(files) {
-        let link = facts::connect(node, files).ok_or_else(|| format!("{} is unreachable", node.name))?;
-        admin.add("127.0.0.1", node.port, link).map_err(|error| error.to_string())?;
+        let link = probe::connect(node, files).ok_or_else(|| Error::Unreachable(node.name.clone()))?;
+        admin.add("127.0.0.1", node.port, link)?;
     }
+    Ok(admin)
+}
+
+/// Makes a cluster of empty nodes, or finishes an interrupted attempt.
+pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), Error> {
+    let mut admin = connect(nodes, files)?;
     // A cluster that the plan no longer fits was formed once, and has been changed since.
     let Some(left) = Layout::of(&admin.picture, usize::from(sizes.replicas)).resume(&admin.picture) else {
         return Ok(());
     };
-    admin.run(&left).map_err(|error| error.to_string())
+    Ok(admin.run(&left)?)
 }
 
-pub fn lacks(at: usize, _: &[Node], facts: &Answers) -> Option<String> {
-    let own = facts[at].as_ref()?;
-    match (own.cluster_is_ok, &own.role) {
-        (None, _) => Some("is not in cluster mode".to_owned()),
-        (Some(false), _) => Some("is waiting for the cluster".to_owned()),
-        (_, Role::Replica { link_is_up: false, .. }) => Some("is waiting for its primary".to_owned()),
-        _ => None,
+pub fn lacks(at: usize, _: &[Node], answers: &Answers) -> Option<String> {
+    match answers[at].as_ref()?.get("cluster_state") {
+        None => Some("is not in cluster mode".to_owned()),
+        Some("ok") => None,
+        Some(_) => Some("is waiting for the cluster".to_owned()),
     }
 }
 
@@ -81,7 +85,7 @@ fn hints(nodes: &[Node], _: &Answers) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::Facts;
+    use crate::health::lack;
     use e2e::{Server, ports, wait};
     use std::path::Path;
 
@@ -93,16 +97,6 @@ mod tests {
         assert!(nodes(&Sizes { primaries: 2, ..RECIPE.sizes }).is_err());
         assert!(nodes(&Sizes { base_port: 55_530, ..RECIPE.sizes }).is_ok());
         assert!(nodes(&Sizes { base_port: 55_531, ..RECIPE.sizes }).is_err());
-    }
-
-    #[test]
-    fn a_node_is_well_when_the_cluster_is() {
-        let lacks = |facts: Facts| lacks(0, &[], &[Some(facts)]);
-        assert!(lacks(Facts::default()).is_some());
-        assert!(lacks(Facts { cluster_is_ok: Some(false), ..Facts::default() }).is_some());
-        assert_eq!(lacks(Facts { cluster_is_ok: Some(true), ..Facts::default() }), None);
-        let role = Role::Replica { primary: 7000, link_is_up: false };
-        assert!(lacks(Facts { cluster_is_ok: Some(true), role, ..Facts::default() }).is_some());
     }
 
     /// Six servers that do not know each other.
@@ -119,10 +113,9 @@ mod tests {
 
     fn wait_for_three_replicas(nodes: &[Node], files: &[Files]) {
         wait::until("six nodes that are well", || {
-            let facts: Vec<Option<Facts>> =
-                nodes.iter().zip(files).map(|(node, files)| facts::ask(node, files)).collect();
-            let replicas = facts.iter().flatten().filter(|facts| !facts.role.is_primary()).count();
-            replicas == 3 && (0..6).all(|at| facts[at].is_some() && lacks(at, nodes, &facts).is_none())
+            let answers: Vec<_> = nodes.iter().zip(files).map(|(node, files)| probe::info(node, files)).collect();
+            let replicas = answers.iter().flatten().filter(|info| info.primary().is_some()).count();
+            replicas == 3 && (0..6).all(|at| lack(&RECIPE, at, nodes, &answers).is_none())
         });
     }
 
@@ -147,9 +140,7 @@ mod tests {
         for (n, server) in servers.iter().enumerate() {
             server.connect().expect(&format!("CLUSTER SET-CONFIG-EPOCH {}", n + 1), "OK");
         }
-        let first = cluster_admin::Node::parse_valid(
-            &facts::connect(&nodes[0], &files[0]).unwrap().call(&["CLUSTER", "NODES"]).unwrap(),
-        );
+        let first = connect(&nodes, &files).unwrap().picture.nodes;
         let meet = format!("CLUSTER MEET 127.0.0.1 {} {}", nodes[0].port, first[0].bus_port);
         servers[1..].iter().for_each(|server| server.connect().expect(&meet, "OK"));
         let knows_all = |server: &Server| server.run("CLUSTER INFO").text().contains("cluster_known_nodes:6\r");

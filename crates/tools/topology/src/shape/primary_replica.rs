@@ -4,9 +4,12 @@
 //! loaded its data and, if it says that it is a replica, its link is up; a node that others follow is well when they
 //! are online. So servers are named by number, and their roles stand beside the names.
 
+use discovery::Kind;
+
 use super::{Recipe, Sizes};
-use crate::facts::{Answers, Facts, Role};
+use crate::error::Usage;
 use crate::node::Node;
+use crate::probe::{self, Answers};
 
 pub const RECIPE: Recipe = Recipe {
     sizes: Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false },
@@ -17,9 +20,9 @@ pub const RECIPE: Recipe = Recipe {
 };
 
 /// Its servers are those of a group that Sentinels watch, too.
-pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
+pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
     if sizes.primaries != 1 {
-        return Err("this topology has one primary; set the number of replicas with --replicas".to_owned());
+        return Err(Usage::SeveralPrimaries);
     }
     let mut ports = sizes.ports(u32::from(sizes.replicas) + 1)?;
     let primary = ports.next().unwrap_or_default();
@@ -37,36 +40,28 @@ pub fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
     Ok(nodes)
 }
 
-pub fn lacks(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
-    let own = facts[at].as_ref()?;
-    match &own.role {
-        Role::Replica { link_is_up: false, .. } => Some("is waiting for its primary".to_owned()),
-        Role::Replica { .. } | Role::Sentinel { .. } | Role::Proxy { .. } => None,
-        Role::Primary { online } => {
-            let port = nodes[at].port;
-            let follows = |facts: &&Facts| matches!(facts.role, Role::Replica { primary, .. } if primary == port);
-            let followers = facts.iter().flatten().filter(follows).count();
-            let lacking = followers.saturating_sub(*online);
-            let silent = facts.iter().filter(|facts| facts.is_none()).count();
-            (lacking + silent > 0).then(|| format!("has {online} of {} replicas", followers + silent))
-        }
-    }
+pub fn lacks(at: usize, nodes: &[Node], answers: &Answers) -> Option<String> {
+    let info = answers[at].as_ref().filter(|info| info.kind() == Some(Kind::Primary))?;
+    let online = info.replicas().filter(|replica| replica.is_online).count();
+    let known = probe::replicas_of(&nodes[at], answers).count();
+    let silent = answers.iter().filter(|info| info.is_none()).count();
+    (online < known || silent > 0).then(|| format!("has {online} of {} replicas", known + silent))
 }
 
-fn hints(nodes: &[Node], facts: &Answers) -> Vec<String> {
-    let port = |is_primary: bool| {
-        let at = facts.iter().position(|f| f.as_ref().is_some_and(|f| f.role.is_primary() == is_primary));
+fn hints(nodes: &[Node], answers: &Answers) -> Vec<String> {
+    let port = |kind: Kind| {
+        let at = answers.iter().position(|f| f.as_ref().is_some_and(|f| f.kind() == Some(kind)));
         at.map(|at| nodes[at].port)
     };
     let mut hints = Vec::new();
-    if let Some(primary) = port(true) {
+    if let Some(primary) = port(Kind::Primary) {
         hints.push(format!("-p {primary} SET greeting hello"));
         if nodes.len() > 1 {
             hints.push(format!("-p {primary} WAIT 1 1000"));
         }
         hints.push(format!("-p {primary} INFO replication"));
     }
-    if let Some(replica) = port(false) {
+    if let Some(replica) = port(Kind::Replica) {
         hints.extend([format!("-p {replica} GET greeting"), format!("-p {replica} ROLE")]);
     }
     hints
@@ -75,13 +70,20 @@ fn hints(nodes: &[Node], facts: &Answers) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::lack;
+    use crate::probe::answer;
+    use discovery::Fields;
 
-    fn replica(primary: u16, link_is_up: bool) -> Option<Facts> {
-        Some(Facts { role: Role::Replica { primary, link_is_up }, ..Facts::default() })
+    fn replica(primary: u16, is_linked: bool) -> Option<Fields> {
+        answer(&format!(
+            "role:slave master_port:{primary} master_link_status:{}",
+            if is_linked { "up" } else { "down" }
+        ))
     }
 
-    fn primary(online: usize) -> Option<Facts> {
-        Some(Facts { role: Role::Primary { online }, ..Facts::default() })
+    fn primary(online: usize) -> Option<Fields> {
+        let replicas: String = (0..online).map(|n| format!(" slave{n}:ip=127.0.0.1,port=1,state=online")).collect();
+        answer(&format!("role:master slave9:ip=127.0.0.1,port=2,state=wait_bgsave{replicas}"))
     }
 
     #[test]
@@ -102,8 +104,8 @@ mod tests {
     #[test]
     fn it_is_formed_when_every_link_is_up_on_both_sides() {
         let nodes = nodes(&RECIPE.sizes).unwrap();
-        let lacking = |facts: [Option<Facts>; 3]| -> Vec<usize> {
-            (0..3).filter(|&at| facts[at].is_none() || lacks(at, &nodes, &facts).is_some()).collect()
+        let lacking = |answers: [Option<Fields>; 3]| -> Vec<usize> {
+            (0..3).filter(|&at| lack(&RECIPE, at, &nodes, &answers).is_some()).collect()
         };
         assert_eq!(lacking([primary(0), None, None]), [0, 1, 2]);
         assert_eq!(lacking([primary(1), replica(7000, true), replica(7000, false)]), [0, 2]);

@@ -4,8 +4,9 @@
 //! knows all replicas and all other Sentinels; whichever server is the primary by then.
 
 use super::{Recipe, Sizes, primary_replica};
-use crate::facts::{Answers, Role};
+use crate::error::Usage;
 use crate::node::{Node, Program};
+use crate::probe::{self, Answers};
 
 pub const RECIPE: Recipe = Recipe {
     sizes: Sizes { base_port: 7000, sites: 1, primaries: 1, replicas: 2, named_by_role: false },
@@ -21,7 +22,7 @@ const SENTINELS: u16 = 3;
 /// What clients call the primary.
 const NAME: &str = "myprimary";
 
-fn nodes(sizes: &Sizes) -> Result<Vec<Node>, String> {
+fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
     let count = u32::from(sizes.replicas) + 1 + u32::from(SENTINELS);
     // All ports are looked at before the first is given out.
     let ports: Vec<u16> = sizes.ports(count)?.collect();
@@ -42,29 +43,30 @@ fn servers(nodes: &[Node]) -> usize {
     nodes.iter().filter(|node| node.program == Program::Server).count()
 }
 
-fn lacks(at: usize, nodes: &[Node], facts: &Answers) -> Option<String> {
+fn lacks(at: usize, nodes: &[Node], answers: &Answers) -> Option<String> {
     let servers = servers(nodes);
     if at < servers {
-        return primary_replica::lacks(at, &nodes[..servers], &facts[..servers]);
+        return primary_replica::lacks(at, &nodes[..servers], &answers[..servers]);
     }
-    let Role::Sentinel { replicas, sentinels, is_well, .. } = facts[at].as_ref()?.role else {
+    let info = answers[at].as_ref()?;
+    if !info.is_sentinel() {
         return Some("is not a Sentinel".to_owned());
-    };
-    let (all_replicas, all_sentinels) = (servers - 1, nodes.len() - servers);
-    if !is_well {
+    }
+    let group = probe::monitored(info).unwrap_or_default();
+    let (replicas, sentinels) = (info.number(probe::HEALTHY_REPLICAS), group.number("sentinels"));
+    let (all_replicas, all_sentinels) = (servers as u64 - 1, (nodes.len() - servers) as u64);
+    if !group.is("status", "ok") {
         return Some("cannot reach the primary".to_owned());
     }
     (replicas < all_replicas || sentinels < all_sentinels)
         .then(|| format!("knows {replicas} of {all_replicas} replicas, {sentinels} of {all_sentinels} Sentinels"))
 }
 
-fn hints(nodes: &[Node], facts: &Answers) -> Vec<String> {
+fn hints(nodes: &[Node], answers: &Answers) -> Vec<String> {
     let Some(first) = nodes.get(servers(nodes)) else { return Vec::new() };
     let port = first.port;
-    let primary = facts.iter().flatten().find_map(|facts| match facts.role {
-        Role::Sentinel { primary, .. } => Some(primary),
-        _ => None,
-    });
+    let group = answers.iter().flatten().find_map(probe::monitored).unwrap_or_default();
+    let primary = group.text("address").rsplit_once(':').map(|(_, port)| port);
     let mut hints = vec![format!("-p {port} SENTINEL GET-PRIMARY-ADDR-BY-NAME {NAME}")];
     hints.extend(primary.map(|primary| format!("-p {primary} SET greeting hello")));
     hints.push(format!("-p {port} SENTINEL FAILOVER {NAME}"));
@@ -76,18 +78,16 @@ fn hints(nodes: &[Node], facts: &Answers) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::Facts;
+    use crate::probe::answer;
+    use discovery::Fields;
 
     fn all() -> Vec<Node> {
         nodes(&Sizes { base_port: 9000, ..RECIPE.sizes }).unwrap()
     }
 
-    fn says(role: Role) -> Option<Facts> {
-        Some(Facts { role, ..Facts::default() })
-    }
-
-    fn sentinel(primary: u16, replicas: usize, sentinels: usize) -> Option<Facts> {
-        says(Role::Sentinel { primary, replicas, sentinels, is_well: true })
+    fn sentinel(status: &str, replicas: usize, sentinels: usize) -> Option<Fields> {
+        let group = format!("name=myprimary,status={status},address=127.0.0.1:9001,slaves=2,sentinels={sentinels}");
+        answer(&format!("redis_mode:sentinel master0:{group} healthy_replicas:{replicas}"))
     }
 
     #[test]
@@ -104,19 +104,19 @@ mod tests {
     #[test]
     fn it_is_formed_when_everyone_knows_everyone() {
         let nodes = all();
-        let replica = || says(Role::Replica { primary: 9001, link_is_up: true });
-        let servers = || vec![replica(), says(Role::Primary { online: 2 }), replica()];
-        let lacking = |sentinels: [Option<Facts>; 3]| -> Vec<usize> {
-            let facts: Vec<Option<Facts>> = servers().into_iter().chain(sentinels).collect();
-            (0..6).filter(|&at| facts[at].is_none() || lacks(at, &nodes, &facts).is_some()).collect()
+        let replica = || answer("role:slave");
+        let servers = || vec![replica(), answer("role:master"), replica()];
+        let lacking = |sentinels: [Option<Fields>; 3]| -> Vec<usize> {
+            let answers: Vec<Option<Fields>> = servers().into_iter().chain(sentinels).collect();
+            (0..6).filter(|&at| answers[at].is_none() || lacks(at, &nodes, &answers).is_some()).collect()
         };
-        let full = || sentinel(9001, 2, 3);
-        assert_eq!(lacking([full(), None, sentinel(9001, 2, 2)]), [4, 5]);
-        assert_eq!(lacking([sentinel(9001, 1, 3), full(), full()]), [3]);
+        let full = || sentinel("ok", 2, 3);
+        assert_eq!(lacking([full(), None, sentinel("ok", 2, 2)]), [4, 5]);
+        assert_eq!(lacking([sentinel("ok", 1, 3), full(), full()]), [3]);
         assert!(lacking([full(), full(), full()]).is_empty());
-        let down = says(Role::Sentinel { primary: 9001, replicas: 2, sentinels: 3, is_well: false });
+        let down = sentinel("sdown", 2, 3);
         assert_eq!(lacking([down, full(), full()]), [3]);
-        let facts: Vec<Option<Facts>> = servers().into_iter().chain([full(), full(), full()]).collect();
-        assert_eq!(hints(&nodes, &facts)[1], "-p 9001 SET greeting hello");
+        let answers: Vec<Option<Fields>> = servers().into_iter().chain([full(), full(), full()]).collect();
+        assert_eq!(hints(&nodes, &answers)[1], "-p 9001 SET greeting hello");
     }
 }

@@ -7,6 +7,21 @@ use crate::support::doctor::run;
 use crate::support::topology::Topology;
 
 #[test]
+fn the_proxy_is_a_target_of_prometheus() {
+    let (topology, port, metrics) = (Topology::new().unwrap(), ports::claim_row(4), ports::claim_row(4));
+    let [base, first] = [port + 1, metrics + 1].map(|port| port.to_string());
+    let flags = ["--proxy", "--replicas", "0", "--base-port", &base, "--metrics-port", &first];
+    // The second `up` finds the ports in the configuration files.
+    for flags in [&flags[..], &[]] {
+        let up = topology.run(&[&["up", "cluster"], flags].concat());
+        assert!(up.status.success(), "{up:?}");
+        let targets = std::fs::read_to_string(topology.path().join("monitoring/targets.yml")).unwrap();
+        assert!(targets.contains(&format!("[\"127.0.0.1:{metrics}\"]")), "{targets}");
+    }
+    assert!(crate::support::http::get(metrics, "/metrics").contains("\nrubellite_proxy_ok 1\n"));
+}
+
+#[test]
 fn up_starts_a_proxy_that_the_tools_know() {
     for (shape, replicas) in [("cluster", "0"), ("sentinel", "2")] {
         let (topology, port) = (Topology::new().unwrap(), ports::claim_row(7));

@@ -1,0 +1,73 @@
+//! Connects to a node as its configuration file requires, and reads its `INFO`.
+
+use std::time::Duration;
+
+use client::{Address, Caller, Client, Options};
+use discovery::{Fields, sentinel};
+
+use crate::node::{Files, Node};
+
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The `INFO` of each node; `None` for one that did not answer.
+pub type Answers = [Option<Fields>];
+
+/// A field that is added to a Sentinel's `INFO`: the number of replicas that it could promote.
+pub const HEALTHY_REPLICAS: &str = "healthy_replicas";
+
+pub fn connect(node: &Node, files: &Files) -> Option<Client> {
+    let options = Options {
+        connect_timeout: Some(TIMEOUT),
+        read_timeout: Some(TIMEOUT),
+        write_timeout: Some(TIMEOUT),
+        secure: files.tls().map(|flags| Caller::new(&flags)).transpose().ok()?,
+        ..Options::default()
+    };
+    let mut client = Client::connect(&Address::tcp("127.0.0.1", node.port), &options).ok()?;
+    if let Some(password) = files.password() {
+        client.call(&[b"AUTH".to_vec(), password]).ok()?;
+    }
+    Some(client)
+}
+
+/// A node's `INFO`, with the `cluster_state` of a cluster node.
+pub fn info(node: &Node, files: &Files) -> Option<Fields> {
+    let mut client = connect(node, files)?;
+    let mut text = Vec::new();
+    for section in ["server", "persistence", "replication", "durability", "sites", "cluster", "sentinel", "proxy"] {
+        text.extend(client.call(&["INFO", section]).ok()?.as_bytes()?);
+    }
+    let mut info = Fields::of_lines(&String::from_utf8_lossy(&text));
+    if info.is_cluster() {
+        info.set("cluster_state", Fields::of_info(&client.call(&["CLUSTER", "INFO"]).ok()?).text("cluster_state"));
+    }
+    if let Some(group) = monitored(&info) {
+        let replicas = client.call(&["SENTINEL", "REPLICAS", group.text("name")]).ok()?;
+        info.set(
+            HEALTHY_REPLICAS,
+            sentinel::instances(&replicas).filter(sentinel::Instance::is_healthy_replica).count(),
+        );
+    }
+    info.kind().map(|_| info)
+}
+
+/// The first group of a Sentinel: `name=myprimary,status=ok,address=127.0.0.1:7000,slaves=2,sentinels=3`.
+pub fn monitored(info: &Fields) -> Option<Fields> {
+    info.numbered("master").next().map(|(_, group)| group)
+}
+
+pub fn process_id(info: &Fields) -> Option<i32> {
+    info.get("process_id").or(info.get("proxy_process_id"))?.parse().ok()
+}
+
+/// The replicas that name this node as their primary.
+pub fn replicas_of<'a>(node: &Node, answers: &'a Answers) -> impl Iterator<Item = &'a Fields> {
+    let port = u64::from(node.port);
+    answers.iter().flatten().filter(move |info| info.number("master_port") == port)
+}
+
+/// An answer with these fields, which are separated by spaces.
+#[cfg(test)]
+pub fn answer(fields: &str) -> Option<Fields> {
+    Some(Fields::of_lines(&fields.replace(' ', "\n")))
+}
