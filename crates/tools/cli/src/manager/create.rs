@@ -33,8 +33,9 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let primaries = Layout::primaries(nodes.len(), replicas);
     cluster.read_zones();
     let layout = (primaries > 0).then(|| Layout::of(&cluster.picture, replicas));
+    let is_begun = !friends.is_empty() || nodes.iter().any(|node| !node.slots.is_empty());
     let is_closed = friends.iter().all(|friend| cluster.is_member(friend));
-    let left = layout.as_ref().filter(|_| is_closed).and_then(|layout| layout.resume(&cluster.picture));
+    let left = layout.as_ref().filter(|_| is_begun && is_closed).and_then(|layout| layout.resume(&cluster.picture));
     for node in &nodes {
         // Clients can write as soon as the primaries have met.
         let has_joined = left.is_some() && !cluster.picture.is_alone(&node.id);
@@ -67,10 +68,10 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     manager.info(&format!(">>> Performing hash slots allocation on {} {plural}...\n", nodes.len()))?;
     let whole = layout.plan(&cluster.picture);
     show(manager, &cluster.picture, &layout, &whole)?;
-    let plan = left.unwrap_or_else(|| whole.clone());
-    if !friends.is_empty() || plan.steps.first() != whole.steps.first() {
-        manager.info(&format!(">>> Resuming: {} of {} steps are left\n", plan.steps.len(), whole.steps.len()))?;
+    if let Some(left) = &left {
+        manager.info(&format!(">>> Resuming: {} of {} steps are left\n", left.steps.len(), whole.steps.len()))?;
     }
+    let plan = left.unwrap_or(whole);
     if !manager.announce(&plan)? {
         return Ok(());
     }
