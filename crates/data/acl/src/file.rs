@@ -85,7 +85,7 @@ impl Users {
             let number = number + 1;
             let mut tell = |text: String| errors.extend_from_slice(text.as_bytes());
             let line = trim(line);
-            if line.is_empty() {
+            if line.is_empty() || line.starts_with(b"#") {
                 continue;
             }
             // No rule has a tab in it, so a tab can only part rules.

@@ -143,9 +143,7 @@ fn whole_consumer(reply: &mut Reply, group: &Group, consumer: &Consumer, most: u
 fn progress(reply: &mut Reply, stream: &Stream, group: &Group) {
     reply.bulk(b"last-delivered-id");
     answer_id(reply, group.last_id);
-    // ENTRIESREAD can claim more entries than were ever added.
-    let lag = stream.lag(group).filter(|lag| *lag >= 0);
-    for (name, count) in [("entries-read", group.entries_read.map(u64::cast_signed)), ("lag", lag)] {
+    for (name, count) in [("entries-read", group.entries_read.map(u64::cast_signed)), ("lag", stream.lag(group))] {
         reply.bulk(name.as_bytes());
         match count {
             Some(count) => reply.integer(count),
