@@ -6,7 +6,7 @@
 
 use command::Row;
 use resp::error::{multi, proxy as errors};
-use resp::{Args, Reply};
+use resp::{Args, Reply, integer};
 
 use super::forward::{self, Place};
 use super::merge::merge;
@@ -39,6 +39,8 @@ pub fn queue(router: &mut Router, client: &mut Client, row: &Row, handling: Hand
     match class {
         Eval | EvalSha | Fcall => client.transaction.get_or_insert_default().calls_scripts = true,
         Forward | Split(_) | Blocking | Ping | Echo | Unwatch | Wait | ScanKey => {}
+        // It changes nothing on the shared connection. StackExchange.Redis sends it after every script.
+        Select if integer::parse(&args[1]) == Some(client.pool.profile.db.into()) => {}
         Primaries(_) | Subscribers(_) | PerNode | Scan | ScriptLoad | ScriptFlush | Kill | Info
             if !router.topology.is_cluster() => {}
         Refused => return reject(client, &errors::unsupported(row.fullname)),

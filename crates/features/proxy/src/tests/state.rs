@@ -22,6 +22,20 @@ fn a_script_is_loaded_once_before_a_transaction_on_a_new_primary() {
 }
 
 #[test]
+fn a_transaction_may_select_only_the_current_database() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    let transaction = ["MULTI", "INCR b", "SELECT 0", "EXEC"];
+    rig.send(client, &transaction);
+    rig.serve(1, &["MULTI", "EXEC"], "+OK|*0");
+    rig.serve(1, &transaction, "+OK|+QUEUED|+QUEUED|*2|:1|+OK");
+    assert_eq!(rig.replies(client), "+OK|+QUEUED|+QUEUED|*2|:1|+OK");
+    rig.send(client, &["MULTI", "SELECT 1", "INCR b", "EXEC"]);
+    rig.expect(1, &[]);
+    assert!(rig.replies(client).contains("-EXECABORT"));
+}
+
+#[test]
 fn a_transaction_waits_until_its_script_is_loaded() {
     let mut rig = Rig::cluster(&[]);
     let client = rig.client();
