@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::net::ToSocketAddrs;
 use std::path::Path;
 
 use archive::format::{BaseInfo, ID_FILE, TICKET_FILE};
-use archive::read::Target;
 use archive::{Checksum, Error};
 use runtime::entropy;
 use runtime::files::{create_directory, sync_directory};
@@ -15,9 +14,9 @@ use service::drive::restore::Restore;
 use tempfile::TempDir;
 
 use super::job::Job;
-use super::output::{now, say};
-use super::replay::{Replayer, failed};
-use crate::server::offline;
+use super::output::{count_keys, failed, now, say};
+use super::replay::Replayer;
+use super::snapshots;
 
 const DUMP: &str = "dump.rdb";
 const INCOMPLETE: &str = ".incomplete-restore-";
@@ -44,11 +43,13 @@ pub fn restore(job: &mut Job<'_>, directory: &Path) -> Result<(), Error> {
     let work = tempfile::Builder::new().prefix(INCOMPLETE).tempdir_in(directory).map_err(failed(directory))?;
     let (replayer, ids) = (Replayer::new(job, work.path())?, node_ids(job));
     let has_subdirectories = job.catalog.format.cluster && job.options.shards.len() != 1;
+    let mut keys = 0;
     for &index in &job.chosen {
         let place = if has_subdirectories { work.path().join(job.label(index)) } else { work.path().to_owned() };
         fs::create_dir_all(&place).map_err(failed(&place))?;
-        write_shard(job, &replayer, index, &ids, &place)?;
+        keys += write_shard(job, &replayer, index, &ids, &place)?;
     }
+    job.options.check_matches(keys)?;
     let names = fs::read_dir(&work).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
     let mut names: Vec<std::ffi::OsString> = names.map_err(failed(directory))?;
     // The data appear last, so that they are never without the files that describe them.
@@ -57,13 +58,14 @@ pub fn restore(job: &mut Job<'_>, directory: &Path) -> Result<(), Error> {
     published.and_then(|()| sync_directory(directory)).map_err(failed(directory))
 }
 
+/// Returns the number of keys.
 fn write_shard(
     job: &Job<'_>,
     replayer: &Replayer<'_>,
     index: usize,
     ids: &[String],
     directory: &Path,
-) -> Result<(), Error> {
+) -> Result<u64, Error> {
     let (dump, mut info) = (directory.join(DUMP), replayer.info(index).clone());
     let shard = &job.plan.shards[index];
     let save = |restore: &mut Restore<'_>, edits: bool| {
@@ -94,7 +96,7 @@ fn write_shard(
         let slots = job.plan.owners.iter().filter(|owner| **owner == Some(index)).count();
         format!("{} ({}, {slots} slots): ", job.label(index), layout.address.escape_debug())
     });
-    replayer.say(format_args!("{}{keys} keys, offset {offset}", place.unwrap_or_default()));
+    replayer.say(format_args!("{}{}, offset {offset}", place.unwrap_or_default(), count_keys(keys)));
     if expired > 0 {
         replayer.say(format_args!("Warning: {expired} of them have expired, so a server drops them. See --hold-ttls."));
     }
@@ -114,7 +116,8 @@ fn write_shard(
             &format!("Partial restore to {}:\n{}\n", job.point(), omissions.join("\n")),
         )?;
     }
-    sync_directory(directory).map_err(failed(directory))
+    sync_directory(directory).map_err(failed(directory))?;
+    Ok(keys)
 }
 
 fn with_loaded<T>(
@@ -123,15 +126,7 @@ fn with_loaded<T>(
     dump: &Path,
     work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let scratch = replayer.scratch()?;
-    let server = offline(info, dump, scratch.as_ref().map(TempDir::path)).map_err(Error::Local)?;
-    let mut restore = Restore::new(&server);
-    let (mut file, mut buffer) = (File::open(dump).map_err(failed(dump))?, vec![0; 1 << 20]);
-    while let len @ 1.. = file.read(&mut buffer).map_err(failed(dump))? {
-        restore.snapshot(&buffer[..len]).map_err(Error::Local)?;
-    }
-    restore.end_snapshot().map_err(Error::Local)?;
-    work(&mut restore)
+    snapshots::read_as(info, dump, replayer.scratch()?.as_ref().map(TempDir::path), work)
 }
 
 /// New IDs keep the restored nodes apart from every other cluster. Shards that are restored separately, to the same time and

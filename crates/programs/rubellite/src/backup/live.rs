@@ -4,6 +4,7 @@
 //! the restore as a whole is not. It can be repeated.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use archive::Error;
 use client::Value;
@@ -11,9 +12,10 @@ use service::drive::restore::{Dumped, Restore};
 
 use super::job::Job;
 use super::options::Options;
-use super::output::{complain, now, say};
+use super::output::{complain, count_keys, now, say};
 use super::replay::Replayer;
 use super::router::{Command, Router};
+use super::snapshots;
 
 /// The most keys, and about the most bytes, of one pipeline.
 const BATCH_KEYS: usize = 256;
@@ -71,23 +73,38 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    pub fn restore_snapshot(&mut self, file: &Path) -> Result<(), Error> {
+        say(format_args!("Restoring {}", file.display()));
+        snapshots::read(file, |restore| {
+            self.define(restore)?;
+            self.write(restore)
+        })
+    }
+
     /// Reports what was written, also after a failure.
     pub fn finish(self, result: Result<(), Error>) -> Result<(), Error> {
         let Writer { options, written, existing, expired, refused, undefined, .. } = self;
         if result.is_ok() || written > 0 {
             let verb = if options.is_dry_run { "Would write" } else { "Wrote" };
-            say(format_args!("{verb} {written} keys into {}", options.server.address()));
+            say(format_args!("{verb} {} into {}", count_keys(written), options.server.address()));
         }
         if existing > 0 {
-            say(format_args!("Skipped {existing} keys that exist; --replace overwrites them"));
+            say(format_args!(
+                "Skipped {} that {}; --replace overwrites them",
+                count_keys(existing),
+                if existing == 1 { "exists" } else { "exist" }
+            ));
         }
         if expired > 0 {
-            say(format_args!("Skipped {expired} keys that have expired; see --hold-ttls"));
+            let verb = if expired == 1 { "has" } else { "have" };
+            let advice = if options.snapshots.is_empty() { "; see --hold-ttls" } else { "" };
+            say(format_args!("Skipped {} that {verb} expired{advice}", count_keys(expired)));
         }
         result.and(match (refused, undefined) {
-            (0, 0) => Ok(()),
+            (0, 0) if options.is_dry_run => Ok(()),
+            (0, 0) => options.check_matches(written + existing + expired),
             (0, _) => Err(Error::Local(format!("the server refused {undefined} indexes, aliases or libraries"))),
-            _ => Err(Error::Local(format!("the server refused {refused} keys"))),
+            _ => Err(Error::Local(format!("the server refused {}", count_keys(refused)))),
         })
     }
 

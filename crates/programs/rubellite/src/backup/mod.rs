@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   options ─► job ─► replay ─┬─► files             a directory
-//!                             └─► live ─► router    a running deployment
+//!           └─► snapshots ────┴─► live ─► router    a running deployment
 //! ```
 
 mod files;
@@ -13,6 +13,7 @@ mod output;
 mod replay;
 mod report;
 mod router;
+mod snapshots;
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -25,10 +26,10 @@ use archive_store::Retries;
 use self::job::Job;
 use self::live::Writer;
 use self::options::Options;
-use self::output::{complain, say};
+use self::output::{complain, failed, say};
 
 const ARCHIVE: &str = "\
-Usage: rubellite archive list|verify <url>
+Usage: rubellite archive list|verify <url or directory>
 
 'list' shows the times that an archive can restore, its gaps, its bases, and when FLUSHALL or FLUSHDB ran. 'verify' checks every
 object and rehearses a restore in a temporary directory; it exits with 1 if anything is damaged.
@@ -47,7 +48,12 @@ fn wants_help(args: &[OsString]) -> bool {
 
 fn open(url: &OsStr) -> Result<(Box<dyn Store>, Catalog), Error> {
     let retries = Retries::Patient(|error| complain(format_args!("Waiting for the store: {error}")));
-    let store = archive_store::open_with(&url.to_string_lossy(), retries);
+    let mut url = url.to_string_lossy().into_owned();
+    if !url.contains("://") {
+        let path = Path::new(&url);
+        url = format!("file://{}", path.canonicalize().map_err(failed(path))?.display());
+    }
+    let store = archive_store::open_with(&url, retries);
     let store = store.map_err(|error| Error::Local(format!("invalid URL: {error}")))?;
     let catalog = Catalog::read(&*store)?;
     Ok((store, catalog))
@@ -66,7 +72,10 @@ pub fn restore_main(args: &[OsString]) -> i32 {
 fn restore(options: &Options) -> Result<(), Error> {
     let Some(directory) = options.directory() else {
         let mut writer = Writer::connect(options)?;
-        let result = run_jobs(options, |job| writer.restore(job));
+        let result = match options.snapshots.is_empty() {
+            true => run_jobs(options, |job| writer.restore(job)),
+            false => options.snapshots.iter().try_for_each(|file| writer.restore_snapshot(file)),
+        };
         return writer.finish(result);
     };
     files::check_empty(directory)?;

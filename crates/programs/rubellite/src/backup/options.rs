@@ -5,6 +5,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use archive::Error;
 use archive::plan::Point;
 use archive::time::{BadTime, Local};
 use arguments::Action::{Help, Switch, Value, Words};
@@ -13,14 +14,17 @@ use command::registry::{Mode, Registry};
 use service::drive::restore::{Selection, Ttls};
 
 use super::output::now;
+use super::snapshots;
 
 const USAGE: &str = "\
 Usage: rubellite restore <url> <directory> [options]
        rubellite restore <url> --into <server> [options]
+       rubellite restore <file.rdb> --into <server> [options]
 
 Restores an archive (see archive-url) into a new or empty directory: a dump.rdb, or for a cluster
 one subdirectory per shard with dump.rdb and nodes.conf. With --into it writes the keys into a
 running deployment instead. Without options it restores everything, to the latest archived time.
+With --into the source can also be an RDB file, or the directory of a --cluster backup.
 
 ";
 
@@ -28,6 +32,8 @@ running deployment instead. Without options it restores everything, to the lates
 pub struct Options {
     /// The URL, and the directory.
     places: Vec<OsString>,
+    /// The RDB files to restore, if the URL names them instead of an archive.
+    pub snapshots: Vec<PathBuf>,
     pub point: Option<Point>,
     pub history: Option<String>,
     /// Numbers, or the starts of IDs.
@@ -175,10 +181,17 @@ impl Options {
     pub fn parse(words: &[OsString]) -> Result<Options, String> {
         let mut options = Options::default();
         TABLE.read(&mut options, &words.iter().flat_map(split_at_equals).collect::<Vec<_>>())?;
+        options.snapshots = options.places.first().map(|path| snapshots::at(Path::new(path))).unwrap_or_default();
+        let has_snapshots = !options.snapshots.is_empty();
         let Options { is_live, replaces, is_dry_run, .. } = options;
         let mistakes = [
             (!is_live && options.places.len() != 2, "expected a URL and a directory; see --help"),
             (is_live && options.places.len() != 1, "expected a URL, and no directory beside --into; see --help"),
+            (has_snapshots && !is_live, "an RDB file needs --into; a server loads it as its dbfilename"),
+            (
+                has_snapshots && options.needs_archive(),
+                "options for times, shards and TTLs need an archive, not an RDB file",
+            ),
             (!is_live && (replaces || is_dry_run), "--replace and --dry-run need --into"),
             (is_live && !options.addresses.is_empty(), "--address cannot be used with --into"),
             (options.server.db != 0, "--into takes no database: keys return to their own, which --db selects"),
@@ -208,6 +221,14 @@ impl Options {
         self.places.get(1).map(Path::new)
     }
 
+    /// A pattern that selects nothing is a mistake, not a restore.
+    pub fn check_matches(&self, selected: u64) -> Result<(), Error> {
+        if selected == 0 && !self.selection.patterns.is_empty() {
+            return Err(Error::Local("no key matches --match, so nothing was restored".to_owned()));
+        }
+        Ok(())
+    }
+
     pub fn changes_ttls(&self) -> bool {
         self.drops_ttls || self.extends_ttls()
     }
@@ -226,6 +247,15 @@ impl Options {
             registry.rename(from, to).map_err(|_| format!("cannot rename the command {:?}", text(from)))?;
         }
         Ok(registry)
+    }
+
+    /// Whether an option needs the history that an archive has and an RDB file lacks.
+    fn needs_archive(&self) -> bool {
+        self.point.is_some()
+            || self.history.is_some()
+            || !self.shards.is_empty()
+            || self.allows_partial
+            || self.changes_ttls()
     }
 
     fn extends_ttls(&self) -> bool {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io;
 use std::path::Path;
 
 use archive::Error;
@@ -13,12 +12,8 @@ use service::drive::restore::{MovedKey, Restore};
 use tempfile::TempDir;
 
 use super::job::Job;
-use super::output::{progress_bar, say};
+use super::output::{failed, progress_bar, say};
 use crate::server::offline_with;
-
-pub fn failed(path: &Path) -> impl Fn(io::Error) -> Error {
-    move |error| Error::Local(format!("{}: {error}", path.display()))
-}
 
 pub struct Replayer<'a> {
     job: &'a Job<'a>,

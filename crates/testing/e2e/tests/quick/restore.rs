@@ -137,13 +137,49 @@ fn a_running_server_gets_keys_back_and_keeps_newer_ones() {
     let (time, digest) = (instant(), dataset::digest(&server));
     run_all(&server, &["FLUSHALL", "SET user:2 new"]);
     flush(&server);
-    says(into(&archive, &server, &["--to-time", &time, "--match", "user:?", "--dry-run"]), 0, "Would write 1 keys");
+    says(into(&archive, &server, &["--to-time", &time, "--match", "user:?", "--dry-run"]), 0, "Would write 1 key into");
     assert_eq!(server.run("DBSIZE").integer(), 1);
-    says(into(&archive, &server, &["--to-time", &time, "--match", "user:?"]), 0, "Skipped 1 keys that exist");
+    says(into(&archive, &server, &["--to-time", &time, "--match", "user:?"]), 0, "Skipped 1 key that exists");
     assert_eq!(["GET user:1", "GET user:2"].map(|line| server.run(line).text()), ["old", "new"]);
     assert_eq!(server.run("DBSIZE").integer(), 2);
     says(into(&archive, &server, &["--to-time", &time, "--replace"]), 0, "Wrote");
     assert_eq!(dataset::digest(&server), digest);
+}
+
+#[test]
+fn a_pattern_that_matches_nothing_fails_the_restore() {
+    let (archive, server) = archived(&[], &["SET user:1 old"]);
+    says(into(&archive, &server, &["--match", "usr:*"]), 1, "no key matches");
+    let directory = tempfile::tempdir().unwrap();
+    says(archive.restore_into(directory.path(), &["--match", "usr:*"]), 1, "no key matches");
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 0);
+}
+
+#[test]
+fn an_archive_is_named_by_its_directory() {
+    let (archive, _server) = archived(&[], &["SET k v"]);
+    says(archive.run(&["archive", "list", archive.url.strip_prefix("file://").unwrap()]), 0, "restorable");
+    says(archive.run(&["archive", "list", "absent"]), 1, "absent: No such file");
+}
+
+#[test]
+fn rdb_files_are_written_into_a_running_server() {
+    let (source, target) = (Server::start(&["--databases", "20"]), Server::start(&["--databases", "20"]));
+    dataset::fill(&source);
+    run_all(&source, &["SELECT 19", "SET far 1", "SAVE"]);
+    let (directory, address) = (tempfile::tempdir().unwrap(), target.address().to_string());
+    let restore = |path: &std::path::Path, options: &[&str]| {
+        Archive::in_directory().run(&[&["restore", path.to_str().unwrap(), "--into", &address], options].concat())
+    };
+    let (file, bytes) = (directory.path().join("a.rdb"), fs::read(source.folder().join("dump.rdb")).unwrap());
+    fs::write(&file, &bytes[..bytes.len() - 20]).unwrap();
+    says(restore(&file, &[]), 1, "a.rdb: ");
+    assert_eq!(target.run("DBSIZE").integer(), 0);
+    fs::write(&file, &bytes).unwrap();
+    says(restore(&file, &["--to-offset", "1"]), 1, "need an archive");
+    says(restore(&file, &["--db", "19"]), 0, "Wrote 1 key");
+    says(restore(directory.path(), &[]), 0, "Skipped 1 key");
+    assert_eq!(dataset::digest(&target), dataset::digest(&source));
 }
 
 #[test]
@@ -209,7 +245,7 @@ fn shards_that_are_restored_separately_form_a_cluster_at_new_addresses() {
         Vec::from_iter(nodes.iter().zip(1..).map(|(node, at)| format!("--address={at}={}", node.address())));
     for (node, number) in nodes.iter_mut().zip(["1", "2", "3"]) {
         let options = ["--to-time", &time, "--shard", number, &addresses[0], &addresses[1], &addresses[2]];
-        says(archive.restore_into(node.folder(), &options), 0, "1 keys");
+        says(archive.restore_into(node.folder(), &options), 0, "1 key,");
         node.boot();
     }
     let cluster = Cluster { nodes };
