@@ -41,6 +41,14 @@ groups:
           summary: "The Sentinel {{ $labels.instance }} has no working primary for {{ $labels.master_name }}"
           description: No failover has succeeded. Check SENTINEL CKQUORUM and the Sentinel log.
 
+      - alert: RubelliteProxyDegraded
+        expr: rubellite_proxy_ok{job="rubellite"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The proxy {{ $labels.instance }} cannot serve all keys, or its servers differ"
+          description: proxy_status in INFO proxy names the cause.
+
       - alert: RubelliteReplicaCutOff
         expr: redis_master_link_up{job="rubellite"} == 0
         for: 2m

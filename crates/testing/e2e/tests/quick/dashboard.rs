@@ -9,10 +9,10 @@ use crate::support::http::get;
 const DASHBOARD: &str = include_str!("../../../../../utils/monitoring/dashboard.json");
 const ALERTS: &str = include_str!("../../../../../utils/monitoring/alerts.yml");
 
-/// The metrics, and the one label, that begin with `redis_`.
+/// The metrics of servers and proxies, and the one label with such a name.
 fn names(text: &str) -> BTreeSet<&str> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    words.filter(|word| word.starts_with("redis_")).collect()
+    words.filter(|word| word.starts_with("redis_") || word.starts_with("rubellite_")).collect()
 }
 
 #[test]
@@ -20,8 +20,8 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     if !Program::ours().is_rubellite() {
         return absent("metrics are ours");
     }
-    let pages = [(); 6].map(|()| ports::claim());
-    let [first, second, third, fourth, fifth, sixth] = pages.map(|port| port.to_string());
+    let pages = [(); 7].map(|()| ports::claim());
+    let [first, second, third, fourth, fifth, sixth, seventh] = pages.map(|port| port.to_string());
     let (primary, _) = crate::support::tls::server(&["--metrics-port", &first, "--appendonly", "yes"]);
     let port = primary.port().to_string();
     let archive = crate::support::archive::Archive::in_directory();
@@ -32,6 +32,7 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     let _site = Server::start(&["--metrics-port", &sixth, "--site-name", "eu", "--site-peers", &peer]);
     let watches = format!("bind 127.0.0.1\nport PORT\nmetrics-port {fourth}\nsentinel monitor m 127.0.0.1 {port} 1\n");
     let _sentinel = Server::sentinel(&Program::ours(), &watches);
+    let _proxy = Server::proxy(&[primary.address()], &["--metrics-port", &seventh]);
     node.connect().expect("CLUSTER ADDSLOTSRANGE 0 99", "OK");
     primary.connect().expect("SET k v", "OK");
     assert!(primary.run("INCR k").is_error());
