@@ -489,7 +489,7 @@ fn clients_of_the_former_primary_are_disconnected_after_the_last_sentinel_has_sw
         }
         assert!(it.sentinel(0, "failover mymaster").is_ok());
         it.run_until(20_000, |it| it.server(1).kills > 0);
-        assert!(!it.server(1).paused || it.server(1).primary.is_some());
+        assert!(it.server(1).primary.is_some() && !it.server(1).paused, "{}", it.story());
         if is_late {
             it.run(2_000);
             assert!(!it.server(1).paused);
