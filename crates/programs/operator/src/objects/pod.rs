@@ -137,9 +137,13 @@ pub fn trial(desired: &Desired<'_>, names: &Names, defaults: &Object, group: Gro
     let mut pod = template(desired, names, defaults, Some(group));
     merge(&mut pod, &changes);
     if !needs_room {
-        let containers = |name| json!([{"name": name, "resources": {"requests": {"cpu": 0, "memory": 0}}}]);
-        let spec = json!({"affinity": {"podAntiAffinity": null}, "topologySpreadConstraints": null, "initContainers": containers("init"), "containers": containers("server")});
-        merge(&mut pod, &json!({"spec": spec}));
+        // A proxy's resources are small, and the namespace's quota and limits admit them.
+        let small = template(desired, names, defaults, None)["spec"]["containers"][0]["resources"].take();
+        for resources in [Value::Null, small] {
+            let one = |name| json!([{"name": name, "resources": resources}]);
+            merge(&mut pod, &json!({"spec": {"initContainers": one("init"), "containers": one("server")}}));
+        }
+        merge(&mut pod, &json!({"spec": {"affinity": {"podAntiAffinity": null}, "topologySpreadConstraints": null}}));
     }
     pod
 }
