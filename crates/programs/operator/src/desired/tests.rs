@@ -190,13 +190,19 @@ fn a_proxy_keeps_its_file_until_the_rollout_has_ended() {
 
 #[test]
 fn servers_with_replicas_get_a_startup_directive_only_after_a_trial() {
-    let mut model = Model::settled(json!({"topology": "cluster", "config": {"threads": 2}, "resources": {"limits": {"cpu": 8}}}));
-    model.spec["config"]["unixsocket"] = json!("/absent/socket");
-    assert!(!file(&mut model, "server.conf").contains("absent") && file(&mut model, "trial.conf").contains("absent"));
-    assert_eq!(pod(&mut model, "Deployment", "db-trial")["containers"][0]["resources"], json!({}));
-    let (steps, end) = model.run();
-    assert_eq!((steps.iter().filter(|step| step.contains("trial")).count(), end), (1, crate::plan::Next::Done));
-    assert!(file(&mut model, "server.conf").contains("absent"));
+    for topology in ["sentinel", "cluster"] {
+        let mut model = Model::settled(
+            json!({"topology": topology, "config": {"threads": 2}, "resources": {"limits": {"cpu": 8}}}),
+        );
+        model.spec["config"]["unixsocket"] = json!("/absent/socket");
+        assert!(
+            !file(&mut model, "server.conf").contains("absent") && file(&mut model, "trial.conf").contains("absent")
+        );
+        assert_eq!(pod(&mut model, "Deployment", "db-trial")["containers"][0]["resources"], json!({}));
+        let (steps, end) = model.run();
+        assert_eq!((steps.iter().filter(|step| step.contains("trial")).count(), end), (1, crate::plan::Next::Done));
+        assert!(file(&mut model, "server.conf").contains("absent"));
+    }
 }
 
 #[test]

@@ -37,7 +37,8 @@ impl Trials {
         let held: BTreeSet<Group> =
             observed.shards().filter(|group| is_needed && !has_passed(*group) && !is_broken(*group)).collect();
         let has_restarted = |name: &str| observed.member(name).is_some_and(|it| is_current(it) && it.pod.is_running);
-        let have_restarted = observed.expected().all(|(group, name)| held.contains(&group) || has_restarted(&name));
+        let mut servers = observed.expected().filter(|(group, _)| *group != Group::Sentinels);
+        let have_restarted = servers.all(|(group, name)| held.contains(&group) || has_restarted(&name));
         // The trial pod names the server's volume, which Kubernetes would attach to its node once the server has left.
         let is_running = |group: &Group| observed.of(*group).any(|it| it.pod.is_running && !it.pod.is_terminating);
         Trials { current: held.first().copied().filter(|group| have_restarted && is_running(group)), held }

@@ -10,7 +10,21 @@ import threading
 import urllib.request
 
 from deployment import Deployment
-from kube import CHART, IMAGE, OPERATOR, RELEASED_IMAGE, WORK, Failed, get, install_operator, kubectl, restricted_namespace, run, scale_operator, until
+from kube import (
+    CHART,
+    IMAGE,
+    OPERATOR,
+    RELEASED_IMAGE,
+    WORK,
+    Failed,
+    get,
+    install_operator,
+    kubectl,
+    restricted_namespace,
+    run,
+    scale_operator,
+    until,
+)
 from load import Refused
 
 SMALL = {"config": {"threads": 1}, "proxy": {"replicas": 1, "config": {"threads": 1}}}
