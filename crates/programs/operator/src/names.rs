@@ -21,6 +21,9 @@ pub const TRIED: &str = "rubellite.io/tried";
 pub const TEMPLATE: &str = "rubellite.io/template";
 /// On a claim that has been part of a working deployment: the backup from which that started, or nothing.
 pub const ORIGIN: &str = "rubellite.io/origin";
+/// On a new claim: a person accepts that the data of the former volumes are lost.
+pub const START_EMPTY: &str = "rubellite.io/start-empty";
+pub const ZONE: &str = "topology.kubernetes.io/zone";
 /// On an object: a hash of what was last applied.
 pub const APPLIED: &str = "rubellite.io/applied";
 
@@ -56,6 +59,11 @@ impl Names {
 
     pub fn service_host(&self, service: &str) -> String {
         format!("{service}.{}.svc.{}", self.namespace, self.domain)
+    }
+
+    /// For a pod's command line, so that a copy of the pod in another namespace does not name the original's pods.
+    pub fn in_own_namespace(&self) -> Names {
+        Names { namespace: "$(POD_NAMESPACE)".to_owned(), ..self.clone() }
     }
 
     pub fn host(&self, pod: &str) -> String {

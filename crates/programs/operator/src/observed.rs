@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use discovery::sentinel::Instance;
 use discovery::{Fields, Node};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use crate::names::{self, Group, Names};
@@ -26,6 +27,8 @@ pub struct Observed {
     pub proxy_failure: Option<String>,
     pub trial: Option<Trial>,
     pub claims: Vec<Claim>,
+    /// From the operator's state: some volume has had data.
+    pub had_volumes: bool,
     /// Why Kubernetes does not create a missing pod, or does not bind a claim.
     pub refusal: Option<String>,
     pub expiry: Option<Expiry>,
@@ -52,12 +55,20 @@ pub struct Pod {
     pub uid: String,
     pub ip: String,
     pub node: String,
+    /// Empty if unknown.
+    pub zone: String,
     pub revision: String,
     /// Whether `kubectl rollout restart` was run on its StatefulSet after the pod was created.
     pub is_restart_due: bool,
     /// That of the server's container; empty if it has none.
     pub memory_limit: String,
+    /// In Unix seconds.
+    pub created: u64,
     pub is_terminating: bool,
+    /// Kubernetes has lost contact with its node.
+    pub is_node_lost: bool,
+    /// `pod-init` is waiting or failing.
+    pub is_initializing: bool,
     pub is_running: bool,
     /// Its startup probe has succeeded.
     pub has_started: bool,
@@ -101,6 +112,8 @@ pub struct Claim {
     /// What its volume has, once it is bound.
     pub capacity: Option<String>,
     pub origin: Option<String>,
+    /// It has the annotation [`names::START_EMPTY`].
+    pub may_start_empty: bool,
     pub is_terminating: bool,
 }
 
@@ -170,6 +183,7 @@ impl Observed {
             claims: of("PersistentVolumeClaim").filter_map(claim).collect(),
             refusal: None,
             expiry: None,
+            had_volumes: false,
         }
     }
 
@@ -207,6 +221,17 @@ impl Observed {
 
     pub fn live_claims(&self) -> impl Iterator<Item = &Claim> {
         self.claims.iter().filter(|claim| !claim.is_terminating)
+    }
+
+    /// Whether a person has accepted the loss of the data. That counts until the new volume is in use.
+    pub fn may_start_empty(&self) -> bool {
+        self.claims.iter().any(|claim| claim.may_start_empty && claim.origin.is_none())
+    }
+
+    /// Whether none of the volumes that have had data is left, and no person has accepted that.
+    pub fn awaits_volumes(&self) -> bool {
+        let are_new = !self.claims.is_empty() && self.claims.iter().all(|claim| claim.origin.is_none());
+        self.had_volumes && are_new && !self.may_start_empty()
     }
 
     pub fn claim(&self, member: &Member) -> Option<&Claim> {
@@ -270,6 +295,14 @@ fn pod(object: &Value) -> Pod {
             .map(|it| text(&it["resources"]["limits"]["memory"]))
             .collect(),
         is_terminating: is_terminating(object),
+        zone: label(object, names::ZONE).to_owned(),
+        created: text(&object["metadata"]["creationTimestamp"])
+            .parse()
+            .map_or(0, |it: Timestamp| it.as_second().unsigned_abs()),
+        // The node controller changes only the second condition.
+        is_node_lost: condition(object, "ContainersReady")["status"] == "True"
+            && condition(object, "Ready")["status"] == "False",
+        is_initializing: condition(object, "Initialized")["status"] == "False" && status["podIP"].is_string(),
         is_running: main.is_some_and(|main| main["state"]["running"].is_object()),
         has_started: main.is_some_and(|main| main["started"] == true),
         is_ready: condition(object, "Ready")["status"] == "True",
@@ -300,6 +333,7 @@ fn claim(object: &Value) -> Option<Claim> {
         topology: serde_json::from_value(label(object, names::TOPOLOGY).into()).ok(),
         size: text(&object["spec"]["resources"]["requests"]["storage"]).to_owned(),
         capacity: object["status"]["capacity"]["storage"].as_str().map(str::to_owned),
+        may_start_empty: object["metadata"]["annotations"][names::START_EMPTY] == "true",
         origin: object["metadata"]["annotations"][names::ORIGIN].as_str().map(str::to_owned),
         is_terminating: is_terminating(object),
     })

@@ -14,6 +14,9 @@ pub enum Cause {
     DataWouldNotFit,
     DataWouldBeLost,
     ShardLost,
+    NodeLost,
+    /// Only a person can choose the data to continue with.
+    RecoveryNeeded,
     PersistenceFailing,
     MemoryFull,
     CertificateExpiring,

@@ -34,6 +34,8 @@ pub struct Spec {
     /// Replicas of each primary; 1 by default.
     #[schemars(range(min = 0, max = 8))]
     pub replicas: Option<i32>,
+    /// Whether the operator keeps a cluster's slots even (auto, the default), or moves none (manual).
+    pub balance: Option<Balance>,
     /// The image of all pods. The default is the operator's image when the resource was created.
     #[schemars(length(min = 1))]
     pub image: Option<String>,
@@ -95,6 +97,11 @@ fn rules() -> Value {
         ),
         ("has(self.passwordSecret) || !has(self.passwordKey)", "passwordKey needs passwordSecret"),
         ("self.topology == 'cluster' || !has(self.shards)", "shards needs the cluster topology"),
+        ("self.topology == 'cluster' || !has(self.balance)", "balance needs the cluster topology"),
+        (
+            "self.topology != 'cluster' || !has(self.restoreFrom) || has(self.restoreFrom.time)",
+            "a cluster needs restoreFrom.time, so that all shards restore the same moment",
+        ),
         ("self.topology == 'sentinel' || !has(self.sentinel)", "sentinel needs the sentinel topology"),
         (
             "self.topology != 'standalone' || self.?replicas.orValue(0) == 0",
@@ -115,6 +122,13 @@ pub enum Topology {
     Standalone,
     Sentinel,
     Cluster,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Balance {
+    Auto,
+    Manual,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
@@ -223,9 +237,9 @@ pub struct Archive {
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
     pub url: String,
-    /// The writes before this time are restored.
+    /// The writes before this time are restored. The default is the latest time; a cluster needs one.
     #[schemars(extend("format" = "date-time"))]
-    pub time: String,
+    pub time: Option<String>,
     /// The default is that of archive.
     pub credentials_secret: Option<String>,
 }

@@ -2,7 +2,7 @@
 
 use crate::names::Group;
 use crate::observed::{Member, Observed};
-use crate::plan::{Next, health};
+use crate::plan::{Next, health, zones};
 use crate::problem::{Cause, Problem};
 use crate::resource::{Condition, Rubellite, Status};
 
@@ -50,7 +50,7 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
         Next::Done => (
             false,
             "UpToDate",
-            health::critical_node(observed)
+            zones::critical_domain(observed)
                 .or_else(|| no_spare(observed))
                 .map_or("up to date".to_owned(), |risk| format!("up to date, but {risk}")),
         ),

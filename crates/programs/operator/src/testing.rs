@@ -21,6 +21,10 @@ pub struct Model {
     pub observed: Observed,
     /// How many servers that request CPU can be scheduled.
     pub room: usize,
+    /// The seconds since the last pod was started or lost.
+    pub age: u64,
+    /// These pods wait in `pod-init`.
+    pub waiting: Vec<&'static str>,
     /// The role of each server, in every topology. A lost server's node stays until it is forgotten.
     nodes: Vec<Node>,
     /// Each pod's node.
@@ -38,6 +42,8 @@ impl Model {
             spec,
             observed,
             room: 0,
+            age: 0,
+            waiting: Vec::new(),
             secrets: BTreeMap::new(),
             nodes: Vec::new(),
             ids: BTreeMap::new(),
@@ -61,6 +67,7 @@ impl Model {
     ) -> Result<T, Problem> {
         let spec: Spec = serde_json::from_value(self.spec.clone()).unwrap();
         let secrets = Secrets::new(&self.observed.names, self.secrets.clone(), [0; 32]);
+        self.observed.had_volumes = secrets.state.had_volumes;
         let desired = Desired::new(&spec, &secrets, &self.observed, image, health::outage(&self.observed).is_none())?;
         Ok(work(self, &desired, &secrets))
     }
@@ -87,6 +94,10 @@ impl Model {
         self.observed.members.retain(|member| member.pod.name != pod);
         self.observed.claims.retain(|claim| claim.name != pod);
         self.ids.remove(pod);
+    }
+
+    pub fn lose_all(&mut self) {
+        (self.observed.members, self.observed.claims, self.ids, self.nodes) = Default::default();
     }
 
     pub fn promote(&mut self, pod: &str) {
@@ -145,6 +156,15 @@ impl Model {
         let pods = self.observed.members.iter().map(|member| &member.pod).chain(trial);
         let fits = !is_large || pods.filter(|pod| pod.node.starts_with("large-")).count() < self.room;
         let works = fits && (desired.image != "broken-server" || !is_server);
+        if self.waiting.contains(&name) {
+            return Pod {
+                name: name.into(),
+                node: name.into(),
+                is_initializing: true,
+                revision: desired.revision(group).into(),
+                ..Pod::default()
+            };
+        }
         Pod {
             name: name.into(),
             ip: name.into(),
@@ -181,6 +201,7 @@ impl Model {
                 size,
                 capacity: None,
                 origin: None,
+                may_start_empty: false,
                 is_terminating: false,
             };
             self.observed.claims.extend(desired.spec.storage.as_ref().map(|storage| claim(storage.size.clone())));
@@ -188,7 +209,7 @@ impl Model {
         let pod = self.schedule(desired, group, &name);
         let mut report = Report {
             users: vec![desired.access.acl_marker.clone()],
-            config: Fields::of_lines("databases:16\nhz:10\ndurability:async\nmaxmemory:0"),
+            config: Fields::of_lines("availability-zone:\ndatabases:16\nhz:10\ndurability:async\nmaxmemory:0"),
             ..Report::default()
         };
         desired.directives.iter().for_each(|(name, value)| report.config.set(name, value));
@@ -212,10 +233,19 @@ impl Model {
             };
             let (keys, history, limit) =
                 (own.slots.len(), own.primary.as_ref().unwrap_or(&own.id), report.config.text("maxmemory"));
+            let (age, zone) = (self.age, report.config.text("availability-zone"));
             report.info = Fields::of_lines(&format!(
                 "role:{role}\nrun_id:1\nloading:0\nserving_state:open\nmaster_link_status:up\nmaster_replid:{history}\n\
-                 db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}"
+                 db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}\n\
+                 uptime_in_seconds:{age}\nserver_time_usec:1000000000\navailability_zone:{zone}"
             ));
+            let primary = self.nodes.iter().find(|node| own.primary.as_ref() == Some(&node.id));
+            if let Some(lost) = primary.filter(|primary| self.ids.values().all(|id| *id != primary.id)) {
+                report.info.set("db0", format!("keys={}", lost.slots.len()));
+                report.info.set("master_host", &lost.hostname);
+                report.info.set("master_link_status", "down");
+                report.info.set("master_link_down_since_seconds", age);
+            }
             let fields = Fields::of_lines(&format!("ip:{}\nflags:{role}\nrunid:1\nmaster-link-status:ok", pod.name));
             instances.push(Instance { address: Address::tcp(&pod.name, PORT), fields });
             if spec.topology == Topology::Cluster {
@@ -280,6 +310,11 @@ impl Model {
                 self.nodes.iter_mut().find(|node| node.id.as_str() == *id).unwrap().slots.unite(&slots(ranges));
             }
             ["CLUSTER", "FAILOVER"] => self.promote(pod),
+            ["CLUSTER", "FAILOVER", "FORCE" | "TAKEOVER"] | ["REPLICAOF", "NO", "ONE"] => {
+                let primary = self.node(pod).primary.clone();
+                assert!(self.ids.values().all(|id| Some(id) != primary.as_ref()), "the primary of {pod} may return");
+                self.promote(pod)
+            }
             ["SENTINEL", "FAILOVER", "db", "COORDINATED"] => {
                 let replica = self.observed.servers().find(|member| !member.is_primary()).unwrap().pod.name.clone();
                 self.promote(&replica);

@@ -18,6 +18,8 @@ rules:
   - {apiGroups: [rubellite.io], resources: [rubellites/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch, delete]}
+  # For their zones. A Role cannot grant this, and the operator then knows only the zones in the pods' labels.
+  - {apiGroups: [""], resources: [nodes], verbs: [get]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update, delete]}

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use self::access::Access;
 use self::directives::Directives;
-pub use self::programs::is_mutual;
+pub use self::programs::{is_mutual, upstream};
 use self::secrets::{Secrets, State, hash};
 use self::trial::Trials;
 use crate::names::{COMPONENT, Group, Names, PORT, SENTINELS, SYSTEM_USER};
@@ -87,9 +87,13 @@ impl<'a> Desired<'a> {
         let access = Access::new(spec, secrets, observed);
         access.problem.clone().map_or(Ok(()), Err)?;
 
-        let source = spec.restore_from.as_ref().map(|restore| format!("{} at {}", restore.url, restore.time));
+        let source = spec
+            .restore_from
+            .as_ref()
+            .map(|restore| format!("{} at {}", restore.url, restore.time.as_deref().unwrap_or("latest")));
         let of_volumes = observed.live_claims().find_map(|claim| claim.origin.clone());
         let has_volumes_in_use = of_volumes.is_some();
+        state.had_volumes |= has_volumes_in_use;
         state.origin = state.origin.or(of_volumes).or(is_serving.then(|| source.clone().unwrap_or_default()));
         InvalidSpec.unless(
             source.is_none() || state.origin.is_none() || state.origin == source,
@@ -153,6 +157,8 @@ impl<'a> Desired<'a> {
             "sentinels": hosts(Group::Sentinels),
             "shards": (0..spec.shard_count()).map(Group::Shard).map(hosts).collect::<Vec<_>>(),
             "has_volumes_in_use": has_volumes_in_use,
+            "had_data": state.had_volumes && !observed.may_start_empty(),
+            "archive": spec.archive.as_ref().filter(|_| state.init_secret(spec) == spec.archive_secret()).map(|it| &it.url),
             "restore": restore.map(|it| json!({"url": it.url, "time": it.time, "shards": spec.shard_count()})),
         });
         let texts = [

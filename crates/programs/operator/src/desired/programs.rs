@@ -120,14 +120,18 @@ pub fn sentinel(spec: &Spec, names: &Names, password: &str) -> Result<String, Pr
     ))
 }
 
-pub fn proxy(spec: &Spec, names: &Names, password: &str) -> Result<Directives, Problem> {
-    // These pods exist at every size, so scaling restarts no proxy.
+/// The proxies' seeds. These pods exist at every size, so scaling restarts no proxy.
+pub fn upstream(spec: &Spec, names: &Names) -> String {
     let seeds = match spec.topology {
         Topology::Sentinel => names.hosts(Group::Sentinels, SENTINELS),
         _ => (0..spec.shard_count().min(3)).flat_map(|index| names.hosts(Group::Shard(index), 1)).collect(),
     };
+    seeds.iter().map(|host| format!("{host}:{PORT}")).collect::<Vec<_>>().join(",")
+}
+
+pub fn proxy(spec: &Spec, names: &Names, password: &str) -> Result<Directives, Problem> {
     let mut file = common(spec)?;
-    file.set("upstream", seeds.iter().map(|host| format!("{host}:{PORT} ")).collect::<String>())?;
+    file.set("upstream", upstream(spec, names))?;
     file.set("upstream-user", SYSTEM_USER)?;
     file.set("upstream-password", password)?;
     file.set("upstream-tls", if spec.tls.is_some() { "yes" } else { "no" })?;

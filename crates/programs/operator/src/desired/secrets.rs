@@ -44,6 +44,15 @@ pub struct State {
     pub directives: BTreeSet<String>,
     /// Set when the deployment first works: the backup from which it started, or nothing.
     pub origin: Option<String>,
+    /// Some volume has had data, so an empty one means a loss.
+    pub had_volumes: bool,
+}
+
+impl State {
+    /// The credentials of `pod-init`: those of a pending restore, and then those of the resource's own archive.
+    pub fn init_secret<'a>(&self, spec: &'a Spec) -> Option<&'a String> {
+        spec.restore_secret().filter(|_| self.origin.is_none()).or(spec.archive_secret())
+    }
 }
 
 impl Secrets {

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::api::{self, Api};
 use super::certificates;
 use super::lease::Holder;
+use super::nodes::Zones;
 use super::servers::{Pool, Servers};
 use crate::desired::access::Access;
 use crate::desired::secrets::Secrets;
@@ -38,6 +39,7 @@ pub struct Context {
     pub options: Options,
     pub recorder: Recorder,
     pub pool: Pool,
+    pub zones: Zones,
     /// The latest step of each resource, by its UID and whether the step reloads the users.
     pub recent: Mutex<BTreeMap<(String, bool), Attempt>>,
     /// This process, as the holder of leases.
@@ -139,6 +141,8 @@ impl<'a> Pass<'a> {
         }
         let (servers, mut observed) =
             (Servers::new(&secrets, context.pool.clone()), Observed::new(names, resource.spec.topology, &existing));
+        observed.had_volumes = secrets.state.had_volumes;
+        context.zones.locate(&context.client, &mut observed).await;
         servers.ask_all(&mut observed, &resource.spec, &secrets).await;
         observed.expiry = certificates::expiry(&secrets.mounted, now);
         observed.refusal = refusal(&api, &observed, &existing).await;

@@ -3,14 +3,13 @@
 use serde_json::{Value, json};
 
 use super::overlay::merge;
-use crate::desired::Desired;
-use crate::names::{self, Group, METRICS_PORT, MOUNT, Names, PORT};
+use crate::desired::{Desired, upstream};
+use crate::names::{self, Group, METRICS_PORT, MOUNT, Names, PORT, ZONE};
 use crate::observed::items;
 use crate::resource::{Object, Resources, Topology};
 
 const CONTAINERS: [&str; 4] = ["init", "server", "sentinel", "proxy"];
 const HOSTNAME: &str = "kubernetes.io/hostname";
-const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// The labels that select a group's pods, or the proxies.
 pub fn selector(names: &Names, group: Option<Group>) -> Value {
@@ -59,11 +58,12 @@ pub fn template(desired: &Desired<'_>, names: &Names, defaults: &Object, group: 
             "enableServiceLinks": false,
             "terminationGracePeriodSeconds": 120,
             "securityContext": {"runAsNonRoot": true, "fsGroup": 999, "seccompProfile": {"type": "RuntimeDefault"}},
-            "affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart(100, HOSTNAME), apart(50, ZONE)]}},
-            "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": HOSTNAME, "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": peers}],
+            "affinity": {"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart(20, HOSTNAME), apart(100, ZONE)]}},
+            // With a lower skew, an even spread would outweigh another zone.
+            "topologySpreadConstraints": [{"maxSkew": 3, "topologyKey": HOSTNAME, "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": peers}],
             "volumes": volumes,
             "initContainers": Vec::from_iter(group.map(|group| init(desired, names, group))),
-            "containers": [main(desired, group)],
+            "containers": [main(desired, names, group)],
         },
     });
     let is_evictable = !is_cache || spec.shard_size() > 1;
@@ -169,7 +169,7 @@ fn container(
         "image": desired.image,
         "command": command,
         "workingDir": "/data",
-        "env": [field("POD_NAME", "metadata.name"), field("POD_IP", "status.podIP")],
+        "env": [field("POD_NAME", "metadata.name"), field("POD_NAMESPACE", "metadata.namespace"), field("POD_IP", "status.podIP")],
         "envFrom": Vec::from_iter(credentials.map(|name| json!({"secretRef": {"name": name, "optional": true}}))),
         "resources": resources.unwrap_or(&Resources::default()),
         "terminationMessagePolicy": "FallbackToLogsOnError",
@@ -178,17 +178,19 @@ fn container(
 }
 
 fn init(desired: &Desired<'_>, names: &Names, group: Group) -> Value {
-    let command = ["rubellite", "pod-init", &names.host("$(POD_NAME)"), MOUNT, "/data"];
-    container(desired, Some(group), "init", &command, desired.spec.restore_secret())
+    let command = ["rubellite", "pod-init", &names.in_own_namespace().host("$(POD_NAME)"), MOUNT, "/data"];
+    container(desired, Some(group), "init", &command, desired.state.init_secret(desired.spec))
 }
 
-fn main(desired: &Desired<'_>, group: Option<Group>) -> Value {
+fn main(desired: &Desired<'_>, names: &Names, group: Option<Group>) -> Value {
     let file = if group.is_some() {
         "/data/rubellite.conf".to_owned()
     } else {
         format!("{MOUNT}/{}", desired.revisions.proxy_file())
     };
+    let seeds = upstream(desired.spec, &names.in_own_namespace());
     let mut command = vec!["rubellite", component(group), &file];
+    command.extend(["--upstream", &seeds].into_iter().filter(|_| group.is_none()));
     if group.is_some() && desired.spec.topology == Topology::Cluster {
         command.extend(["--cluster-announce-ip", "$(POD_IP)"]);
     }

@@ -3,6 +3,7 @@
 use cluster_admin::{Slot, check};
 use discovery::sentinel::Instance;
 
+use super::recovery;
 use crate::names::{Group, pod_of};
 use crate::observed::{Member, Observed};
 use crate::problem::{Cause, Problem};
@@ -12,6 +13,9 @@ use crate::resource::Topology;
 pub fn outage(observed: &Observed) -> Option<String> {
     let mut serving = observed.servers().filter(|member| member.is_primary() && member.is_serving());
     if observed.topology != Topology::Cluster {
+        if let Some(replica) = observed.servers().find(|it| it.report.info.is("master_sync_refused", "1")) {
+            return Some(format!("the primary lacks the data of {}", replica.pod.name));
+        }
         return serving.next().is_none().then(|| "no primary accepts writes".to_owned());
     }
     // A migration's source and target are asked at different moments, so a slot counts if any of them names a serving owner.
@@ -111,6 +115,9 @@ fn cluster(observed: &Observed) -> Option<String> {
 
 /// A failure that waiting is unlikely to end.
 pub fn failure(observed: &Observed) -> Option<Problem> {
+    if let Some(problem) = recovery::stalled(observed) {
+        return Some(problem);
+    }
     let mut pods = observed.members.iter().map(|member| &member.pod).chain(&observed.proxies);
     let pod = pods.find_map(|pod| Some(format!("{}: {}", pod.name, pod.failure.as_ref()?)));
     let persistence = |member: &Member| {
@@ -126,21 +133,4 @@ pub fn failure(observed: &Observed) -> Option<Problem> {
         Some(message) => Some(Cause::PodFailing.with(message)),
         None => observed.servers().find_map(persistence).map(|message| Cause::PersistenceFailing.with(message)),
     }
-}
-
-/// A node whose failure would stop a replicated deployment.
-pub fn critical_node(observed: &Observed) -> Option<String> {
-    let crowded = |members: Vec<&Member>, needed: fn(usize) -> usize, what: &str| {
-        let elsewhere = |node: &String| members.iter().filter(|member| member.pod.node != *node).count();
-        let node =
-            members.iter().map(|member| &member.pod.node).find(|node| elsewhere(node) < needed(members.len()))?;
-        (members.len() > 1).then(|| format!("{node} runs {what}"))
-    };
-    let majority = |count| count / 2 + 1;
-    let whole = |group| crowded(observed.of(group).collect(), |_| 1, &format!("all of {}", observed.names.set(group)));
-    observed
-        .shards()
-        .find_map(whole)
-        .or_else(|| crowded(observed.of(Group::Sentinels).collect(), majority, "most Sentinels"))
-        .or_else(|| crowded(observed.primaries().collect(), majority, "at least half of the primaries"))
 }

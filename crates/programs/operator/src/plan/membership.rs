@@ -37,13 +37,19 @@ fn all_answer(observed: &Observed) -> bool {
 }
 
 /// Whether a node can never return, because its pod has another ID or no longer exists.
-fn is_gone(observed: &Observed, node: &Node) -> bool {
+pub fn is_gone(observed: &Observed, node: &Node) -> bool {
     let is_replaced = || observed.member(pod_of(&node.hostname)).is_some_and(|member| member.node().is_some());
     !node.has_flag("handshake") && holder(observed, &node.id).is_none() && (is_replaced() || all_answer(observed))
 }
 
 fn has_slots(observed: &Observed, id: &NodeId) -> bool {
     listed(observed).any(|node| node.id == *id && !node.slots.is_empty())
+}
+
+/// Whether a node has the volume of another cluster than `anchor`. Joining it would give its slots two owners.
+pub fn is_foreign(member: &Member, anchor: &Member) -> bool {
+    let nodes = &member.report.nodes;
+    nodes.iter().any(|node| !node.slots.is_empty()) && !nodes.iter().any(|node| knows(anchor, &node.id))
 }
 
 fn meet(observed: &Observed) -> Option<Next> {
@@ -56,7 +62,7 @@ fn meet(observed: &Observed) -> Option<Next> {
     let is_outside =
         |member: &&Member| member.node().is_some_and(|node| !knows(member, id) || !knows(anchor, &node.id));
     let meet = |member| send(member, command::meet(&anchor.pod.ip, PORT, 0));
-    step("Joining", "joining new nodes to the cluster", observed.servers().filter(is_outside).map(meet))
+    step("Joining", "joining new nodes to the cluster", observed.servers().filter(is_outside).filter(|member| !is_foreign(member, anchor)).map(meet))
 }
 
 /// The node that the rest of a shard should replicate. `None` while a node that has its slots may be down.
@@ -75,7 +81,8 @@ fn leader(observed: &Observed, group: Group) -> Option<&Member> {
 fn assign(observed: &Observed, shards: usize) -> Option<Next> {
     let mut free = SlotSet::full();
     listed(observed).for_each(|node| free.subtract(&node.slots));
-    if free.is_empty() || !all_answer(observed) || observed.shards().count() < shards {
+    let is_lost = free.len() == Slot::COUNT && observed.awaits_volumes();
+    if free.is_empty() || is_lost || !all_answer(observed) || observed.shards().count() < shards {
         return None;
     }
     let free: Vec<Slot> = free.iter().collect();
@@ -113,7 +120,7 @@ fn forget(observed: &Observed) -> Option<Next> {
     step("Forgetting", format!("removing the former node {id}"), actions)
 }
 
-fn is_unclaimed(observed: &Observed, node: &Node) -> bool {
+pub fn is_unclaimed(observed: &Observed, node: &Node) -> bool {
     node.slots
         .iter()
         .next()

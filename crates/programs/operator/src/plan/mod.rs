@@ -2,7 +2,7 @@
 //!
 //! Invariants
 //! 1. It remembers nothing, so the operator can be killed at any point.
-//! 2. It never promotes a replica. It requests a planned failover, and only in a settled deployment.
+//! 2. It promotes a replica only if its primary is gone for good. Otherwise it requests a planned failover, in a settled deployment.
 //! 3. A working pod is restarted only in a settled deployment, and never with the only copy of some keys.
 //! 4. A volume is deleted only while the remaining pods serve all slots.
 //! 5. A server without a replica is restarted only with settings that have started in another pod.
@@ -10,21 +10,28 @@
 pub mod health;
 mod membership;
 mod pods;
+mod recovery;
 mod settings;
 mod slots;
 mod step;
 #[cfg(test)]
 mod tests;
 mod trial;
+pub mod zones;
 
 pub use self::settings::users as reload_users;
 pub use self::step::{Action, Next, Step};
-use crate::desired::Desired;
+use crate::desired::{Desired, final_size};
 use crate::observed::Observed;
-use crate::resource::{Spec, Topology};
+use crate::problem::Cause;
+use crate::resource::{Balance, Spec, Topology};
 
 /// What is done even while the spec is invalid.
 pub fn repair(spec: &Spec, observed: &Observed) -> Option<Next> {
+    join(spec, observed).or_else(|| recovery::promote(observed))
+}
+
+fn join(spec: &Spec, observed: &Observed) -> Option<Next> {
     if spec.topology == Topology::Cluster { membership::next(observed, spec.shard_count()) } else { None }
 }
 
@@ -32,12 +39,15 @@ pub fn repair(spec: &Spec, observed: &Observed) -> Option<Next> {
 pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
     let spec = desired.spec;
     let wait_unless = |holds: bool, what: &str| (!holds).then(|| Next::Wait(what.to_owned()));
-    repair(spec, observed)
+    join(spec, observed)
         .or_else(|| settings::mark_volumes(desired, observed))
         .or_else(|| settings::users(&desired.access.acl_marker, observed))
         .or_else(|| settings::directives(desired, observed))
+        .or_else(|| zones::announce(desired, observed))
         // A full volume may be the reason why the deployment does not settle.
         .or_else(|| settings::grow_volumes(desired, observed))
+        // Witnesses may refuse it for good, which must not keep the settings from the servers.
+        .or_else(|| recovery::promote(observed))
         .or_else(|| {
             wait_unless(desired.is_proven(observed), "no proxy has started with the current image and settings")
         })
@@ -52,14 +62,28 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| slots::running(observed))
         .or_else(|| pods::remove_unused(spec, observed))
         .or_else(|| membership::lost_shard(observed))
+        .or_else(|| recovery::lost_volumes(spec, observed))
         .or_else(|| health::unsettled(observed).map(Next::Wait))
+        .or_else(|| pods::replace_stuck_proxy(observed))
         .or_else(|| pods::reset_sentinel(observed))
         .or_else(|| pods::remove_replica(spec, observed))
         .or_else(|| pods::roll_out(desired, observed))
-        .or_else(|| slots::next(spec, observed))
-        .or_else(|| pods::spread_primaries(observed))
+        .or_else(|| balance(spec, observed))
+        .or_else(|| zones::spread_primaries(observed))
         .or_else(|| trial::wait(desired, observed))
         .or_else(|| wait_unless(desired.are_proxies_done(observed), "not all proxies are up to date and ready"))
         .or_else(|| settings::await_volumes(desired, observed))
         .unwrap_or(Next::Done)
+}
+
+fn balance(spec: &Spec, observed: &Observed) -> Option<Next> {
+    if spec.balance != Some(Balance::Manual) {
+        return slots::next(spec, observed);
+    }
+    let leaving = observed.primaries().find(|primary| final_size(spec, primary.group) == 0 && primary.slots() > 0)?;
+    Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
+        "{} still has {} slots. Move them to other shards, or remove balance: manual",
+        leaving.pod.name,
+        leaving.slots()
+    ))))
 }

@@ -5,25 +5,29 @@ use cluster_admin::order::{self, Keeps, Members, Part, Way};
 use discovery::sentinel::Instance;
 
 use super::health::{self, trouble};
+use super::recovery::is_last_copy;
 use super::step::{Action, Next, send, step};
 use crate::desired::{Desired, final_size};
 use crate::names::Group;
-use crate::observed::{Member, Observed};
+use crate::observed::{Member, Observed, Pod};
 use crate::problem::Cause;
 use crate::resource::Spec;
+
+/// The time that a proxy gets to find new servers by itself.
+const PROXY_SECONDS: u64 = 30;
 
 fn is_outdated(desired: &Desired<'_>, member: &Member) -> bool {
     (member.pod.revision != desired.revision(member.group) || member.pod.is_restart_due)
         && !desired.trials.held.contains(&member.group)
 }
 
-fn restart(member: &Member) -> Option<Next> {
-    let (name, uid) = (member.pod.name.clone(), member.pod.uid.clone());
+fn restart(pod: &Pod) -> Option<Next> {
+    let (name, uid) = (pod.name.clone(), pod.uid.clone());
     step("Restarting", format!("restarting {name}"), [Action::DeletePod { name, uid }])
 }
 
 /// Both forms abort unless the replica has caught up. Sentinels choose the replica themselves.
-fn hand_over(observed: &Observed, from: &Member, to: &Member) -> Option<Next> {
+pub fn hand_over(observed: &Observed, from: &Member, to: &Member) -> Option<Next> {
     let action = match observed.of(Group::Sentinels).next() {
         Some(sentinel) => send(sentinel, &["SENTINEL", "FAILOVER", &observed.names.resource, "COORDINATED"]),
         None => send(to, &["CLUSTER", "FAILOVER"]),
@@ -35,7 +39,8 @@ fn hand_over(observed: &Observed, from: &Member, to: &Member) -> Option<Next> {
 fn suffice(observed: &Observed, is_chosen: impl Fn(Group, &str) -> bool) -> bool {
     let primaries: Vec<&Member> = observed.primaries().filter(|it| is_chosen(it.group, &it.pod.name)).collect();
     let slots: usize = primaries.iter().map(|it| it.node().map_or(Slot::COUNT, |node| node.slots.len())).sum();
-    slots == Slot::COUNT && health::unwell(observed, is_chosen).is_none()
+    let needs_other = observed.servers().any(|it| !is_chosen(it.group, &it.pod.name) && is_last_copy(observed, it));
+    slots == Slot::COUNT && !needs_other && health::unwell(observed, is_chosen).is_none()
 }
 
 /// Replaces a broken pod whose settings have changed since, so that reverting a change recovers.
@@ -52,7 +57,7 @@ pub fn replace_broken(desired: &Desired<'_>, observed: &Observed) -> Option<Next
     let may_improve = |member: &&Member| member.pod.node.is_empty() || !would_fail(member);
     let mut outdated =
         observed.members.iter().filter(|it| is_outdated(desired, it) && !it.pod.is_terminating).filter(may_improve);
-    restart(outdated.find(|member| !member.pod.is_running && keeps_volume(member) || is_dispensable(member))?)
+    restart(&outdated.find(|member| !member.pod.is_running && keeps_volume(member) || is_dispensable(member))?.pod)
 }
 
 /// A pod whose claim was deleted is replaced too, while other copies exist.
@@ -82,7 +87,7 @@ pub fn roll_out(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
         return Some(Next::Blocked(Cause::DataWouldBeLost.with(message)));
     }
     match next {
-        order::Step::Restart(at) | order::Step::Pause(at) => restart(&all[at]),
+        order::Step::Restart(at) | order::Step::Pause(at) => restart(&all[at].pod),
         order::Step::HandOver { from, to } => hand_over(observed, &all[from], &all[to]),
     }
 }
@@ -135,29 +140,12 @@ pub fn reset_sentinel(observed: &Observed) -> Option<Next> {
     )
 }
 
-/// A cluster's failover needs a majority of the primaries, so no node should run half of them.
-pub fn spread_primaries(observed: &Observed) -> Option<Next> {
-    let on = |node: &str| observed.primaries().filter(|primary| primary.pod.node == node).collect::<Vec<_>>();
-    let busiest = observed.primaries().map(|primary| primary.pod.node.as_str()).max_by_key(|node| on(node).len())?;
-    let most = on(busiest).len();
-    if most * 2 < observed.primaries().count() {
-        return None;
-    }
-    // A breadth-first search for a chain of failovers that ends at a node with room. Its last link is the next step.
-    let (mut nodes, mut visited) = (vec![busiest], 0);
-    while let Some(node) = nodes.get(visited) {
-        visited += 1;
-        for primary in on(node) {
-            for replica in observed.of(primary.group) {
-                let target = replica.pod.node.as_str();
-                if on(target).len() + 2 <= most {
-                    return hand_over(observed, primary, replica);
-                }
-                if !nodes.contains(&target) {
-                    nodes.push(target);
-                }
-            }
-        }
-    }
-    None
+/// A proxy does not follow a deployment that it cannot tell from a stranger at the same addresses, as after the loss of all servers.
+/// Its replacement is younger than the servers, so this does not repeat.
+pub fn replace_stuck_proxy(observed: &Observed) -> Option<Next> {
+    let youngest = &observed.servers().min_by_key(|it| it.report.info.number("uptime_in_seconds"))?.report.info;
+    let uptime = youngest.number("uptime_in_seconds");
+    let started = (youngest.number("server_time_usec") / 1_000_000).saturating_sub(uptime);
+    let is_stuck = |pod: &&Pod| pod.has_started && !pod.is_ready && pod.created < started;
+    restart(observed.proxies.iter().find(is_stuck).filter(|_| uptime >= PROXY_SECONDS)?)
 }

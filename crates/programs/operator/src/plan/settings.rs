@@ -1,5 +1,6 @@
 //! Changes that need no restart: directives, users and the sizes of volumes.
 
+use super::recovery;
 use super::step::{Action, Next, send, step};
 use crate::desired::{Desired, quantity};
 use crate::names::Group;
@@ -22,7 +23,9 @@ pub fn directives(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
             let outgrows_pod = *name == "maxmemory"
                 && limit(value) > limit(current)
                 && member.pod.revision != desired.revisions.server;
-            current != *value && !outgrows_pod
+            // Without a value in the spec, it is the node's zone.
+            let is_located = *name == "availability-zone" && value.is_empty() && !member.pod.zone.is_empty();
+            current != *value && !outgrows_pod && !is_located
         };
         let due: Vec<[&str; 2]> =
             desired.directives.iter().filter(is_due).map(|(name, value)| [name.as_str(), value]).collect();
@@ -46,15 +49,15 @@ pub fn users(marker: &String, observed: &Observed) -> Option<Next> {
 }
 
 pub fn mark_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
-    let origin = desired.state.origin.as_ref()?;
+    let origin = desired.state.origin.as_ref().filter(|_| !recovery::has_lost_volumes(desired.spec, observed))?;
     let claims =
         observed.servers().filter(|member| member.pod.is_ready && member.answers()).filter_map(|it| observed.claim(it));
     let unmarked = claims.filter(|claim| claim.origin.is_none() && !claim.is_terminating);
-    step(
-        "MarkingVolumes",
-        "recording that the volumes have data",
-        unmarked.map(|it| Action::MarkClaim { name: it.name.clone(), origin: origin.clone() }),
-    )
+    let (reason, message) = match observed.awaits_volumes() {
+        true => ("Restored", "the former volumes are lost; continuing with restored data"),
+        false => ("MarkingVolumes", "recording that the volumes have data"),
+    };
+    step(reason, message, unmarked.map(|it| Action::MarkClaim { name: it.name.clone(), origin: origin.clone() }))
 }
 
 pub fn grow_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {

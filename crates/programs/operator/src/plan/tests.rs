@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Next, health};
+use super::{Next, health, zones};
 use crate::problem::Cause;
 use crate::testing::Model;
 
@@ -205,9 +205,9 @@ fn maxmemory_does_not_grow_before_the_memory_limit() {
 fn primaries_are_spread_by_a_chain_of_failovers() {
     let mut model = stored("cluster");
     model.observed.members.iter_mut().zip("ababbc".chars()).for_each(|(member, node)| member.pod.node = node.into());
-    assert!(health::critical_node(&model.observed).is_some());
+    assert!(zones::critical_domain(&model.observed).is_some());
     assert_eq!(completes(&mut model).len(), 2);
-    assert_eq!(health::critical_node(&model.observed), None);
+    assert_eq!(zones::critical_domain(&model.observed), None);
 }
 
 #[test]
@@ -227,5 +227,163 @@ fn a_ready_pod_is_not_proof_of_a_second_copy() {
         model.spec["config"] = json!({"databases": 32});
         let next = model.with_desired("first", |model, desired, _| super::next(desired, &model.observed)).unwrap();
         assert!(matches!(&next, Next::Wait(text) if text.contains(cause)), "{fields}: {next:?}");
+    }
+}
+
+/// The next step, without taking it or asking the servers again.
+fn planned(model: &mut Model) -> Next {
+    model.with_desired("first", |model, desired, _| super::next(desired, &model.observed)).unwrap()
+}
+
+#[track_caller]
+fn reported(model: &Model, cause: Cause, text: &str) {
+    let problem = health::failure(&model.observed).unwrap();
+    assert!(problem.cause == cause && problem.message.contains(text), "{problem:?}");
+}
+
+#[test]
+fn a_replica_with_the_last_copy_is_not_restarted() {
+    for (primary_keys, refuses) in [(0, "0"), (1, "1")] {
+        let mut model = Model::settled(json!({"topology": "sentinel"}));
+        model.age = 100;
+        completes(&mut model);
+        model.member("db-shard-0-0").report.info.set("db0", format!("keys={primary_keys}"));
+        let replica = model.member("db-shard-0-1");
+        replica.pod.is_ready = false;
+        let fields = [("db0", "keys=300"), ("master_link_status", "down"), ("master_sync_refused", refuses)];
+        for (name, value) in fields.into_iter().chain([("master_link_down_since_seconds", "100")]) {
+            replica.report.info.set(name, value);
+        }
+        model.spec["resources"] = json!({"requests": {"memory": "1Gi"}});
+        assert!(matches!(planned(&mut model), Next::Wait(_)));
+        if refuses == "1" {
+            assert!(health::outage(&model.observed).is_some());
+            reported(&model, Cause::RecoveryNeeded, "db-shard-0-1 has data");
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_new_sentinels_do_not_elect_is_promoted() {
+    let mut model = stored("sentinel");
+    model.lose_volume("db-shard-0-0");
+    model.waiting = vec!["db-shard-0-0"];
+    assert_eq!(model.run().0, [""; 0]);
+    model.age = 100;
+    model.member("db-sentinel-0").pod.is_running = false;
+    assert_eq!(model.run().0, [""; 0]);
+    model.member("db-sentinel-0").pod.is_running = true;
+    assert!(model.run().0[0].starts_with("promoting db-shard-0-1"));
+}
+
+#[test]
+fn a_durable_group_without_its_witnesses_asks_a_person() {
+    let mut model = stored("sentinel");
+    model.lose_volume("db-shard-0-0");
+    model.waiting = vec!["db-shard-0-0"];
+    model.run();
+    for member in model.observed.members.iter_mut().filter(|member| member.answers()) {
+        member.report.info.set("uptime_in_seconds", 100);
+        member.report.info.set("master_link_down_since_seconds", 100);
+        member.report.info.set("durability_state", "following");
+    }
+    assert!(matches!(planned(&mut model), Next::Wait(_)));
+    reported(&model, Cause::RecoveryNeeded, "DURABILITY FORCE to db-shard-0-1");
+}
+
+#[test]
+fn a_cluster_that_has_lost_most_primaries_recovers() {
+    for mut model in [Model::settled(json!({"topology": "cluster"})), stored("cluster")] {
+        ["db-shard-0-0", "db-shard-1-0"].into_iter().for_each(|pod| model.lose_volume(pod));
+        assert!(completes(&mut model).iter().any(|step| step.starts_with("promoting db-shard-0-1, db-shard-1-1")));
+    }
+}
+
+#[test]
+fn a_primary_that_may_return_is_not_replaced() {
+    let mut model = Model::settled(json!({"topology": "cluster"}));
+    model.age = 100;
+    completes(&mut model);
+    for shard in 0..2 {
+        let primary = model.member(&format!("db-shard-{shard}-0"));
+        (primary.report, primary.pod.is_node_lost) = (Default::default(), true);
+        model.member(&format!("db-shard-{shard}-1")).report.info.set("master_link_down_since_seconds", 100);
+    }
+    assert!(matches!(planned(&mut model), Next::Wait(_)));
+    reported(&model, Cause::NodeLost, "out-of-service");
+}
+
+#[test]
+fn the_volume_of_another_cluster_is_not_joined() {
+    let mut model = stored("cluster");
+    let nodes = &mut model.member("db-shard-2-0").report.nodes;
+    nodes.retain(|node| node.has_flag("myself"));
+    nodes[0].id = cluster_admin::NodeId::new("other");
+    assert!(matches!(planned(&mut model), Next::Wait(_)));
+    reported(&model, Cause::RecoveryNeeded, "different clusters");
+}
+
+#[test]
+fn the_loss_of_all_volumes_needs_a_persons_consent() {
+    for topology in ["standalone", "sentinel", "cluster"] {
+        let mut model = stored(topology);
+        model.lose_all();
+        model.waiting = if topology == "cluster" { vec![] } else { vec!["db-shard-0-0", "db-shard-0-1"] };
+        let had_data = |model: &Model| {
+            serde_json::from_slice::<serde_json::Value>(&model.secrets["db-config"]["pod.json"]).unwrap()["had_data"]
+                == true
+        };
+        assert_eq!(blocked(&mut model), Cause::ShardLost);
+        assert!(had_data(&model) && health::outage(&model.observed).is_some());
+        model.observed.claims[0].may_start_empty = true;
+        model.run();
+        assert_eq!(had_data(&model), topology == "cluster");
+        (model.waiting, model.observed.members) = Default::default();
+        completes(&mut model);
+        completes(&mut model);
+        assert!(had_data(&model));
+    }
+}
+
+#[test]
+fn primaries_are_spread_over_zones() {
+    let mut model = stored("cluster");
+    model.observed.members.iter_mut().zip("abacbc".chars()).for_each(|(member, zone)| member.pod.zone = zone.into());
+    assert_eq!(zones::critical_domain(&model.observed).unwrap(), "the zone a runs at least half of the primaries");
+    assert_eq!(completes(&mut model)[1..], ["moving the primary role away from db-shard-1-0"]);
+    assert_eq!(zones::critical_domain(&model.observed), None);
+    assert!(model.observed.members.iter().all(|it| it.report.config.is("availability-zone", &it.pod.zone)));
+    for zone in ["own", ""] {
+        model.spec["config"] = if zone.is_empty() { json!({}) } else { json!({"availability-zone": zone}) };
+        completes(&mut model);
+        assert_eq!(
+            model.member("db-shard-0-0").report.config.text("availability-zone"),
+            if zone.is_empty() { "a" } else { zone }
+        );
+    }
+}
+
+#[test]
+fn manual_balance_moves_no_slots() {
+    let mut model =
+        Model::settled(json!({"topology": "cluster", "shards": 4, "balance": "manual", "storage": {"size": "1Gi"}}));
+    for shards in [5, 4] {
+        model.spec["shards"] = json!(shards);
+        assert!(completes(&mut model).iter().all(|step| !step.contains("slots")));
+        assert_eq!(model.observed.sets.len(), shards);
+    }
+    model.spec["shards"] = json!(3);
+    assert_eq!(blocked(&mut model), Cause::DataWouldBeLost);
+    assert!(model.observed.primaries().all(|primary| primary.slots() == 4096));
+}
+
+#[test]
+fn a_proxy_that_does_not_find_new_servers_is_replaced_once() {
+    for (age, created, is_replaced) in [(10, 0, false), (100, 0, true), (100, 950, false)] {
+        let mut model = stored("cluster");
+        model.age = age;
+        completes(&mut model);
+        (model.observed.proxies[0].is_ready, model.observed.proxies[0].created) = (false, created);
+        assert_eq!(matches!(planned(&mut model), Next::Step(step) if step.reason == "Restarting"), is_replaced);
     }
 }

@@ -86,8 +86,15 @@ fn restore(options: &Options) -> Result<(), Error> {
 
 /// Restores one shard, counted from 0, of a new deployment. `addresses` has one entry for each shard of a cluster, and is otherwise
 /// empty. It fails unless the whole archive covers the time and has that layout, so that all shards agree on the result.
-pub fn restore_shard(url: &str, time: &str, shard: usize, addresses: &[String], directory: &Path) -> Result<(), Error> {
-    let words = [url.into(), directory.into(), "--to-time".into(), time.into()];
+pub fn restore_shard(
+    url: &str,
+    time: Option<&str>,
+    shard: usize,
+    addresses: &[String],
+    directory: &Path,
+) -> Result<(), Error> {
+    let mut words: Vec<OsString> = vec![url.into(), directory.into()];
+    words.extend(time.into_iter().flat_map(|time| ["--to-time".into(), time.into()]));
     let mut options = Options::parse(&words).map_err(Error::Local)?;
     let (store, catalog) = open(options.url())?;
     let whole = Job::new(&*store, &catalog, &options, options.point.unwrap_or(Point::Latest), &[])

@@ -29,7 +29,7 @@ The files that held them get the suffix .former.
 ";
 
 #[derive(Debug)]
-enum Error {
+pub enum Error {
     Usage,
     InUse(PathBuf),
     File(PathBuf, String),
@@ -82,7 +82,11 @@ fn run(args: &[OsString]) -> Result<(), Error> {
             _ => return Err(Error::Usage),
         }
     }
-    let directory = directory.ok_or(Error::Usage)?;
+    reset_directory(directory.ok_or(Error::Usage)?, keeps_node, is_dry_run)
+}
+
+/// Prints what it changes.
+pub fn reset_directory(directory: &Path, keeps_node: bool, is_dry_run: bool) -> Result<(), Error> {
     let _lock = in_use::exclude_servers(directory)?;
     let mut files = find::state_files(directory)?;
     in_use::check_cluster_locks(&files)?;

@@ -7,17 +7,27 @@ use std::{fmt, io};
 pub enum Error {
     File(PathBuf, io::Error),
     Settings(String),
+    CopiedSettings(String),
+    VolumeOfOtherMember(String),
+    Identity(crate::identity::Error),
     Restore(archive::Error),
     VolumeInUse,
     Unresolved(String),
     NoSentinelMajority,
     NoPrimary,
+    PrimaryIsDown(String),
     ReplicaMayHaveData(String),
+    DataLost,
 }
 
 impl Error {
     pub fn of(path: &Path) -> impl Fn(io::Error) -> Error {
         move |error| Error::File(path.to_owned(), error)
+    }
+
+    /// Whether the other pods or new settings may end it.
+    pub fn may_pass(&self) -> bool {
+        !matches!(self, Error::File(..) | Error::Settings(_))
     }
 }
 
@@ -26,6 +36,13 @@ impl fmt::Display for Error {
         match self {
             Error::File(path, error) => write!(f, "{}: {error}", path.display()),
             Error::Settings(cause) => write!(f, "invalid settings: {cause}"),
+            Error::CopiedSettings(host) => write!(f, "the settings are those of another deployment, with {host}"),
+            Error::VolumeOfOtherMember(host) => {
+                write!(f, "the volume is that of {host}. Restore each volume for the pod of the same shard and number")
+            }
+            Error::Identity(error) => write!(f, "cannot give the copied volume a new identity: {error}"),
+            Error::PrimaryIsDown(host) => write!(f, "the volume is empty, and the primary {host} does not answer"),
+            Error::DataLost => f.write_str("the volume is empty, and no other pod or archive has its data"),
             Error::Restore(error) => write!(f, "cannot restore: {error}"),
             Error::VolumeInUse => f.write_str("cannot restore: the volume has other data"),
             Error::Unresolved(host) => write!(f, "{host} does not resolve"),

@@ -4,13 +4,15 @@
 //!   the operator's server.conf or sentinel.conf ─┐
 //!   this pod's host name ────────────────────────┼─► rubellite.conf on the volume
 //!   the learned lines of the previous file ──────┘
-//!   or, on an empty volume, the primary that the other pods name
+//!   or, on an empty volume, the primary that the other pods name, or a backup
 //! ```
 //!
 //! The file is written last. A volume without it has never run a server, so an interrupted restore can start again.
 
+mod copied;
 mod error;
 mod primary;
+mod restore;
 mod settings;
 
 use std::ffi::OsString;
@@ -20,24 +22,27 @@ use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{Address, Caller, Client, Options, Value};
+use client::{Address, Caller, Client, Options};
 use runtime::files;
 
 use self::error::Error;
-use self::settings::{Restore, Settings};
+use self::primary::Silence;
+use self::settings::Settings;
 
 const HELP: &str = "\
 Usage: rubellite pod-init <host> <settings> <directory>
 
 Writes rubellite.conf into a pod's data directory, from the settings directory that the Kubernetes operator provides. It keeps the
-role that the pod has learned. With an empty data directory it asks the other pods for the primary, or restores a backup.
+role that the pod has learned. With an empty data directory it asks the other pods for the primary, or restores a backup. A copy of
+another deployment's directory gets a new identity.
 
   --help                    Show this help.
 ";
 
 const CONFIG: &str = "rubellite.conf";
-const STAGING: &str = ".restore";
 const RESTORED: &str = "# Restored from ";
+/// The directives with which a Sentinel, a cluster node and any other server announce their host name.
+const ANNOUNCE: [&str; 3] = ["sentinel announce-ip", "cluster-announce-hostname", "replica-announce-ip"];
 
 /// How the lines begin that record what a server or Sentinel has learned.
 const LEARNED: &[&str] = &[
@@ -53,7 +58,7 @@ const LEARNED: &[&str] = &[
 ];
 
 /// After this time a wait fails, so that its cause appears in the pod's status. The kubelet then starts it again.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
 
 /// Returns the exit code.
 pub fn main(args: &[OsString]) -> i32 {
@@ -74,59 +79,74 @@ pub fn main(args: &[OsString]) -> i32 {
 }
 
 fn run(host: &str, mount: &Path, directory: &Path) -> Result<(), Error> {
-    let settings = read_settings(mount)?;
+    let settings = retry(|| read_settings(host, mount))?;
     let is_sentinel = settings.sentinels.iter().any(|sentinel| sentinel == host);
     let path = directory.join(CONFIG);
     let previous = read_previous(&path)?;
     let mut lines = match &previous {
-        Some(text) => learned(text),
-        None if settings.sentinels.is_empty() => Vec::new(),
-        None => retry(|is_overdue| first_role(host, is_sentinel, is_overdue, mount))?.into_iter().collect(),
+        Some(text) => learned(text, host, &settings, directory)?,
+        None if is_sentinel => retry(|| with_peers(host, mount, primary::for_sentinel))?,
+        None => first_start(host, mount, directory)?,
     };
-    if let Some(source) = &settings.restore
-        && let Some(shard) = first_pods(&settings, source).position(|first| first == host)
-    {
-        let note = format!("{RESTORED}{:?} at {:?}", source.url, source.time);
-        if previous.is_none() {
-            restore(&settings, source, shard, directory)?;
-            lines.push(note);
-        } else if !lines.contains(&note) {
-            return Err(Error::VolumeInUse);
-        }
+    if restored_shard(&settings, host).is_some_and(|(_, note)| previous.is_some() && !lines.contains(&note)) {
+        return Err(Error::VolumeInUse);
     }
     let (template, announce) = match (is_sentinel, settings.cluster) {
-        (true, _) => ("sentinel.conf", "sentinel announce-ip"),
-        (false, true) => ("server.conf", "cluster-announce-hostname"),
-        (false, false) => ("server.conf", "replica-announce-ip"),
+        (true, _) => ("sentinel.conf", ANNOUNCE[0]),
+        (false, true) => ("server.conf", ANNOUNCE[1]),
+        (false, false) => ("server.conf", ANNOUNCE[2]),
     };
     let template = read(&mount.join(template))?;
+    // The cutover removes `replicaof`, and the settings may be older than that.
+    if let Some(follow) = settings.follows(host)
+        && (previous.is_none() || lines.iter().any(|line| line.starts_with("replicaof ")))
+    {
+        lines = follow.lines().map(str::to_owned).collect();
+    }
     lines.extend(previous.iter().flat_map(|previous| kept_databases(previous, &template)));
     lines.push(format!("{announce} {host}\n"));
     let text = template + &lines.join("\n");
     files::replace(&path, text.as_bytes()).map_err(Error::of(&path))?;
-    remove_directory(&directory.join(STAGING))
+    restore::finish(directory)
 }
 
 fn read(path: &Path) -> Result<String, Error> {
     fs::read_to_string(path).map_err(Error::of(path))
 }
 
-fn read_settings(mount: &Path) -> Result<Settings, Error> {
-    serde_json::from_str(&read(&mount.join("pod.json"))?).map_err(|error| Error::Settings(error.to_string()))
+fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, Error> {
+    match fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        bytes => bytes.map(Some).map_err(Error::of(path)),
+    }
+}
+
+/// A backup tool may have copied the settings too. They name the original's pods until the operator has rewritten them.
+fn read_settings(host: &str, mount: &Path) -> Result<Settings, Error> {
+    let settings: Settings =
+        serde_json::from_str(&read(&mount.join("pod.json"))?).map_err(|error| Error::Settings(error.to_string()))?;
+    let domain = |host: &str| host.split_once('.').map(|(_, domain)| domain.to_owned());
+    let foreign = settings.servers().find(|server| domain(server) != domain(host)).cloned();
+    foreign.map_or(Ok(settings), |server| Err(Error::CopiedSettings(server)))
 }
 
 /// A Sentinel's file that a crash has truncated is read from its copy.
 fn read_previous(path: &Path) -> Result<Option<String>, Error> {
-    let text = match fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        text => text.map_err(Error::of(path))?,
-    };
+    let Some(text) = read_optional(path)? else { return Ok(None) };
     let copy = fs::read(statefile::SENTINEL_SAVED.beside(path)).ok().filter(|copy| sentinel::is_cut(&text, copy));
     Ok(Some(String::from_utf8_lossy(&copy.unwrap_or(text)).into_owned()))
 }
 
-fn learned(text: &str) -> Vec<String> {
-    text.lines().filter(|line| LEARNED.iter().any(|start| line.starts_with(start))).map(str::to_owned).collect()
+/// The lines to keep of the previous configuration, which may be that of another deployment.
+fn learned(text: &str, host: &str, settings: &Settings, directory: &Path) -> Result<Vec<String>, Error> {
+    let announced = text.lines().rev().find_map(|line| ANNOUNCE.iter().find_map(|start| line.strip_prefix(start)));
+    let former = announced.map(|name| name.trim().trim_matches('"')).filter(|name| *name != host);
+    if let Some(former) = former {
+        copied::take_over(directory, former, host, settings.cluster)?;
+    }
+    let has_id = |line: &str| line.starts_with("sentinel myid ") || line.starts_with("sentinel known-sentinel ");
+    let is_kept = |line: &&str| LEARNED.iter().any(|it| line.starts_with(it)) && !(former.is_some() && has_id(line));
+    Ok(text.lines().filter(is_kept).map(|line| copied::local_line(line, host, &settings.group)).collect())
 }
 
 /// A volume never gets fewer databases, because its AOF would replay the writes of a missing one into another.
@@ -139,9 +159,61 @@ fn kept_databases(previous: &str, template: &str) -> Vec<String> {
     [("databases", 16), ("cluster-databases", 1)].into_iter().filter_map(kept).collect()
 }
 
-/// The line that names the primary; `None` for the primary itself. The settings are read again, because they may change during a wait.
-fn first_role(host: &str, is_sentinel: bool, is_overdue: bool, mount: &Path) -> Result<Option<String>, Error> {
-    let (settings, password) = (read_settings(mount)?, read(&mount.join("password"))?);
+/// The shard that this pod restores for a new deployment, and the line that records it.
+fn restored_shard(settings: &Settings, host: &str) -> Option<(usize, String)> {
+    let source = settings.restore.as_ref()?;
+    let shard = restore::first_pods(settings, source).position(|first| first == host)?;
+    Some((shard, format!("{RESTORED}{:?} at {:?}", source.url, source.time.as_deref().unwrap_or("latest"))))
+}
+
+/// Prepares a volume that has never run a server, and returns the lines for its configuration.
+fn first_start(host: &str, mount: &Path, directory: &Path) -> Result<Vec<String>, Error> {
+    // A person may have put data files there, or have left the restore to the server.
+    let restores_itself = read(&mount.join("server.conf"))?.lines().any(|line| line == "archive-restore-on-start yes");
+    let needs_data = |settings: &Settings| {
+        !(settings.cluster || restore::has_data(directory) || restores_itself && settings.archive.is_some())
+    };
+    let decide = |settings: &Settings, ask: primary::Ask<'_>| {
+        if settings.follows(host).is_some() {
+            return Ok(None);
+        }
+        let primary = primary::for_server(settings, host, ask)?;
+        if primary == host && needs_data(settings) && settings.had_data() && settings.archive.is_none() {
+            return Err(Error::DataLost);
+        }
+        Ok(Some((primary, settings.clone())))
+    };
+    let Some((primary, settings)) = retry(|| with_peers(host, mount, decide))? else { return Ok(Vec::new()) };
+    let mut is_restored = false;
+    // The deployment's own archive is newer than the backup from which it once started.
+    if let Some(url) = settings.archive.as_ref().filter(|_| primary == host && needs_data(&settings)) {
+        match restore::from_own_archive(url, directory) {
+            Ok(()) => is_restored = true,
+            Err(error) if settings.had_data() => return Err(error),
+            Err(error) => eprintln!("Starting without data from the archive: {error}"),
+        }
+    }
+    let mut lines = Vec::from_iter((primary != host).then(|| format!("replicaof {primary} {}", settings.port)));
+    if let Some((source, (shard, note))) = settings.restore.as_ref().zip(restored_shard(&settings, host)) {
+        if !is_restored {
+            restore::from_backup(&settings, source, shard, directory)?;
+        }
+        lines.push(note);
+    }
+    Ok(lines)
+}
+
+/// Decides with the answers of the other pods. The settings are read again, because they may change during a wait.
+fn with_peers<T>(
+    host: &str,
+    mount: &Path,
+    decide: impl FnOnce(&Settings, primary::Ask<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let settings = read_settings(host, mount)?;
+    if settings.sentinels.is_empty() {
+        return decide(&settings, &|_, _| Err(Silence::NotRunning));
+    }
+    let password = read(&mount.join("password"))?;
     let [ca_file, cert_file, key_file] = ["ca.crt", "tls.crt", "tls.key"].map(|name| Some(mount.join(name)));
     let flags = tls::Flags { ca_file, cert_file, key_file, ..tls::Flags::default() };
     let secure = settings.tls.then(|| Caller::new(&flags)).transpose().map_err(Error::Settings)?;
@@ -153,26 +225,25 @@ fn first_role(host: &str, is_sentinel: bool, is_overdue: bool, mount: &Path) -> 
         secure,
         ..Options::default()
     };
-    let Settings { group, port, user, .. } = &settings;
     let ask = |host: &str, command: &[&str]| {
-        let mut client = Client::connect(&Address::tcp(host, *port), &options).ok()?;
-        client.call(&["AUTH", user, &password]).ok().filter(Value::is_ok)?;
-        client.call(command).ok().filter(|reply| reply.as_error().is_none())
+        let silence = |error| match error {
+            client::Error::Connect(error) if error.kind() == ErrorKind::ConnectionRefused => Silence::NotRunning,
+            // A pod's name resolves from the time that it has an address.
+            client::Error::Connect(_) if (host, settings.port).to_socket_addrs().is_err() => Silence::NotRunning,
+            _ => Silence::Unknown,
+        };
+        let mut client = Client::connect(&Address::tcp(host, settings.port), &options).map_err(silence)?;
+        let mut call = |words: &[&str]| client.call(words).ok().filter(|reply| reply.as_error().is_none());
+        call(&["AUTH", &settings.user, &password]).and_then(|_| call(command)).ok_or(Silence::Unknown)
     };
-    if is_sentinel {
-        let (primary, quorum) = (primary::for_sentinel(&settings, &ask)?, settings.sentinels.len() / 2 + 1);
-        return Ok(Some(format!("sentinel monitor {group} {primary} {port} {quorum}")));
-    }
-    let primary = primary::for_server(&settings, host, is_overdue, &ask)?;
-    Ok((primary != host).then(|| format!("replicaof {primary} {port}")))
+    decide(&settings, &ask)
 }
 
-/// The argument of `attempt` says whether half of the time has passed.
-fn retry<T>(attempt: impl Fn(bool) -> Result<T, Error>) -> Result<T, Error> {
+fn retry<T>(attempt: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
     let (start, mut logged) = (Instant::now(), String::new());
     loop {
-        let cause = match attempt(start.elapsed() > PATIENCE / 2) {
-            Err(error) if start.elapsed() < PATIENCE => error.to_string(),
+        let cause = match attempt() {
+            Err(error) if error.may_pass() && start.elapsed() < TIMEOUT => error.to_string(),
             result => return result,
         };
         if cause != logged {
@@ -183,35 +254,6 @@ fn retry<T>(attempt: impl Fn(bool) -> Result<T, Error>) -> Result<T, Error> {
     }
 }
 
-fn first_pods<'a>(settings: &'a Settings, source: &Restore) -> impl Iterator<Item = &'a String> {
-    settings.shards.iter().take(source.shards).filter_map(|pods| pods.first())
-}
-
-fn restore(settings: &Settings, source: &Restore, shard: usize, directory: &Path) -> Result<(), Error> {
-    let staging = directory.join(STAGING);
-    if !staging.exists() && ["dump.rdb", "appendonlydir"].iter().any(|name| directory.join(name).exists()) {
-        return Err(Error::VolumeInUse);
-    }
-    let peers = first_pods(settings, source).filter(|_| settings.cluster);
-    let addresses: Vec<String> = peers.map(|host| format!("{host}:{}", settings.port)).collect();
-    for address in &addresses {
-        retry(|_| address.to_socket_addrs().map(drop).map_err(|_| Error::Unresolved(address.clone())))?;
-    }
-    let restored = staging.join("files");
-    remove_directory(&restored)?;
-    fs::create_dir_all(&restored).map_err(Error::of(&restored))?;
-    crate::backup::restore_shard(&source.url, &source.time, shard, &addresses, &restored).map_err(Error::Restore)?;
-    // The archive's identity stays behind: the new deployment must not continue that archive.
-    for name in settings.cluster.then_some("nodes.conf").into_iter().chain(["dump.rdb"]) {
-        fs::rename(restored.join(name), directory.join(name)).map_err(Error::of(directory))?;
-    }
-    files::sync_directory(directory).map_err(Error::of(directory))
-}
-
-fn remove_directory(path: &Path) -> Result<(), Error> {
-    if path.exists() { fs::remove_dir_all(path).map_err(Error::of(path)) } else { Ok(()) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -219,7 +261,9 @@ mod tests {
     /// Runs with one file on the volume, and returns the new configuration.
     fn start(host: &str, settings: &str, (name, text): (&str, &str)) -> Result<String, Error> {
         let directory = tempfile::tempdir().unwrap();
-        let common = r#""group":"g","port":1,"user":"u","tls":false,"cluster":false,"shards":[["a","b"]],"has_volumes_in_use":true"#;
+        let common = r#""group":"g","port":1,"user":"u","tls":false,"cluster":false,"has_volumes_in_use":true"#;
+        let domain = host.find('.').map_or("", |at| &host[at..]);
+        let common = format!(r#"{common},"shards":[["a{domain}","b{domain}"]]"#);
         let json = format!("{{{common},{settings}}}");
         for (name, text) in [("pod.json", &*json), ("server.conf", "hz 2\n"), ("sentinel.conf", "hz 3\n"), (name, text)]
         {
@@ -240,6 +284,42 @@ mod tests {
     }
 
     #[test]
+    fn a_copied_sentinel_knows_only_the_servers_of_its_copy() {
+        let (own, settings) = ("g-s.g-pods.staging", r#""sentinels":["g-s.g-pods.staging"]"#);
+        let text = "sentinel myid 1\nsentinel monitor g g-b.g-pods.live 1 2\n\
+                    sentinel known-sentinel g g-t.g-pods.live 1 2\nsentinel announce-ip \"g-s.g-pods.live\"\n";
+        assert_eq!(
+            start(own, settings, (CONFIG, text)).unwrap(),
+            format!("hz 3\nsentinel monitor g g-b.g-pods.staging 1 2\nsentinel announce-ip {own}\n")
+        );
+    }
+
+    #[test]
+    fn copied_settings_are_not_used() {
+        let json = r#"{"group":"g","port":1,"user":"u","tls":false,"cluster":false,"sentinels":[],"shards":[["a.live"]],"has_volumes_in_use":false}"#;
+        assert!(matches!(start("a.staging", "", ("pod.json", json)), Err(Error::CopiedSettings(_))));
+    }
+
+    #[test]
+    fn a_server_that_has_lost_its_volume_does_not_start_empty() {
+        let starts = |settings: &str, file| start("a", &format!(r#""sentinels":[]{settings}"#), (file, ""));
+        assert!(matches!(starts("", "other"), Err(Error::DataLost)));
+        assert!(matches!(starts(r#","archive":"file:///dev/null/a""#, "other"), Err(Error::Restore(_))));
+        assert!(starts(r#","archive":"file:///dev/null/a","had_data":false"#, "other").is_ok());
+        assert!(starts("", "dump.rdb").is_ok());
+    }
+
+    #[test]
+    fn the_source_of_a_migration_is_followed_only_until_the_cutover() {
+        let follows = |host, file| {
+            let text = start(host, r#""sentinels":[],"follow":"replicaof source 1\n""#, file).unwrap();
+            text.contains("replicaof source 1\n")
+        };
+        assert!(follows("a", ("other", "")) && follows("a", (CONFIG, "replicaof typo 1\n")));
+        assert!(!follows("a", (CONFIG, "")) && !follows("b", (CONFIG, "replicaof a 1\n")));
+    }
+
+    #[test]
     fn a_volume_keeps_its_databases() {
         assert!(start("a", r#""sentinels":[]"#, (CONFIG, "databases 32\n")).unwrap().contains("databases 32\n"));
         assert_eq!(kept_databases("", "databases 2\ncluster-databases 4\n"), ["databases 16"]);
@@ -247,7 +327,7 @@ mod tests {
 
     #[test]
     fn a_restore_runs_once_and_overwrites_nothing() {
-        let settings = r#""sentinels":[],"restore":{"url":"file:///a","time":"1","shards":1}"#;
+        let settings = r#""sentinels":[],"had_data":false,"restore":{"url":"file:///a","time":"1","shards":1}"#;
         assert!(matches!(start("a", settings, (CONFIG, "")), Err(Error::VolumeInUse)));
         assert!(matches!(start("a", settings, ("dump.rdb", "")), Err(Error::VolumeInUse)));
         assert!(start("a", settings, (CONFIG, "# Restored from \"file:///a\" at \"1\"\n")).is_ok());

@@ -3,61 +3,84 @@
 use std::collections::BTreeSet;
 
 use discovery::Fields;
-use discovery::sentinel::{Instance, instances};
+use discovery::sentinel::Instance;
 use resp::Value;
 
 use super::error::Error;
 use super::settings::Settings;
 
-/// Sends a command to a host. `None` if it does not answer, or answers with an error.
-pub type Ask<'a> = &'a dyn Fn(&str, &[&str]) -> Option<Value>;
+/// Why a pod has not answered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Silence {
+    /// It has no process, and so no data in memory.
+    NotRunning,
+    Unknown,
+}
 
-/// The Sentinels that answer, each with its primary, the newest configuration last.
-fn opinions<'a>(settings: &'a Settings, ask: Ask<'_>) -> Vec<(&'a str, Fields)> {
-    let opinion = |host| Instance::parse(&ask(host, &["SENTINEL", "MASTER", &settings.group])?);
-    let mut all: Vec<_> =
-        settings.sentinels.iter().filter_map(|host| Some((host.as_str(), opinion(host)?.fields))).collect();
-    all.sort_by_key(|(_, primary)| primary.number("config-epoch"));
+/// Sends a command to a host.
+pub type Ask<'a> = &'a dyn Fn(&str, &[&str]) -> Result<Value, Silence>;
+
+/// The primary of each Sentinel that answers, the newest configuration last.
+fn opinions(settings: &Settings, ask: Ask<'_>) -> Vec<Fields> {
+    let opinion = |host: &String| Instance::parse(&ask(host, &["SENTINEL", "MASTER", &settings.group]).ok()?);
+    let mut all: Vec<Fields> = settings.sentinels.iter().filter_map(opinion).map(|it| it.fields).collect();
+    all.sort_by_key(|primary| primary.number("config-epoch"));
     all
 }
 
-/// An empty server that is still named as the primary stays down, so that a replica is promoted. When that `is_overdue`, it starts
-/// beside reachable replicas, which refuse to sync from a primary with less data.
-pub fn for_server(settings: &Settings, own: &str, is_overdue: bool, ask: Ask<'_>) -> Result<String, Error> {
+fn info(host: &str, ask: Ask<'_>) -> Result<Fields, Silence> {
+    ask(host, &["INFO"]).map(|reply| Fields::of_info(&reply))
+}
+
+/// The primary of an empty server, which may be itself. It must not serve while another pod may have the data: as the primary it
+/// stays down until a replica is promoted, and as a replica until it can sync, or else the Sentinels would promote it in the end.
+pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String, Error> {
+    if settings.sentinels.is_empty() {
+        return Ok(own.to_owned());
+    }
     let opinions = opinions(settings, ask);
     let newest = opinions.last().filter(|_| opinions.len() > settings.sentinels.len() / 2);
-    let (sentinel, primary) = newest.ok_or(Error::NoSentinelMajority)?;
-    if primary.is("ip", own) {
-        let replicas = ask(sentinel, &["SENTINEL", "REPLICAS", &settings.group]).ok_or(Error::NoSentinelMajority)?;
-        let known: Vec<String> = instances(&replicas).map(|replica| replica.fields.text("ip").to_owned()).collect();
-        let may_have_data = |host: &&String| match ask(host, &["INFO"]).map(|reply| Fields::of_info(&reply)) {
-            Some(info) => info.is("loading", "1") || info.keys() > 0 && !(is_overdue && known.contains(host)),
-            None => settings.has_volumes_in_use,
-        };
-        if let Some(host) = settings.shards.iter().flatten().filter(|host| *host != own).find(may_have_data) {
+    let primary = newest.ok_or(Error::NoSentinelMajority)?.text("ip").to_owned();
+    let may_have_data = |host: &&String| match info(host, ask) {
+        Ok(info) => info.is("loading", "1") || info.keys() > 0,
+        Err(silence) => silence == Silence::Unknown || settings.has_volumes_in_use,
+    };
+    if primary == own {
+        if let Some(host) = settings.servers().filter(|host| *host != own).find(may_have_data) {
             return Err(Error::ReplicaMayHaveData(host.clone()));
         }
+    } else if settings.had_data() && !info(&primary, ask).is_ok_and(|info| info.is("role", "master")) {
+        return Err(Error::PrimaryIsDown(primary));
     }
-    Ok(primary.text("ip").to_owned())
+    Ok(primary)
+}
+
+/// The first lines of a Sentinel. They list the replicas, because a primary that is down cannot introduce them, and the Sentinels
+/// find each other only through the servers.
+pub fn for_sentinel(settings: &Settings, ask: Ask<'_>) -> Result<Vec<String>, Error> {
+    let (Settings { group, port, .. }, primary) = (settings, monitored(settings, ask)?);
+    let monitor = format!("sentinel monitor {group} {primary} {port} {}", settings.sentinels.len() / 2 + 1);
+    let replicas = settings.servers().filter(|host| **host != primary);
+    Ok([monitor].into_iter().chain(replicas.map(|it| format!("sentinel known-replica {group} {it} {port}"))).collect())
 }
 
 /// The other Sentinels decide, then the servers. The first pod is the primary only of a group that has no data.
-pub fn for_sentinel(settings: &Settings, ask: Ask<'_>) -> Result<String, Error> {
-    if let Some((_, primary)) = opinions(settings, ask).last() {
+fn monitored(settings: &Settings, ask: Ask<'_>) -> Result<String, Error> {
+    if let Some(primary) = opinions(settings, ask).last() {
         return Ok(primary.text("ip").to_owned());
     }
-    let primary_of = |host: &String| {
-        let info = Fields::of_info(&ask(host, &["INFO"])?);
-        Some(info.get("master_host").unwrap_or(host).to_owned())
+    // The source of a migration is no member.
+    let primary_of = |host| {
+        let info = info(String::as_str(host), ask).ok()?;
+        Some(settings.servers().find(|member| info.is("master_host", member)).unwrap_or(host))
     };
-    let mut servers = settings.shards.iter().flatten();
-    let mut named: BTreeSet<String> = servers.clone().filter_map(primary_of).collect();
+    let mut named: BTreeSet<&String> = settings.servers().filter_map(primary_of).collect();
     let primary = match named.len() {
-        0 if !settings.has_volumes_in_use => servers.next().cloned(),
+        0 if !settings.has_volumes_in_use => settings.servers().next(),
         1 => named.pop_first(),
         _ => None,
     };
-    primary.ok_or(Error::NoPrimary)
+    primary.cloned().ok_or(Error::NoPrimary)
 }
 
 #[cfg(test)]
@@ -74,43 +97,47 @@ mod tests {
         }
     }
 
-    /// The pods that answer: a Sentinel with its primary and epoch, or a server with its `INFO`.
-    fn pods(up: &[(&str, &str)]) -> impl Fn(&str, &[&str]) -> Option<Value> {
+    /// The pods that run: a Sentinel with its primary and epoch, or a server with its `INFO`. One without a text does not answer.
+    fn pods(up: &[(&str, &str)]) -> impl Fn(&str, &[&str]) -> Result<Value, Silence> {
         move |host, command| {
             let bulk = |text: &str| Value::Bulk(text.as_bytes().into());
             let instance = |(ip, epoch)| Value::Array(["ip", ip, "port", "1", "config-epoch", epoch].map(bulk).into());
-            let (_, text) = up.iter().find(|(name, _)| *name == host)?;
-            Some(match command {
-                [_, "MASTER", _] => instance(text.split_once(' ')?),
-                [_, "REPLICAS", _] => Value::Array(vec![instance(("b", "0"))]),
-                _ => bulk(text),
-            })
+            match (up.iter().find(|(name, _)| *name == host).ok_or(Silence::NotRunning)?.1, command) {
+                ("", _) => Err(Silence::Unknown),
+                (text, [_, "MASTER", _]) => Ok(instance(text.split_once(' ').unwrap())),
+                (text, _) => Ok(bulk(text)),
+            }
         }
     }
 
     #[test]
     fn a_server_follows_the_newest_primary_of_a_majority() {
-        assert!(for_server(&group(true), "b", false, &pods(&[("s0", "a 0")])).is_err());
-        assert_eq!(for_server(&group(true), "a", false, &pods(&[("s0", "b 2"), ("s1", "a 1")])).unwrap(), "b");
+        assert!(for_server(&group(false), "b", &pods(&[("s0", "a 0")])).is_err());
+        assert_eq!(for_server(&group(false), "a", &pods(&[("s0", "b 2"), ("s1", "a 1")])).unwrap(), "b");
     }
 
     #[test]
-    fn an_empty_primary_waits_while_a_replica_may_have_data() {
-        let starts = |in_use, is_overdue, replica| {
-            for_server(&group(in_use), "a", is_overdue, &pods(&[("s0", "a 0"), ("s1", "a 0"), replica])).is_ok()
-        };
-        assert!(starts(false, false, ("", "")));
-        assert!(!starts(true, true, ("", "")));
-        assert!(!starts(false, false, ("b", "db0:keys=1")));
-        assert!(starts(true, true, ("b", "db0:keys=1")));
-        assert!(starts(true, false, ("b", "role:slave")));
+    fn an_empty_server_waits_while_another_may_have_data() {
+        let starts =
+            |own, in_use, other| for_server(&group(in_use), own, &pods(&[("s0", "a 0"), ("s1", "a 0"), other])).is_ok();
+        assert!(starts("a", false, ("", "")) && starts("a", true, ("b", "role:slave")));
+        assert!(!starts("a", true, ("", "")) && !starts("a", false, ("b", "")));
+        assert!(!starts("a", false, ("b", "db0:keys=1")));
+        assert!(starts("b", true, ("a", "role:master")) && !starts("b", true, ("", "")));
+    }
+
+    #[test]
+    fn a_sentinel_knows_the_replicas_of_a_primary_that_is_down() {
+        let lines = for_sentinel(&group(true), &pods(&[("s2", "b 1")])).unwrap();
+        assert_eq!(lines, ["sentinel monitor  b 0 2", "sentinel known-replica  a 0"]);
     }
 
     #[test]
     fn a_sentinel_assumes_the_first_pod_only_in_a_new_group() {
-        assert_eq!(for_sentinel(&group(false), &pods(&[])).unwrap(), "a");
-        assert_eq!(for_sentinel(&group(false), &pods(&[("a", "master_host:b")])).unwrap(), "b");
-        assert!(for_sentinel(&group(true), &pods(&[])).is_err());
-        assert!(for_sentinel(&group(true), &pods(&[("a", "role:master"), ("b", "role:master")])).is_err());
+        assert_eq!(monitored(&group(false), &pods(&[])).unwrap(), "a");
+        assert_eq!(monitored(&group(false), &pods(&[("a", "master_host:b")])).unwrap(), "b");
+        assert_eq!(monitored(&group(false), &pods(&[("a", "master_host:source")])).unwrap(), "a");
+        assert!(monitored(&group(true), &pods(&[])).is_err());
+        assert!(monitored(&group(true), &pods(&[("a", "role:master"), ("b", "role:master")])).is_err());
     }
 }

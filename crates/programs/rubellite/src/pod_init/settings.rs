@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 pub struct Settings {
     /// The name under which the Sentinels monitor the primary.
     pub group: String,
@@ -16,12 +16,34 @@ pub struct Settings {
     pub shards: Vec<Vec<String>>,
     /// Whether a pod that is down may still have data on its volume.
     pub has_volumes_in_use: bool,
+    /// See [`Settings::had_data`].
+    pub had_data: Option<bool>,
     pub restore: Option<Restore>,
+    /// The URL of the deployment's own archive.
+    pub archive: Option<String>,
+    /// The directives with which the first server replicates the source of a migration.
+    pub follow: Option<String>,
 }
 
-#[derive(Debug, Deserialize)]
+impl Settings {
+    pub fn servers(&self) -> impl Iterator<Item = &String> + Clone {
+        self.shards.iter().flatten()
+    }
+
+    /// Whether the deployment has ever had data on volumes, and no person has accepted their loss. The operator of 0.4.0 does not say.
+    pub fn had_data(&self) -> bool {
+        self.had_data.unwrap_or(self.has_volumes_in_use)
+    }
+
+    pub fn follows(&self, host: &str) -> Option<&str> {
+        self.follow.as_deref().filter(|_| self.servers().next().is_some_and(|first| first == host))
+    }
+}
+
+#[derive(Clone, Deserialize)]
 pub struct Restore {
     pub url: String,
-    pub time: String,
+    /// The default is the latest.
+    pub time: Option<String>,
     pub shards: usize,
 }

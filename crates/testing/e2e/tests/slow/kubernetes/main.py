@@ -10,6 +10,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import data
 import manual
 import operation
 import scenarios
@@ -55,7 +56,7 @@ def load_image(server: Path, operator: Path, *tags: str) -> None:
 
 
 def main() -> None:
-    alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL]}, {it.__name__: it for it in scenarios.ALL}
+    alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL, *data.ALL]}, {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
     parser.add_argument("--released", metavar="DIRECTORY", help="the source of 0.4.0 with its programs in target/debug, for the scenario upgrade")

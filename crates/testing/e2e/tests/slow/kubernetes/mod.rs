@@ -1,4 +1,4 @@
-//! The image, the chart and the operator on three real kubelets. The scenarios share one cluster, so they are one test.
+//! The image, the chart and the operator on four real kubelets. The scenarios share one cluster, so they are one test.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -37,7 +37,7 @@ fn the_guide_and_the_scenarios_hold() {
     let has_upgrade = scenarios.trim().is_empty() || scenarios.contains("upgrade");
     let released = has_upgrade.then(|| released(&here.join("../../.."), test.ancestors().nth(3).unwrap()));
     let status = Command::new(here.join("../../../utils/kubernetes/kube-up"))
-        .args(["run", "python3", "-B"])
+        .args(["run", "--nodes", "4", "python3", "-B"])
         .arg(here.join("tests/slow/kubernetes/main.py"))
         .args(released.iter().flat_map(|directory| [Path::new("--released"), directory]))
         .arg("--binaries")

@@ -1,0 +1,194 @@
+//! Shards that have lost their primary, or their data, in a way that no election repairs.
+//!
+//! A server is *gone for good* when its pod has been replaced and has no volume with data. One that only does not answer may return,
+//! so nothing is promoted in its place. Each wait that only a person can end is reported with its remedy.
+
+use cluster_admin::Node;
+
+use super::membership::{self, is_gone, is_unclaimed};
+use super::step::{Action, Next, send, step};
+use crate::names::{self, Group, pod_of};
+use crate::observed::{Member, Observed};
+use crate::problem::{Cause, Problem};
+use crate::resource::{Spec, Topology};
+
+/// The time that Sentinels and cluster nodes get for an election of their own.
+const ELECTION_SECONDS: u64 = 20;
+/// After this time without a primary, a person is asked.
+const STALLED_SECONDS: u64 = 45;
+/// The values of `durability_reason` that only other pods can end.
+const CANNOT_LEAD: [&str; 5] = ["not-a-member", "other-group", "no-witness-majority", "awaiting-members", "behind"];
+
+/// Whether a pod is known to have no data without asking it: no server has started in it, and its volume is new.
+fn is_blank(observed: &Observed, group: Group, name: &str) -> bool {
+    let has_marked_claim = observed
+        .claims
+        .iter()
+        .any(|it| it.origin.is_some() && observed.names.pod(group, it.ordinal) == name && it.group == group);
+    !has_marked_claim && observed.member(name).is_none_or(|it| it.pod.node.is_empty() || it.pod.is_initializing)
+}
+
+/// The server with the most data, if no pod of the shard could hide more.
+fn most_complete(observed: &Observed, group: Group) -> Option<&Member> {
+    let has_loaded = |name: &str| observed.member(name).is_some_and(|it| it.report.info.is("loading", "0"));
+    let mut pods = observed.expected().filter(|(of, _)| *of == group);
+    let is_known = pods.all(|(_, name)| has_loaded(&name) || is_blank(observed, group, &name));
+    observed.of(group).filter(|member| is_known && member.answers()).max_by_key(|member| {
+        let info = &member.report.info;
+        (info.keys() > 0, info.is("durability_member", "1"), info.number("master_repl_offset"))
+    })
+}
+
+fn uptime(member: &Member) -> u64 {
+    member.report.info.number("uptime_in_seconds")
+}
+
+/// For how long a replica has had no link to its primary.
+fn orphaned_seconds(member: &Member) -> Option<u64> {
+    let seconds = member.report.info.int("master_link_down_since_seconds")?;
+    Some(u64::try_from(seconds).unwrap_or(uptime(member)))
+}
+
+/// For how long no server or Sentinel has started.
+fn quiet_seconds(observed: &Observed) -> u64 {
+    observed.members.iter().filter(|member| member.answers()).map(uptime).min().unwrap_or(0)
+}
+
+fn is_electable(member: &Member) -> bool {
+    !member.report.info.is("slave_priority", "0")
+}
+
+fn is_durable(member: &Member) -> bool {
+    member.report.info.get("durability_state").is_some_and(|state| state != "off")
+}
+
+/// Promotes the best replica of each primary that is gone for good. That cannot leave two primaries.
+pub fn promote(observed: &Observed) -> Option<Next> {
+    let action = |group| {
+        let replica = most_complete(observed, group).filter(|it| is_electable(it))?;
+        // With volumes, continuing without the data is a person's decision.
+        let is_copy = observed.claim(replica).is_none_or(|claim| claim.origin.is_some());
+        let is_overdue = orphaned_seconds(replica).filter(|_| is_copy)? >= ELECTION_SECONDS;
+        let action = match replica.node() {
+            Some(own) => take_over(observed, replica, own, is_overdue),
+            None => detach(observed, replica).filter(|_| is_overdue),
+        };
+        Some((replica.pod.name.as_str(), action?))
+    };
+    let (names, actions): (Vec<&str>, Vec<Action>) = observed.shards().filter_map(action).unzip();
+    step("Promoting", format!("promoting {} in place of a primary that is gone for good", names.join(", ")), actions)
+}
+
+/// In a durable shard the witnesses still decide.
+fn take_over(observed: &Observed, replica: &Member, own: &Node, is_overdue: bool) -> Option<Action> {
+    let primary = replica.report.nodes.iter().find(|node| own.primary.as_ref() == Some(&node.id))?;
+    let is_lost = is_gone(observed, primary) || is_blank(observed, replica.group, pod_of(&primary.hostname));
+    if !is_lost || !is_unclaimed(observed, primary) {
+        return None;
+    }
+    let voters = replica.report.nodes.iter().filter(|node| !node.slots.is_empty()).count();
+    match observed.servers().filter(|member| member.slots() > 0).count() * 2 > voters {
+        true => is_overdue.then(|| send(replica, &["CLUSTER", "FAILOVER", "FORCE"])),
+        false => Some(send(replica, &["CLUSTER", "FAILOVER", "TAKEOVER"])),
+    }
+}
+
+/// New Sentinels do not elect a replica whose link has been down for much longer than they have run. They do elect a primary.
+fn detach(observed: &Observed, replica: &Member) -> Option<Action> {
+    let primary = replica.report.info.text("master_host");
+    let is_member = observed.expected().any(|(_, name)| observed.names.host(&name) == primary);
+    let is_lost = is_member && is_blank(observed, replica.group, pod_of(primary));
+    let have_tried = have_voters(observed) && quiet_seconds(observed) >= ELECTION_SECONDS;
+    (is_lost && have_tried && !is_durable(replica) && !observed.servers().any(Member::is_primary))
+        .then(|| send(replica, &["REPLICAOF", "NO", "ONE"]))
+}
+
+/// Whether every pod answers that could vote in a failover.
+fn have_voters(observed: &Observed) -> bool {
+    let mut voters =
+        observed.expected().filter(|(group, _)| *group == Group::Sentinels || observed.topology == Topology::Cluster);
+    voters.all(|(_, name)| observed.member(&name).is_some_and(Member::answers))
+}
+
+/// Whether a replica has data that its primary lacks, so that it must not be restarted or removed.
+pub fn is_last_copy(observed: &Observed, member: &Member) -> bool {
+    let info = &member.report.info;
+    let has_keys = |primary: &Member| primary.report.info.keys() > 0;
+    info.keys() > 0
+        && info.is("master_link_status", "down")
+        && (info.is("master_sync_refused", "1") || !observed.primary(member.group).is_some_and(has_keys))
+}
+
+/// Whether the deployment has had data on volumes, and has lost them all.
+pub fn has_lost_volumes(spec: &Spec, observed: &Observed) -> bool {
+    let has_data = |it: &Member| it.report.info.keys() > 0 || it.report.info.is("loading", "1") || it.slots() > 0;
+    let is_restored = spec.archive.is_some() && spec.topology != Topology::Cluster;
+    observed.awaits_volumes() && !observed.servers().any(has_data) && !is_restored
+}
+
+pub fn lost_volumes(spec: &Spec, observed: &Observed) -> Option<Next> {
+    let failure =
+        observed.servers().find_map(|it| it.pod.failure.as_ref().filter(|text| text.contains("cannot restore")));
+    let is_lost = has_lost_volumes(spec, observed) || observed.awaits_volumes() && failure.is_some();
+    let started = observed.servers().find(|member| is_lost && (member.pod.is_initializing || member.answers()))?;
+    Some(Next::Blocked(Cause::ShardLost.with(format!(
+        "no volume has the data any more. Restore a backup, or continue without them: kubectl annotate pvc {} {}=true{}",
+        observed.claim(started)?.name,
+        names::START_EMPTY,
+        failure.map(|text| format!(" ({text})")).unwrap_or_default()
+    ))))
+}
+
+/// A wait that only a person can end.
+pub fn stalled(observed: &Observed) -> Option<Problem> {
+    lost_node(observed).or_else(|| foreign_volume(observed)).or_else(|| {
+        let has_had_time = have_voters(observed) && quiet_seconds(observed) >= STALLED_SECONDS;
+        observed.shards().filter(|_| has_had_time).find_map(|group| without_primary(observed, group))
+    })
+}
+
+fn lost_node(observed: &Observed) -> Option<Problem> {
+    let pod = &observed.members.iter().find(|member| member.pod.is_node_lost && !member.answers())?.pod;
+    Some(Cause::NodeLost.with(format!(
+        "{} is on {}, which does not respond. If that node is gone for good, delete it or mark it out-of-service",
+        pod.name, pod.node
+    )))
+}
+
+fn foreign_volume(observed: &Observed) -> Option<Problem> {
+    let anchor = observed.servers().find(|member| member.slots() > 0)?;
+    let other = observed.servers().find(|member| membership::is_foreign(member, anchor))?;
+    Some(Cause::RecoveryNeeded.with(format!(
+        "the volumes of {} and {} are from different clusters. Delete the claim and the pod of the wrong one",
+        anchor.pod.name, other.pod.name
+    )))
+}
+
+fn without_primary(observed: &Observed, group: Group) -> Option<Problem> {
+    let best = most_complete(observed, group)?;
+    let (name, info) = (&best.pod.name, &best.report.info);
+    let is_orphan = orphaned_seconds(best) >= Some(STALLED_SECONDS);
+    // A cluster node that has replaced the primary's pod is a primary too, without slots.
+    let leads = |it: &&Member| it.is_primary() && it.is_serving() && (it.node().is_none() || it.slots() > 0);
+    let message = match observed.of(group).find(leads) {
+        Some(primary) if is_orphan && info.is("master_sync_refused", "1") && best.node().is_none() => format!(
+            "{name} has data that its primary {} lacks. To keep them, send SENTINEL FAILOVER {} FORCE to a Sentinel. To discard \
+             them, delete that replica's pod and claim",
+            primary.pod.name, observed.names.resource
+        ),
+        None if is_electable(best) && (is_orphan || CANNOT_LEAD.contains(&info.text("durability_reason"))) => {
+            let command = match (is_durable(best), best.node()) {
+                (true, _) => "DURABILITY FORCE",
+                (false, Some(_)) => "CLUSTER FAILOVER TAKEOVER",
+                (false, None) => "REPLICAOF NO ONE",
+            };
+            format!(
+                "{} cannot elect a primary. Send {command} to {name}, which has the most data ({} keys). Any writes that it lacks are lost",
+                observed.names.set(group),
+                info.keys()
+            )
+        }
+        _ => return None,
+    };
+    Some(Cause::RecoveryNeeded.with(message))
+}
