@@ -29,6 +29,8 @@ pub struct Observed {
     pub claims: Vec<Claim>,
     /// From the operator's state: some volume has had data.
     pub had_volumes: bool,
+    /// The `INFO` of the source of a migration, or why it cannot be had.
+    pub source: Option<Result<Fields, String>>,
     /// Why Kubernetes does not create a missing pod, or does not bind a claim.
     pub refusal: Option<String>,
     pub expiry: Option<Expiry>,
@@ -184,6 +186,7 @@ impl Observed {
             refusal: None,
             expiry: None,
             had_volumes: false,
+            source: None,
         }
     }
 
@@ -225,7 +228,7 @@ impl Observed {
 
     /// Whether a person has accepted the loss of the data. That counts until the new volume is in use.
     pub fn may_start_empty(&self) -> bool {
-        self.claims.iter().any(|claim| claim.may_start_empty && claim.origin.is_none())
+        self.claims.iter().any(|it| it.may_start_empty && it.origin.is_none() && it.group != Group::Sentinels)
     }
 
     /// Whether none of the volumes that have had data is left, and no person has accepted that.

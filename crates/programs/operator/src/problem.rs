@@ -15,6 +15,7 @@ pub enum Cause {
     DataWouldBeLost,
     ShardLost,
     NodeLost,
+    MigrationFailing,
     /// Only a person can choose the data to continue with.
     RecoveryNeeded,
     PersistenceFailing,

@@ -66,6 +66,8 @@ pub struct Spec {
     pub archive: Option<Archive>,
     /// The backup from which a new resource starts.
     pub restore_from: Option<Restore>,
+    /// A running Redis or Valkey that a new resource replicates until the cutover.
+    pub migrate_from: Option<Migration>,
     /// Merged into every pod. The containers are named init, server, sentinel and proxy.
     #[serde(default)]
     #[schemars(schema_with = "any_object")]
@@ -102,6 +104,11 @@ fn rules() -> Value {
             "self.topology != 'cluster' || !has(self.restoreFrom) || has(self.restoreFrom.time)",
             "a cluster needs restoreFrom.time, so that all shards restore the same moment",
         ),
+        (
+            "!has(self.migrateFrom) || self.topology != 'cluster' && !has(self.restoreFrom)",
+            "migrateFrom needs the standalone or sentinel topology, and no restoreFrom",
+        ),
+        ("has(self.tls) || !self.?migrateFrom.?tls.orValue(false)", "migrateFrom.tls needs tls"),
         ("self.topology == 'sentinel' || !has(self.sentinel)", "sentinel needs the sentinel topology"),
         (
             "self.topology != 'standalone' || self.?replicas.orValue(0) == 0",
@@ -235,6 +242,24 @@ pub struct Archive {
 
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+pub struct Migration {
+    /// The primary's host name or IP address.
+    pub host: String,
+    /// 6379 by default.
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<i32>,
+    /// A Secret with the key password, and optionally username.
+    pub credentials_secret: Option<String>,
+    /// Connect with TLS. The resource's CA file must include the source's CA.
+    #[serde(default)]
+    pub tls: bool,
+    /// Compare the data, make the source refuse writes, and take over.
+    #[serde(default)]
+    pub cut_over: bool,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Restore {
     pub url: String,
     /// The writes before this time are restored. The default is the latest time; a cluster needs one.
@@ -304,7 +329,12 @@ impl Spec {
 
     /// Every Secret that the spec refers to.
     pub fn secrets(&self) -> impl Iterator<Item = &String> {
-        let others = [self.tls.as_ref().map(|tls| &tls.secret_name), self.archive_secret(), self.restore_secret()];
+        let others = [
+            self.tls.as_ref().map(|tls| &tls.secret_name),
+            self.archive_secret(),
+            self.restore_secret(),
+            self.migrate_from.as_ref().and_then(|it| it.credentials_secret.as_ref()),
+        ];
         let passwords = self.users.iter().map(|user| &user.password_secret).chain(&self.password_secret);
         passwords.chain(self.tls.iter().flat_map(|tls| &tls.ca_secret_name)).chain(others.into_iter().flatten())
     }

@@ -11,6 +11,7 @@ use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, final_size};
 use crate::names::{Group, Names, PORT};
 use crate::observed::{Claim, Member, Observed, Pod, Report, Trial};
+use crate::plan::migration::FENCE;
 use crate::plan::{self, Action, Next, health};
 use crate::problem::Problem;
 use crate::resource::{Files, Spec, Topology};
@@ -31,6 +32,7 @@ pub struct Model {
     ids: BTreeMap<String, NodeId>,
     joined: Vec<NodeId>,
     starts: usize,
+    is_cut_over: bool,
 }
 
 impl Model {
@@ -49,6 +51,7 @@ impl Model {
             ids: BTreeMap::new(),
             joined: Vec::new(),
             starts: 0,
+            is_cut_over: false,
         }
     }
 
@@ -235,10 +238,19 @@ impl Model {
                 (own.slots.len(), own.primary.as_ref().unwrap_or(&own.id), report.config.text("maxmemory"));
             let (age, zone) = (self.age, report.config.text("availability-zone"));
             report.info = Fields::of_lines(&format!(
-                "role:{role}\nrun_id:1\nloading:0\nserving_state:open\nmaster_link_status:up\nmaster_replid:{history}\n\
+                "role:{role}\nredis_mode:{role}\nrun_id:1\nloading:0\nserving_state:open\nmaster_link_status:up\nmaster_replid:{history}\n\
                  db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}\n\
                  uptime_in_seconds:{age}\nserver_time_usec:1000000000\navailability_zone:{zone}"
             ));
+            if self.is_cut_over {
+                report.info.set("master_replid2", 1);
+            } else if spec.migrate_from.is_some() && *group != Group::Sentinels {
+                for (name, value) in
+                    [("role", "slave"), ("master_host", "old"), ("master_port", "6379"), ("master_replid", "old")]
+                {
+                    report.info.set(name, value);
+                }
+            }
             let primary = self.nodes.iter().find(|node| own.primary.as_ref() == Some(&node.id));
             if let Some(lost) = primary.filter(|primary| self.ids.values().all(|id| *id != primary.id)) {
                 report.info.set("db0", format!("keys={}", lost.slots.len()));
@@ -273,6 +285,10 @@ impl Model {
             Action::DeletePod { name, .. } | Action::DeleteClaim(name) => {
                 assert!(self.node(name).slots.is_empty(), "{name} is a primary");
                 self.lose_volume(name);
+            }
+            Action::CutOver { .. } => {
+                self.is_cut_over = true;
+                self.observed.source.iter_mut().flatten().for_each(|it| it.set("min-replicas-to-write", FENCE));
             }
             Action::DeleteTrial => self.observed.trial = None,
             Action::GrowClaim { name, size } => {

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use client::{Address, Value};
+use discovery::Fields;
 use inspect::text::shown_bytes;
 use rdb::{Acceptance, Content};
 use value::digest::Digest;
@@ -52,7 +53,7 @@ pub struct Compared {
     pub of: u64,
     /// Keys with another value in ours, though it does not change any more: `db key`, as text that can be shown.
     pub different: Vec<String>,
-    /// Keys that changed each time they were looked at. In a pause of writes they stand still ([`compare_keys`]).
+    /// Keys that changed each time they were looked at. In a pause of writes they stand still ([`check_paused`]).
     pub busy: Vec<Key>,
 }
 
@@ -73,6 +74,17 @@ impl Compared {
 /// Compares while clients write: all keys where there are few, a sample where there are many.
 pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compared> {
     let (mut old, mut ours) = (reader(work, old)?, reader(work, ours)?);
+    compare_links(&mut old, &mut ours, &mut |text| {
+        work.screen.progress(text);
+        work.check_interrupt()
+    })
+}
+
+/// Shows how far a comparison is. An error ends it.
+type Progress<'a> = &'a mut dyn FnMut(&str) -> Result<()>;
+
+/// The same, over the caller's connections. It changes their databases.
+pub fn compare_links(old: &mut Link, ours: &mut Link, progress: Progress<'_>) -> Result<Compared> {
     let info = old.info()?;
     let databases: Vec<(i64, i64)> =
         info.numbered("db").filter_map(|(db, fields)| Some((db.parse().ok()?, fields.int("keys")?))).collect();
@@ -80,19 +92,18 @@ pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compare
     let mut compared = Compared { of: total as u64, ..Compared::default() };
     let mut open = Vec::new();
     for (db, keys) in databases {
-        let mut look = |work: &mut Work, batch: &[Vec<u8>], old: &mut Link, ours: &mut Link| {
-            work.check_interrupt()?;
+        let mut look = |batch: &[Vec<u8>], old: &mut Link, ours: &mut Link| {
             compared.looked_at += batch.len() as u64;
-            work.screen.progress(&format!("{} of {total} keys", compared.looked_at));
+            progress(&format!("{} of {total} keys", compared.looked_at))?;
             let alike = alike(old, ours, batch)?;
             open.extend(batch.iter().zip(alike).filter(|(_, alike)| !alike).map(|(key, _)| (db, key.clone())));
             Ok::<(), Error>(())
         };
-        select(&mut old, &mut ours, db)?;
+        select(old, ours, db)?;
         if total > ALL {
             let share = (SAMPLE as i64 * keys / total).max(1) as usize;
-            for batch in sample(&mut old, share)?.chunks(BATCH) {
-                look(work, batch, &mut old, &mut ours)?;
+            for batch in sample(old, share)?.chunks(BATCH) {
+                look(batch, old, ours)?;
             }
             continue;
         }
@@ -103,18 +114,16 @@ pub fn compare(work: &mut Work, old: &Address, ours: &Address) -> Result<Compare
                 return Err(old.bad_reply("SCAN"));
             };
             let keys: Vec<Vec<u8>> = texts(keys.as_array().unwrap_or_default());
-            look(work, &keys, &mut old, &mut ours)?;
+            look(&keys, old, ours)?;
             cursor = next.as_bytes().unwrap_or_default().to_vec();
             if cursor == b"0" || cursor.is_empty() {
                 break;
             }
         }
     }
-    settle(work, &mut old, &mut ours, open, &mut compared)?;
-    let present = indexes(&mut ours)?;
-    compared
-        .different
-        .extend(indexes(&mut old)?.difference(&present).map(|name| format!("index {}", shown_bytes(name))));
+    settle(progress, old, ours, open, &mut compared)?;
+    let present = indexes(ours)?;
+    compared.different.extend(indexes(old)?.difference(&present).map(|name| format!("index {}", shown_bytes(name))));
     Ok(compared)
 }
 
@@ -126,26 +135,39 @@ fn indexes(link: &mut Link) -> Result<BTreeSet<Vec<u8>>> {
     Ok(listed.iter().flat_map(|names| texts(names.as_array().unwrap_or_default())).collect())
 }
 
-/// Compares these keys alone, of which none may be written to in the meantime. Those that differ, as text.
-pub fn compare_keys(work: &Work, old: &Address, ours: &Address, keys: &[Key]) -> Result<Vec<String>> {
-    let (mut old, mut ours) = (reader(work, old)?, reader(work, ours)?);
-    let mut different = Vec::new();
-    for (db, key) in keys {
-        select(&mut old, &mut ours, *db)?;
-        if alike(&mut old, &mut ours, std::slice::from_ref(key))? != [true] {
-            different.push(name(*db, key));
+/// While writes are paused and the replica has caught up: counts all keys, and compares those that were `busy`.
+pub fn check_paused(old: &mut Link, ours: &mut Link, busy: &[Key]) -> Result<()> {
+    let keyspace = |link: &mut Link| link.ask(&["INFO", "keyspace"]).map(|reply| Fields::of_info(&reply));
+    let (theirs, mine) = (keyspace(old)?, keyspace(ours)?);
+    for (db, fields) in theirs.numbered("db") {
+        let keys = |fields: &Fields| fields.int("keys").unwrap_or(0);
+        let (primary, replica) = (keys(&fields), keys(&Fields::of_words(mine.text(&format!("db{db}")), ',')));
+        // Servers differ in whether they count expired keys.
+        if (primary - replica).abs() > fields.int("expires").unwrap_or(0) {
+            return Err(Error::KeyCountsDiffer { db: db.to_owned(), primary, replica });
         }
     }
-    Ok(different)
+    for (db, key) in busy {
+        select(old, ours, *db)?;
+        if alike(old, ours, std::slice::from_ref(key))? != [true] {
+            return Err(Error::KeyDiffers(name(*db, key)));
+        }
+    }
+    Ok(())
 }
 
 /// Looks at keys again that were different, until it is known why.
-fn settle(work: &mut Work, old: &mut Link, ours: &mut Link, open: Vec<Key>, compared: &mut Compared) -> Result<()> {
+fn settle(
+    progress: Progress<'_>,
+    old: &mut Link,
+    ours: &mut Link,
+    open: Vec<Key>,
+    compared: &mut Compared,
+) -> Result<()> {
     let begun = Instant::now();
     let mut open: Vec<(Key, Option<Value>, Instant)> = open.into_iter().map(|key| (key, None, begun)).collect();
     while !open.is_empty() && begun.elapsed() < LONGEST {
-        work.check_interrupt()?;
-        work.screen.progress(&format!("comparing {} changed keys again", open.len()));
+        progress(&format!("comparing {} changed keys again", open.len()))?;
         let mut left = Vec::new();
         for (key, seen, since) in open {
             select(old, ours, key.0)?;

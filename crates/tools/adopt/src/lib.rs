@@ -55,6 +55,13 @@ mod upgrade;
 mod words;
 mod work;
 
+/// The comparison of a primary and its replica, which the Kubernetes operator also runs before a cutover.
+pub mod verify {
+    pub use crate::compare::{Compared, check_paused, compare_links as compare};
+    pub use crate::error::Error;
+    pub use crate::work::Link;
+}
+
 use std::ffi::OsString;
 use std::io::Write;
 

@@ -101,6 +101,11 @@ impl Work {
 }
 
 impl Link {
+    /// Over a connection that has logged in. `address` is for messages.
+    pub fn over(address: Address, client: Client) -> Link {
+        Link { address, client }
+    }
+
     pub fn open(access: &Access, address: &Address) -> Result<Link> {
         match access.connect(address) {
             Ok(client) => Ok(Link { address: address.clone(), client }),

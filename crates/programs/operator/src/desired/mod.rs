@@ -2,6 +2,7 @@
 
 pub mod access;
 mod directives;
+pub mod migration;
 mod programs;
 pub mod quantity;
 pub mod secrets;
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 
 use self::access::Access;
 use self::directives::Directives;
+use self::migration::{Following, Source};
 pub use self::programs::{is_mutual, upstream};
 use self::secrets::{Secrets, State, hash};
 use self::trial::Trials;
@@ -48,6 +50,7 @@ pub struct Desired<'a> {
     pub sets: BTreeMap<Group, usize>,
     pub revisions: Revisions,
     pub trials: Trials,
+    pub following: Option<Following>,
 }
 
 /// Hashes of the user's settings that need a restart. They omit what the operator adds, which may differ in its next release.
@@ -91,19 +94,36 @@ impl<'a> Desired<'a> {
             .restore_from
             .as_ref()
             .map(|restore| format!("{} at {}", restore.url, restore.time.as_deref().unwrap_or("latest")));
+        let source = source.or(spec.migrate_from.as_ref().map(|_| migration::ORIGIN.to_owned()));
+        let is_serving = is_serving && (spec.migrate_from.is_none() || migration::is_promoted(observed));
         let of_volumes = observed.live_claims().find_map(|claim| claim.origin.clone());
         let has_volumes_in_use = of_volumes.is_some();
         state.had_volumes |= has_volumes_in_use;
         state.origin = state.origin.or(of_volumes).or(is_serving.then(|| source.clone().unwrap_or_default()));
         InvalidSpec.unless(
             source.is_none() || state.origin.is_none() || state.origin == source,
-            "restoreFrom needs a new resource with new volumes",
+            format!(
+                "{} needs a new resource with new volumes",
+                if spec.migrate_from.is_some() { "migrateFrom" } else { "restoreFrom" }
+            ),
         )?;
+        let migration = spec.migrate_from.as_ref().filter(|_| state.origin.is_none());
+        let following = migration.map(|it| Following::new(Source::new(it, secrets)?)).transpose()?;
+        InvalidSpec.unless(
+            following.is_some() || state.origin.is_some() || !state.is_following,
+            "migrateFrom cannot be removed before the cutover. To give up, delete the resource and its volumes",
+        )?;
+        state.is_following = following.is_some();
         let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
         restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
 
         let pod_limit = observed.servers().filter_map(|member| quantity::bytes(&member.pod.memory_limit)).min();
-        let server = programs::server(spec, names, password, pod_limit)?;
+        let mut server = programs::server(spec, names, password, pod_limit)?;
+        if let Some(following) = &following {
+            // No Sentinel, here or at the source, may promote a server.
+            server.set("replica-priority", 0)?;
+            state.directives.extend(following.directives.keys().cloned().chain(["replica-priority".to_owned()]));
+        }
         state.directives.extend(server.run_time_names());
         let directives = state.directives.iter().filter_map(|name| Some((name.clone(), server.show(name)?))).collect();
         check_memory(&directives, observed)?;
@@ -159,6 +179,7 @@ impl<'a> Desired<'a> {
             "has_volumes_in_use": has_volumes_in_use,
             "had_data": state.had_volumes && !observed.may_start_empty(),
             "archive": spec.archive.as_ref().filter(|_| state.init_secret(spec) == spec.archive_secret()).map(|it| &it.url),
+            "follow": following.as_ref().map(|it| &it.lines),
             "restore": restore.map(|it| json!({"url": it.url, "time": it.time, "shards": spec.shard_count()})),
         });
         let texts = [
@@ -178,7 +199,7 @@ impl<'a> Desired<'a> {
         files.extend(access.mounted.clone());
         // Proxies that an earlier operator has created read this file, whatever their revision.
         files.insert("proxy.conf".to_owned(), files[&revisions.proxy_file()].clone());
-        let mut desired = Desired { spec, image, state, files, directives, access, sets, revisions, trials };
+        let mut desired = Desired { spec, image, state, files, directives, access, sets, revisions, trials, following };
         if !desired.are_proxies_done(observed) {
             let current = desired.revisions.proxy_file();
             let earlier = secrets.mounted.iter().filter(|(name, _)| name.starts_with("proxy") && **name != current);

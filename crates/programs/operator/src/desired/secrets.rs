@@ -46,6 +46,8 @@ pub struct State {
     pub origin: Option<String>,
     /// Some volume has had data, so an empty one means a loss.
     pub had_volumes: bool,
+    /// A migration has begun, and has not been cut over.
+    pub is_following: bool,
 }
 
 impl State {

@@ -4,6 +4,7 @@ mod api;
 mod certificates;
 mod lease;
 mod metrics;
+mod migration;
 mod nodes;
 mod reconcile;
 mod servers;
@@ -53,8 +54,18 @@ pub fn run(options: Options) -> Result<(), Box<dyn std::error::Error>> {
         );
         let (pool, recent, managed, passes, failures) =
             (servers::Pool::default(), Mutex::default(), Mutex::default(), 0.into(), 0.into());
-        let context =
-            Arc::new(Context { client, options, recorder, pool, zones: nodes::Zones::default(), recent, identity, managed, passes, failures });
+        let context = Arc::new(Context {
+            client,
+            options,
+            recorder,
+            pool,
+            zones: nodes::Zones::default(),
+            recent,
+            identity,
+            managed,
+            passes,
+            failures,
+        });
         if let Some(port) = context.options.metrics_port {
             tokio::spawn(metrics::serve(
                 metrics::listen(port).await?,

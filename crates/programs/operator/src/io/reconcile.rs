@@ -19,6 +19,7 @@ use super::lease::Holder;
 use super::nodes::Zones;
 use super::servers::{Pool, Servers};
 use crate::desired::access::Access;
+use crate::desired::migration::Source;
 use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, Options, is_mutual};
 use crate::names::{self, Names};
@@ -289,6 +290,13 @@ impl<'a> Pass<'a> {
                 Action::Send { pod, command } => {
                     let member = observed.member(pod).expect("the planner names only observed pods");
                     self.servers.send(&member.pod, command.clone()).await?;
+                }
+                Action::CutOver { pod, directives } => {
+                    let migration = self.resource.spec.migrate_from.as_ref().expect("only a migration is cut over");
+                    let member = observed.member(pod).expect("the planner names only observed pods");
+                    self.servers
+                        .cut_over(Source::new(migration, &self.secrets)?, &member.pod, directives.clone())
+                        .await?;
                 }
                 Action::DeletePod { name, uid } => api.delete("Pod", name, Some(uid)).await?,
                 Action::DeleteClaim(name) => api.delete(CLAIM, name, None).await?,

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use adopt::verify::Link;
 use client::{Address, Caller, Client, Options, Value};
 use discovery::sentinel::{Instance, instances};
 use discovery::{Fields, Node};
 use futures_util::future::join_all;
 
-use super::certificates;
+use super::{certificates, migration};
 use crate::desired::final_size;
+use crate::desired::migration::Source;
 use crate::desired::secrets::Secrets;
 use crate::names::{PORT, SYSTEM_USER};
 use crate::observed::{Observed, Pod, Report};
@@ -76,6 +78,11 @@ impl Servers {
             member.report = report.unwrap_or_else(|problem| Report { error: problem.message, ..Report::default() });
         });
         join_all(questions.collect::<Vec<_>>()).await;
+        if let Some(Ok(source)) = spec.migrate_from.as_ref().map(|it| Source::new(it, secrets)) {
+            let servers = self.clone();
+            let report = blocking(move || migration::report(&mut servers.connect_source(&source)?)).await;
+            observed.source = Some(report.map_err(|problem| problem.message));
+        }
     }
 
     pub async fn send(&self, pod: &Pod, command: Vec<String>) -> Result<(), Problem> {
@@ -87,19 +94,38 @@ impl Servers {
         }
     }
 
+    pub async fn cut_over(&self, source: Source, pod: &Pod, directives: Vec<String>) -> Result<(), Problem> {
+        let (servers, pod) = (self.clone(), pod.clone());
+        blocking(move || {
+            let mut first = Link::over(Address::tcp(&pod.name, PORT), servers.connect(&pod)?);
+            migration::cut_over(&mut servers.connect_source(&source)?, &mut first, &directives)
+        })
+        .await
+    }
+
+    fn connect_source(&self, source: &Source) -> Result<Link, Problem> {
+        let (address, secure) = (Address::tcp(&source.host, source.port), self.options.secure.clone());
+        let mut client =
+            Client::connect(&address, &Options { secure: secure.filter(|_| source.tls), ..self.options.clone() })?;
+        if !source.password.is_empty() {
+            log_in(&mut client, if source.user.is_empty() { "default" } else { &source.user }, &source.password)?;
+        }
+        Ok(Link::over(address, client))
+    }
+
     async fn with<T: Send + 'static>(
         &self,
         pod: &Pod,
         work: impl FnOnce(&mut Client) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
         let (servers, pod) = (self.clone(), pod.clone());
-        let task = tokio::task::spawn_blocking(move || {
+        blocking(move || {
             let mut client = servers.connect(&pod)?;
             let result = work(&mut client)?;
             servers.pool.lock().insert(pod.uid, (Instant::now(), client));
             Ok(result)
-        });
-        task.await.map_err(|error| StepFailed.with(error.to_string()))?
+        })
+        .await
     }
 
     fn connect(&self, pod: &Pod) -> Result<Client, Problem> {
@@ -110,11 +136,19 @@ impl Servers {
             return Ok(client);
         }
         let mut client = Client::connect(&Address::tcp(&pod.ip, PORT), &self.options)?;
-        // The error of an unknown command would quote the password.
-        let redact = |problem: Problem| StepFailed.with(problem.message.replace(&*self.password, "(password)"));
-        call(&mut client, &["AUTH", SYSTEM_USER, &self.password]).map_err(redact)?;
+        log_in(&mut client, SYSTEM_USER, &self.password)?;
         Ok(client)
     }
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Problem> + Send + 'static) -> Result<T, Problem> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| StepFailed.with(error.to_string()))?
+}
+
+fn log_in(client: &mut Client, user: &str, password: &str) -> Result<(), Problem> {
+    // The error of an unknown command would quote the password.
+    let redact = |problem: Problem| StepFailed.with(problem.message.replace(password, "(password)"));
+    call(client, &["AUTH", user, password]).map(drop).map_err(redact)
 }
 
 fn call(client: &mut Client, command: &[impl AsRef<[u8]>]) -> Result<Value, Problem> {

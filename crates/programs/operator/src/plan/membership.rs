@@ -62,7 +62,11 @@ fn meet(observed: &Observed) -> Option<Next> {
     let is_outside =
         |member: &&Member| member.node().is_some_and(|node| !knows(member, id) || !knows(anchor, &node.id));
     let meet = |member| send(member, command::meet(&anchor.pod.ip, PORT, 0));
-    step("Joining", "joining new nodes to the cluster", observed.servers().filter(is_outside).filter(|member| !is_foreign(member, anchor)).map(meet))
+    step(
+        "Joining",
+        "joining new nodes to the cluster",
+        observed.servers().filter(is_outside).filter(|member| !is_foreign(member, anchor)).map(meet),
+    )
 }
 
 /// The node that the rest of a shard should replicate. `None` while a node that has its slots may be down.

@@ -9,6 +9,7 @@
 
 pub mod health;
 mod membership;
+pub mod migration;
 mod pods;
 mod recovery;
 mod settings;
@@ -63,6 +64,7 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| pods::remove_unused(spec, observed))
         .or_else(|| membership::lost_shard(observed))
         .or_else(|| recovery::lost_volumes(spec, observed))
+        .or_else(|| migration::next(desired, observed))
         .or_else(|| health::unsettled(observed).map(Next::Wait))
         .or_else(|| pods::replace_stuck_proxy(observed))
         .or_else(|| pods::reset_sentinel(observed))
@@ -73,6 +75,7 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| trial::wait(desired, observed))
         .or_else(|| wait_unless(desired.are_proxies_done(observed), "not all proxies are up to date and ready"))
         .or_else(|| settings::await_volumes(desired, observed))
+        .or_else(|| migration::watch_source(desired, observed))
         .unwrap_or(Next::Done)
 }
 

@@ -1,7 +1,7 @@
 //! Changes that need no restart: directives, users and the sizes of volumes.
 
-use super::recovery;
 use super::step::{Action, Next, send, step};
+use super::{migration, recovery};
 use crate::desired::{Desired, quantity};
 use crate::names::Group;
 use crate::observed::{Claim, Member, Observed};
@@ -16,6 +16,10 @@ pub fn directives(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     let mut servers: Vec<&Member> = loaded(observed).collect();
     servers.sort_by_key(|member| member.is_primary() == is_durable);
     servers.into_iter().find_map(|member| {
+        let mut wanted = desired.directives.clone();
+        if migration::follower(desired, observed).is_some_and(|first| first.pod.name == member.pod.name) {
+            wanted.extend(desired.following.iter().flat_map(|it| it.directives.clone()));
+        }
         let is_due = |(name, value): &(&String, &String)| {
             // An older image may not know the directive, and an older pod may have a lower memory limit.
             let Some(current) = member.report.config.get(name) else { return false };
@@ -27,8 +31,7 @@ pub fn directives(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
             let is_located = *name == "availability-zone" && value.is_empty() && !member.pod.zone.is_empty();
             current != *value && !outgrows_pod && !is_located
         };
-        let due: Vec<[&str; 2]> =
-            desired.directives.iter().filter(is_due).map(|(name, value)| [name.as_str(), value]).collect();
+        let due: Vec<[&str; 2]> = wanted.iter().filter(is_due).map(|(name, value)| [name.as_str(), value]).collect();
         let names: Vec<&str> = due.iter().map(|[name, _]| *name).collect();
         // The rewrite is for a restart of the container alone, which does not run `pod-init`.
         let actions =

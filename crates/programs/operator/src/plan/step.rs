@@ -31,6 +31,11 @@ pub enum Action {
         name: String,
         uid: String,
     },
+    /// Promotes the server that replicates the source of a migration, and gives it these names and values.
+    CutOver {
+        pod: String,
+        directives: Vec<String>,
+    },
     DeleteClaim(String),
     DeleteTrial,
     GrowClaim {

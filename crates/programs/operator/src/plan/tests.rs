@@ -335,7 +335,7 @@ fn the_loss_of_all_volumes_needs_a_persons_consent() {
         };
         assert_eq!(blocked(&mut model), Cause::ShardLost);
         assert!(had_data(&model) && health::outage(&model.observed).is_some());
-        model.observed.claims[0].may_start_empty = true;
+        model.observed.claims.iter_mut().for_each(|claim| claim.may_start_empty = true);
         model.run();
         assert_eq!(had_data(&model), topology == "cluster");
         (model.waiting, model.observed.members) = Default::default();
@@ -386,4 +386,43 @@ fn a_proxy_that_does_not_find_new_servers_is_replaced_once() {
         (model.observed.proxies[0].is_ready, model.observed.proxies[0].created) = (false, created);
         assert_eq!(matches!(planned(&mut model), Next::Step(step) if step.reason == "Restarting"), is_replaced);
     }
+}
+
+#[test]
+fn a_migration_is_cut_over_only_on_request_and_then_ends() {
+    let mut model = Model::new(
+        json!({"topology": "sentinel", "config": {"durability": "replicated"}, "migrateFrom": {"host": "old"}}),
+    );
+    let source =
+        |more: &str| Some(Ok(discovery::Fields::of_lines(&format!("{more}\nredis_version:7.0.0\nmaster_replid:old"))));
+    let config = |model: &mut Model| {
+        ["durability", "replica-priority"].map(|name| model.member("db-shard-0-0").report.config.text(name).to_owned())
+    };
+    model.observed.source = source("role:master");
+    assert!(matches!(model.run().1, Next::Wait(text) if text.contains("cutOver")));
+    assert_eq!(config(&mut model), ["async", "0"]);
+    let migration = model.spec["migrateFrom"].take();
+    assert_eq!(blocked(&mut model), Cause::InvalidSpec);
+    model.spec["migrateFrom"] = migration;
+    model.spec["migrateFrom"]["cutOver"] = json!(true);
+    for unfit in [source("role:slave"), source("role:master\ncluster_enabled:1"), Some(Err("refused".into()))] {
+        model.observed.source = unfit;
+        assert_eq!(blocked(&mut model), Cause::MigrationFailing);
+    }
+    model.observed.source = source("role:master\nmaster_repl_offset:9000000");
+    assert!(matches!(model.run().1, Next::Wait(text) if text.contains("catching up")));
+    model.observed.source = source("role:master");
+    assert_eq!(completes(&mut model).iter().filter(|step| step.contains("taking over")).count(), 1);
+    assert_eq!(config(&mut model), ["replicated", "100"]);
+    model.observed.source = source("role:master");
+    assert_eq!(blocked(&mut model), Cause::MigrationFailing);
+    model.spec["migrateFrom"] = json!(null);
+    assert_eq!(completes(&mut model), [""; 0]);
+}
+
+#[test]
+fn a_resource_with_data_does_not_become_a_replica() {
+    let mut model = stored("standalone");
+    model.spec["migrateFrom"] = json!({"host": "old"});
+    assert_eq!(blocked(&mut model), Cause::InvalidSpec);
 }

@@ -51,7 +51,9 @@ impl Succession<'_> {
         self.come_close(work)?;
         let begun = Instant::now();
         self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"])?;
-        let ready = self.catch_up(begun).and_then(|()| self.check_data(work));
+        let ready = self
+            .catch_up(begun)
+            .and_then(|()| compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy));
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
@@ -138,39 +140,8 @@ impl Succession<'_> {
             std::thread::sleep(INTERVAL);
         }
     }
-
-    /// Counts all keys, and compares those that have not stood still before.
-    fn check_data(&mut self, work: &Work) -> Result<()> {
-        let (led, heir) = (keyspace(&mut self.leader.link)?, keyspace(&mut self.heir.link)?);
-        for (db, fields) in led.numbered("db") {
-            let keys = |fields: &Fields| fields.int("keys").unwrap_or(0);
-            let others = heir.get(&format!("db{db}")).map(|text| Fields::of_words(text, ',')).unwrap_or_default();
-            // Those whose time is over are counted by some, and not by others.
-            let missing = keys(&fields) - keys(&others);
-            if missing.abs() > fields.int("expires").unwrap_or(0) {
-                return Err(Error::KeyCountsDiffer {
-                    db: db.to_owned(),
-                    primary: keys(&fields),
-                    replica: keys(&others),
-                });
-            }
-        }
-        if self.busy.is_empty() {
-            return Ok(());
-        }
-        let different = compare::compare_keys(work, &self.leader.link.address, &self.heir.link.address, &self.busy)?;
-        different.into_iter().next().map_or(Ok(()), |key| Err(Error::KeyDiffers(key)))
-    }
 }
 
 pub fn replication(link: &mut Link) -> Result<Fields> {
-    section(link, "replication")
-}
-
-fn keyspace(link: &mut Link) -> Result<Fields> {
-    section(link, "keyspace")
-}
-
-fn section(link: &mut Link, name: &str) -> Result<Fields> {
-    Ok(Fields::of_info(&link.ask(&["INFO", name])?))
+    Ok(Fields::of_info(&link.ask(&["INFO", "replication"])?))
 }

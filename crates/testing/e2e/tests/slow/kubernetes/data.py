@@ -203,9 +203,13 @@ def lost_zone() -> None:
         assert is_spread(), db.resource()["status"]
         assert all(len({zones[db.node(pod)] for pod in db.pods(f"shard-{shard}")}) == 2 for shard in range(3))
         assert all(db.ask(pod, "CONFIG", "GET", "availability-zone")[1] == zones[db.node(pod)] for pod in db.pods())
-        writer = Writer(lambda proxy=next(pod for pod in db.pods("proxy") if db.node(pod) not in victims): db.connect(proxy))
+        proxy = next(pod for pod in db.pods("proxy") if db.node(pod) not in victims)
+        writer = Writer(lambda: db.connect(proxy))
         writer.start()
         try:
+            # This also outlasts the elections of the planned failovers, during which a primary that has voted distrusts itself.
+            until("steady writes", lambda: len(writer.acknowledged) > 150)
+            writer.longest_pause = 0
             for node in victims:
                 run("kube-up", "off", node)
             goal = len(writer.acknowledged) + 100

@@ -1,0 +1,90 @@
+//! The steps of a [migration](crate::desired::migration).
+//!
+//! The cutover fences the source: it stays a primary, so that its own Sentinels do not replace it, but demands more replicas than
+//! it can have. It then refuses writes, and one command undoes that.
+
+use discovery::Fields;
+
+use super::step::{Action, Next, send, step};
+use crate::desired::Desired;
+use crate::desired::migration::{Following, is_promoted};
+use crate::observed::{Member, Observed};
+use crate::problem::Cause;
+
+/// The source's `min-replicas-to-write` after the cutover.
+pub const FENCE: u64 = 1_000_000;
+/// How far the first server may be behind when writes are paused, in bytes.
+const CLOSE: u64 = 1 << 20;
+
+fn failing(message: impl Into<String>) -> Option<Next> {
+    Some(Next::Blocked(Cause::MigrationFailing.with(message)))
+}
+
+fn is_fenced(source: &Fields) -> bool {
+    source.number("min-replicas-to-write") >= FENCE
+}
+
+/// The first server, while it is a replica of the source.
+pub fn follower<'a>(desired: &Desired<'_>, observed: &'a Observed) -> Option<&'a Member> {
+    let first = observed.servers().find(|member| member.ordinal == 0 && member.report.info.is("role", "slave"));
+    first.filter(|_| desired.following.is_some() && !observed.servers().any(Member::is_primary))
+}
+
+pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let Following { source: address, directives, .. } = desired.following.as_ref()?;
+    if observed.primaries().next().is_some() && !is_promoted(observed) {
+        return failing(
+            "the image is too old for migrateFrom. Create the resource again with a newer one, and new volumes",
+        );
+    }
+    let first = follower(desired, observed)?;
+    let (host, port, own) = (&address.host, address.port.to_string(), &first.report.info);
+    if !own.is("master_host", host) || !own.is("master_port", &port) {
+        let actions = [send(first, &["REPLICAOF", host, &port]), send(first, &["CONFIG", "REWRITE"])];
+        return step("Migrating", format!("replicating {host}"), actions);
+    }
+    let source = match observed.source.as_ref()? {
+        Ok(source) => source,
+        Err(cause) => return failing(format!("cannot use {host}: {cause}")),
+    };
+    let wants_cutover = desired.spec.migrate_from.as_ref().is_some_and(|it| it.cut_over);
+    if !source.is("role", "master") || source.is_cluster() {
+        return failing(format!("{host} must be a primary, and not a cluster node"));
+    } else if source.text("redis_version").split('.').next().and_then(|major| major.parse::<u32>().ok()) < Some(7) {
+        return failing(format!(
+            "{host} must run Redis 7.0 or later, or Valkey: scripts of earlier releases ignore the fence"
+        ));
+    } else if is_fenced(source) && !wants_cutover {
+        return failing(format!(
+            "{host} refuses writes since a cutover. Set cutOver, or reset its min-replicas-to-write"
+        ));
+    } else if let Some(cause) = own.get("master_link_down_reason").filter(|_| !own.is("master_sync_in_progress", "1")) {
+        return failing(format!("{} cannot replicate {host}: {cause}", first.pod.name));
+    } else if let Some(commands) = own.get("master_commands_missed") {
+        return failing(format!("{} could not apply writes of {host}: {commands}", first.pod.name));
+    } else if (1..own.number("mem_counted_for_evict")).contains(&own.number("maxmemory")) {
+        return Some(Next::Blocked(Cause::DataWouldNotFit.with(format!("the data of {host} exceed maxmemory"))));
+    }
+    let is_ready = |member: &Member| {
+        let info = &member.report.info;
+        info.is_sentinel()
+            || info.is("master_link_status", "up") && info.is("master_replid", source.text("master_replid"))
+    };
+    if let Some((_, name)) = observed.expected().find(|(_, name)| !observed.member(name).is_some_and(is_ready)) {
+        return Some(Next::Wait(format!("{name} is starting, or copying the data of {host}")));
+    } else if source.number("master_repl_offset") > own.number("slave_repl_offset") + CLOSE {
+        return Some(Next::Wait(format!("{} is catching up with {host}", first.pod.name)));
+    } else if !wants_cutover {
+        return Some(Next::Wait(format!("in sync with {host}; set migrateFrom.cutOver to take over")));
+    }
+    let own_values = directives.keys().filter_map(|name| Some([name.clone(), desired.directives.get(name)?.clone()]));
+    let action = Action::CutOver { pod: first.pod.name.clone(), directives: own_values.flatten().collect() };
+    step("CuttingOver", format!("comparing the data with {host}, and taking over from it"), [action])
+}
+
+/// A restart or a failover of the source can lift the fence.
+pub fn watch_source(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let host = &desired.spec.migrate_from.as_ref()?.host;
+    observed.source.as_ref()?.as_ref().ok().filter(|source| !is_fenced(source))?;
+    failing(format!("{host} accepts writes again, which are not copied. Stop it, and remove migrateFrom"))
+}
