@@ -18,8 +18,10 @@ rules:
   - {apiGroups: [rubellite.io], resources: [rubellites/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch, delete]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch, delete]}
+  {{- if not .Values.watchNamespace }}
   # For their zones. A Role cannot grant this, and the operator then knows only the zones in the pods' labels.
   - {apiGroups: [""], resources: [nodes], verbs: [get]}
+  {{- end }}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update, delete]}
