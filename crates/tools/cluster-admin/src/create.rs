@@ -294,7 +294,9 @@ mod tests {
         let steps = layout.plan(&empty).steps;
         let resume = |picture: &Picture| Layout::of(picture, 1).resume(picture).map(|plan| plan.steps);
         for done in 0..steps.len() {
-            assert_eq!(resume(&empty.after(&steps[..done])).as_deref(), Some(&steps[done..]));
+            let mut picture = empty.after(&steps[..done]);
+            picture.nodes.iter_mut().filter(|node| node.is_replica()).for_each(|node| node.config_epoch = 0);
+            assert_eq!(resume(&picture).as_deref(), Some(&steps[done..]));
         }
         let formed = empty.after(&steps);
         assert_eq!(resume(&formed), None);

@@ -203,7 +203,8 @@ fn is_left(step: &Step, picture: &Picture) -> Result<bool, Obstacle> {
                 None => Ok(lacking.is_some()),
             }
         }
-        Step::Epoch { at, .. } => Ok(node(at)?.config_epoch == 0),
+        // A replica reports its primary's epoch, which is 0 until it has learned it.
+        Step::Epoch { at, .. } => node(at).map(|node| node.config_epoch == 0 && !node.is_replica()),
         Step::Meet { at, with } => {
             node(at).and(node(with))?;
             Ok(!picture.knows(at, with))

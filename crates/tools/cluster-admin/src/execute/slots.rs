@@ -17,7 +17,7 @@ const REPLICA_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Replies to `SETSLOT … NODE` from a node that has just lost its last slot and become a replica of the new owner, or whose
 /// replicas did. Gossip completes the change.
-const HARMLESS: [&str; 3] = ["ERR Please use SETSLOT only with", "UNBLOCKED", REPLICAS_ARE_LATE];
+const HARMLESS: [&str; 3] = ["Please use SETSLOT only with", "UNBLOCKED", REPLICAS_ARE_LATE];
 
 impl<T: Transport> Executor<'_, T> {
     /// Moves slots key by key. The commands for all of them go to each node in one pipeline.

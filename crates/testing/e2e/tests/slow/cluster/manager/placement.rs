@@ -46,7 +46,7 @@ fn add_node_gives_a_replica_to_a_primary_in_another_zone() {
     let scene = in_zones("abcabc");
     assert_eq!(create(&scene, 3, "--cluster-yes").code, Some(0));
     let add = |n: usize| scene.must(&["add-node", &scene.place(n), &scene.place(0), "--cluster-replica"]);
-    assert!(add(3).contains(&format!("zone c: no replica outside it can replace {}.", scene.place(2))));
+    assert!(add(3).contains(&format!("zone a: no replica outside it can replace {}.", scene.place(0))));
     add(4);
     assert!(add(5).contains("survives the loss of any one zone"));
     assert_spread(&scene);
