@@ -2,28 +2,30 @@
 
 use client::{Address, Value};
 use cluster_admin::Slot;
-use command::Flags;
+use command::{Flags, Row};
 use discovery::Refusal;
 use resp::{OwnedArgs, inline};
 use serde_json::{Value as Json, json};
 
+use crate::error::Error;
 use crate::json::legible;
-use crate::link::{Link, away, refusal};
+use crate::link::{Link, away};
 use crate::node::{Node, Role};
 use crate::permit::Permit;
+use crate::reach;
 use crate::watch::Watch;
 
 /// Letters of an answer that the page is given.
 const LONGEST: usize = 256 * 1024;
 
 /// Connects to the server at `place`, which must be one of those that are watched. What is looked at there does not count as used.
-pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, String> {
+pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error> {
     let known = |node: &Node| (node.address.clone(), matches!(node.role, Role::Replica(_)), !node.cluster.is_empty());
     let Some((address, is_replica, is_cluster)) = watch.board().nodes.get(place).map(known) else {
-        return Err(format!("{place} is not a monitored node"));
+        return Err(Error::NotMonitored(place.to_owned()));
     };
-    let wrong = |why: String| format!("{place} is unreachable: {why}");
-    let mut client = watch.access.connect(&address).map_err(|why| wrong(why.to_string()))?;
+    let wrong = |why| Error::Unreachable(place.to_owned(), why);
+    let mut client = watch.access.connect(&address).map_err(wrong)?;
     let mut words = vec![vec!["CLIENT".to_owned(), "NO-TOUCH".to_owned(), "ON".to_owned()]];
     if is_cluster && is_replica {
         words.push(vec!["READONLY".to_owned()]);
@@ -31,16 +33,11 @@ pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, String
     if database != 0 {
         words.push(vec!["SELECT".to_owned(), database.to_string()]);
     }
-    let replies = client.pipeline(&words).map_err(|why| wrong(away(why).to_string()))?;
+    let replies = client.pipeline(&words).map_err(|why| wrong(away(why)))?;
     match replies.last().and_then(Value::as_error) {
-        Some(text) if database != 0 => Err(String::from_utf8_lossy(text).into_owned()),
+        Some(text) if database != 0 => Err(Error::Refused(text.to_vec())),
         _ => Ok(client),
     }
-}
-
-/// Sends one command. What the server refuses is an answer, too.
-pub fn call<S: AsRef<[u8]>>(client: &mut Link, words: &[S]) -> Result<Value, String> {
-    client.call(words).map_err(|why| away(why).to_string())
 }
 
 /// Primaries that can be asked, in their order.
@@ -63,18 +60,21 @@ pub struct Line<'a> {
 }
 
 /// Runs a line from the prompt and answers with its reply as text.
-pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, String> {
-    let words = inline::split_owned(line.text).map_err(|_| "Unbalanced quotes in the command.".to_owned())?;
+pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Error> {
+    let words = inline::split_owned(line.text).map_err(|_| Error::UnbalancedQuotes)?;
     if words.is_empty() {
-        return Err("Enter a command, such as INFO.".to_owned());
+        return Err(Error::EmptyCommand);
     }
     permit.judge(&words)?;
     let mut place = route(watch, permit, &words, line.place)?;
     if let Some(effect) = permit.warning(&words).filter(|_| line.wants_confirmation) {
-        let name = permit.row(&words).map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
-        return Ok(json!({ "confirm": json!({ "command": name.to_uppercase(), "effect": effect }), "node": place }));
+        let row = permit.row(&words);
+        let name = row.map_or_else(|| legible(&words[0]).0, |row| row.fullname.replace('|', " "));
+        let reach = reach::describe(&watch.board(), &place, row, &keys(row, &words));
+        let confirm = json!({ "command": name.to_uppercase(), "effect": effect, "reach": reach });
+        return Ok(json!({ "confirm": confirm, "node": place }));
     }
-    let send = |mut link: Link| link.client.call(&words).map_err(|why| away(why).to_string());
+    let send = |mut link: Link| link.client.call(&words);
     let mut reply = send(connect(watch, &place, line.database)?)?;
     // The slot may have moved since the last poll.
     let refusal = reply.as_error().and_then(Refusal::parse);
@@ -85,7 +85,7 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Stri
         };
         let mut link = connect(watch, &other, line.database)?;
         if matches!(refusal, Some(Refusal::Ask(_))) {
-            call(&mut link, &["ASKING"])?;
+            link.call(&["ASKING"])?;
         }
         reply = send(link)?;
         place = other;
@@ -99,29 +99,8 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Stri
     Ok(json!({ "text": text, "node": place, "error": reply.as_error().is_some(), "cut": is_cut }))
 }
 
-/// Makes a replica the primary: in a cluster the replica itself is told, else a Sentinel that watches its group, which chooses one.
-pub fn promote(watch: &Watch, place: &str) -> Result<Json, String> {
-    let (at, words) = {
-        let board = watch.board();
-        let node = board.nodes.get(place).ok_or_else(|| format!("{place} is not a monitored node"))?;
-        if node.myself().is_some() {
-            (place.to_owned(), vec!["CLUSTER".to_owned(), "FAILOVER".to_owned()])
-        } else {
-            let primary = if let Role::Replica(of) = &node.role { of } else { place };
-            let group = |node: &Node| {
-                let own = node.watched.iter().find(|other| board.place_of(&other.host, other.port) == primary)?;
-                Some((node.place.clone(), vec!["SENTINEL".to_owned(), "FAILOVER".to_owned(), own.group.clone()]))
-            };
-            let told = board.nodes.values().filter(|node| node.is_up()).find_map(group);
-            told.ok_or("A failover needs Cluster or Sentinel, so that clients find the new primary.")?
-        }
-    };
-    let reply = call(&mut connect(watch, &at, 0)?, &words)?;
-    reply.as_error().map_or(Ok(Json::Null), |text| Err(refusal(text)))
-}
-
 /// The node for a command: the chosen one, a Sentinel for `SENTINEL`, or the owner of its keys.
-fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Result<String, String> {
+fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Result<String, Error> {
     if !chosen.is_empty() {
         return Ok(chosen.to_owned());
     }
@@ -133,13 +112,18 @@ fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Res
             return Ok(sentinel.place.clone());
         }
     }
+    owner(watch, keys(row, words).first().copied())
+}
+
+fn keys<'a>(row: Option<&Row>, words: &'a [Vec<u8>]) -> Vec<&'a [u8]> {
     let args = OwnedArgs::from_slices(words);
-    let keys = row.and_then(|row| row.routed_by(&args.as_args()).ok());
-    owner(watch, keys.and_then(|keys| keys.first().map(|key| words[key.index as usize].as_slice())))
+    let row = row.filter(|row| row.accepts(words.len()));
+    let keys = row.and_then(|row| row.routed_by(&args.as_args()).ok()).unwrap_or_default();
+    keys.iter().filter_map(|key| words.get(key.index as usize)).map(Vec::as_slice).collect()
 }
 
 /// The primary that owns a key. Without a key or a cluster, that is the node the console was started with, or its primary.
-pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, String> {
+pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, Error> {
     let board = watch.board();
     if let Some(owner) = key.and_then(|key| board.slots.owner(Slot::of(key))) {
         return Ok(owner.to_owned());
@@ -151,7 +135,7 @@ pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, String> {
     };
     let reachable = board.nodes.values().filter(|node| node.is_up());
     let best = reachable.min_by_key(|node| (!node.is_primary(), node.place != *preferred));
-    best.map(|node| node.place.clone()).ok_or_else(|| "No node is reachable.".to_owned())
+    best.map(|node| node.place.clone()).ok_or(Error::NoNode)
 }
 
 /// A reply as people read it: elements are numbered, and what has lines keeps them.

@@ -21,7 +21,7 @@ use crate::slots::Slots;
 use crate::timeline::{self, Belief, TakeOver, Timeline, Weight, seconds};
 
 /// Servers that are followed at most.
-pub const MOST: usize = 250;
+const MOST: usize = 250;
 
 /// How long a server that is gone and that nobody knows any more is still shown.
 const FORGET: u64 = 60_000;
@@ -89,6 +89,8 @@ pub struct Board {
     /// When a server became primary last.
     promoted: BTreeMap<String, u64>,
     pub timeline: Timeline,
+    /// Whether servers were found beyond the limit.
+    pub is_partial: bool,
 }
 
 impl Board {
@@ -100,6 +102,7 @@ impl Board {
             return false;
         }
         if self.nodes.len() >= MOST {
+            self.is_partial = true;
             return false;
         }
         self.nodes.insert(place, Node::new(address.clone(), now));

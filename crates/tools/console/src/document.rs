@@ -6,10 +6,10 @@ use client::Value;
 use plaintext::json::printable;
 use serde_json::{Value as Json, json};
 
-use crate::ask::call;
+use crate::error::Error;
 use crate::json;
 use crate::keys::{CELL, PAGE};
-use crate::link::{Link, refusal};
+use crate::link::Link;
 
 /// What `TYPE` answers.
 pub const TYPE: &str = "ReJSON-RL";
@@ -19,18 +19,14 @@ const WHOLE: i64 = 64 * 1024;
 const INLINE: i64 = 2048;
 
 /// `after` is empty for the root. Otherwise it is the position of the page's first child, and directly after it the value's path.
-pub fn read(client: &mut Link, key: &[u8], after: &str) -> Result<Json, String> {
+pub fn read(client: &mut Link, key: &[u8], after: &str) -> Result<Json, Error> {
     let (from, path) = after.find('$').map_or(("0", "$"), |at| after.split_at(at));
     let from: usize = from.parse().unwrap_or(0);
-    let mut ask = |verb: &str, path: &str| -> Result<Value, String> {
+    let mut ask = |verb: &str, path: &str| -> Result<Value, Error> {
         let words: Vec<&[u8]> = verb.split(' ').map(str::as_bytes).chain([key, path.as_bytes()]).collect();
-        let reply = call(client, &words)?;
-        reply.as_error().map_or(Ok(()), |text| Err(refusal(text)))?;
-        Ok(reply)
+        client.ask(&words)
     };
-    let first =
-        |reply: Value| reply.as_array().and_then(<[Value]>::first).cloned().ok_or("The value no longer exists.");
-    let text = |reply: Value| printable(reply.as_str().unwrap_or("[]"));
+    let first = |reply: Value| reply.as_array().and_then(<[Value]>::first).cloned().ok_or(Error::ValueGone);
 
     let kind = first(ask("JSON.TYPE", path)?)?.as_str().unwrap_or_default().to_owned();
     let count = match kind.as_str() {
@@ -41,7 +37,7 @@ pub fn read(client: &mut Link, key: &[u8], after: &str) -> Result<Json, String> 
     };
     if from == 0 && first(ask("JSON.DEBUG MEMORY", path)?)?.as_int().is_some_and(|memory| memory <= WHOLE) {
         let count = count.filter(|_| kind != "string");
-        return Ok(json!({ "count": count, "document": { "values": text(ask("JSON.GET", path)?) } }));
+        return Ok(json!({ "count": count, "document": { "values": text(&ask("JSON.GET", path)?) } }));
     }
 
     let len = count.unwrap_or(0) as usize;
@@ -64,7 +60,7 @@ pub fn read(client: &mut Link, key: &[u8], after: &str) -> Result<Json, String> 
         sizes.as_ref().and_then(Value::as_array).unwrap_or_default().iter().map(|size| size.as_int().unwrap_or(0));
     let children: Vec<_> = children.iter().zip(sizes).collect();
     let inline = children.iter().filter(|(_, size)| *size <= INLINE).map(|((_, selector), _)| selector.as_str());
-    let values = ask_about("JSON.GET", inline.collect())?.map_or("[]".to_owned(), text);
+    let values = ask_about("JSON.GET", inline.collect())?.map_or("[]".to_owned(), |reply| text(&reply));
     let next =
         Some(from + children.len()).filter(|next| *next > from && *next < len).map(|next| format!("{next}{path}"));
     let children = Json::from_iter(children.iter().map(|((label, selector), size)| {
@@ -72,6 +68,11 @@ pub fn read(client: &mut Link, key: &[u8], after: &str) -> Result<Json, String> 
     }));
     let document = json!({ "type": kind, "count": len, "children": children, "values": values, "next": next });
     Ok(json!({ "count": count, "document": document }))
+}
+
+/// A reply of `JSON.GET` as the page gets it.
+pub fn text(reply: &Value) -> String {
+    printable(reply.as_str().unwrap_or("[]"))
 }
 
 /// A member's name in a path.

@@ -5,18 +5,18 @@
 
 use client::Value;
 
-use crate::ask::{call, connect};
-use crate::link::{Link, refusal};
+use crate::ask::connect;
+use crate::document;
+use crate::error::Error;
+use crate::link::Link;
 use crate::watch::Watch;
 
 /// How often a transaction is tried on a key that other clients keep writing.
 const ATTEMPTS: usize = 20;
 
-const GONE: &str = "The key no longer exists, or has another type now. Nothing was changed.";
-
 /// One change to a key.
 pub struct Edit<'a> {
-    /// `delete`, `expire` or `persist` for the key; `set`, `add` or `remove` for its content.
+    /// `create`, `delete`, `expire` or `persist` for the key; `set`, `add` or `remove` for its content.
     pub action: &'a str,
     /// The type that the user saw.
     pub kind: &'a str,
@@ -34,17 +34,17 @@ type Command = Vec<Vec<u8>>;
 /// A command that reads the current content, and the reply that it must get; `None` is nil.
 type Check<'a> = (Command, Option<&'a [u8]>);
 
-pub fn apply(watch: &Watch, place: &str, database: i64, edit: &Edit<'_>) -> Result<(), String> {
+pub fn apply(watch: &Watch, place: &str, database: i64, edit: &Edit<'_>) -> Result<(), Error> {
     let link = &mut connect(watch, place, database)?;
     match edit.action {
-        "delete" => ask(link, &edit.command("UNLINK", &[])).map(drop),
-        "persist" => ask(link, &edit.command("PERSIST", &[])).map(drop),
+        "delete" => link.ask(&edit.command("UNLINK", &[])).map(drop),
+        "persist" => link.ask(&edit.command("PERSIST", &[])).map(drop),
         "expire" => {
             // EXPIRE deletes the key if the TTL is not positive.
             let seconds = std::str::from_utf8(&edit.value).ok().and_then(|text| text.parse::<i64>().ok());
-            seconds.filter(|seconds| *seconds > 0).ok_or("The TTL must be a positive number of seconds.")?;
-            let is_set = ask(link, &edit.command("EXPIRE", &[&edit.value]))?.as_int() == Some(1);
-            if is_set { Ok(()) } else { Err(GONE.to_owned()) }
+            seconds.filter(|seconds| *seconds > 0).ok_or(Error::InvalidTtl)?;
+            let is_set = link.ask(&edit.command("EXPIRE", &[&edit.value]))?.as_int() == Some(1);
+            if is_set { Ok(()) } else { Err(Error::KeyChanged) }
         }
         _ => {
             for _ in 0..ATTEMPTS {
@@ -52,43 +52,38 @@ pub fn apply(watch: &Watch, place: &str, database: i64, edit: &Edit<'_>) -> Resu
                     return Ok(());
                 }
             }
-            Err("Other clients write this key too often for a safe edit. Nothing was changed.".to_owned())
+            Err(Error::Contended)
         }
     }
 }
 
 /// Returns false if another client wrote the key in the meantime.
-fn transact(link: &mut Link, edit: &Edit<'_>) -> Result<bool, String> {
+fn transact(link: &mut Link, edit: &Edit<'_>) -> Result<bool, Error> {
     let (check, mut commands) = edit.steps()?;
-    ask(link, &edit.command("WATCH", &[]))?;
-    if ask(link, &edit.command("TYPE", &[]))?.as_str() != Some(edit.kind) {
-        return Err(GONE.to_owned());
+    link.ask(&edit.command("WATCH", &[]))?;
+    let (kind, mismatch) =
+        if edit.action == "create" { ("none", Error::KeyExists) } else { (edit.kind, Error::KeyChanged) };
+    if link.ask(&edit.command("TYPE", &[]))?.as_str() != Some(kind) {
+        return Err(mismatch);
     }
-    if let Some((read, expected)) = check
-        && ask(link, &read)?.as_bytes() != expected
-    {
-        return Err(match expected {
-            Some(_) => "Another client has changed this value. Nothing was changed; refresh and try again.".to_owned(),
-            None => "That field or member already exists. Nothing was changed.".to_owned(),
-        });
+    if let Some((read, expected)) = check {
+        let reply = link.ask(&read)?;
+        let json = (edit.kind == document::TYPE).then(|| document::text(&reply));
+        if json.as_ref().map(String::as_bytes).or(reply.as_bytes()) != expected {
+            return Err(if expected.is_some() { Error::ValueChanged } else { Error::ElementExists });
+        }
     }
     if (edit.action, edit.kind) == ("set", "hash") {
         // HSET clears the field's TTL. A server without field TTLs answers with an error.
-        let reply = call(link, &edit.command("HPEXPIRETIME", &[b"FIELDS", b"1", &edit.item]))?;
+        let reply = link.call(&edit.command("HPEXPIRETIME", &[b"FIELDS", b"1", &edit.item]))?;
         if let Some(at) = reply.as_array().and_then(|times| times.first()?.as_int()).filter(|at| *at > 0) {
             commands.push(edit.command("HPEXPIREAT", &[at.to_string().as_bytes(), b"FIELDS", b"1", &edit.item]));
         }
     }
-    ask(link, &[b"MULTI".to_vec()])?;
-    commands.iter().try_for_each(|command| ask(link, command).map(drop))?;
-    let Value::Array(replies) = ask(link, &[b"EXEC".to_vec()])? else { return Ok(false) };
-    replies.iter().find_map(Value::as_error).map_or(Ok(true), |text| Err(refusal(text)))
-}
-
-fn ask(link: &mut Link, command: &[Vec<u8>]) -> Result<Value, String> {
-    let reply = call(link, command)?;
-    reply.as_error().map_or(Ok(()), |text| Err(refusal(text)))?;
-    Ok(reply)
+    link.ask(&[b"MULTI".to_vec()])?;
+    commands.iter().try_for_each(|command| link.ask(command).map(drop))?;
+    let Value::Array(replies) = link.ask(&[b"EXEC".to_vec()])? else { return Ok(false) };
+    replies.iter().find_map(Value::as_error).map_or(Ok(true), |text| Err(Error::Refused(text.to_vec())))
 }
 
 impl Edit<'_> {
@@ -96,21 +91,26 @@ impl Edit<'_> {
         [verb.as_bytes(), &self.key].iter().chain(rest).map(|word| word.to_vec()).collect()
     }
 
-    fn steps(&self) -> Result<(Option<Check<'_>>, Vec<Command>), String> {
+    fn steps(&self) -> Result<(Option<Check<'_>>, Vec<Command>), Error> {
         let (item, value) = (self.item.as_slice(), self.value.as_slice());
         let unchanged = |verb| Some((self.command(verb, &[item]), Some(self.old.as_slice())));
         let absent = |verb| Some((self.command(verb, &[item]), None));
         let (check, verb, rest): (_, _, &[&[u8]]) = match (self.action, self.kind) {
             ("set", "string") => (Some((self.command("GET", &[]), Some(&self.old[..]))), "SET", &[value, b"KEEPTTL"]),
+            ("create", "string") => (None, "SET", &[value]),
+            ("create", document::TYPE) => (None, "JSON.SET", &[b"$", value]),
+            ("set", document::TYPE) => {
+                (Some((self.command("JSON.GET", &[b"$"]), Some(&self.old[..]))), "JSON.SET", &[b"$", value])
+            }
             ("set", "hash") => (unchanged("HGET"), "HSET", &[item, value]),
             ("set", "list") => (unchanged("LINDEX"), "LSET", &[item, value]),
             ("set", "zset") => (unchanged("ZSCORE"), "ZADD", &[value, item]),
             ("set", "array") => (unchanged("ARGET"), "ARSET", &[item, value]),
-            ("add", "hash") => (absent("HGET"), "HSET", &[item, value]),
-            ("add", "list") => (None, "RPUSH", &[value]),
-            ("add", "set") => (None, "SADD", &[item]),
-            ("add", "zset") => (absent("ZSCORE"), "ZADD", &[value, item]),
-            ("add", "stream") => (None, "XADD", &[b"*", item, value]),
+            ("add" | "create", "hash") => (absent("HGET"), "HSET", &[item, value]),
+            ("add" | "create", "list") => (None, "RPUSH", &[value]),
+            ("add" | "create", "set") => (None, "SADD", &[item]),
+            ("add" | "create", "zset") => (absent("ZSCORE"), "ZADD", &[value, item]),
+            ("add" | "create", "stream") => (None, "XADD", &[b"*", item, value]),
             ("remove", "hash") => (None, "HDEL", &[item]),
             ("remove", "set") => (None, "SREM", &[item]),
             ("remove", "zset") => (None, "ZREM", &[item]),
@@ -123,7 +123,7 @@ impl Edit<'_> {
                 let commands = vec![self.command("LSET", &[item, &marker]), self.command("LREM", &[b"1", &marker])];
                 return Ok((unchanged("LINDEX"), commands));
             }
-            (action, kind) => return Err(format!("The action {action:?} is not supported for the type {kind:?}.")),
+            (action, kind) => return Err(Error::UnsupportedEdit { action: action.to_owned(), kind: kind.to_owned() }),
         };
         Ok((check, vec![self.command(verb, rest)]))
     }

@@ -11,10 +11,11 @@ use std::time::Duration;
 use client::Value;
 use serde_json::{Value as Json, json};
 
-use crate::ask::{call, connect, primaries};
+use crate::ask::{connect, primaries};
+use crate::error::Error;
 use crate::json;
 use crate::keys::{Search, details, walk};
-use crate::link::{Link, away, refusal};
+use crate::link::Link;
 use crate::watch::Watch;
 
 /// Keys that are told.
@@ -30,7 +31,7 @@ const SECONDS: u64 = 5;
 const NAME: usize = 2048;
 
 /// The heaviest keys of the next page.
-pub fn largest(watch: &Watch, database: i64, after: &str) -> Result<Json, String> {
+pub fn largest(watch: &Watch, database: i64, after: &str) -> Result<Json, Error> {
     let search = Search { after, database, ..Search::default() };
     let (heaviest, after, looked) = ranked(watch, &search, &["MEMORY", "USAGE"])?;
     let mut keys = Vec::new();
@@ -44,14 +45,14 @@ pub fn largest(watch: &Watch, database: i64, after: &str) -> Result<Json, String
 type Ranked = (i64, String, Vec<u8>);
 
 /// The keys of a page to which a question has the greatest numbers as its answer.
-fn ranked(watch: &Watch, search: &Search<'_>, ask: &[&str]) -> Result<(Vec<Ranked>, Option<String>, u64), String> {
+fn ranked(watch: &Watch, search: &Search<'_>, ask: &[&str]) -> Result<(Vec<Ranked>, Option<String>, u64), Error> {
     let mut all: Vec<Ranked> = Vec::new();
     let (after, looked) = walk(watch, search, AT_ONCE, |client, place, keys| {
         let words = |key: &Vec<u8>| ask.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
         let words: Vec<Vec<Vec<u8>>> = keys.iter().map(words).collect();
-        let replies = client.pipeline(&words).map_err(|why| away(why).to_string())?;
+        let replies = client.pipeline(&words)?;
         if let Some(text) = replies.first().and_then(Value::as_error) {
-            return Err(refusal(text));
+            return Err(Error::Refused(text.to_vec()));
         }
         let numbers = keys.into_iter().zip(&replies);
         all.extend(numbers.filter_map(|(key, reply)| Some((reply.as_int()?, place.to_owned(), key))));
@@ -69,36 +70,36 @@ fn by_place(ranked: Vec<Ranked>) -> BTreeMap<String, Vec<Vec<u8>>> {
 }
 
 /// The keys that cost most in the next seconds, at one server, or at all primaries where `place` is empty.
-pub fn busiest(watch: &Watch, place: &str) -> Result<Json, String> {
+pub fn busiest(watch: &Watch, place: &str) -> Result<Json, Error> {
     let places = if place.is_empty() { primaries(watch) } else { vec![place.to_owned()] };
     let mut counting: Vec<(String, Link, bool)> = Vec::new();
     for place in places {
         let mut client = connect(watch, &place, 0)?;
         let duration = SECONDS.to_string();
         let begin = ["HOTKEYS", "START", "METRICS", "2", "CPU", "NET", "COUNT", "20", "DURATION", &duration];
-        let refused = call(&mut client, &begin)?.as_error().map(<[u8]>::to_vec);
+        let refused = client.call(&begin)?.as_error().map(<[u8]>::to_vec);
         // Somebody may be counting already: then there are figures all the same.
         if let Some(text) = &refused
-            && Counted::read(&call(&mut client, &["HOTKEYS", "GET"])?).is_none()
+            && Counted::read(&client.call(&["HOTKEYS", "GET"])?).is_none()
         {
             return if text.to_ascii_lowercase().windows(15).any(|part| part == b"unknown command") {
                 most_used(watch)
             } else {
-                Err(refusal(text))
+                Err(Error::Refused(text.to_vec()))
             };
         }
         counting.push((place, client, refused.is_none()));
     }
     if counting.is_empty() {
-        return Err("No primary is reachable.".to_owned());
+        return Err(Error::NoPrimary);
     }
     thread::sleep(Duration::from_secs(SECONDS) + Duration::from_millis(50));
     let mut rows: Vec<(String, Vec<u8>, Cost)> = Vec::new();
     let (mut all, mut millis) = (0_u64, 0);
     for (place, mut client, is_ours) in counting {
-        let counted = Counted::read(&call(&mut client, &["HOTKEYS", "GET"])?);
+        let counted = Counted::read(&client.call(&["HOTKEYS", "GET"])?);
         if is_ours {
-            call(&mut client, &["HOTKEYS", "RESET"])?;
+            client.call(&["HOTKEYS", "RESET"])?;
         }
         let Some(counted) = counted else { continue };
         (all, millis) = (all.saturating_add(counted.micros), millis.max(counted.millis));
@@ -162,12 +163,10 @@ impl Counted {
 }
 
 /// The keys with the greatest counters of an LFU policy, among as many as can be looked at in a moment.
-fn most_used(watch: &Watch) -> Result<Json, String> {
+fn most_used(watch: &Watch) -> Result<Json, Error> {
     let has_counters = watch.board().nodes.values().any(|node| node.info.text("maxmemory_policy").contains("lfu"));
     if !has_counters {
-        return Err("Finding hot keys needs the HOTKEYS command or an LFU maxmemory-policy, and this server has \
-                    neither. The slow log may name some."
-            .to_owned());
+        return Err(Error::NoHotKeys);
     }
     let (used, after, looked) = ranked(watch, &Search::default(), &["OBJECT", "FREQ"])?;
     let row = |(count, place, key): Ranked| json!({ "id": json::hex(&key), "key": json::bytes(&key, NAME), "node": place, "counter": count });

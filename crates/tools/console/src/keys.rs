@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use client::Value;
 use serde_json::{Value as Json, json};
 
-use crate::ask::{call, connect, primaries};
+use crate::ask::{connect, primaries};
+use crate::error::Error;
 use crate::json;
-use crate::link::{Link, away, refusal};
+use crate::link::Link;
 use crate::watch::Watch;
 
 /// Keys of a page.
@@ -34,8 +35,18 @@ pub struct Search<'a> {
     pub database: i64,
 }
 
+/// The reply to `TYPE` and a readable name, for each type of this program.
+pub fn types() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let classic = ["string", "hash", "list", "set", "zset", "stream"];
+    let classic = classic.map(|name| (name, if name == "zset" { "sorted set" } else { name }));
+    let without_article = |noun: &'static str| noun.split_once(' ').map_or(noun, |(_, noun)| noun);
+    classic
+        .into_iter()
+        .chain(value::extension::types().iter().map(move |kind| (kind.name, without_article(kind.singular))))
+}
+
 /// A page of keys.
-pub fn list(watch: &Watch, search: &Search<'_>) -> Result<Json, String> {
+pub fn list(watch: &Watch, search: &Search<'_>) -> Result<Json, Error> {
     // Without a pattern nearly all that is looked at is found.
     let count = if search.pattern.is_empty() && search.kind.is_empty() { PAGE } else { 1000 };
     let mut found = Vec::new();
@@ -52,8 +63,8 @@ pub fn walk(
     watch: &Watch,
     search: &Search<'_>,
     count: usize,
-    mut take: impl FnMut(&mut Link, &str, Vec<Vec<u8>>) -> Result<bool, String>,
-) -> Result<(Option<String>, u64), String> {
+    mut take: impl FnMut(&mut Link, &str, Vec<Vec<u8>>) -> Result<bool, Error>,
+) -> Result<(Option<String>, u64), Error> {
     let until = Instant::now() + WHILE;
     let places = primaries(watch);
     let (start, mut cursor) = match search.after.split_once(' ') {
@@ -61,10 +72,10 @@ pub fn walk(
         None => ("", "0".to_owned()),
     };
     if places.is_empty() {
-        return Err("No primary is reachable.".to_owned());
+        return Err(Error::NoPrimary);
     }
     if !start.is_empty() && !places.iter().any(|place| place == start) {
-        return Err(format!("{start} is no longer a reachable primary. Restart the search."));
+        return Err(Error::ScanInterrupted(start.to_owned()));
     }
     let pattern = pattern(search.pattern);
     let mut looked = 0_u64;
@@ -79,7 +90,7 @@ pub fn walk(
             if !search.kind.is_empty() {
                 words.extend([b"TYPE".to_vec(), search.kind.into()]);
             }
-            let (next, keys) = page(&call(&mut client, &words)?)?;
+            let (next, keys) = page(&client.ask(&words)?);
             looked += count as u64;
             let is_enough = take(&mut client, place, keys)?;
             cursor = next;
@@ -102,14 +113,11 @@ pub fn walk(
 }
 
 /// Cursor and elements of a `SCAN` of any kind.
-pub fn page(reply: &Value) -> Result<(String, Vec<Vec<u8>>), String> {
-    if let Some(text) = reply.as_error() {
-        return Err(refusal(text));
-    }
+pub fn page(reply: &Value) -> (String, Vec<Vec<u8>>) {
     let parts = reply.as_array().unwrap_or_default();
     let cursor = parts.first().and_then(Value::as_str).unwrap_or("0").to_owned();
     let items = parts.get(1).and_then(Value::as_array).unwrap_or_default();
-    Ok((cursor, items.iter().map(|item| item.as_bytes().unwrap_or_default().to_vec()).collect()))
+    (cursor, items.iter().map(|item| item.as_bytes().unwrap_or_default().to_vec()).collect())
 }
 
 /// A pattern from what somebody typed: a part of a name becomes `*part*`, and `\x00` stands for a byte.
@@ -138,15 +146,15 @@ fn pattern(typed: &str) -> Vec<u8> {
 }
 
 /// What stands beside the names of keys in a list.
-pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, String> {
+pub fn details(client: &mut Link, place: &str, keys: Vec<Vec<u8>>) -> Result<Vec<Json>, Error> {
     let questions = |key: &Vec<u8>| {
         let ask = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec()).chain([key.clone()]).collect();
         [ask(&["TYPE"]), ask(&["PTTL"]), ask(&["MEMORY", "USAGE"]), ask(&["OBJECT", "ENCODING"])]
     };
     let words: Vec<Vec<Vec<u8>>> = keys.iter().flat_map(questions).collect();
-    let replies = client.pipeline(&words).map_err(|why| away(why).to_string())?;
+    let replies = client.pipeline(&words)?;
     if let Some(text) = replies.first().and_then(Value::as_error) {
-        return Err(refusal(text));
+        return Err(Error::Refused(text.to_vec()));
     }
     let tell = |(key, replies): (&Vec<u8>, &[Value])| {
         json!({

@@ -32,7 +32,9 @@ mod colours;
 mod destructive;
 mod document;
 mod edit;
+mod error;
 mod explain;
+mod failover;
 mod growth;
 mod health;
 mod heavy;
@@ -46,6 +48,7 @@ mod node;
 mod pages;
 mod permit;
 mod plans;
+mod reach;
 mod roster;
 mod series;
 mod sketch;
@@ -67,6 +70,7 @@ use std::thread;
 use arguments::Server;
 
 use auth::{Auth, Entry};
+use error::StartError;
 use link::{Access, Trouble};
 use lobby::Lobby;
 pub use lobby::RemoteRules;
@@ -75,7 +79,7 @@ use watch::Watch;
 
 /// What a console shows, and to whom.
 #[derive(Clone, Debug)]
-pub struct Settings {
+struct Settings {
     /// One of the servers, and as whom to speak to all of them. It has been prepared.
     pub server: Server,
     pub bind: IpAddr,
@@ -91,16 +95,10 @@ impl Default for Settings {
 }
 
 /// Serves a console as long as the process lives. `invite` is told each address that lets one browser in: the first now, the next
-/// when that was used. The error is a line for people.
-pub fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> Result<SocketAddr, String> {
+/// when that was used.
+fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> Result<SocketAddr, StartError> {
     let Settings { server, bind, port, may_write } = settings;
-    let refused = |why: io::Error| match why.kind() {
-        io::ErrorKind::AddrInUse => {
-            format!("port {port} is already in use; choose another with --port, or omit it for a free one")
-        }
-        io::ErrorKind::PermissionDenied => format!("port {port} requires root; choose one above 1023 with --port"),
-        _ => format!("cannot listen on {}: {}", SocketAddr::new(bind, port), client::os_text(&why)),
-    };
+    let refused = |why| StartError::Listen(SocketAddr::new(bind, port), why);
     let listener = TcpListener::bind((bind, port)).map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
     let room = Room::new(Watch::begin(Access::new(server), u64::MAX), may_write, "");
@@ -140,7 +138,7 @@ pub fn main(args: &[OsString]) -> i32 {
     }
 }
 
-fn run(words: &[OsString]) -> Result<(), String> {
+fn run(words: &[OsString]) -> Result<(), StartError> {
     let password = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"].into_iter().find_map(std::env::var_os);
     let settings = match words::parse(words, password.map(|word| arguments::bytes(&word).to_vec()))? {
         words::Request::Help(text) => {
@@ -151,7 +149,7 @@ fn run(words: &[OsString]) -> Result<(), String> {
     };
     let place = settings.server.address();
     match Access::new(settings.server.clone()).connect(&place) {
-        Err(Trouble::Refused(why)) => return Err(format!("cannot log in to {place}: {why}")),
+        Err(why @ Trouble::Refused(_)) => return Err(StartError::Login(place, why)),
         Err(why) => {
             let line = format!("rubellite: {place} is unreachable ({why}); the console keeps retrying");
             let _ = writeln!(io::stderr(), "{line}");

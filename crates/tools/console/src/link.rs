@@ -9,7 +9,6 @@ use arguments::{Login, Server};
 use client::{Address, Client, Error, Options, Value};
 use resp::value::Limits;
 
-use crate::json;
 use crate::traffic::Tally;
 
 /// How long a server may take to be reached, and to answer.
@@ -40,6 +39,11 @@ impl Link {
     pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Error> {
         self.tally.add(words);
         self.client.call(words)
+    }
+
+    /// Like [`Link::call`], but an error reply is an error.
+    pub fn ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, crate::error::Error> {
+        crate::error::accepted(self.call(words)?)
     }
 
     pub fn pipeline<S: AsRef<[u8]>>(&mut self, commands: &[Vec<S>]) -> Result<Vec<Value>, Error> {
@@ -138,15 +142,6 @@ fn refused(text: &str) -> Trouble {
         "WRONGPASS" => "wrong username or password".to_owned(),
         _ => format!("login rejected: {text}"),
     })
-}
-
-/// What a server refuses, as a sentence for the page.
-pub fn refusal(text: &[u8]) -> String {
-    let text = json::legible(text).0;
-    match text.strip_prefix("NOPERM ") {
-        Some(why) => format!("Permission denied by ACL: {why}."),
-        None => text,
-    }
 }
 
 /// Whether an answer says that this user may not ask.

@@ -43,6 +43,18 @@ pub enum Role {
     Proxy,
 }
 
+impl Role {
+    pub fn name(&self) -> &'static str {
+        match self {
+            Role::Primary => "primary",
+            Role::Replica(_) => "replica",
+            Role::Sentinel => "sentinel",
+            Role::Proxy => "proxy",
+            Role::Unknown => "server",
+        }
+    }
+}
+
 /// Figures of one moment; rates are per second since the moment before.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sample {

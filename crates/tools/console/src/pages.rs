@@ -6,6 +6,8 @@ use serde_json::{Value as Json, json};
 
 use crate::ask::{self, Line};
 use crate::edit::{self, Edit};
+use crate::error::Error;
+use crate::failover;
 use crate::heavy;
 use crate::http::{Request, Response};
 use crate::json;
@@ -83,16 +85,17 @@ pub fn answer(room: &Room, path: &str, request: &Request) -> Response {
     room.watch.look();
     let (status, json) = match question(room, path, request) {
         Some(Ok(json)) => (200, json),
-        Some(Err(why)) => (400, json!({ "error": why })),
+        Some(Err(why)) => (400, json!({ "error": why.to_string() })),
         None => (404, json!({ "error": "not found" })),
     };
     Response::new(status, "application/json", json::to_string(json))
 }
 
-fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, String>> {
+fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, Error>> {
     let Room { watch, permit, plans, .. } = room;
     let database = || request.parameter("db").parse().unwrap_or(0);
     let node = request.parameter("node");
+    let wants_confirmation = request.parameter("confirm") == "ask";
     Some(match (path, request.method.as_str()) {
         ("/api/about", "GET") => Ok(about(room)),
         ("/api/state", "GET") => {
@@ -123,51 +126,54 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, S
             plans.stop();
             Ok(Json::Null)
         }
-        ("/api/promote", "POST") => permit.insist().and_then(|()| ask::promote(watch, node)),
-        ("/api/run", "POST") => {
-            let wants_confirmation = request.parameter("confirm") == "ask";
-            ask::run(
-                watch,
-                permit,
-                &Line { text: &request.body, place: node, database: database(), wants_confirmation },
-            )
-        }
+        ("/api/promote", "POST") => permit.insist().and_then(|()| failover::run(watch, node, wants_confirmation)),
+        ("/api/run", "POST") => ask::run(
+            watch,
+            permit,
+            &Line { text: &request.body, place: node, database: database(), wants_confirmation },
+        ),
         _ => return None,
     })
 }
 
-fn unhex(name: &str, text: &str) -> Result<Vec<u8>, String> {
-    json::unhex(text).ok_or_else(|| format!("The parameter {name} must be hex-encoded."))
+fn unhex(name: &'static str, text: &str) -> Result<Vec<u8>, Error> {
+    json::unhex(text).ok_or(Error::Parameter(name, "must be hex-encoded"))
 }
 
-fn read_key(watch: &Watch, request: &Request, database: i64) -> Result<Json, String> {
+/// The node that the request names, or else the owner of the key.
+fn place_of(watch: &Watch, request: &Request, key: &[u8]) -> Result<String, Error> {
+    match request.parameter("node") {
+        "" => ask::owner(watch, Some(key)),
+        place => Ok(place.to_owned()),
+    }
+}
+
+fn read_key(watch: &Watch, request: &Request, database: i64) -> Result<Json, Error> {
     let key = unhex("key", request.parameter("key"))?;
-    let place = match request.parameter("node") {
-        "" => ask::owner(watch, Some(&key))?,
-        place => place.to_owned(),
-    };
+    let place = place_of(watch, request, &key)?;
     let part = Part { after: request.parameter("after"), view: request.parameter("view") };
     value::show(watch, &place, database, &key, &part)
 }
 
-fn edit_key(watch: &Watch, request: &Request) -> Result<Json, String> {
+fn edit_key(watch: &Watch, request: &Request) -> Result<Json, Error> {
     let database = match request.parameter("db") {
         "" => 0,
-        text => text.parse().map_err(|_| "The parameter db must be an integer.")?,
+        text => text.parse().map_err(|_| Error::Parameter("db", "must be an integer"))?,
     };
     let form = request.form();
     let field = |name: &str| form.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());
-    let bytes = |name: &str| unhex(name, field(name).unwrap_or_default());
+    let bytes = |name| unhex(name, field(name).unwrap_or_default());
     let edit = Edit {
         action: request.parameter("action"),
         kind: request.parameter("type"),
         // The empty string is a valid key, so a missing one must not default to it.
-        key: unhex("key", field("key").ok_or("The parameter key is required.")?)?,
+        key: unhex("key", field("key").ok_or(Error::Parameter("key", "is required"))?)?,
         item: bytes("item")?,
         value: bytes("value")?,
         old: bytes("old")?,
     };
-    edit::apply(watch, request.parameter("node"), database, &edit).map(|()| Json::Null)
+    let place = place_of(watch, request, &edit.key)?;
+    edit::apply(watch, &place, database, &edit).map(|()| json!({ "node": place }))
 }
 
 /// What does not change while the console runs.
@@ -182,6 +188,7 @@ fn about(room: &Room) -> Json {
         "database": watch.access.database(),
         "write": permit.may_write(),
         "entrance": *entrance,
+        "types": Json::from_iter(keys::types().map(|(name, label)| json!({ "name": name, "label": label }))),
         "commands": Json::from_iter(permit.all().map(command)),
     })
 }

@@ -10,6 +10,7 @@ use command::{Flags, Lookup, Mode, Registry, Row};
 use resp::OwnedArgs;
 
 use crate::destructive;
+use crate::error::Error;
 
 /// Flags of commands that do more than read.
 const ACTS: Flags =
@@ -111,9 +112,8 @@ impl Permit {
     }
 
     /// For what the page does without a command of the reader's.
-    pub fn insist(&self) -> Result<(), String> {
-        let why = "The console is read-only. Start it with --write, or log in with write access.";
-        if self.may_write { Ok(()) } else { Err(why.to_owned()) }
+    pub fn insist(&self) -> Result<(), Error> {
+        if self.may_write { Ok(()) } else { Err(Error::ReadOnly) }
     }
 
     /// The row of a command; `None` for one that the table does not have.
@@ -126,20 +126,14 @@ impl Permit {
         find(&self.servers).or_else(|| find(&self.sentinels))
     }
 
-    /// Whether a command may run. The error is a sentence for the page.
-    pub fn judge(&self, words: &[Vec<u8>]) -> Result<(), String> {
+    /// Whether a command may run.
+    pub fn judge(&self, words: &[Vec<u8>]) -> Result<(), Error> {
         let name = String::from_utf8_lossy(words.first().map_or(b"", Vec::as_slice)).to_uppercase();
         let Some(row) = self.row(words) else {
-            return if self.may_write {
-                Ok(())
-            } else {
-                Err(format!("{name} is not a known read command, and the console is read-only. Start it with --write."))
-            };
+            return if self.may_write { Ok(()) } else { Err(Error::NeedsWrite(name, "is not a known read command")) };
         };
         if LASTING.contains(&row.fullname) {
-            return Err(format!(
-                "{name} needs a persistent connection, which the console does not keep. Use rubellite cli."
-            ));
+            return Err(Error::NeedsConnection(name));
         }
         if self.may_write || reads(row) {
             return Ok(());
@@ -152,7 +146,7 @@ impl Permit {
             "can change server state"
         };
         let name = row.fullname.replace('|', " ").to_uppercase();
-        Err(format!("{name} {why}, and the console is read-only. Start it with --write."))
+        Err(Error::NeedsWrite(name, why))
     }
 
     /// What a destructive command does; `None` for a command that needs no confirmation.
@@ -178,7 +172,7 @@ fn reads(row: &Row) -> bool {
 mod tests {
     use super::*;
 
-    fn judge(permit: &Permit, line: &str) -> Result<(), String> {
+    fn judge(permit: &Permit, line: &str) -> Result<(), Error> {
         let words: Vec<Vec<u8>> = line.split(' ').map(|word| word.as_bytes().to_vec()).collect();
         permit.judge(&words)
     }
@@ -201,7 +195,7 @@ mod tests {
             "memory usage k",
             "command docs get",
         ] {
-            assert_eq!(judge(&permit, line), Ok(()), "{line}");
+            assert!(judge(&permit, line).is_ok(), "{line}");
         }
         for line in [
             "set k v",
@@ -276,7 +270,7 @@ mod tests {
     #[test]
     fn with_the_word_all_but_lasting_connections() {
         let permit = Permit::new(true);
-        assert_eq!((judge(&permit, "set k v"), judge(&permit, "graph.query x")), (Ok(()), Ok(())));
-        assert!(judge(&permit, "subscribe a").unwrap_err().contains("rubellite cli"));
+        assert!(judge(&permit, "set k v").is_ok() && judge(&permit, "graph.query x").is_ok());
+        assert!(matches!(judge(&permit, "subscribe a"), Err(Error::NeedsConnection(_))));
     }
 }

@@ -24,6 +24,7 @@ use cluster_admin::{NodeId, Plan, PlanError, Slot, Step};
 use serde_json::{Value as Json, json};
 
 use crate::board::Board;
+use crate::error::Error;
 use crate::node::Node;
 use crate::watch::{Watch, now};
 
@@ -81,7 +82,7 @@ impl Plans {
     }
 
     /// Lets the manager make a plan, which changes nothing. What it comes to is seen later, by [`Plans::show`].
-    pub fn make(&self, watch: &Watch, wish: &Wish<'_>) -> Result<(), String> {
+    pub fn make(&self, watch: &Watch, wish: &Wish<'_>) -> Result<(), Error> {
         let words = words(&watch.board(), wish)?;
         let mut last = self.last();
         refuse_two(&mut last)?;
@@ -94,10 +95,10 @@ impl Plans {
     }
 
     /// Carries out what is left of the plan.
-    pub fn apply(&self, watch: &Watch) -> Result<(), String> {
+    pub fn apply(&self, watch: &Watch) -> Result<(), Error> {
         let mut last = self.last();
         refuse_two(&mut last)?;
-        let work = last.as_mut().filter(|work| work.plan.is_some()).ok_or("There is no plan.")?;
+        let work = last.as_mut().filter(|work| work.plan.is_some()).ok_or(Error::NoPlan)?;
         let plan = work.plan.as_ref().map(Plan::to_string).unwrap_or_default();
         let words = ["--cluster", "apply", "/dev/stdin", "--cluster-yes"].map(str::to_owned);
         work.manager = Some(manager(watch, words.into_iter(), &plan)?);
@@ -130,25 +131,25 @@ impl Plans {
     }
 }
 
-fn refuse_two(last: &mut Option<Work>) -> Result<(), String> {
+fn refuse_two(last: &mut Option<Work>) -> Result<(), Error> {
     if let Some(work) = last.as_mut() {
         work.look();
         if work.manager.is_some() {
-            return Err("A cluster operation is already running. Wait for it to finish, or stop it.".to_owned());
+            return Err(Error::PlanRunning);
         }
     }
     Ok(())
 }
 
 /// The words of the manager for a wish.
-fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, String> {
+fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, Error> {
     let is_member = |node: &&Node| node.is_up() && node.is_primary() && node.myself().is_some();
     let place = board.nodes.values().find(is_member).map(|node| address(&node.address));
-    let place = place.ok_or("No cluster primary is reachable.")?;
+    let place = place.ok_or(Error::NoClusterPrimary)?;
     let id = |place: &str| {
         let node = board.nodes.get(place).filter(is_member).and_then(Node::myself);
         let id = node.map(|node| node.id.to_string());
-        id.ok_or_else(|| format!("{place:?} is not a reachable cluster primary."))
+        id.ok_or_else(|| Error::NotClusterPrimary(place.to_owned()))
     };
     let words: Vec<String> = match wish.kind {
         "rebalance" => vec!["--cluster-use-empty-masters".to_owned()],
@@ -156,7 +157,7 @@ fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, String> {
         "fix" => Vec::new(),
         "reshard" => {
             let count = wish.slots.parse::<usize>().ok().filter(|count| (1..=Slot::COUNT).contains(count));
-            let count = count.ok_or_else(|| format!("The number of slots must be from 1 to {}.", Slot::COUNT))?;
+            let count = count.ok_or(Error::InvalidSlotCount)?;
             let from = match wish.from {
                 "" => "all".to_owned(),
                 places => places.split(',').map(id).collect::<Result<Vec<_>, _>>()?.join(","),
@@ -164,7 +165,7 @@ fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, String> {
             let flags = ["--cluster-from", &from, "--cluster-to", &id(wish.to)?, "--cluster-slots", &count.to_string()];
             flags.map(str::to_owned).to_vec()
         }
-        other => return Err(format!("Unknown plan kind {other:?}.")),
+        _ => return Err(Error::Parameter("kind", "must be rebalance, reshard, empty or fix")),
     };
     let command = if wish.kind == "empty" { "rebalance" } else { wish.kind };
     Ok([command.to_owned(), place].into_iter().chain(words).collect())
@@ -179,22 +180,21 @@ fn address(address: &Address) -> String {
 }
 
 /// Starts the manager, which is this same program, and says who we are.
-fn manager(watch: &Watch, words: impl Iterator<Item = String>, input: &str) -> Result<(Child, File), String> {
-    let failed = |why: std::io::Error| format!("Cannot start the cluster manager: {}", client::os_text(&why));
+fn manager(watch: &Watch, words: impl Iterator<Item = String>, input: &str) -> Result<(Child, File), Error> {
     let server = watch.access.server();
-    let output = nameless().map_err(failed)?;
+    let output = nameless().map_err(Error::Manager)?;
     // After an update the file of this program may be gone; the kernel has it still.
-    let program = std::env::current_exe().map_err(failed)?;
+    let program = std::env::current_exe().map_err(Error::Manager)?;
     let program = if program.exists() { program } else { PathBuf::from("/proc/self/exe") };
     let mut command = Command::new(program);
     command.arg0("rubellite").arg("cli").args(server.flags_again()).args(words).env_remove("TERM");
     if let Some(password) = &server.password {
         command.env("REDISCLI_AUTH", OsString::from_vec(password.clone()));
     }
-    let (out, err) = (output.try_clone().map_err(failed)?, output.try_clone().map_err(failed)?);
+    let (out, err) = (output.try_clone().map_err(Error::Manager)?, output.try_clone().map_err(Error::Manager)?);
     // Ctrl-C in the console's terminal is not meant for it.
     command.process_group(0).stdin(Stdio::piped()).stdout(out).stderr(err);
-    let mut child = command.spawn().map_err(failed)?;
+    let mut child = command.spawn().map_err(Error::Manager)?;
     if let Some(mut stdin) = child.stdin.take() {
         // Who does not read it says why.
         let _ = stdin.write_all(input.as_bytes());
@@ -375,6 +375,6 @@ mod tests {
     fn what_nobody_can_plan_is_told() {
         let board = Board::default();
         let wish = |kind| Wish { kind, from: "", to: "", slots: "" };
-        assert!(words(&board, &wish("rebalance")).unwrap_err().contains("No cluster primary"));
+        assert!(matches!(words(&board, &wish("rebalance")), Err(Error::NoClusterPrimary)));
     }
 }

@@ -4,6 +4,7 @@ use client::Value;
 use discovery::Fields;
 use serde_json::{Value as Json, json};
 
+use crate::error::Error;
 use crate::json;
 use crate::keys::{CELL, PAGE};
 
@@ -14,10 +15,10 @@ pub const TYPE: &str = "TSDB-TYPE";
 const POINTS: u64 = 500;
 
 /// Runs a command on the key, with these arguments after it.
-type Ask<'a> = &'a mut dyn FnMut(&str, &[&str]) -> Result<Value, String>;
+type Ask<'a> = &'a mut dyn FnMut(&str, &[&str]) -> Result<Value, Error>;
 
 /// `after` is the timestamp at which the page begins, or empty.
-pub fn read(ask: Ask<'_>, after: &str) -> Result<Json, String> {
+pub fn read(ask: Ask<'_>, after: &str) -> Result<Json, Error> {
     let info = ask("TS.INFO", &[])?;
     let page =
         ask("TS.REVRANGE", &["-", if after.is_empty() { "+" } else { after }, "COUNT", &(PAGE + 1).to_string()])?;
@@ -31,7 +32,7 @@ pub fn read(ask: Ask<'_>, after: &str) -> Result<Json, String> {
     Ok(json!({ "count": count, "columns": columns, "rows": rows, "after": next, "series": series }))
 }
 
-fn overview(ask: Ask<'_>, info: &Value) -> Result<Json, String> {
+fn overview(ask: Ask<'_>, info: &Value) -> Result<Json, Error> {
     let fields = Fields::of_reply(info);
     let (first, last) = (fields.number("firstTimestamp"), fields.number("lastTimestamp"));
     let bucket_ms = (fields.number("totalSamples") > POINTS).then(|| last.saturating_sub(first) / POINTS + 1);

@@ -3,6 +3,7 @@
 use client::Value;
 use serde_json::{Value as Json, json};
 
+use crate::error::Error;
 use crate::json;
 use crate::keys::{CELL, PAGE};
 
@@ -23,10 +24,10 @@ const PERCENTILES: [(&str, &str); 9] = [
 ];
 
 /// Runs a command on the key, with these arguments after it.
-type Ask<'a> = &'a mut dyn FnMut(&str, &[&str]) -> Result<Value, String>;
+type Ask<'a> = &'a mut dyn FnMut(&str, &[&str]) -> Result<Value, Error>;
 
 /// The items of a top-k sketch or the percentiles of a t-digest; `None` for other types. `from` is the first item of the page.
-pub fn read(ask: Ask<'_>, kind: &str, memory: u64, from: u64) -> Result<Option<Json>, String> {
+pub fn read(ask: Ask<'_>, kind: &str, memory: u64, from: u64) -> Result<Option<Json>, Error> {
     let cell = |value: &Value| json::bytes(value.as_bytes().unwrap_or_default(), CELL);
     let (count, columns, rows, after) = match kind {
         "TopK-TYPE" if memory <= LARGEST_LISTED => {

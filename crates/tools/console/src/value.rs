@@ -4,11 +4,12 @@ use client::Value;
 use discovery::Fields;
 use serde_json::{Value as Json, json};
 
-use crate::ask::{call, connect};
+use crate::ask::connect;
 use crate::document;
+use crate::error::Error;
 use crate::json;
 use crate::keys::{CELL, PAGE, details, page};
-use crate::link::{Link, away, refusal};
+use crate::link::Link;
 use crate::series;
 use crate::sketch;
 use crate::watch::Watch;
@@ -30,11 +31,11 @@ pub struct Part<'a> {
 }
 
 /// A value, or a page of it.
-pub fn show(watch: &Watch, place: &str, database: i64, key: &[u8], part: &Part<'_>) -> Result<Json, String> {
+pub fn show(watch: &Watch, place: &str, database: i64, key: &[u8], part: &Part<'_>) -> Result<Json, Error> {
     let mut client = connect(watch, place, database)?;
     let about = details(&mut client, place, vec![key.to_vec()])?.into_iter().next();
-    let Some(about) = about else { return Err("The key no longer exists: it was deleted or has expired.".to_owned()) };
-    let kind = about["type"].as_str().ok_or("The server did not report the key's type.")?;
+    let Some(about) = about else { return Err(Error::KeyGone) };
+    let kind = about["type"].as_str().ok_or(Error::KeyGone)?;
     let memory = about["memory"].as_u64().unwrap_or(0);
     let value = Reader { client: &mut client, key, memory, after: part.after, view: part.view }.read(kind)?;
     Ok(json!({ "about": about, "value": value }))
@@ -53,7 +54,7 @@ struct Reader<'a> {
 type Table = (&'static [&'static str], Vec<Vec<Json>>, Option<String>);
 
 impl Reader<'_> {
-    fn read(&mut self, kind: &str) -> Result<Json, String> {
+    fn read(&mut self, kind: &str) -> Result<Json, Error> {
         if kind == "string" {
             return self.string();
         }
@@ -96,13 +97,9 @@ impl Reader<'_> {
     }
 
     /// For a type without a view of its own: the reply of its `INFO` command, such as `BF.INFO`.
-    fn parameters(&mut self, kind: &str) -> Result<Json, String> {
+    fn parameters(&mut self, kind: &str) -> Result<Json, Error> {
         let prefix = ::value::ValueType::named(kind.as_bytes()).and_then(|of| of.sample.read.first()?.split_once('.'));
-        let Some((prefix, _)) = prefix else {
-            return Err(format!(
-                "The type {kind} belongs to a module. Use the module's commands in Prompt to read it."
-            ));
-        };
+        let (prefix, _) = prefix.ok_or_else(|| Error::ModuleType(kind.to_owned()))?;
         let reply = self.ask(&format!("{prefix}.INFO"), &[])?;
         let shown = |value: &Value| value.as_int().map_or_else(|| cell(value), Json::from);
         let pairs = reply.as_array().unwrap_or_default().chunks_exact(2);
@@ -111,8 +108,8 @@ impl Reader<'_> {
     }
 
     /// The consumer groups of a stream; null if the user may not list them.
-    fn groups(&mut self) -> Result<Json, String> {
-        let reply = call(self.client, &[b"XINFO", &b"GROUPS"[..], self.key])?;
+    fn groups(&mut self) -> Result<Json, Error> {
+        let reply = self.client.call(&[b"XINFO", &b"GROUPS"[..], self.key])?;
         let group = |group: &Value| {
             let fields = Fields::of_reply(group);
             json!({
@@ -127,27 +124,25 @@ impl Reader<'_> {
     }
 
     /// The estimate and encoding of a HyperLogLog, or null if the string that starts with `head` is none.
-    fn hyperloglog(&mut self, head: &[u8]) -> Result<Json, String> {
+    fn hyperloglog(&mut self, head: &[u8]) -> Result<Json, Error> {
         let Some([encoding, ..]) = head.strip_prefix(b"HYLL") else { return Ok(Json::Null) };
         // With a single key, PFCOUNT writes its cached result into the value, and replicates that.
-        let estimate = call(self.client, &[b"PFCOUNT", self.key, self.key])?.as_int();
+        let estimate = self.client.call(&[b"PFCOUNT", self.key, self.key])?.as_int();
         let encoding = if *encoding == 0 { "dense" } else { "sparse" };
         Ok(estimate.map(|estimate| json!({ "cardinality": estimate, "encoding": encoding })).into())
     }
 
-    fn ask(&mut self, verb: &str, rest: &[&str]) -> Result<Value, String> {
+    fn ask(&mut self, verb: &str, rest: &[&str]) -> Result<Value, Error> {
         let words: Vec<&[u8]> =
             [verb.as_bytes(), self.key].into_iter().chain(rest.iter().map(|word| word.as_bytes())).collect();
-        let reply = call(self.client, &words)?;
-        reply.as_error().map_or(Ok(()), |text| Err(refusal(text)))?;
-        Ok(reply)
+        self.client.ask(&words)
     }
 
     fn from(&self) -> u64 {
         self.after.parse().unwrap_or(0)
     }
 
-    fn string(&mut self) -> Result<Json, String> {
+    fn string(&mut self) -> Result<Json, Error> {
         let from = self.from();
         let count = self.ask("STRLEN", &[])?.as_int().unwrap_or(0).max(0) as u64;
         let end = from.saturating_add(TEXT as u64);
@@ -158,7 +153,7 @@ impl Reader<'_> {
         Ok(json!({ "count": count, "text": text, "from": from, "after": after, "hyperloglog": hyperloglog }))
     }
 
-    fn list(&mut self, count: u64, page: u64) -> Result<Table, String> {
+    fn list(&mut self, count: u64, page: u64) -> Result<Table, Error> {
         let from = self.from();
         let reply = self.ask("LRANGE", &[&from.to_string(), &from.saturating_add(page - 1).to_string()])?;
         let items = reply.as_array().unwrap_or_default();
@@ -166,7 +161,7 @@ impl Reader<'_> {
         Ok((&["place", "value"], rows, next(from.saturating_add(page), count)))
     }
 
-    fn array(&mut self, page: u64) -> Result<Table, String> {
+    fn array(&mut self, page: u64) -> Result<Table, Error> {
         let [from, last, most] = [self.from(), u64::MAX - 1, page + 1].map(|number| number.to_string());
         let reply = self.ask("ARSCAN", &[&from, &last, "LIMIT", &most])?;
         // Indexes are texts here: they may be too large for the numbers of the protocol, and of a browser.
@@ -179,7 +174,7 @@ impl Reader<'_> {
         Ok((&["index", "value"], rows, pairs.next().map(|(index, _)| index)))
     }
 
-    fn zset(&mut self, count: u64, page: u64) -> Result<Table, String> {
+    fn zset(&mut self, count: u64, page: u64) -> Result<Table, Error> {
         let from = self.from();
         let reply =
             self.ask("ZRANGE", &[&from.to_string(), &from.saturating_add(page - 1).to_string(), "WITHSCORES"])?;
@@ -187,7 +182,7 @@ impl Reader<'_> {
         let looks_geo = self.view == "auto" && pairs.clone().all(|pair| is_geohash(&pair[1]));
         if self.view == "geo" || looks_geo {
             let members = pairs.clone().map(|pair| pair[0].as_bytes().unwrap_or_default());
-            let positions = call(self.client, &[b"GEOPOS", self.key].into_iter().chain(members).collect::<Vec<_>>())?;
+            let positions = self.client.call(&[b"GEOPOS", self.key].into_iter().chain(members).collect::<Vec<_>>())?;
             if let Some(positions) = positions.as_array() {
                 let row = |(pair, position): (&[Value], &Value)| {
                     let degrees = |at: usize| Json::from(position.as_array().and_then(|both| both.get(at)?.as_str()));
@@ -206,11 +201,11 @@ impl Reader<'_> {
         Ok((&["place", "score", "member"], rows, next(from.saturating_add(page), count)))
     }
 
-    fn scanned(&mut self, kind: &str, page: u64) -> Result<Table, String> {
+    fn scanned(&mut self, kind: &str, page: u64) -> Result<Table, Error> {
         let cursor = if self.after.is_empty() { "0" } else { self.after };
         let verb = if kind == "hash" { "HSCAN" } else { "SSCAN" };
         let reply = self.ask(verb, &[cursor, "COUNT", &page.to_string()])?;
-        let (cursor, items) = self::page(&reply)?;
+        let (cursor, items) = self::page(&reply);
         let after = Some(cursor).filter(|cursor| cursor != "0");
         let shown = |item: &Vec<u8>| json::bytes(item, CELL);
         if kind == "set" {
@@ -227,18 +222,18 @@ impl Reader<'_> {
     }
 
     /// How many milliseconds the fields of a hash have left, where a server knows such times.
-    fn times(&mut self, items: &[Vec<u8>]) -> Result<Vec<Option<i64>>, String> {
+    fn times(&mut self, items: &[Vec<u8>]) -> Result<Vec<Option<i64>>, Error> {
         let fields: Vec<&[u8]> = items.iter().step_by(2).map(Vec::as_slice).collect();
         let count = fields.len().to_string();
         let head: [&[u8]; 4] = [b"HPTTL", self.key, b"FIELDS", count.as_bytes()];
-        let reply = call(self.client, &head.into_iter().chain(fields).collect::<Vec<_>>())?;
+        let reply = self.client.call(&head.into_iter().chain(fields).collect::<Vec<_>>())?;
         let times = reply.as_array().unwrap_or_default().iter();
         let mut times: Vec<_> = times.map(|time| time.as_int().filter(|time| *time >= 0)).collect();
         times.resize(items.len() / 2, None);
         Ok(times)
     }
 
-    fn stream(&mut self, page: u64) -> Result<Table, String> {
+    fn stream(&mut self, page: u64) -> Result<Table, Error> {
         let (verb, first, last) = if self.view == "auto" { ("XREVRANGE", "+", "-") } else { ("XRANGE", "-", "+") };
         let from = if self.after.is_empty() { first } else { self.after };
         let reply = self.ask(verb, &[from, last, "COUNT", &(page + 1).to_string()])?;
@@ -259,14 +254,14 @@ impl Reader<'_> {
     }
 
     /// Members have no order by which they could be paged: some of them, at random.
-    fn vectors(&mut self, page: u64) -> Result<Table, String> {
+    fn vectors(&mut self, page: u64) -> Result<Table, Error> {
         let reply = self.ask("VRANDMEMBER", &[&page.to_string()])?;
         let members = reply.as_array().unwrap_or_default();
         let ask = |member: &Value| {
             vec![b"VGETATTR".to_vec(), self.key.to_vec(), member.as_bytes().unwrap_or_default().to_vec()]
         };
         let words: Vec<Vec<Vec<u8>>> = members.iter().map(ask).collect();
-        let attributes = self.client.pipeline(&words).map_err(|why| away(why).to_string())?;
+        let attributes = self.client.pipeline(&words)?;
         let rows = members.iter().zip(&attributes).map(|(member, own)| vec![cell(member), cell(own)]).collect();
         Ok((&["some members", "attributes"], rows, None))
     }

@@ -7,7 +7,7 @@ use inspect::doctor::Verdict;
 use inspect::facts::{BUCKETS, Histogram, Slow, percentile};
 use serde_json::{Value as Json, json};
 
-use crate::board::{Board, MOST};
+use crate::board::Board;
 use crate::explain;
 use crate::health;
 use crate::json;
@@ -44,7 +44,7 @@ pub fn state(board: &Board, verdict: Option<&Verdict>, now: u64, plan: Json) -> 
     json!({
         "now": now,
         "cluster": slots.is_cluster(),
-        "full": board.nodes.len() >= MOST,
+        "full": board.is_partial,
         "nodes": Json::from_iter(board.nodes.values().map(|node| server(board, node, now / 1000))),
         "slots": Json::from_iter(slots.stretches().into_iter().map(stretch)),
         "moving": Json::from_iter(moving),
@@ -59,13 +59,7 @@ pub fn state(board: &Board, verdict: Option<&Verdict>, now: u64, plan: Json) -> 
 }
 
 fn server(board: &Board, node: &Node, second: u64) -> Json {
-    let (role, of) = match &node.role {
-        Role::Primary => ("primary", None),
-        Role::Replica(of) => ("replica", Some(of)),
-        Role::Sentinel => ("sentinel", None),
-        Role::Proxy => ("proxy", None),
-        Role::Unknown => ("server", None),
-    };
+    let (role, of) = (node.role.name(), if let Role::Replica(of) = &node.role { Some(of) } else { None });
     let (state, since, why) = match &node.state {
         State::New => ("new", None, None),
         State::Up => ("up", None, None),

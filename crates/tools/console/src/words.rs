@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use arguments::{Ended, Flag, Server, Table, bytes};
 
 use crate::Settings;
+use crate::error::StartError;
 use arguments::Action::{Help, Switch, Value};
 
 const HEAD: &str = "\
@@ -87,12 +88,12 @@ pub enum Request {
     Run(Box<Settings>),
 }
 
-/// `password` is the one from the environment. The error is a line for people.
-pub fn parse(words: &[OsString], password: Option<Vec<u8>>) -> Result<Request, String> {
+/// `password` is the one from the environment.
+pub fn parse(words: &[OsString], password: Option<Vec<u8>>) -> Result<Request, StartError> {
     let mut draft = Draft::default();
-    match TABLE.read(&mut draft, words)? {
+    match TABLE.read(&mut draft, words).map_err(StartError::Usage)? {
         Ended::Command(at) if at == words.len() => (),
-        Ended::Command(at) => return Err((TABLE.unknown)(bytes(&words[at]))),
+        Ended::Command(at) => return Err(StartError::Usage((TABLE.unknown)(bytes(&words[at])))),
         _ => return Ok(Request::Help(format!("{HEAD}{}{TAIL}", TABLE.help(&[("{scheme}", "redis")])))),
     }
     if let Some(target) = draft.target.take() {
@@ -102,11 +103,11 @@ pub fn parse(words: &[OsString], password: Option<Vec<u8>>) -> Result<Request, S
             port if is_port => format!("redis://127.0.0.1:{port}"),
             place => format!("redis://{place}"),
         };
-        TABLE.read(&mut draft, &["-u".into(), uri.into()])?;
+        TABLE.read(&mut draft, &["-u".into(), uri.into()]).map_err(StartError::Usage)?;
     }
     let mut settings = draft.settings;
     settings.server.password = settings.server.password.take().or(password);
-    settings.server.prepare()?;
+    settings.server.prepare().map_err(StartError::Usage)?;
     Ok(Request::Run(Box::new(settings)))
 }
 
@@ -114,11 +115,11 @@ pub fn parse(words: &[OsString], password: Option<Vec<u8>>) -> Result<Request, S
 mod tests {
     use super::*;
 
-    fn run(line: &str) -> Result<Settings, String> {
+    fn run(line: &str) -> Result<Settings, StartError> {
         let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
         match parse(&words, Some(b"env".to_vec()))? {
             Request::Run(settings) => Ok(*settings),
-            Request::Help(text) => Err(text),
+            Request::Help(text) => Err(StartError::Usage(text)),
         }
     }
 
@@ -148,8 +149,8 @@ mod tests {
             ("ftp://x", "Invalid URI scheme"),
             ("--what", "unknown or incomplete argument --what; try rubellite console --help"),
         ] {
-            assert_eq!(run(line).unwrap_err(), expect, "{line}");
+            assert_eq!(run(line).unwrap_err().to_string(), expect, "{line}");
         }
-        assert!(run("--help").unwrap_err().contains("--write"));
+        assert!(run("--help").unwrap_err().to_string().contains("--write"));
     }
 }

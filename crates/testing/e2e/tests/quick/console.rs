@@ -84,6 +84,52 @@ fn a_destructive_command_is_described_instead_of_run_on_request() {
 }
 
 #[test]
+fn a_confirmation_counts_every_shard_that_the_command_reaches() {
+    let nodes = (0..3).map(|_| cluster::node(&Program::ours(), None, Duration::from_secs(5))).collect();
+    let cluster = Cluster::create(nodes, 0);
+    let console = console_of(&cluster.nodes[0], &["--write"]);
+    let run = |query: &str, line: &str| console.send("POST", &format!("api/run?{query}"), line);
+    let has_reach = |line: &str, reach: &str| run("confirm=ask", line).contains(reach);
+    wait::until("all shards", || has_reach("FT.DROPINDEX i DD", "every shard of the cluster: 3 primaries with 0 keys"));
+    assert!(run("", "FT.CREATE i SCHEMA f TEXT").contains(r#""text":"OK""#));
+    // One key for each shard.
+    for key in ["a", "b", "c"] {
+        assert!(run("", &format!("HSET {key} f v")).contains(r#""text":"1""#));
+    }
+    for line in ["FT.DROPINDEX i DD", "FT.DROP i", "MODULES.COMMAND", "CLUSTER FORGET x"] {
+        wait::until(line, || has_reach(line, "every shard of the cluster: 3 primaries with 3 keys"));
+    }
+    assert!(has_reach("FLUSHALL", "It is not sent to the other shards. This primary has 1 key."));
+    let keys = || cluster.nodes.iter().map(|node| node.run("DBSIZE").integer()).sum::<i64>();
+    assert_eq!(keys(), 3);
+    run("", "FT.DROPINDEX i DD");
+    assert_eq!(keys(), 0);
+}
+
+#[test]
+fn keys_are_created_and_documents_replaced_without_overwriting_other_writes() {
+    let server = Server::start(&[]);
+    let console = console_of(&server, &["--write"]);
+    let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let edit = |action: &str, kind: &str, old: &str, value: &str| {
+        let form = format!("key=6b&item=61&old={}&value={}", hex(old), hex(value));
+        console.send("POST", &format!("api/edit?action={action}&type={kind}"), &form)
+    };
+    for kind in ["string", "hash", "list", "set", "zset", "stream", "ReJSON-RL"] {
+        server.run("DEL k");
+        let answer = edit("create", kind, "", "1");
+        assert_eq!(server.run("TYPE k").text(), kind, "{answer}");
+        assert!(edit("create", "string", "", "2").contains("already exists"));
+        assert!(console.get(&format!("api/keys?type={kind}")).contains(r#""id":"6b""#), "{kind}");
+    }
+    server.run("EXPIRE k 9000");
+    assert!(edit("set", "ReJSON-RL", "[2]", "3").contains("Another client has changed"));
+    assert!(edit("set", "ReJSON-RL", "[1]", "{").starts_with("HTTP/1.1 400 "));
+    edit("set", "ReJSON-RL", "[1]", "[18446744073709551615]");
+    assert!(server.run("JSON.GET k").text() == "[18446744073709551615]" && server.run("TTL k").integer() > 0);
+}
+
+#[test]
 fn an_edit_changes_only_what_the_user_saw() {
     let server = Server::start(&[]);
     let (reader, writer) = (console_of(&server, &[]), console_of(&server, &["--write"]));

@@ -3,6 +3,9 @@
 /** `about` is fixed for the session; `state` is replaced once a second. */
 export const known = { about: null, state: null }
 
+/** The readable name of a reply to `TYPE`. */
+export const typeName = type => known.about?.types.find(one => one.name === type)?.label ?? type
+
 /** Sends a GET, or a POST if there is a body. Throws an error whose message can be shown to the user. */
 export async function request(path, parameters = {}, body = undefined) {
   const options = { headers: { 'X-Console': '1' }, method: body === undefined ? 'GET' : 'POST', body }

@@ -2,13 +2,11 @@
 
 import { known } from './api.js'
 import { h, show } from './draw.js'
-import { several } from './format.js'
 
-/** Names the node, and the database if given, that an action affects. */
+/** Names the node and the database of a key that is about to change. */
 export function target(place, database) {
-  const node = known.state?.nodes.find(one => one.place === place)
-  const facts = node?.state === 'up' && node.role !== 'sentinel' ? ` (${node.role}, ${several(node.keys, 'key')})` : ''
-  return h('p', { class: 'target' }, 'Node: ', h('b', {}, place), facts, database === undefined || known.state?.cluster ? '' : `, database ${database}`)
+  const sites = known.state?.nodes.some(node => node.site) ? '. The change is replicated to all active-active sites.' : ''
+  return h('p', { class: 'target' }, 'Node: ', h('b', {}, place), known.state?.cluster ? '' : `, database ${database}`, sites)
 }
 
 /**

@@ -1,10 +1,10 @@
 // The dialogs that change a key. `shown` is the state of the value panel.
 //
-// `string`, `addition`, `element` and `removal` return a function that opens the dialog, or null where the change is not possible.
+// `string`, `json`, `addition`, `element` and `removal` return a function that opens the dialog, or null where the change is not possible.
 
-import { request } from './api.js'
+import { known, request, typeName } from './api.js'
 import { dialog, target } from './dialog.js'
-import { bytes, h } from './draw.js'
+import { bytes, h, show } from './draw.js'
 import { hex, toBytes } from './format.js'
 
 /** For each type, the columns that identify an element and hold its editable value, and the fields of a new element. */
@@ -17,6 +17,11 @@ const TYPES = {
   vectorset: { noun: 'member', item: 'some members' },
   array: { noun: 'element', item: 'index', value: 'value' }
 }
+
+const JSON_TYPE = 'ReJSON-RL'
+
+/** The longest JSON text that can be edited, so that the old and the new text fit into one request. */
+const JSON_BYTES = 16 * 1024
 
 const asCell = value => typeof value === 'object' ? value : { text: String(value) }
 
@@ -46,6 +51,39 @@ function replace(shown, title, old, { item = '', rows, before = null }) {
 export function string(shown) {
   const [{ text, after }] = shown.pages
   return shown.about.type === 'string' && !after ? () => replace(shown, 'Edit value', text, { rows: 10 }) : null
+}
+
+/** `indented` formats JSON text without parsing its numbers. */
+export function json(shown, indented) {
+  // `values` is an array around the document, unless the document is read in pages.
+  const { values, children } = shown.pages[0].document ?? {}
+  if (values === undefined || children || toBytes({ text: values }).length > JSON_BYTES) return null
+  return () => open(shown, {
+    title: 'Edit JSON', action: 'Save', content: textField('value', 'Document', 16, indented(values.slice(1, -1))),
+    run: ({ value }) => send(shown, 'set', { old: values, value: value.replace(/^[ \t]+/gm, '') })
+  })
+}
+
+/** Creates a key with its value or first element. Resolves to the key, or to null if the user cancels. */
+export async function createKey(database) {
+  const fields = type => ({ string: { value: 'Value' }, [JSON_TYPE]: { value: 'Document' } })[type] ?? TYPES[type]?.add
+  const types = known.about.types.filter(({ name }) => fields(name))
+  const select = h('select', { name: 'type' }, types.map(({ name }) => h('option', { value: name }, typeName(name))))
+  const inputs = h('div', { class: 'fields' })
+  const draw = () => show(inputs, Object.entries(fields(select.value)).map(([name, label]) => textField(name, label, name === 'item' ? 1 : 4)))
+  select.addEventListener('change', draw)
+  draw()
+  let created = null
+  await dialog({
+    title: known.state.cluster ? 'New key' : `New key in database ${database}`, action: 'Create',
+    content: [h('label', {}, 'Name', h('input', { name: 'key', required: true, autocomplete: 'off', spellcheck: 'false' })), h('label', {}, 'Type', select), inputs],
+    run: async ({ key, type, item = '', value = '' }) => {
+      const id = hex(toBytes({ text: key }))
+      const { node } = await send({ about: { id, type, node: '' }, database }, 'create', { item, value })
+      created = { id, key: { text: key }, node }
+    }
+  })
+  return created
 }
 
 export function addition(shown) {

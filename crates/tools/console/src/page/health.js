@@ -4,34 +4,40 @@ import { h, short } from './draw.js'
 
 const SEVERITIES = { bad: 'Critical', warning: 'Warning', note: 'Notice' }
 
-function details(one) {
-  const remedy = ({ run, say }) => h('div', { class: run ? 'code' : 'faint' }, run ?? say)
-  return h('details', {}, h('summary', {}, 'Details and remedy'),
-    one.cases.map(({ node, fact, remedies }) => h('div', { class: 'case' }, node ? `${short(node)}: ` : null, short(fact), remedies.map(remedy))))
+function oneCase({ node, fact, remedies }) {
+  const remedy = ({ run, say }) => h('div', { class: run ? 'code remedy' : 'faint' }, run ?? say)
+  return h('div', { class: 'case' }, node ? `${short(node)}: ` : null, short(fact), remedies.map(remedy))
+}
+
+/** The first case of a problem is shown with its repair command; further cases and those of a notice open on a click. */
+function cases({ weight, cases: all }) {
+  const shown = weight === 'note' ? 0 : 1
+  const summary = shown === 0 ? 'Details and remedy' : `${all.length - shown} more`
+  return [all.slice(0, shown).map(oneCase), all.length > shown ? h('details', {}, h('summary', {}, summary), all.slice(shown).map(oneCase)) : null]
+}
+
+/** At most `limit` items; the rest opens on a click. */
+function list(all, limit) {
+  const items = some => some.length > 0 ? h('ul', { class: 'findings' }, some.map(item)) : null
+  return [items(all.slice(0, limit)), all.length > limit ? h('details', {}, h('summary', {}, `${all.length - limit} more`), items(all.slice(limit))) : null]
 }
 
 function item(one) {
   return h('li', { class: one.weight, 'data-id': one.check },
     h('strong', {}, one.check ? SEVERITIES[one.weight] : 'Trend'), ' ',
     one.nodes.some(node => !one.text.includes(node)) ? [short(one.nodes.join(', ')), ': '] : null,
-    short(one.text), ' ', h('span', { class: 'faint' }, one.help), one.cases ? details(one) : null)
+    short(one.text), ' ', h('span', { class: 'faint' }, one.help), one.cases ? cases(one) : null)
 }
 
 /** The verdict with at most `limit` findings and as many trends; only those about `place`, if it is given. */
 export function health({ verdict, findings, trends }, limit, place) {
-  const list = all => {
-    const own = all.filter(one => !place || one.nodes.includes(place))
-    return [
-      own.length > 0 ? h('ul', { class: 'findings' }, own.slice(0, limit).map(item)) : null,
-      own.length > limit ? h('p', { class: 'faint' }, `and ${own.length - limit} more`) : null
-    ]
-  }
+  const own = all => list(all.filter(one => !place || one.nodes.includes(place)), limit)
   return [
     place ? null : h('p', { class: 'faint' }, verdict?.text ?? 'Checking…'),
     verdict?.unchecked.length > 0
       ? h('details', { class: 'faint' }, h('summary', {}, 'Some checks could not run'), verdict.unchecked.map(line => h('div', { class: 'case' }, line)))
       : null,
-    list(findings),
-    list(trends)
+    own(findings),
+    own(trends)
   ]
 }

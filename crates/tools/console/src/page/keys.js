@@ -1,7 +1,8 @@
 // The key browser: scans the keyspace and lists the keys found, as a prefix tree or a flat list.
 
-import { known, request } from './api.js'
+import { known, request, typeName } from './api.js'
 import { $, bytes, h, show } from './draw.js'
+import * as edit from './edit.js'
 import { count, several, size, ttl } from './format.js'
 import { prefixPattern, rows as treeRows } from './tree.js'
 import * as value from './value.js'
@@ -20,7 +21,7 @@ function row({ key, label, depth = 0 }) {
     h('td', {}, h('div', { class: 'entry' }, indent(depth),
       h('button', { type: 'button', class: 'key', 'data-key': key.id, title: key.key.text, 'aria-current': value.openId() === key.id ? 'true' : null },
         bytes({ ...key.key, text: label ?? key.key.text })))),
-    h('td', {}, key.type), h('td', { class: key.ttl === null ? 'number faint' : 'number' }, ttl(key.ttl)), h('td', { class: 'number' }, size(key.memory)))
+    h('td', { class: 'type' }, typeName(key.type)), h('td', { class: key.ttl === null ? 'number faint' : 'number' }, ttl(key.ttl)), h('td', { class: 'number' }, size(key.memory)))
 }
 
 const indent = depth => Array.from({ length: Math.min(depth, 8) }, () => h('span', { class: 'indent' }))
@@ -98,6 +99,13 @@ export function reveal(key) {
   value.open(key, $('db').value || 0, update)
 }
 
+async function create() {
+  const key = await edit.createKey($('db').value || 0)
+  if (!key) return
+  search()
+  reveal(key)
+}
+
 function click(event) {
   const { key, toggle, extend, pattern } = event.target.closest('button')?.dataset ?? {}
   if (key !== undefined) value.open(scan.keys.get(key), scan.query.db, update)
@@ -121,6 +129,9 @@ export function draw(state) {
 
 export function begin() {
   $('db').value = known.about?.database ?? 0
+  show($('type'), h('option', { value: '' }, 'all'), known.about?.types.map(({ name, label }) => h('option', { value: name }, label)))
+  $('create').hidden = !known.about?.write
+  $('create').addEventListener('click', create)
   $('largest').addEventListener('click', () => search(true))
   $('layout').addEventListener('change', drawList)
   $('list').addEventListener('click', click)

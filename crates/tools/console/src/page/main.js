@@ -41,7 +41,8 @@ function summary(state) {
     : state.slots.some(([, , owner]) => owner === null) ? ['bad', 'Slots unassigned']
       : unlinked > 0 ? ['warning', `${several(unlinked, 'replication link')} down`]
         : cut > 0 ? ['warning', `${several(cut, 'site link')} down or behind`]
-          : having(node => node.state === 'new') > 0 ? ['note', 'Connecting…'] : ['good', state.nodes.length === 1 ? 'Reachable' : 'All reachable']
+          : state.full ? ['warning', `Only the first ${state.nodes.length} nodes are monitored`]
+            : having(node => node.state === 'new') > 0 ? ['note', 'Connecting…'] : ['good', state.nodes.length === 1 ? 'Reachable' : 'All reachable']
   show($('summary'), status(kind), ' ', health, roles.length > 0 ? h('span', { class: 'faint' }, ` · ${roles.join(', ')}`) : null)
 }
 

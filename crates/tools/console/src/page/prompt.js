@@ -1,7 +1,7 @@
 // The Prompt view: runs one command at a time, and asks before a destructive one.
 
 import { known, request } from './api.js'
-import { dialog, target } from './dialog.js'
+import { dialog } from './dialog.js'
 import { $, h, nodeOptions, show } from './draw.js'
 
 const past = []
@@ -21,12 +21,12 @@ async function send(line) {
   const db = $('run-db').value || 0
   const reply = await request('run', { node: $('run-node').value, db, confirm: 'ask' }, line)
   if (!reply.confirm) return reply
-  const { command, effect } = reply.confirm
+  const { command, effect, reach } = reply.confirm
   const isConfirmed = await dialog({
-    title: `Run ${command} on ${reply.node}?`, action: 'Run', destructive: true,
+    title: `Run ${command}?`, action: 'Run', destructive: true,
     content: [
-      h('pre', {}, line), h('p', {}, `${command} ${effect}.`), target(reply.node, db),
-      known.state?.cluster ? h('p', { class: 'faint' }, 'The command is sent to this node only, not to the other shards.') : null
+      h('pre', {}, line), h('p', {}, `${command} ${effect}.`), h('p', { class: 'reach' }, reach.join(' ')),
+      h('p', { class: 'faint' }, `It is sent to ${reply.node}${known.state?.cluster ? '' : `, database ${db}`}.`)
     ]
   })
   // The node is fixed now: the command must run where the dialog said.

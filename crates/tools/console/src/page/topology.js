@@ -64,25 +64,23 @@ function replication(node, state) {
   if (node.durability) return node.durability.member ? ['in sync', true] : ['outside the in-sync set', false]
   if (node.behind === null) return ['link up', true]
   // A replica acknowledges once a second, so a small lag is normal.
-  return [node.lag <= 1 && node.behind < 100_000 ? 'in sync' : `lag ${size(node.behind)}`, node.lag <= 5]
+  return [node.lag <= 1 && node.behind < 100_000 ? 'up to date' : `lag ${size(node.behind)}`, node.lag <= 5]
 }
 
 /** The failover button, where clients would learn of the new primary: in a cluster or under Sentinel. */
 function failoverButton(node, state) {
   if (!known.about?.write || node.state !== 'up') return null
-  const button = (text, title, detail) =>
-    h('button', { type: 'button', class: 'small', 'aria-label': `${text}: ${short(node.place)}`, 'data-promote': node.place, 'data-title': title, 'data-detail': detail }, text)
+  const button = (text, title) =>
+    h('button', { type: 'button', class: 'small', 'aria-label': `${text}: ${short(node.place)}`, 'data-promote': node.place, 'data-title': title }, text)
   if (state.cluster) {
     // A manual failover needs the primary's cooperation.
     return node.role === 'replica' && node.link && state.nodes.some(one => one.place === node.of && one.state === 'up')
-      ? button('Promote', `Promote ${node.place} to primary?`, `CLUSTER FAILOVER pauses writes on ${node.of} until the replica is in sync, then swaps their roles.`)
+      ? button('Promote', `Promote ${node.place} to primary?`)
       : null
   }
   const hasSentinel = state.nodes.some(one => one.role === 'sentinel' && one.state === 'up')
   return hasSentinel && node.role === 'primary' && state.nodes.some(one => one.of === node.place && one.link)
-    ? button('Fail over', `Fail over ${node.place}?`, node.durability
-      ? 'SENTINEL FAILOVER promotes an in-sync replica. No acknowledged write is lost.'
-      : 'SENTINEL FAILOVER promotes one of its replicas. Writes that have not reached that replica can be lost.')
+    ? button('Fail over', `Fail over ${node.place}?`)
     : null
 }
 
@@ -157,7 +155,7 @@ function shards(state) {
 }
 
 export function draw(state) {
-  show($('findings'), health(state, 8), state.full ? h('p', { class: 'faint' }, `Only the first ${state.nodes.length} nodes are monitored.`) : null)
+  show($('findings'), health(state, 8))
   show($('sites'), sites(state.sites))
   show($('slots'), slots(state))
   plans.draw(state)
@@ -168,9 +166,10 @@ export function draw(state) {
 export function begin() {
   plans.begin()
   $('shards').addEventListener('click', async event => {
-    const { promote: node, title, detail } = event.target.closest('button[data-promote]')?.dataset ?? {}
+    const { promote: node, title } = event.target.closest('button[data-promote]')?.dataset ?? {}
     if (!node) return
-    await dialog({ title, content: h('p', {}, detail), action: 'Fail over', destructive: true, run: () => request('promote', { node }, '') })
+    const { effect } = await request('promote', { node, confirm: 'ask' }, '').catch(error => ({ effect: error.message }))
+    await dialog({ title, content: h('p', {}, effect), action: 'Fail over', destructive: true, run: () => request('promote', { node }, '') })
     refresh()
   })
 }

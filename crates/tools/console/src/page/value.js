@@ -1,6 +1,6 @@
 // The panel that shows the value of one key.
 
-import { known, request } from './api.js'
+import { known, request, typeName } from './api.js'
 import { documentTree } from './document.js'
 import { $, bytes, facts, h, show, table } from './draw.js'
 import * as edit from './edit.js'
@@ -113,7 +113,7 @@ function draw() {
   const { about, pages } = own
   const [first] = pages
   const isGeo = first.columns?.includes('longitude')
-  const kind = first.hyperloglog ? 'HyperLogLog (string)' : isGeo ? 'geo set (zset)' : about.type
+  const kind = first.hyperloglog ? 'HyperLogLog (string)' : isGeo ? 'geo set (sorted set)' : typeName(about.type)
   const switchTo = (text, view) => button(text, () => load(Object.assign(own, { view })))
   const remove = async () => {
     if (!await edit.deleteKey(own)) return
@@ -129,7 +129,7 @@ function draw() {
       button('Refresh', () => load(own)),
       about.type === 'zset' ? switchTo(isGeo ? 'View as sorted set' : 'View as geo set', isGeo ? 'raw' : 'geo') : null,
       about.type === 'string' && (first.hyperloglog || own.view === 'raw') ? switchTo(first.hyperloglog ? 'View bytes' : 'View as HyperLogLog', first.hyperloglog ? 'raw' : 'auto') : null,
-      editButton('Edit value', first.hyperloglog ? null : edit.string(own)),
+      editButton('Edit value', first.hyperloglog ? null : edit.string(own) ?? edit.json(own, indented)),
       editButton('Add', isGeo ? null : edit.addition(own)),
       editButton('Set TTL', () => edit.expiry(own)),
       known.about.write ? button('Delete key', remove, 'danger') : null),

@@ -49,11 +49,13 @@ fn a_read_only_console_changes_nothing() {
 
 #[test]
 fn a_sentinel_failover_is_started_from_the_page() {
-    let primary = Server::start(&[]);
-    let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
-    replica.wait_for_info("master_link_status", "up");
-    let config = format!("bind 127.0.0.1\nport PORT\nsentinel monitor m 127.0.0.1 {} 1\n", primary.port());
-    browse("sentinel", &[&Server::sentinel(&Program::ours(), &config), &primary, &replica], &["--write"]);
+    for sentinel in [Program::ours(), Program::valkey()] {
+        let primary = Server::start(&[]);
+        let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+        replica.wait_for_info("master_link_status", "up");
+        let config = format!("bind 127.0.0.1\nport PORT\nsentinel monitor m 127.0.0.1 {} 1\n", primary.port());
+        browse("sentinel", &[&Server::sentinel(&sentinel, &config), &primary, &replica], &["--write"]);
+    }
 }
 
 #[test]

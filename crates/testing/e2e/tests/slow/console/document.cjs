@@ -1,7 +1,7 @@
 // The tree of a JSON document: names and values as text, exact integers, and large values read as they are opened.
 
 const assert = require('node:assert/strict')
-const { MARKUP, run, screenshots } = require('./harness.cjs')
+const { MARKUP, eventually, run, screenshots } = require('./harness.cjs')
 
 run(async ({ page, servers: [redis], click, sees, view, start }) => {
   const markup = JSON.stringify(MARKUP)
@@ -21,6 +21,28 @@ run(async ({ page, servers: [redis], click, sees, view, start }) => {
   await expand('object, 1 member')
   await sees('#value', 'deep: null')
   await screenshots(page, 'document')
+
+  await click('Edit value')
+  const editor = page.locator('dialog textarea')
+  await editor.fill((await editor.inputValue()).replace('null', '"  two\\n  lines"'))
+  await screenshots(page, 'edit-json')
+  await click('Save')
+  const edited = `{"id":18446744073709551615,${markup}:[1.0,${markup},{"deep":"  two\\n  lines"}],"none":{}}`
+  await eventually(() => redis.call('JSON.GET', 'small'), edited)
+
+  await redis.call('BF.ADD', 'seen', 'a')
+  await click('New key')
+  await page.fill('dialog [name=key]', MARKUP)
+  await page.selectOption('dialog select', { label: 'JSON document' })
+  await editor.fill('{"new":true}')
+  await screenshots(page, 'new-key')
+  await click('Create')
+  await sees('#value', 'new: true')
+  await sees('#list .type', 'Bloom filter')
+  await screenshots(page, 'types')
+  await page.selectOption('#type', { label: 'JSON document' })
+  await click('Search')
+  await sees('#found', '3 keys')
 
   await open('large')
   await sees('#value', 'title: "log"')

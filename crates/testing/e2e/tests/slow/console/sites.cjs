@@ -10,7 +10,6 @@ run(async ({ page, servers: [, , third], ports, sees, start }) => {
   await third.call('CONFIG', 'SET', 'site-peers', `s0=127.0.0.1:${ports[0]}`)
   await sees('#sites [data-id=s1]', 'to s2: down')
   await sees('#summary', '1 site link down or behind')
-  await page.locator('#findings [data-id=site-peers-one-sided] summary').click()
-  await sees('#findings details[open]', 'Add s1 to site-peers')
+  await sees('#findings [data-id=site-peers-one-sided] > .case', 'Add s1 to site-peers')
   await screenshots(page, 'sites')
 })

@@ -42,10 +42,14 @@ fn up_starts_a_proxy_that_the_tools_know() {
         let (_, text) = run(&["top", "--once", &place]).unwrap();
         assert!(shows_both(&text), "{text}");
         assert_eq!(text.lines().any(|line| line.ends_with(" 5462")), shape == "cluster", "the slots: {text}");
-        let console = Console::start(&[&place]);
+        let console = Console::start(&[&place, "--write"]);
         wait::until("the console to find the servers", || {
             let state = console.get("api/state");
             state.contains(r#""role":"proxy""#) && state.contains(&last)
+        });
+        wait::until("a confirmation that counts the keys of all shards", || {
+            let question = console.send("POST", &format!("api/run?confirm=ask&node={place}"), "FLUSHALL");
+            question.contains("every server behind it") && question.contains("with 3 keys")
         });
 
         assert!(topology.run(&["down"]).stdout.starts_with("proxy stopped"));

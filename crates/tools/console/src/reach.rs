@@ -1,0 +1,61 @@
+//! Which servers a destructive command can affect, for its confirmation.
+//!
+//! The result is an upper bound. A command counts as local only if it is a core command without keys, sent to a server that
+//! has been polled and is no proxy. Modules and families coordinate between shards, so their commands count as cluster-wide.
+
+use cluster_admin::Slot;
+use command::{Flags, Group, Row};
+use inspect::text::several;
+
+use crate::board::Board;
+use crate::node::{Node, Role};
+
+/// The sentences of a confirmation for a command with these keys, which is sent to `place`. `row` is `None` for an unknown command.
+pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -> Vec<String> {
+    let Some(node) = board.nodes.get(place).filter(|node| node.role != Role::Unknown) else {
+        return vec![format!("{place} has not answered yet, so the command may affect the whole deployment.")];
+    };
+    if node.role == Role::Sentinel {
+        return vec!["The command can affect the servers that this Sentinel monitors.".to_owned()];
+    }
+    let writes = row.is_none_or(|row| row.has(Flags::WRITE) || row.has(Flags::MAY_REPLICATE));
+    let is_local = row.is_some_and(|row| match row.group {
+        Group::Family(_) => false,
+        Group::Cluster => writes,
+        _ => true,
+    });
+    let (is_proxy, is_cluster) = (node.role == Role::Proxy, node.info.is_cluster());
+    let mut lines = vec![if !keys.is_empty() {
+        let owners = keys.iter().filter_map(|key| board.slots.owner(Slot::of(key)));
+        let owners = Vec::from_iter(owners.collect::<std::collections::BTreeSet<_>>());
+        let owners = if owners.is_empty() { String::new() } else { format!(", on {}", owners.join(", ")) };
+        format!("The command names {}{owners}.", several(keys.len() as i64, "key"))
+    } else if is_proxy {
+        format!("Through the proxy, the command can affect every server behind it{}.", totals(board))
+    } else if is_cluster && !is_local {
+        format!("The command can affect every shard of the cluster{}.", totals(board))
+    } else {
+        let others = if is_cluster { "It is not sent to the other shards. " } else { "" };
+        format!("{others}This {} has {}.", node.role.name(), several(node.info.keys() as i64, "key"))
+    }];
+    let is_replica = |other: &Node| matches!(&other.role, Role::Replica(_));
+    if (writes || row.is_some_and(|row| row.has(Flags::ADMIN))) && board.nodes.values().any(is_replica) {
+        lines.push("Changes to the data reach the replicas too.".to_owned());
+    }
+    if writes && board.nodes.values().any(|node| node.info.get("site_name").is_some()) {
+        lines.push("Changes are replicated to all active-active sites, which may have more keys.".to_owned());
+    }
+    lines
+}
+
+/// The number of primaries and keys, unless a part of the deployment is unknown.
+fn totals(board: &Board) -> String {
+    let primaries: Vec<&Node> = board.nodes.values().filter(|node| node.is_primary()).collect();
+    let is_hidden = |node: &Node| !node.is_up() || node.info.is_cluster() && node.myself().is_none();
+    if primaries.is_empty() || board.is_partial || board.nodes.values().any(is_hidden) {
+        return ", including servers whose keys the console cannot count".to_owned();
+    }
+    let keys = primaries.iter().fold(0, |sum: u64, node| sum.saturating_add(node.info.keys()));
+    let noun = if primaries.len() == 1 { "primary" } else { "primaries" };
+    format!(": {} {noun} with {}", primaries.len(), several(keys as i64, "key"))
+}
