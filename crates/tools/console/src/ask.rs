@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::error::Error;
 use crate::json::legible;
-use crate::link::{Link, away};
+use crate::link::Link;
 use crate::node::{Node, Role};
 use crate::permit::Permit;
 use crate::reach;
@@ -20,12 +20,12 @@ const LONGEST: usize = 256 * 1024;
 
 /// Connects to the server at `place`, which must be one of those that are watched. What is looked at there does not count as used.
 pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error> {
-    let known = |node: &Node| (node.address.clone(), matches!(node.role, Role::Replica(_)), !node.cluster.is_empty());
+    let known =
+        |node: &Node| (node.server.address.clone(), matches!(node.role, Role::Replica(_)), node.server.is_in_cluster());
     let Some((address, is_replica, is_cluster)) = watch.board().nodes.get(place).map(known) else {
         return Err(Error::NotMonitored(place.to_owned()));
     };
-    let wrong = |why| Error::Unreachable(place.to_owned(), why);
-    let mut client = watch.access.connect(&address).map_err(wrong)?;
+    let mut client = Link::open(&watch.access, address).map_err(|why| Error::Unreachable(place.to_owned(), why))?;
     let mut words = vec![vec!["CLIENT".to_owned(), "NO-TOUCH".to_owned(), "ON".to_owned()]];
     if is_cluster && is_replica {
         words.push(vec!["READONLY".to_owned()]);
@@ -33,7 +33,7 @@ pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error>
     if database != 0 {
         words.push(vec!["SELECT".to_owned(), database.to_string()]);
     }
-    let replies = client.pipeline(&words).map_err(|why| wrong(away(why)))?;
+    let replies = client.pipeline(&words)?;
     match replies.last().and_then(Value::as_error) {
         Some(text) if database != 0 => Err(Error::Refused(text.to_vec())),
         _ => Ok(client),
@@ -79,7 +79,7 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Erro
     // The slot may have moved since the last poll.
     let refusal = reply.as_error().and_then(Refusal::parse);
     if let Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)) = &refusal {
-        let other = match watch.board().nodes.get(&place).map(|node| &node.address) {
+        let other = match watch.board().nodes.get(&place).map(|node| &node.server.address) {
             Some(Address::Tcp { host, .. }) => redirect.address(host).to_string(),
             _ => redirect.address("").to_string(),
         };
@@ -106,9 +106,9 @@ fn route(watch: &Watch, permit: &Permit, words: &[Vec<u8>], chosen: &str) -> Res
     }
     let row = permit.row(words);
     if row.is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
-        let (board, first) = (watch.board(), watch.access.first());
+        let (board, first) = (watch.board(), watch.access.server.address());
         let sentinels = board.nodes.values().filter(|node| node.is_up() && node.role == Role::Sentinel);
-        if let Some(sentinel) = sentinels.min_by_key(|node| node.address != first) {
+        if let Some(sentinel) = sentinels.min_by_key(|node| node.server.address != first) {
             return Ok(sentinel.place.clone());
         }
     }
@@ -128,7 +128,7 @@ pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, Error> {
     if let Some(owner) = key.and_then(|key| board.slots.owner(Slot::of(key))) {
         return Ok(owner.to_owned());
     }
-    let first = watch.access.first().to_string();
+    let first = watch.access.server.address().to_string();
     let preferred = match board.nodes.get(&first).map(|node| &node.role) {
         Some(Role::Replica(primary)) => primary,
         _ => &first,

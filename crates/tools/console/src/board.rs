@@ -10,13 +10,15 @@
 
 use std::collections::BTreeMap;
 
-use client::{Address, Value};
-use discovery::{Fields, sentinel};
-use inspect::facts;
+use client::Address;
+use discovery::{Fields, Kind};
+use inspect::access::Failure;
+use inspect::doctor::Verdict;
+use inspect::picture::Server;
 
 use crate::colours::Colours;
-use crate::link::{self, Trouble};
-use crate::node::{Node, Role, State, Watched};
+use crate::error::explain_failure;
+use crate::node::{Node, Role, State};
 use crate::slots::Slots;
 use crate::timeline::{self, Belief, TakeOver, Timeline, Weight, seconds};
 
@@ -29,47 +31,6 @@ const FORGET: u64 = 60_000;
 /// How long after a change of roles a change of slots is taken for its part.
 const AFTERMATH: u64 = 10_000;
 
-/// What a question is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Subject {
-    Nodes,
-    /// How long nodes of a cluster wait until they suspect one.
-    Patience,
-    Commands,
-    Histograms,
-    Slow,
-    Clients,
-    /// The primaries that a Sentinel watches.
-    Masters,
-    /// The replicas, or the other Sentinels, of one of them.
-    Around,
-}
-
-impl Subject {
-    /// What is missing on the page when the question is refused.
-    pub fn shows(self) -> &'static str {
-        match self {
-            // Whoever may read settings may read passwords, so most consoles may not.
-            Subject::Patience => "",
-            Subject::Nodes => "CLUSTER NODES: slots and the other nodes are not shown",
-            Subject::Commands => "INFO COMMANDSTATS: command statistics are not shown",
-            Subject::Histograms => "LATENCY HISTOGRAM: mean latency is shown instead of p99",
-            Subject::Slow => "SLOWLOG GET: the slow log is not shown",
-            Subject::Clients => "CLIENT LIST: clients are not shown",
-            Subject::Masters | Subject::Around => "SENTINEL: monitored primaries are not shown",
-        }
-    }
-}
-
-/// What one server answered in one round.
-#[derive(Debug, Default)]
-pub struct Reading {
-    pub info: Fields,
-    pub answers: Vec<(Subject, Value)>,
-    /// The groups of `answers` about [`Subject::Around`], in their order.
-    pub groups: Vec<String>,
-}
-
 /// What follows from a round.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct News {
@@ -79,7 +40,7 @@ pub struct News {
     pub is_over: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Board {
     pub nodes: BTreeMap<String, Node>,
     aliases: BTreeMap<String, String>,
@@ -91,12 +52,14 @@ pub struct Board {
     pub timeline: Timeline,
     /// Whether servers were found beyond the limit.
     pub is_partial: bool,
+    /// `None` until the checks of `doctor` have run once.
+    pub verdict: Option<Verdict>,
 }
 
 impl Board {
     /// Follows a server from now on, unless it is known; whether it was new.
     pub fn follow(&mut self, now: u64, address: &Address) -> bool {
-        let place = self.place(&address.to_string());
+        let place = self.place(address);
         if let Some(node) = self.nodes.get_mut(&place) {
             node.mentioned = now;
             return false;
@@ -110,79 +73,49 @@ impl Board {
     }
 
     /// Where a server is asked that has this address.
-    fn place(&self, address: &str) -> String {
-        self.aliases.get(address).map_or(address, String::as_str).to_owned()
+    pub fn place(&self, address: &Address) -> String {
+        let address = address.to_string();
+        self.aliases.get(&address).cloned().unwrap_or(address)
     }
 
     pub fn place_of(&self, host: &str, port: u16) -> String {
-        self.place(&Address::tcp(host, port).to_string())
+        self.place(&Address::tcp(host, port))
     }
 
     /// How many bytes and seconds a replica is behind its primary, in the eyes of that.
     pub fn lag(&self, replica: &Node) -> Option<(u64, u64)> {
         let Role::Replica(of) = &replica.role else { return None };
         let primary = self.nodes.get(of).filter(|primary| primary.is_up())?;
-        let is_it = |line: &Fields| self.place_of(line.text("ip"), line.number("port") as u16) == replica.place;
-        let line = primary.info.numbered("slave").map(|(_, line)| line).find(is_it)?;
-        line.get("offset")?;
-        Some((primary.info.number("master_repl_offset").saturating_sub(line.number("offset")), line.number("lag")))
+        let link = primary.server.info.replicas().find(|link| self.place(&link.address) == replica.place)?;
+        Some((primary.server.info.offset().saturating_sub(link.offset?), link.lag_seconds))
     }
 
-    /// Takes in what the server at `place` said, or why it said nothing.
-    pub fn take(&mut self, now: u64, place: &str, said: Result<Reading, Trouble>) -> News {
+    /// Applies a reading, which may be a failure.
+    pub fn take(&mut self, now: u64, server: Server, has_details: bool) -> News {
+        let place: &str = &server.address.to_string();
         let Some(node) = self.nodes.get_mut(place) else { return News { is_over: true, ..News::default() } };
-        let reading = match said {
-            Ok(reading) => reading,
-            Err(why) => {
-                self.lose(now, place, why);
-                return News { is_over: self.forget(now, place), ..News::default() };
-            }
-        };
-        let run = reading.info.text("run_id");
-        let is_first = node.info.is_empty();
+        if let Some(why) = server.failure() {
+            self.lose(now, place, why);
+            return News { is_over: self.forget(now, place), ..News::default() };
+        }
+        let run = server.info.text("run_id");
+        let is_first = node.server.info.is_empty();
         if is_first && !run.is_empty() {
-            let twin = self.nodes.values().find(|other| other.place != place && other.info.text("run_id") == run);
+            let twin =
+                self.nodes.values().find(|other| other.place != place && other.server.info.text("run_id") == run);
             if let Some(twin) = twin.map(|twin| twin.place.clone()) {
                 self.nodes.remove(place);
                 self.aliases.insert(place.to_owned(), twin);
                 return News { is_over: true, ..News::default() };
             }
         }
-        let take_over = self.note_changes(now, place, &reading.info);
-        let role = self.role(&reading.info);
+        let take_over = self.note_changes(now, place, &server.info);
+        let role = self.role(&server.info);
         let Some(node) = self.nodes.get_mut(place) else { return News::default() };
-        node.take_info(now, reading.info);
-        node.role = role;
-        node.mentioned = now;
-        node.state = State::Up;
-        let mut calls = None;
-        let mut histograms = None;
-        let mut groups = reading.groups.into_iter();
-        for (subject, answer) in reading.answers {
-            let group = if subject == Subject::Around { groups.next() } else { None };
-            if answer.as_error().is_some() {
-                if link::is_forbidden(&answer) && !subject.shows().is_empty() {
-                    node.refused.insert(subject.shows());
-                }
-                continue;
-            }
-            node.refused.remove(subject.shows());
-            match subject {
-                Subject::Nodes => node.cluster = cluster_admin::Node::parse_valid(&answer),
-                Subject::Patience => {
-                    node.patience =
-                        Fields::of_reply(&answer).int("cluster-node-timeout").and_then(|ms| ms.try_into().ok());
-                }
-                Subject::Commands => calls = Some(facts::commands(&Fields::of_info(&answer))),
-                Subject::Histograms => histograms = Some(facts::histograms(&answer)),
-                Subject::Slow => node.slow = facts::slow_log(&answer),
-                Subject::Clients => node.take_clients(&String::from_utf8_lossy(answer.as_bytes().unwrap_or_default())),
-                Subject::Masters => node.watched = watched(&answer, None),
-                Subject::Around => node.watched.extend(watched(&answer, group)),
-            }
-        }
-        if let Some(calls) = calls {
-            node.take_commands(now, calls, histograms.as_ref());
+        node.take(now, server);
+        (node.role, node.mentioned, node.state) = (role, now, State::Up);
+        if has_details {
+            node.keep_details();
         }
         self.note_lag(place);
         self.note_beliefs(now, place);
@@ -197,20 +130,18 @@ impl Board {
     /// How many elections there were at most until the server at `place` won one: each takes the next epoch. So does a slot that moves,
     /// and each replica of a new cluster has one that no line shows. 0 where nobody counts.
     fn elections(&self, place: &str) -> u64 {
-        let Some(own) = self.nodes.get(place).and_then(Node::myself) else { return 0 };
-        let others = self.nodes.values().flat_map(|node| &node.cluster).filter(|other| other.id != own.id);
+        let Some(own) = self.nodes.get(place).and_then(|node| node.server.myself()) else { return 0 };
+        let others = self.nodes.values().flat_map(|node| &node.server.nodes).filter(|other| other.id != own.id);
         own.config_epoch.saturating_sub(others.map(|other| other.config_epoch).max().unwrap_or(0))
     }
 
     /// How long a server must be silent until it is suspected.
     fn patience(&self, place: &str) -> Option<(&'static str, u64)> {
-        let watched = self.nodes.values().flat_map(|node| &node.watched);
-        let mut own = watched.filter(|other| self.place_of(&other.host, other.port) == place);
-        let sentinel = own.find_map(|other| Some(("down-after-milliseconds", other.patience?)));
-        sentinel.or_else(|| {
-            let cluster = self.nodes.values().filter(|node| node.is_up()).find_map(|node| node.patience);
-            Some(("cluster-node-timeout", cluster?))
-        })
+        let instances = self.nodes.values().flat_map(|node| &node.server.instances);
+        let monitored = instances.filter(|(_, it)| self.place(&it.address) == place).map(|(_, it)| &it.fields);
+        let mut settings = monitored.chain(self.verdict.iter().flat_map(Verdict::servers).map(|server| &server.config));
+        let name = if self.slots.is_cluster() { "cluster-node-timeout" } else { "down-after-milliseconds" };
+        settings.find_map(|fields| Some((name, fields.int(name)?.try_into().ok()?)))
     }
 
     /// Whether something goes on that is worth a closer look.
@@ -221,30 +152,23 @@ impl Board {
     }
 
     fn role(&self, info: &Fields) -> Role {
-        if info.is_sentinel() {
-            return Role::Sentinel;
-        }
-        if info.is_proxy() {
-            return Role::Proxy;
-        }
-        match info.text("role") {
-            "slave" | "replica" => {
-                let port = info.number("master_port") as u16;
-                Role::Replica(self.place_of(info.text("master_host"), port))
-            }
-            "master" | "primary" => Role::Primary,
-            _ => Role::Unknown,
+        match info.kind() {
+            Some(Kind::Primary) => Role::Primary,
+            Some(Kind::Replica) => Role::Replica(info.primary().map(|it| self.place(&it)).unwrap_or_default()),
+            Some(Kind::Sentinel) => Role::Sentinel,
+            Some(Kind::Proxy) => Role::Proxy,
+            None => Role::Unknown,
         }
     }
 
-    fn lose(&mut self, now: u64, place: &str, why: Trouble) {
+    fn lose(&mut self, now: u64, place: &str, why: Failure) {
         let Some(node) = self.nodes.get_mut(place) else { return };
         let was = std::mem::replace(&mut node.state, State::New);
         let since = if let State::Down { since, .. } = &was { *since } else { now };
         node.state = State::Down { since, why: why.clone() };
         if was == State::Up {
             let (before, title) = (describe(node, &self.slots), format!("{place} is unreachable"));
-            self.timeline.add(now, Weight::Bad, place, title, before, why.to_string());
+            self.timeline.add(now, Weight::Bad, place, title, before, explain_failure(&why));
         }
     }
 
@@ -256,6 +180,7 @@ impl Board {
         if is_gone && is_known {
             let before = describe(node, &self.slots);
             self.nodes.remove(place);
+            self.is_partial = false;
             let after = "no other node lists it".to_owned();
             self.timeline.add(now, Weight::Note, place, format!("{place} was removed"), before, after);
         }
@@ -265,12 +190,12 @@ impl Board {
     /// Compares what a server was with what it is about to be. The result is told when all that it says is known.
     fn note_changes(&mut self, now: u64, place: &str, info: &Fields) -> Option<TakeOver> {
         let role = self.role(info);
-        let node = self.nodes.get(place).filter(|node| !node.info.is_empty())?;
+        let node = self.nodes.get(place).filter(|node| !node.server.info.is_empty())?;
         let before = describe(node, &self.slots);
         let mut add = |weight, title: String, before: &str, after: &str| {
             self.timeline.add(now, weight, place, title, before.to_owned(), after.to_owned());
         };
-        if info.text("run_id") != node.info.text("run_id") {
+        if info.text("run_id") != node.server.info.text("run_id") {
             let after = format!("uptime {}", seconds(info.number("uptime_in_seconds").saturating_mul(1000)));
             add(Weight::Warning, format!("{place} restarted"), &before, &after);
         } else if let State::Down { since, .. } = node.state {
@@ -282,7 +207,7 @@ impl Board {
             ("aof_last_write_status", "AOF write"),
             ("aof_last_bgrewrite_status", "AOF rewrite"),
         ] {
-            match (node.info.text(field), info.text(field)) {
+            match (node.server.info.text(field), info.text(field)) {
                 (old, "err") if old != "err" => {
                     add(Weight::Bad, format!("{place}: {what} failed"), "ok", "error; see the server log");
                 }
@@ -291,7 +216,7 @@ impl Board {
             }
         }
         if let (Role::Replica(_), Role::Replica(of)) = (&node.role, &role) {
-            let (old, new) = (node.info.text("master_link_status"), info.text("master_link_status"));
+            let (old, new) = (node.server.info.text("master_link_status"), info.text("master_link_status"));
             match (old, new) {
                 ("up", "down") => {
                     add(
@@ -327,7 +252,7 @@ impl Board {
 
     /// Adds a replica's lag, which only its primary reports, to its latest sample.
     fn note_lag(&mut self, place: &str) {
-        let linked = self.nodes.get(place).filter(|node| node.info.is("master_link_status", "up"));
+        let linked = self.nodes.get(place).filter(|node| node.server.info.is_linked());
         let Some((bytes, _)) = linked.and_then(|node| self.lag(node)) else { return };
         if let Some(sample) = self.nodes.get_mut(place).and_then(|node| node.samples.back_mut()) {
             sample.lag = Some(bytes);
@@ -337,10 +262,10 @@ impl Board {
     /// Records which nodes the server at `place` suspects or has marked as failed.
     fn note_beliefs(&mut self, now: u64, place: &str) {
         let Some(node) = self.nodes.get(place) else { return };
-        let others = node.cluster.iter().filter(|other| !other.has_flag("myself"));
+        let others = node.server.nodes.iter().filter(|other| !other.has_flag("myself"));
         let cluster = others.map(|other| (self.place_of(&other.host, other.port), Belief::of(&other.flags.join(","))));
-        let sentinel =
-            node.watched.iter().map(|other| (self.place_of(&other.host, other.port), Belief::of(&other.flags)));
+        let instances = node.server.instances.iter();
+        let sentinel = instances.map(|(_, it)| (self.place(&it.address), Belief::of(it.fields.text("flags"))));
         let beliefs: Vec<_> = cluster.chain(sentinel).collect();
         for (subject, belief) in beliefs {
             self.timeline.believe(now, place, &subject, belief);
@@ -369,47 +294,16 @@ impl Board {
     /// Servers that the one at `place` knows and we do not.
     fn neighbours(&mut self, now: u64, place: &str) -> Vec<Address> {
         let Some(node) = self.nodes.get(place) else { return Vec::new() };
-        let mut all: Vec<(String, u16)> = Vec::new();
-        if let Some(own) = node.myself() {
-            // The address by which the others know it leads here, even if it cannot be reached from where we are.
-            let address = Address::tcp(&own.host, own.port).to_string();
-            if !own.host.is_empty() && address != place && !self.nodes.contains_key(&address) {
-                self.aliases.insert(address, place.to_owned());
-            }
-            let is_there = |node: &&cluster_admin::Node| {
-                !["myself", "noaddr", "handshake"].into_iter().any(|flag| node.has_flag(flag)) && !node.host.is_empty()
-            };
-            let Some(node) = self.nodes.get(place) else { return Vec::new() };
-            all.extend(node.cluster.iter().filter(is_there).map(|node| (node.host.clone(), node.port)));
-        } else {
-            let address = |fields: &Fields, host, port| (fields.text(host).to_owned(), fields.number(port) as u16);
-            if matches!(node.role, Role::Replica(_)) {
-                all.push(address(&node.info, "master_host", "master_port"));
-            }
-            all.extend(node.info.numbered("slave").map(|(_, line)| address(&line, "ip", "port")));
-            all.extend(node.watched.iter().map(|other| (other.host.clone(), other.port)));
+        // The address that a node announces leads to it, even if the console cannot reach that address.
+        let announced = node.server.myself().filter(|own| !own.host.is_empty());
+        let announced = announced.map(|own| Address::tcp(&own.host, own.port).to_string());
+        if let Some(address) = announced.filter(|address| !self.nodes.contains_key(address)) {
+            self.aliases.insert(address, place.to_owned());
         }
-        all.retain(|(host, port)| !host.is_empty() && *port != 0);
-        let mut addresses: Vec<Address> = all.iter().map(|(host, port)| Address::tcp(host, *port)).collect();
-        addresses.extend(self.nodes.get(place).into_iter().flat_map(|node| node.info.upstreams()));
+        let mut addresses = node.server.neighbours();
         addresses.retain(|address| self.follow(now, address));
         addresses
     }
-}
-
-/// What a Sentinel says of servers; of primaries, `group` is their own name.
-fn watched(answer: &Value, group: Option<String>) -> Vec<Watched> {
-    let server = |sentinel::Instance { address, fields }| {
-        let Address::Tcp { host, port } = address else { return None };
-        Some(Watched {
-            group: group.clone().or_else(|| fields.get("name").map(str::to_owned))?,
-            host,
-            port,
-            flags: fields.get("flags")?.to_owned(),
-            patience: fields.int("down-after-milliseconds").and_then(|ms| ms.try_into().ok()),
-        })
-    };
-    sentinel::instances(answer).filter_map(server).collect()
 }
 
 /// What a server is, in a few words.
@@ -428,11 +322,25 @@ fn describe(node: &Node, slots: &Slots) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use super::*;
 
-    fn said(info: &str) -> Result<Reading, Trouble> {
-        Ok(Reading { info: Fields::of_lines(info), ..Reading::default() })
+    /// A reading of `h:port`, with spaces between the fields of INFO.
+    pub fn reading(port: u16, info: &str) -> Server {
+        let mut server = Server::new(Address::tcp("h", port), String::new());
+        server.info = Fields::of_lines(&info.replace(' ', "\n"));
+        server
+    }
+
+    impl Board {
+        pub fn add(&mut self, now: u64, server: Server) -> News {
+            self.follow(now, &server.address);
+            self.take(now, server, true)
+        }
+    }
+
+    fn gone(port: u16) -> Server {
+        Server { away: Some(Failure::NotListening), ..reading(port, "") }
     }
 
     fn titles(board: &Board) -> Vec<&str> {
@@ -441,21 +349,20 @@ mod tests {
 
     fn board() -> Board {
         let mut board = Board::default();
-        board.follow(0, &Address::tcp("h", 1));
-        let news = board.take(0, "h:1", said("run_id:a\nrole:master\nslave0:ip=h,port=2,state=online"));
+        let news = board.add(0, reading(1, "run_id:a role:master slave0:ip=h,port=2,state=online"));
         assert_eq!(news, News { found: vec![Address::tcp("h", 2)], is_over: false });
-        let replica = "run_id:b\nrole:slave\nmaster_host:h\nmaster_port:1\nmaster_link_status:up";
-        assert_eq!(board.take(0, "h:2", said(replica)), News::default());
+        let replica = "run_id:b role:slave master_host:h master_port:1 master_link_status:up";
+        assert_eq!(board.add(0, reading(2, replica)), News::default());
         board
     }
 
     #[test]
     fn a_failover_is_seen_from_its_ends() {
         let mut board = board();
-        board.take(1000, "h:1", Err(Trouble::Away("gone".to_owned())));
-        board.take(2000, "h:1", Err(Trouble::Away("gone".to_owned())));
-        board.take(3000, "h:2", said("run_id:b\nrole:master"));
-        board.take(9000, "h:1", said("run_id:c\nrole:slave\nmaster_host:h\nmaster_port:2"));
+        board.add(1000, gone(1));
+        board.add(2000, gone(1));
+        board.add(3000, reading(2, "run_id:b role:master"));
+        board.add(9000, reading(1, "run_id:c role:slave master_host:h master_port:2"));
         assert_eq!(
             titles(&board),
             ["h:1 is unreachable", "Failover: h:2 replaced h:1", "h:1 restarted", "h:1 became a replica"]
@@ -467,49 +374,55 @@ mod tests {
     fn slots_that_have_moved_are_no_elections() {
         let mut board = board();
         let lines = "b h:2@0 myself,master - 0 0 9 connected 0-5\nc h:3@0 master - 0 0 7 connected 6-9";
-        board.nodes.get_mut("h:2").unwrap().cluster = lines.lines().filter_map(cluster_admin::Node::parse).collect();
+        board.nodes.get_mut("h:2").unwrap().server.nodes =
+            lines.lines().filter_map(cluster_admin::Node::parse).collect();
         assert_eq!((board.elections("h:2"), board.elections("h:1")), (2, 0));
     }
 
     #[test]
     fn a_server_with_two_addresses_is_one() {
         let mut board = board();
-        assert!(board.follow(0, &Address::tcp("other", 1)));
-        assert!(board.take(0, "other:1", said("run_id:a\nrole:master")).is_over);
-        assert!(!board.follow(0, &Address::tcp("other", 1)));
+        assert!(board.add(0, reading(9, "run_id:a role:master")).is_over);
+        assert!(!board.follow(0, &Address::tcp("h", 9)));
         assert_eq!(board.nodes.len(), 2);
     }
 
     #[test]
     fn who_is_gone_and_unknown_is_forgotten() {
         let mut board = board();
-        let gone = || Err(Trouble::Away("gone".to_owned()));
-        assert!(!board.take(1000, "h:2", gone()).is_over);
-        assert!(!board.take(FORGET, "h:2", gone()).is_over);
-        assert!(board.take(FORGET + 1, "h:2", gone()).is_over);
+        assert!(!board.take(1000, gone(2), false).is_over);
+        assert!(!board.take(FORGET, gone(2), false).is_over);
+        assert!(board.take(FORGET + 1, gone(2), false).is_over);
         assert_eq!(titles(&board), ["h:2 is unreachable", "h:2 was removed"]);
-        board.take(2 * FORGET, "h:1", gone());
-        assert!(!board.take(9 * FORGET, "h:1", gone()).is_over, "the last one stays");
+        board.take(2 * FORGET, gone(1), false);
+        assert!(!board.take(9 * FORGET, gone(1), false).is_over, "the last one stays");
     }
 
     #[test]
-    fn what_is_refused_is_told_and_the_rest_shown() {
+    fn denied_commands_are_named_until_the_next_detailed_reading() {
         let mut board = board();
-        let answers = vec![
-            (Subject::Slow, Value::Error(b"NOPERM no".to_vec())),
-            (Subject::Clients, Value::Bulk(b"addr=x:1\n".to_vec())),
-        ];
-        let info = Fields::of_lines("run_id:a\nrole:master");
-        board.take(1000, "h:1", Ok(Reading { info, answers, groups: vec![] }));
+        let mut server = reading(1, "run_id:a role:master");
+        server.unseen.push(("SLOWLOG GET 128".to_owned(), "NOPERM no".to_owned()));
+        server.clients.push(Fields::default());
+        board.add(1000, server);
+        board.take(2000, reading(1, "run_id:a role:master"), false);
         let node = &board.nodes["h:1"];
-        assert_eq!((node.refused.len(), node.clients.1), (1, 1));
+        assert_eq!((node.denied.join(","), node.clients.1), ("SLOWLOG GET".to_owned(), 1));
+    }
+
+    #[test]
+    fn servers_beyond_the_limit_make_the_board_partial() {
+        let mut board = Board::default();
+        (1..=MOST as u16).for_each(|port| drop(board.add(0, reading(port, "role:master cluster_enabled:1"))));
+        assert!(!board.is_partial);
+        assert!(!board.follow(0, &Address::tcp("other", 1)) && board.is_partial);
     }
 
     #[test]
     fn failed_saves_are_events() {
         let mut board = board();
-        board.take(1000, "h:1", said("run_id:a\nrole:master\nrdb_last_bgsave_status:err"));
-        board.take(2000, "h:1", said("run_id:a\nrole:master\nrdb_last_bgsave_status:ok"));
+        board.add(1000, reading(1, "run_id:a role:master rdb_last_bgsave_status:err"));
+        board.add(2000, reading(1, "run_id:a role:master rdb_last_bgsave_status:ok"));
         assert_eq!(titles(&board), ["h:1: RDB save failed", "h:1: RDB save recovered"]);
     }
 }

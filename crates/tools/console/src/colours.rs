@@ -59,7 +59,8 @@ mod tests {
             (node.state, node.role) = (State::Up, Role::Replica((*has).to_owned()));
             if !has.starts_with('h') {
                 let line = format!("n{port} h:{port}@0 myself,master - 0 0 1 connected {has}");
-                (node.role, node.cluster) = (Role::Primary, vec![cluster_admin::Node::parse(line.trim()).unwrap()]);
+                (node.role, node.server.nodes) =
+                    (Role::Primary, vec![cluster_admin::Node::parse(line.trim()).unwrap()]);
             }
             (node.place.clone(), node)
         };

@@ -1,142 +1,125 @@
 //! Why the console does not start, and why a request from the page fails.
 
+use std::io;
 use std::net::SocketAddr;
-use std::{fmt, io};
 
-use client::{Address, Value};
+use client::{Address, os_text};
 use cluster_admin::Slot;
+use inspect::access::Failure;
 
-use crate::json;
-use crate::link::Trouble;
+use crate::json::legible;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The message of the argument parser.
+    #[error("{0}")]
     Usage(String),
-    Login(Address, Trouble),
+    #[error("cannot log in to {}: {}", .0, explain_failure(.1))]
+    Login(Address, Failure),
+    #[error("port {0} is already in use; choose another with --port, or omit it for a free one")]
+    PortInUse(u16),
+    #[error("port {0} requires root; choose one above 1023 with --port")]
+    PortPrivileged(u16),
+    #[error("cannot listen on {}: {}", .0, os_text(.1))]
     Listen(SocketAddr, io::Error),
 }
 
 /// Its text is shown on the page.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A parameter, and what it must be.
+    #[error("The parameter {0} {1}.")]
     Parameter(&'static str, &'static str),
+    #[error("Unbalanced quotes in the command.")]
     UnbalancedQuotes,
+    #[error("Enter a command, such as INFO.")]
     EmptyCommand,
+    #[error("The TTL must be a positive number of seconds.")]
     InvalidTtl,
+    #[error("The number of slots must be from 1 to {}.", Slot::COUNT)]
     InvalidSlotCount,
-    UnsupportedEdit {
-        action: String,
-        kind: String,
-    },
+    #[error("The action {action:?} is not supported for the type {kind:?}.")]
+    UnsupportedEdit { action: String, kind: String },
+    #[error("The type {0} belongs to a module. Use the module's commands in Prompt to read it.")]
     ModuleType(String),
 
+    #[error("The console is read-only. Start it with --write, or log in with write access.")]
     ReadOnly,
-    /// A command, and why a read-only console refuses it.
+    #[error("{0} {1}, and the console is read-only. Start it with --write.")]
     NeedsWrite(String, &'static str),
+    #[error("{0} needs a persistent connection, which the console does not keep. Use rubellite cli.")]
     NeedsConnection(String),
+    #[error("{0} is not a monitored node")]
     NotMonitored(String),
 
-    Unreachable(String, Trouble),
-    Connection(Trouble),
+    #[error("{} is unreachable: {}", .0, explain_failure(.1))]
+    Unreachable(String, Failure),
+    #[error("{}", explain_failure(.0))]
+    Connection(Failure),
     /// An error reply.
+    #[error("{}", refusal(.0))]
     Refused(Vec<u8>),
+    #[error("No node is reachable.")]
     NoNode,
+    #[error("No primary is reachable.")]
     NoPrimary,
+    #[error("No cluster primary is reachable.")]
     NoClusterPrimary,
+    #[error("{0:?} is not a reachable cluster primary.")]
     NotClusterPrimary(String),
+    #[error("{0} is no longer a reachable primary. Restart the search.")]
     ScanInterrupted(String),
+    #[error("A failover needs Cluster or Sentinel, so that clients find the new primary.")]
     NoFailover,
+    #[error("Finding hot keys needs the HOTKEYS command or an LFU maxmemory-policy, and this server has neither.")]
     NoHotKeys,
 
+    #[error("The key no longer exists: it was deleted or has expired.")]
     KeyGone,
+    #[error("The key no longer exists, or has another type now. Nothing was changed.")]
     KeyChanged,
+    #[error("A key with this name already exists. Nothing was changed.")]
     KeyExists,
+    #[error("The value no longer exists.")]
     ValueGone,
+    #[error("Another client has changed this value. Nothing was changed; refresh and try again.")]
     ValueChanged,
+    #[error("That field or member already exists. Nothing was changed.")]
     ElementExists,
+    #[error("Other clients write this key too often for a safe edit. Nothing was changed.")]
     Contended,
 
+    #[error("There is no plan.")]
     NoPlan,
+    #[error("A cluster operation is already running. Wait for it to finish, or stop it.")]
     PlanRunning,
+    #[error("Cannot start the cluster manager: {}", os_text(.0))]
     Manager(io::Error),
-}
-
-/// Turns an error reply into an error.
-pub fn accepted(reply: Value) -> Result<Value, Error> {
-    reply.as_error().map(<[u8]>::to_vec).map_or(Ok(reply), |text| Err(Error::Refused(text)))
 }
 
 impl From<client::Error> for Error {
     fn from(error: client::Error) -> Error {
-        Error::Connection(crate::link::away(error))
+        Error::Connection(error.into())
     }
 }
 
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            StartError::Usage(message) => f.write_str(message),
-            StartError::Login(address, why) => write!(f, "cannot log in to {address}: {why}"),
-            StartError::Listen(address, why) => match (address.port(), why.kind()) {
-                (port, io::ErrorKind::AddrInUse) => {
-                    write!(f, "port {port} is already in use; choose another with --port, or omit it for a free one")
-                }
-                (port, io::ErrorKind::PermissionDenied) => {
-                    write!(f, "port {port} requires root; choose one above 1023 with --port")
-                }
-                _ => write!(f, "cannot listen on {address}: {}", client::os_text(why)),
-            },
+fn refusal(text: &[u8]) -> String {
+    match text.strip_prefix(b"NOPERM ") {
+        Some(why) => format!("Permission denied by ACL: {}.", legible(why).0),
+        None => legible(text).0,
+    }
+}
+
+/// A failure as a clause, with the console's own remedies.
+pub fn explain_failure(failure: &Failure) -> String {
+    match failure {
+        Failure::Login(text) | Failure::Info(text) if text.starts_with("NOAUTH") => {
+            "a password is required (REDISCLI_AUTH, -a PASSWORD or redis://USER:PASSWORD@HOST)"
         }
+        Failure::Login(text) if text.starts_with("WRONGPASS") => "wrong username or password",
+        Failure::NotListening => "connection refused",
+        Failure::Closed => "the server has closed the connection",
+        Failure::Protocol(why) => return format!("not a Redis-compatible server, or it requires TLS ({why})"),
+        other => return other.to_string(),
     }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        use Error::*;
-        f.write_str(match self {
-            Parameter(name, rule) => &format!("The parameter {name} {rule}."),
-            UnbalancedQuotes => "Unbalanced quotes in the command.",
-            EmptyCommand => "Enter a command, such as INFO.",
-            InvalidTtl => "The TTL must be a positive number of seconds.",
-            InvalidSlotCount => &format!("The number of slots must be from 1 to {}.", Slot::COUNT),
-            UnsupportedEdit { action, kind } => {
-                &format!("The action {action:?} is not supported for the type {kind:?}.")
-            }
-            ModuleType(kind) => &format!("The type {kind} belongs to a module. Use its commands in Prompt to read it."),
-            ReadOnly => "The console is read-only. Start it with --write, or log in with write access.",
-            NeedsWrite(name, why) => &format!("{name} {why}, and the console is read-only. Start it with --write."),
-            NeedsConnection(name) => {
-                &format!("{name} needs a persistent connection, which the console does not keep. Use rubellite cli.")
-            }
-            NotMonitored(place) => &format!("{place} is not a monitored node"),
-            Unreachable(place, why) => &format!("{place} is unreachable: {why}"),
-            Connection(why) => &why.to_string(),
-            Refused(text) => &match text.strip_prefix(b"NOPERM ") {
-                Some(why) => format!("Permission denied by ACL: {}.", json::legible(why).0),
-                None => json::legible(text).0,
-            },
-            NoNode => "No node is reachable.",
-            NoPrimary => "No primary is reachable.",
-            NoClusterPrimary => "No cluster primary is reachable.",
-            NotClusterPrimary(place) => &format!("{place:?} is not a reachable cluster primary."),
-            ScanInterrupted(place) => &format!("{place} is no longer a reachable primary. Restart the search."),
-            NoFailover => "A failover needs Cluster or Sentinel, so that clients find the new primary.",
-            NoHotKeys => {
-                "Finding hot keys needs the HOTKEYS command or an LFU maxmemory-policy, and this server has neither. \
-                 The slow log may name some."
-            }
-            KeyGone => "The key no longer exists: it was deleted or has expired.",
-            KeyChanged => "The key no longer exists, or has another type now. Nothing was changed.",
-            KeyExists => "A key with this name already exists. Nothing was changed.",
-            ValueGone => "The value no longer exists.",
-            ValueChanged => "Another client has changed this value. Nothing was changed; refresh and try again.",
-            ElementExists => "That field or member already exists. Nothing was changed.",
-            Contended => "Other clients write this key too often for a safe edit. Nothing was changed.",
-            NoPlan => "There is no plan.",
-            PlanRunning => "A cluster operation is already running. Wait for it to finish, or stop it.",
-            Manager(why) => &format!("Cannot start the cluster manager: {}", client::os_text(why)),
-        })
-    }
+    .to_owned()
 }

@@ -42,8 +42,8 @@ fn push(found: &mut Vec<Finding>, new: Finding) {
 type Add<'a> = dyn FnMut(Weight, String, &str) + 'a;
 
 fn memory(node: &Node, add: &mut Add<'_>) {
-    let (now, limit) = (node.latest(), node.info.real("maxmemory"));
-    let policy = node.info.text("maxmemory_policy");
+    let (now, limit) = (node.latest(), node.server.info.real("maxmemory"));
+    let policy = node.server.info.text("maxmemory_policy");
     if now.evicted > 0.0 {
         let text =
             format!("maxmemory ({}) is reached: evicting {:.0} keys per second ({policy}).", size(limit), now.evicted);
@@ -79,7 +79,7 @@ fn time(node: &Node, add: &mut Add<'_>) {
     }
     let slow = column.work.iter().filter(|work| work.micros as f64 / work.calls.max(1) as f64 > 5000.0);
     if slow.count() >= 3 {
-        let info = &node.info;
+        let info = &node.server.info;
         let why = if info.number("rdb_bgsave_in_progress") == 1 {
             "during an RDB save"
         } else if info.number("aof_rewrite_in_progress") == 1 {
@@ -119,19 +119,12 @@ fn time_text(micros: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::board::Reading;
-    use client::Address;
-    use discovery::Fields;
-    use inspect::facts::Calls;
-    use std::collections::BTreeMap;
+    use crate::board::tests::reading;
 
     fn board(texts: &[&str]) -> Board {
         let mut board = Board::default();
-        board.follow(0, &Address::tcp("h", 1));
         for (at, text) in texts.iter().enumerate() {
-            let info = Fields::of_lines(&format!("run_id:a\nrole:master\n{text}"));
-            let reading = Reading { info, ..Reading::default() };
-            board.take(at as u64 * 30_000 + 1, "h:1", Ok(reading));
+            board.add(at as u64 * 30_000 + 1, reading(1, &format!("run_id:a role:master {text}")));
         }
         board
     }
@@ -143,16 +136,12 @@ mod tests {
 
     #[test]
     fn what_takes_the_time_is_named() {
-        let mut board = board(&[""]);
-        let node = board.nodes.get_mut("h:1").unwrap();
-        let stats = |calls, micros| BTreeMap::from([("keys".to_owned(), Calls { calls, micros, failed: 0 })]);
-        node.take_info(0, Fields::of_lines("run_id:a\nused_cpu_user:0"));
-        node.take_info(1000, Fields::of_lines("run_id:a\nused_cpu_user:0.9"));
-        node.take_commands(0, stats(1, 1), None);
-        node.take_commands(1000, stats(11, 800_001), None);
+        let mut board = Board::default();
+        board.add(0, reading(1, "run_id:a role:master used_cpu_user:0 cmdstat_keys:calls=1,usec=1"));
+        board.add(1000, reading(1, "run_id:a role:master used_cpu_user:0.9 cmdstat_keys:calls=11,usec=800001"));
         let found = findings(&board);
         assert_eq!(found[0].text, "KEYS uses 80% of a CPU: slow calls (80.0 ms on average).");
-        board.nodes.get_mut("h:1").unwrap().take_info(2000, Fields::of_lines("run_id:a\nused_cpu_user:1.0"));
+        board.take(2000, reading(1, "run_id:a role:master used_cpu_user:1.0"), false);
         assert!(findings(&board)[0].text.contains("mostly waiting"));
     }
 

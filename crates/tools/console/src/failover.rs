@@ -34,25 +34,25 @@ pub fn run(watch: &Watch, place: &str, wants_confirmation: bool) -> Result<Json,
 fn plan(board: &Board, place: &str) -> Result<Failover, Error> {
     let node = board.nodes.get(place).ok_or_else(|| Error::NotMonitored(place.to_owned()))?;
     let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-    if node.myself().is_some() {
+    if node.server.myself().is_some() {
         return Ok(Failover { recipient: place.to_owned(), command: words(&["CLUSTER", "FAILOVER"]), effect: CLUSTER });
     }
     let place = if let Role::Replica(of) = &node.role { of } else { place };
     let primary = board.nodes.get(place).filter(|primary| primary.is_up());
     let through = |sentinel: &Node| {
-        let group = sentinel.watched.iter().find(|other| board.place_of(&other.host, other.port) == place)?;
+        let (group, _) = sentinel.server.instances.iter().find(|(_, it)| board.place(&it.address) == place)?;
         let effect = match primary {
-            Some(primary) if durability::is_on(&primary.info) => DURABLE,
+            Some(primary) if durability::is_on(&primary.server.info) => DURABLE,
             // Other Sentinels do not wait, and a primary before Redis 6.2 has no FAILOVER.
             Some(primary)
-                if sentinel.info.get("rubellite_version").is_some()
-                    && primary.info.get("master_failover_state").is_some() =>
+                if sentinel.server.info.get("rubellite_version").is_some()
+                    && primary.server.info.get("master_failover_state").is_some() =>
             {
                 HANDOVER
             }
             _ => IMMEDIATE,
         };
-        let command = words(&["SENTINEL", "FAILOVER", &group.group]);
+        let command = words(&["SENTINEL", "FAILOVER", group]);
         Some(Failover { recipient: sentinel.place.clone(), command, effect })
     };
     let choices = board.nodes.values().filter(|node| node.is_up()).filter_map(through);

@@ -85,7 +85,7 @@ fn growth(board: &Board, node: &Node) -> Option<(Cause, Growth)> {
         _ => None,
     };
     let millis = now.at - old.at;
-    let rest = (node.info.real("maxmemory") - now.memory) / bytes * millis as f64 / 1000.0;
+    let rest = (node.server.info.real("maxmemory") - now.memory) / bytes * millis as f64 / 1000.0;
     let rest = Some(rest).filter(|rest| *rest > 0.0);
     Some((cause, Growth { places: vec![node.place.clone()], bytes, millis, keys, who, rest }))
 }
@@ -113,19 +113,13 @@ fn tell(cause: Cause, growth: Growth) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::board::Reading;
-    use client::Address;
-    use discovery::Fields;
+    use crate::board::tests::reading;
 
     fn check(now: &str, expect: &str) {
         let mut board = Board::default();
         for port in [1, 2] {
-            let address = Address::tcp("h", port);
-            board.follow(0, &address);
             for (at, text) in ["used_memory:100000000\nused_memory_dataset:90000000", now].into_iter().enumerate() {
-                let info = Fields::of_lines(&format!("run_id:{port}\nrole:master\n{text}"));
-                let reading = Reading { info, ..Reading::default() };
-                board.take(at as u64 * 30_000 + 1, &address.to_string(), Ok(reading));
+                board.add(at as u64 * 30_000 + 1, reading(port, &format!("run_id:{port} role:master {text}")));
             }
         }
         let found = findings(&board);

@@ -164,7 +164,8 @@ impl Counted {
 
 /// The keys with the greatest counters of an LFU policy, among as many as can be looked at in a moment.
 fn most_used(watch: &Watch) -> Result<Json, Error> {
-    let has_counters = watch.board().nodes.values().any(|node| node.info.text("maxmemory_policy").contains("lfu"));
+    let has_counters =
+        watch.board().nodes.values().any(|node| node.server.info.text("maxmemory_policy").contains("lfu"));
     if !has_counters {
         return Err(Error::NoHotKeys);
     }

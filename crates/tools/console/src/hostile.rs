@@ -1,24 +1,15 @@
 //! Whatever a browser sends and a server answers, for the trials of the crate `hostile`.
 
 use client::{Address, Value};
-use discovery::Fields;
+use discovery::{Fields, Node, sentinel};
+use inspect::facts;
+use inspect::picture::Server;
 use resp::Decoder;
 use resp::value::Limits;
 use serde_json::{Value as Json, json};
 
-use crate::board::{Board, Reading, Subject};
+use crate::board::Board;
 use crate::{http, json, view};
-
-const SUBJECTS: [Subject; 8] = [
-    Subject::Nodes,
-    Subject::Patience,
-    Subject::Commands,
-    Subject::Histograms,
-    Subject::Slow,
-    Subject::Clients,
-    Subject::Masters,
-    Subject::Around,
-];
 
 /// A request of HTTP, to the console or to the port for metrics. It is the same whether it comes at once or in pieces.
 pub fn request(bytes: &[u8]) {
@@ -43,13 +34,26 @@ pub fn read(bytes: &[u8]) {
         at += used;
         said.push(value);
     }
-    for (round, said) in said.chunks(1 + SUBJECTS.len()).enumerate() {
-        let info = Fields::of_info(&said[0]);
-        let answers: Vec<(Subject, Value)> = SUBJECTS.into_iter().zip(said[1..].iter().cloned()).collect();
-        let reading = Reading { info, answers, groups: vec!["group".to_owned()] };
-        board.take(round as u64 * 1000, &address.to_string(), Ok(reading));
-        let state = view::state(&board, None, round as u64 * 1000, Json::Null);
+    for (now, replies) in (0..).step_by(1000).zip(said.chunks(9)) {
+        board.take(now, reading(&address, replies), true);
+        let state = view::state(&board, now, Json::Null);
         let page = json::to_string(json!([state, view::now(&board, "")]));
         assert!(!page.contains('<'), "{page}");
+    }
+}
+
+fn reading(address: &Address, replies: &[Value]) -> Server {
+    let reply = |at: usize| replies.get(at).unwrap_or(&Value::Null);
+    let text = |at| String::from_utf8_lossy(reply(at).as_bytes().unwrap_or_default());
+    let instances = [7, 8].into_iter().flat_map(|at| sentinel::instances(reply(at)));
+    Server {
+        info: Fields::of_lines(&format!("{}\n{}", text(0), text(3))),
+        nodes: Node::parse_valid(reply(1)),
+        histograms: facts::histograms(reply(4)),
+        slow: facts::slow_log(reply(5)),
+        clients: facts::clients(&text(6)),
+        watched: sentinel::instances(reply(7)).map(|primary| primary.fields).collect(),
+        instances: instances.map(|instance| ("group".to_owned(), instance)).collect(),
+        ..Server::new(address.clone(), String::new())
     }
 }

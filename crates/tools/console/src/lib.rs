@@ -49,13 +49,11 @@ mod pages;
 mod permit;
 mod plans;
 mod reach;
-mod roster;
 mod series;
 mod sketch;
 mod slots;
 mod syntax;
 mod timeline;
-mod traffic;
 mod value;
 mod view;
 mod watch;
@@ -70,8 +68,7 @@ use std::thread;
 use arguments::Server;
 
 use auth::{Auth, Entry};
-use error::StartError;
-use link::{Access, Trouble};
+use error::{StartError, explain_failure};
 use lobby::Lobby;
 pub use lobby::RemoteRules;
 use pages::Room;
@@ -98,10 +95,14 @@ impl Default for Settings {
 /// when that was used.
 fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> Result<SocketAddr, StartError> {
     let Settings { server, bind, port, may_write } = settings;
-    let refused = |why| StartError::Listen(SocketAddr::new(bind, port), why);
+    let refused = |why: io::Error| match why.kind() {
+        io::ErrorKind::AddrInUse => StartError::PortInUse(port),
+        io::ErrorKind::PermissionDenied => StartError::PortPrivileged(port),
+        _ => StartError::Listen(SocketAddr::new(bind, port), why),
+    };
     let listener = TcpListener::bind((bind, port)).map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
-    let room = Room::new(Watch::begin(Access::new(server), u64::MAX), may_write, "");
+    let room = Room::new(Watch::begin(link::access(server), u64::MAX), may_write, "");
     let auth = Auth::new();
     // Who serves all addresses is reached here by this machine's own.
     let host = if bind.is_unspecified() { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { bind };
@@ -148,13 +149,14 @@ fn run(words: &[OsString]) -> Result<(), StartError> {
         words::Request::Run(settings) => *settings,
     };
     let place = settings.server.address();
-    match Access::new(settings.server.clone()).connect(&place) {
-        Err(why @ Trouble::Refused(_)) => return Err(StartError::Login(place, why)),
+    match link::check_login(&link::access(settings.server.clone())) {
+        Err(why) if !why.is_down() => return Err(StartError::Login(place, why)),
         Err(why) => {
-            let line = format!("rubellite: {place} is unreachable ({why}); the console keeps retrying");
+            let line =
+                format!("rubellite: {place} is unreachable ({}); the console keeps retrying", explain_failure(&why));
             let _ = writeln!(io::stderr(), "{line}");
         }
-        Ok(_) => (),
+        Ok(()) => (),
     }
     if !settings.bind.is_loopback() {
         let line = "rubellite: warning: console traffic, including the session cookie, is not encrypted";

@@ -19,8 +19,9 @@ use resp::inline;
 use serde_json::json;
 
 use crate::auth::{Auth, Entry, PAGE, turn_away};
+use crate::error::explain_failure;
 use crate::http::{Request, Response};
-use crate::link::Access;
+use crate::link;
 use crate::pages::{self, Room};
 use crate::watch::Watch;
 
@@ -107,14 +108,14 @@ impl Lobby {
             password: (!is_default || !password.is_empty()).then(|| password.as_bytes().to_vec()),
             ..self.server.clone()
         };
-        let access = Access::new(server);
-        if let Err(why) = access.connect(&access.first()) {
-            return self.form(&format!("Login failed: {why}."), 403);
+        let access = link::access(server);
+        if let Err(why) = link::check_login(&access) {
+            return self.form(&format!("Login failed: {}.", explain_failure(&why)), 403);
         }
         let may_write = !field("write").is_empty();
         let mut guests = self.guests.lock().unwrap_or_else(PoisonError::into_inner);
         let is_same =
-            |guest: &&Guest| guest.room.watch.access.server() == access.server() && guest.room.may_write() == may_write;
+            |guest: &&Guest| guest.room.watch.access.server == access.server && guest.room.may_write() == may_write;
         let room = guests.iter().find(is_same).map(|guest| guest.room.clone());
         let room = room.unwrap_or_else(|| Arc::new(Room::new(Watch::begin(access, PATIENCE), may_write, "/")));
         room.watch.look();

@@ -1,14 +1,16 @@
 //! One server as it is known, with what it was in the last minutes.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use client::Address;
-use discovery::Fields;
+use discovery::{Fields, Kind};
+use inspect::access::Failure;
 use inspect::facts::{self, BUCKETS, Calls, Histogram, Slow};
+use inspect::picture::Server;
+use inspect::traffic::OwnCalls;
 
-use crate::link::{self, Trouble};
-use crate::traffic::{Counts, Pending};
+use crate::link;
 
 /// Samples that are kept, one a second: ten minutes.
 const SAMPLES: usize = 600;
@@ -29,7 +31,7 @@ pub enum State {
     Up,
     Down {
         since: u64,
-        why: Trouble,
+        why: Failure,
     },
 }
 
@@ -110,14 +112,14 @@ pub struct Column {
 #[derive(Debug)]
 pub struct Node {
     pub place: String,
-    pub address: Address,
+    /// The last complete reading.
+    pub server: Server,
     pub state: State,
     /// When it answered last.
     pub seen: u64,
     /// When somebody knew it last.
     pub mentioned: u64,
     pub role: Role,
-    pub info: Fields,
     pub samples: VecDeque<Sample>,
     pub columns: VecDeque<Column>,
     /// The error codes of the latest sample, with their rates.
@@ -125,64 +127,32 @@ pub struct Node {
     pub slow: Vec<Slow>,
     /// Those that take the most memory, and how many there are.
     pub clients: (Vec<Fields>, usize),
-    /// Questions that it refuses, with what is not shown for that.
-    pub refused: BTreeSet<&'static str>,
-    /// What it says of the cluster that it is in.
-    pub cluster: Vec<cluster_admin::Node>,
-    /// Milliseconds after which it suspects another node of its cluster.
-    pub patience: Option<u64>,
-    /// Servers that a Sentinel watches and knows, with its flags for them.
-    pub watched: Vec<Watched>,
+    /// The commands that the ACL user may not run.
+    pub denied: Vec<String>,
+    /// The command statistics of the last detailed reading, its time, and the console's own calls until then.
     totals: BTreeMap<String, (Calls, Histogram)>,
     totals_at: u64,
-    /// The console's own calls, in total and by command.
-    own_total: Pending,
-    own: BTreeMap<String, Pending>,
-}
-
-/// A server in the eyes of a Sentinel.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Watched {
-    /// The name of the group.
-    pub group: String,
-    pub host: String,
-    pub port: u16,
-    pub flags: String,
-    /// Milliseconds after which it is suspected.
-    pub patience: Option<u64>,
+    own_calls: OwnCalls,
 }
 
 impl Node {
     pub fn new(address: Address, now: u64) -> Node {
         Node {
             place: address.to_string(),
-            address,
+            server: Server::new(address, String::new()),
             state: State::New,
             seen: 0,
             mentioned: now,
             role: Role::Unknown,
-            info: Fields::default(),
             samples: VecDeque::new(),
             columns: VecDeque::new(),
             errors: BTreeMap::new(),
             slow: Vec::new(),
             clients: (Vec::new(), 0),
-            refused: BTreeSet::new(),
-            cluster: Vec::new(),
-            patience: None,
-            watched: Vec::new(),
+            denied: Vec::new(),
             totals: BTreeMap::new(),
             totals_at: 0,
-            own_total: Pending::default(),
-            own: BTreeMap::new(),
-        }
-    }
-
-    /// Notes commands that the console has sent, so that they are not shown as load.
-    pub fn note_sent(&mut self, sent: Counts) {
-        for (name, calls) in sent {
-            self.own_total.add(calls);
-            self.own.entry(name).or_default().add(calls);
+            own_calls: OwnCalls::default(),
         }
     }
 
@@ -192,11 +162,6 @@ impl Node {
 
     pub fn is_primary(&self) -> bool {
         self.role == Role::Primary
-    }
-
-    /// How it describes itself among the nodes of its cluster.
-    pub fn myself(&self) -> Option<&cluster_admin::Node> {
-        self.cluster.iter().find(|node| node.has_flag("myself"))
     }
 
     pub fn latest(&self) -> Sample {
@@ -217,20 +182,20 @@ impl Node {
         })
     }
 
-    /// Takes in what INFO says now.
-    pub fn take_info(&mut self, now: u64, info: Fields) {
-        let is_same = info.text("run_id") == self.info.text("run_id");
+    /// Adds the sample of a new reading.
+    pub fn take(&mut self, now: u64, server: Server) {
+        let is_same = server.info.text("run_id") == self.server.info.text("run_id");
         let seconds = now.saturating_sub(self.seen).max(1) as f64 / 1000.0;
-        let old = std::mem::replace(&mut self.info, info);
-        let info = &self.info;
+        let own: u64 = server.own_calls.since(&self.server.own_calls).values().sum();
+        let old = std::mem::replace(&mut self.server, server).info;
+        let info = &self.server.info;
         // After a start all counters begin anew.
         let rate = |name: &str| if is_same { (info.real(name) - old.real(name)).max(0.0) / seconds } else { 0.0 };
         if !is_same {
             self.totals.clear();
         }
-        let calls = self.own_total.subtract_from((rate("total_commands_processed") * seconds).round() as u64);
-        let replicas = || info.numbered("slave").map(|(_, line)| line).filter(|line| line.is("state", "online"));
-        let behind = |line: Fields| info.number("master_repl_offset").saturating_sub(line.number("offset"));
+        let calls = ((rate("total_commands_processed") * seconds).round() as u64).saturating_sub(own);
+        let replicas = || info.replicas().filter(|replica| replica.is_online);
         let before: BTreeMap<&str, Fields> = old.family("errorstat_").collect();
         let errors = info.family("errorstat_").map(|(code, now)| {
             let more = now.real("count") - before.get(code).map_or(0.0, |before| before.real("count"));
@@ -239,13 +204,13 @@ impl Node {
         self.errors = errors.filter(|(_, rate)| is_same && *rate > 0.0).collect();
         let sample = Sample {
             at: now,
-            is_replica: matches!(info.text("role"), "slave" | "replica"),
+            is_replica: info.kind() == Some(Kind::Replica),
             // Each replica sends REPLCONF ACK once a second.
             ops: (calls as f64 / seconds - replicas().count() as f64).max(0.0),
             expired: rate("expired_keys"),
             errors: rate("total_error_replies"),
             redirections: ["MOVED", "ASK", "REDIRECT"].iter().filter_map(|code| self.errors.get(*code)).sum(),
-            lag: replicas().map(behind).max(),
+            lag: replicas().filter_map(|replica| Some(info.offset().saturating_sub(replica.offset?))).max(),
             memory: info.real("used_memory"),
             clients: info.real("connected_clients"),
             hits: rate("keyspace_hits"),
@@ -264,31 +229,34 @@ impl Node {
         self.seen = now;
     }
 
-    /// Takes in the lines of `CLIENT LIST`.
-    pub fn take_clients(&mut self, text: &str) {
-        let mut clients = facts::clients(text);
+    /// Keeps what only a detailed reading has, after [`Node::take`].
+    pub fn keep_details(&mut self) {
+        let mut clients = std::mem::take(&mut self.server.clients);
         let count = clients.len();
         clients.sort_by_cached_key(rank);
         clients.truncate(CLIENTS);
         self.clients = (clients, count);
+        self.slow = std::mem::take(&mut self.server.slow);
+        let denied = self.server.unseen.iter().filter(|(_, why)| why.starts_with("NOPERM"));
+        self.denied = denied.map(|(command, _)| Vec::from_iter(command.split(' ').take(2)).join(" ")).collect();
+        self.denied.sort();
+        self.denied.dedup();
+        self.add_column();
     }
 
-    /// Takes in how often each command ran, and how long it took.
-    pub fn take_commands(
-        &mut self,
-        now: u64,
-        calls: BTreeMap<String, Calls>,
-        histograms: Option<&BTreeMap<String, Histogram>>,
-    ) {
+    /// Adds the commands since the last detailed reading.
+    fn add_column(&mut self) {
+        let own = self.server.own_calls.since(&self.own_calls);
+        self.own_calls = self.server.own_calls.clone();
         let is_first = self.totals.is_empty();
         let is_replica = self.latest().is_replica;
         let mut work = Vec::new();
         let mut totals = BTreeMap::new();
-        for (name, calls) in calls {
-            let histogram = histograms.and_then(|all| all.get(&name)).copied();
+        for (name, calls) in facts::commands(&self.server.info) {
+            let histogram = self.server.histograms.get(&name).copied();
             let (old, old_histogram) = self.totals.get(&name).copied().unwrap_or_default();
             let all = if is_first { 0 } else { calls.calls.saturating_sub(old.calls) };
-            let done = self.own.get_mut(&name).map_or(all, |own| own.subtract_from(all));
+            let done = all.saturating_sub(own.get(&name).copied().unwrap_or(0));
             if done > 0 {
                 let since = |new: Histogram| {
                     let mut difference = [0; BUCKETS];
@@ -308,9 +276,9 @@ impl Node {
             totals.insert(name, (calls, histogram.unwrap_or_default()));
         }
         self.totals = totals;
-        let from = std::mem::replace(&mut self.totals_at, now);
+        let from = std::mem::replace(&mut self.totals_at, self.seen);
         if !is_first {
-            push(&mut self.columns, COLUMNS, Column { from, at: now, work });
+            push(&mut self.columns, COLUMNS, Column { from, at: self.seen, work });
         }
     }
 }
@@ -335,17 +303,18 @@ fn push<T>(ring: &mut VecDeque<T>, limit: usize, item: T) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::board::tests::reading;
 
     #[test]
     fn rates_are_what_has_happened_since_and_begin_anew_after_a_start() {
         let mut node = Node::new(Address::tcp("h", 1), 0);
-        let info = |id: &str, count: u64| Fields::of_lines(&format!("run_id:{id}\ntotal_commands_processed:{count}"));
-        node.take_info(1000, info("a", 100));
-        node.take_info(3000, info("a", 300));
+        let info = |id: &str, count: u64| reading(1, &format!("run_id:{id} total_commands_processed:{count}"));
+        node.take(1000, info("a", 100));
+        node.take(3000, info("a", 300));
         assert_eq!(node.latest().ops, 100.0);
-        node.take_info(4000, info("b", 10_000));
+        node.take(4000, info("b", 10_000));
         assert_eq!((node.latest().ops, node.samples.len()), (0.0, 3));
-        (0..2 * SAMPLES as u64).for_each(|at| node.take_info(5000 + at, info("b", 10_000)));
+        (0..2 * SAMPLES as u64).for_each(|at| node.take(5000 + at, info("b", 10_000)));
         assert_eq!(node.samples.len(), SAMPLES);
     }
 
@@ -355,9 +324,10 @@ mod tests {
         let mut histogram = [0; BUCKETS];
         for (at, calls) in [(0, 5), (5000, 5), (10_000, 9)] {
             histogram[3] = calls;
-            let all = BTreeMap::from([("get".to_owned(), histogram)]);
-            let stats = BTreeMap::from([("get".to_owned(), Calls { calls, micros: calls * 10, failed: 0 })]);
-            node.take_commands(at, stats, Some(&all));
+            let mut server = reading(1, &format!("cmdstat_get:calls={calls},usec={}", calls * 10));
+            server.histograms.insert("get".to_owned(), histogram);
+            node.take(at, server);
+            node.keep_details();
         }
         assert_eq!((node.columns.len(), node.columns[0].work.len()), (2, 0));
         let work = &node.columns[1].work[0];

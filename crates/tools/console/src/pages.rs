@@ -100,7 +100,7 @@ fn question(room: &Room, path: &str, request: &Request) -> Option<Result<Json, E
         ("/api/about", "GET") => Ok(about(room)),
         ("/api/state", "GET") => {
             let board = watch.board();
-            Ok(view::state(&board, watch.verdict().as_deref(), now(), plans.show(&board)))
+            Ok(view::state(&board, now(), plans.show(&board)))
         }
         ("/api/now", "GET") => Ok(view::now(&watch.board(), node)),
         ("/api/keys", "GET") => keys::list(
@@ -184,8 +184,8 @@ fn about(room: &Room) -> Json {
         json!({ "name": name, "syntax": syntax::of(row.args), "summary": row.summary, "may": may_run })
     };
     json!({
-        "target": watch.access.first().to_string(),
-        "database": watch.access.database(),
+        "target": watch.access.server.address().to_string(),
+        "database": watch.access.server.db,
         "write": permit.may_write(),
         "entrance": *entrance,
         "types": Json::from_iter(keys::types().map(|(name, label)| json!({ "name": name, "label": label }))),

@@ -143,11 +143,11 @@ fn refuse_two(last: &mut Option<Work>) -> Result<(), Error> {
 
 /// The words of the manager for a wish.
 fn words(board: &Board, wish: &Wish<'_>) -> Result<Vec<String>, Error> {
-    let is_member = |node: &&Node| node.is_up() && node.is_primary() && node.myself().is_some();
-    let place = board.nodes.values().find(is_member).map(|node| address(&node.address));
+    let is_member = |node: &&Node| node.is_up() && node.is_primary() && node.server.myself().is_some();
+    let place = board.nodes.values().find(is_member).map(|node| address(&node.server.address));
     let place = place.ok_or(Error::NoClusterPrimary)?;
     let id = |place: &str| {
-        let node = board.nodes.get(place).filter(is_member).and_then(Node::myself);
+        let node = board.nodes.get(place).filter(is_member).and_then(|node| node.server.myself());
         let id = node.map(|node| node.id.to_string());
         id.ok_or_else(|| Error::NotClusterPrimary(place.to_owned()))
     };
@@ -181,7 +181,7 @@ fn address(address: &Address) -> String {
 
 /// Starts the manager, which is this same program, and says who we are.
 fn manager(watch: &Watch, words: impl Iterator<Item = String>, input: &str) -> Result<(Child, File), Error> {
-    let server = watch.access.server();
+    let server = &watch.access.server;
     let output = nameless().map_err(Error::Manager)?;
     // After an update the file of this program may be gone; the kernel has it still.
     let program = std::env::current_exe().map_err(Error::Manager)?;

@@ -24,7 +24,7 @@ pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -
         Group::Cluster => writes,
         _ => true,
     });
-    let (is_proxy, is_cluster) = (node.role == Role::Proxy, node.info.is_cluster());
+    let (is_proxy, is_cluster) = (node.role == Role::Proxy, node.server.info.is_cluster());
     let mut lines = vec![if !keys.is_empty() {
         let owners = keys.iter().filter_map(|key| board.slots.owner(Slot::of(key)));
         let owners = Vec::from_iter(owners.collect::<std::collections::BTreeSet<_>>());
@@ -36,13 +36,13 @@ pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -
         format!("The command can affect every shard of the cluster{}.", totals(board))
     } else {
         let others = if is_cluster { "It is not sent to the other shards. " } else { "" };
-        format!("{others}This {} has {}.", node.role.name(), several(node.info.keys() as i64, "key"))
+        format!("{others}This {} has {}.", node.role.name(), several(node.server.info.keys() as i64, "key"))
     }];
     let is_replica = |other: &Node| matches!(&other.role, Role::Replica(_));
     if (writes || row.is_some_and(|row| row.has(Flags::ADMIN))) && board.nodes.values().any(is_replica) {
         lines.push("Changes to the data reach the replicas too.".to_owned());
     }
-    if writes && board.nodes.values().any(|node| node.info.get("site_name").is_some()) {
+    if writes && board.nodes.values().any(|node| node.server.info.get("site_name").is_some()) {
         lines.push("Changes are replicated to all active-active sites, which may have more keys.".to_owned());
     }
     lines
@@ -51,11 +51,37 @@ pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -
 /// The number of primaries and keys, unless a part of the deployment is unknown.
 fn totals(board: &Board) -> String {
     let primaries: Vec<&Node> = board.nodes.values().filter(|node| node.is_primary()).collect();
-    let is_hidden = |node: &Node| !node.is_up() || node.info.is_cluster() && node.myself().is_none();
+    let is_hidden = |node: &Node| !node.is_up() || node.server.info.is_cluster() && node.server.myself().is_none();
     if primaries.is_empty() || board.is_partial || board.nodes.values().any(is_hidden) {
         return ", including servers whose keys the console cannot count".to_owned();
     }
-    let keys = primaries.iter().fold(0, |sum: u64, node| sum.saturating_add(node.info.keys()));
+    let keys = primaries.iter().fold(0, |sum: u64, node| sum.saturating_add(node.server.info.keys()));
     let noun = if primaries.len() == 1 { "primary" } else { "primaries" };
     format!(": {} {noun} with {}", primaries.len(), several(keys as i64, "key"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::board::tests::reading;
+
+    fn check(servers: &[&str], command: &str, expect: &str) {
+        let mut board = Board::default();
+        (1..).zip(servers).for_each(|(port, info)| drop(board.add(0, reading(port, info))));
+        let row = command::table::rows().chain(search::FAMILY.rows()).find(|row| row.fullname == command);
+        let text = describe(&board, "h:1", row, &[]).join(" ");
+        assert!(text.contains(expect), "{command}: {text}");
+    }
+
+    #[test]
+    fn sites_replicas_and_unknown_servers_are_not_left_out() {
+        check(&["role:master site_name:eu db0:keys=2"], "flushdb", "has 2 keys. Changes are replicated to all active");
+        check(&["role:master", "role:slave master_host:h master_port:1"], "flushall", "the replicas too");
+        check(
+            &["role:master cluster_enabled:1"],
+            "ft.dropindex",
+            "every shard of the cluster, including servers whose",
+        );
+        check(&[""], "flushall", "the whole deployment");
+    }
 }

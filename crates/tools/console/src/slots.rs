@@ -41,11 +41,11 @@ impl Slots {
     pub fn read(nodes: &BTreeMap<String, Node>, place: impl Fn(&cluster_admin::Node) -> String) -> Slots {
         let mut claims: Vec<(u64, String, &cluster_admin::Node)> = Vec::new();
         let mut ids = BTreeMap::new();
-        let speakers = || nodes.values().filter(|node| node.is_up() && !node.cluster.is_empty());
+        let speakers = || nodes.values().filter(|node| node.is_up() && !node.server.nodes.is_empty());
         for node in speakers() {
-            for other in &node.cluster {
+            for other in &node.server.nodes {
                 let own = if other.has_flag("myself") { node.place.clone() } else { place(other) };
-                let speaks_itself = nodes.get(&own).is_some_and(|own| own.is_up() && own.myself().is_some());
+                let speaks_itself = nodes.get(&own).is_some_and(|own| own.is_up() && own.server.myself().is_some());
                 if other.has_flag("myself") || !speaks_itself {
                     ids.insert(other.id.as_str(), own.clone());
                     if !other.slots.is_empty() {
@@ -67,7 +67,7 @@ impl Slots {
         }
         // Replicas tell of their primary's moves as if they were their own.
         for node in speakers().filter(|node| node.is_primary()) {
-            let Some(own) = node.myself() else { continue };
+            let Some(own) = node.server.myself() else { continue };
             let target = |id: &cluster_admin::NodeId| ids.get(id.as_str()).cloned().unwrap_or_default();
             let moving = |(slot, to): &(Slot, _)| (slot.index() as u16, node.place.clone(), target(to));
             slots.moving.extend(own.migrating.iter().map(moving));
@@ -164,7 +164,7 @@ mod tests {
     fn node(port: u16, lines: &[&str]) -> (String, Node) {
         let mut node = Node::new(Address::tcp("h", port), 0);
         (node.state, node.role) = (State::Up, Role::Primary);
-        node.cluster = lines.iter().filter_map(|line| cluster_admin::Node::parse(line)).collect();
+        node.server.nodes = lines.iter().filter_map(|line| cluster_admin::Node::parse(line)).collect();
         (node.place.clone(), node)
     }
 
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!((unassigned(&after), read(&BTreeMap::new()).is_cluster()), (0, false));
         // A slot on its way is between two answers nobody's, which is no event until it lasts.
         nodes.remove("h:2");
-        nodes.get_mut("h:1").unwrap().cluster.truncate(1);
+        nodes.get_mut("h:1").unwrap().server.nodes.truncate(1);
         let mut old = after;
         for (now, uncovered) in [(0, 0), (GRACE - 1, 0), (GRACE, 16284)] {
             let mut slots = read(&nodes);

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use discovery::Fields;
 use inspect::doctor::Verdict;
+use inspect::durability;
 use inspect::facts::{BUCKETS, Histogram, Slow, percentile};
 use serde_json::{Value as Json, json};
 
 use crate::board::Board;
+use crate::error::explain_failure;
 use crate::explain;
 use crate::health;
 use crate::json;
 use crate::node::{Node, Role, Sample, State, memory, rank};
-use crate::roster;
 use crate::timeline::{Event, Step, Witness};
 
 /// Slots on their way that are told one by one.
@@ -32,8 +33,8 @@ const LIST: usize = 50;
 const WORDS: usize = 300;
 
 /// All servers now, and what has changed.
-pub fn state(board: &Board, verdict: Option<&Verdict>, now: u64, plan: Json) -> Json {
-    let slots = &board.slots;
+pub fn state(board: &Board, now: u64, plan: Json) -> Json {
+    let (slots, verdict) = (&board.slots, board.verdict.as_ref());
     let stretch =
         |(first, last, owner): (usize, usize, Option<&str>)| Json::Array(vec![first.into(), last.into(), owner.into()]);
     let moving = slots.moving.iter().take(MOVING);
@@ -63,13 +64,12 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
     let (state, since, why) = match &node.state {
         State::New => ("new", None, None),
         State::Up => ("up", None, None),
-        State::Down { since, why } => ("down", Some(*since), Some(why.to_string())),
+        State::Down { since, why } => ("down", Some(*since), Some(explain_failure(why))),
     };
-    let (info, now, lag) = (&node.info, node.latest(), board.lag(node));
-    let version = ["rubellite_version", "valkey_version", "redis_version"].map(|name| info.text(name));
-    let version = version.into_iter().zip(["Rubellite", "Valkey", "Redis"]).find(|(version, _)| !version.is_empty());
+    let (info, now, lag) = (&node.server.info, node.latest(), board.lag(node));
+    let (program, version) = node.server.program();
     let lookups = now.hits + now.misses;
-    let groups = node.watched.iter().filter(|other| other.flags.contains("master"));
+    let groups = node.server.watched.iter();
     json!({
         "place": &node.place,
         "role": role,
@@ -79,13 +79,14 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "state": state,
         "since": since,
         "why": why,
-        "version": version.map(|(version, name)| format!("{name} {version}")),
+        "version": (!version.is_empty()).then(|| format!("{program} {version}")),
         "uptime": info.number("uptime_in_seconds"),
         "slots": board.slots.count(&node.place),
-        "link": (role == "replica").then(|| info.text("master_link_status") == "up"),
+        "link": (role == "replica").then(|| info.is_linked()),
+        "unready": node.is_up().then(|| info.readiness().err()).flatten().map(|why| why.to_string()),
         "behind": lag.map(|(bytes, _)| bytes),
         "lag": lag.map(|(_, seconds)| seconds),
-        "durability": roster::view(board, node),
+        "durability": roster(board, node),
         "indexes": Vec::from_iter(info.family("search_index_").map(|(name, index)| json!({
             "name": name,
             "documents": index.number("docs"),
@@ -102,10 +103,28 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "hits": (lookups > 0.0).then(|| now.hits / lookups),
         "cpu": now.cpu,
         "busy": busy(info.number("loading"), info.number("rdb_bgsave_in_progress"), info.number("aof_rewrite_in_progress")),
-        "groups": Json::from_iter(groups.map(|other| format!("{}: {}:{}", other.group, other.host, other.port))),
-        "refused": Json::from_iter(node.refused.iter().copied()),
+        "groups": Json::from_iter(groups.map(|it| format!("{}: {}:{}", it.text("name"), it.text("ip"), it.text("port")))),
+        "refused": &node.denied,
         "spark": Json::from_iter(node.seconds(second.saturating_sub(59), second).map(|now| now.map(|now| now.ops.round()))),
     })
+}
+
+/// With `durability replicated`: the in-sync set of a primary, or whether a replica is in it. Otherwise null.
+fn roster(board: &Board, node: &Node) -> Json {
+    let info = &node.server.info;
+    match &node.role {
+        Role::Primary if durability::is_on(info) => json!({
+            "stalled": durability::stall(info).map(|stall| stall.cause),
+            "copies": info.number("durability_copies"),
+            "witnesses": info.number("durability_witnesses"),
+            "witnessesUp": info.number("durability_witnesses_up"),
+        }),
+        Role::Replica(of) => match board.nodes.get(of).filter(|primary| durability::is_on(&primary.server.info)) {
+            Some(primary) => json!({ "member": durability::has_member(&primary.server.info, info) }),
+            None => Json::Null,
+        },
+        _ => Json::Null,
+    }
 }
 
 /// What a server does beside answering.
@@ -345,30 +364,30 @@ fn kind(flags: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::board::{Reading, Subject};
-    use client::{Address, Value};
+    use crate::board::tests::reading;
+    use inspect::traffic::Traffic;
 
     /// A primary and its replica, polled twice, five seconds apart. In between a client sent 100 GET and 100 HINCRBY, and the console
     /// sent 5 of each server's 15 INFO.
     fn polled() -> Board {
-        let mut board = Board::default();
+        let (mut board, traffic) = (Board::default(), Traffic::default());
         let primary = "role:master\nmaster_repl_offset:900\nslave0:ip=h,port=2,state=online,offset=600";
         let replica = "role:slave\nmaster_host:h\nmaster_port:1\nmaster_link_status:up";
         for round in [0, 1] {
             for (port, role, gets) in [(1, primary, 100), (2, replica, 0)] {
-                let place = format!("h:{port}");
-                board.follow(0, &Address::tcp("h", port));
                 let calls = [("get", gets), ("hincrby", 100), ("info", 15), ("replconf", 5), ("client|list", 1)];
                 let line = |(name, calls): (&str, u64)| format!("cmdstat_{name}:calls={},usec={0}\n", calls * round);
-                let answers = vec![(Subject::Commands, Value::Bulk(calls.map(line).concat().into_bytes()))];
+                let stats = calls.map(line).concat();
                 let (total, own) = ((gets + 121) * round, gets / 10 * round);
                 let counters = format!(
                     "total_commands_processed:{total}\nevicted_keys:{own}\ntotal_error_replies:{own}\nerrorstat_MOVED:count={own}"
                 );
-                let info = Fields::of_lines(&format!("run_id:{port}\n{role}\n{counters}"));
-                let sent = [("info".to_owned(), 5 * round), ("client|list".to_owned(), round)];
-                board.nodes.get_mut(&place).unwrap().note_sent(sent.into());
-                board.take(5000 + 5000 * round, &place, Ok(Reading { info, answers, groups: vec![] }));
+                let mut server = reading(port, &format!("run_id:{port} {role} {counters} {stats}"));
+                server.own_calls = traffic.around_info(&server.address, || ()).1;
+                for words in [&["INFO"][..]; 4].into_iter().chain([&["CLIENT", "LIST"][..]]) {
+                    traffic.count(&server.address, words, || ());
+                }
+                board.add(5000 + 5000 * round, server);
             }
         }
         board
@@ -396,14 +415,31 @@ mod tests {
     }
 
     #[test]
+    fn a_stalled_group_shows_its_reason_and_its_members() {
+        let primary = "role:master durability_state:stalled durability_reason:too-few-copies durability_copies:2 \
+            durability_min_copies:3 durability_witnesses:3 durability_witnesses_up:3 \
+            durability_replica0:ip=h,port=2,copy=aad2,member=1,offset=4213 \
+            durability_replica1:ip=h,port=3,copy=800b,member=0,offset=2406";
+        let replica = |copy: &str| format!("role:slave master_host:h master_port:1 durability_copy:{copy}");
+        let mut board = Board::default();
+        for (port, info) in (1..).zip([primary, &replica("aad2"), &replica("800b"), "role:master durability_state:off"])
+        {
+            board.add(1000, reading(port, info));
+        }
+        let state = state(&board, 2000, Json::Null);
+        let shown = |at: usize| state["nodes"][at]["durability"].clone();
+        let cause = "fewer than 3 copies are in sync";
+        assert_eq!(shown(0), json!({ "stalled": cause, "copies": 2, "witnesses": 3, "witnessesUp": 3 }));
+        assert_eq!([1, 2, 3].map(shown), [json!({ "member": true }), json!({ "member": false }), Json::Null]);
+    }
+
+    #[test]
     fn names_of_users_reach_the_page_as_text() {
         let mut board = Board::default();
-        board.follow(0, &Address::tcp("h", 1));
-        let info = Fields::of_lines("run_id:a\nrole:master\nused_memory:5");
-        let clients = Value::Bulk(b"addr=h:9 name=<script>alert(1)</script> cmd=get\n".to_vec());
-        let answers = vec![(Subject::Clients, clients)];
-        board.take(1000, "h:1", Ok(Reading { info, answers, groups: vec![] }));
-        let text = json::to_string(json!([now(&board, ""), state(&board, None, 2000, Json::Null)]));
+        let mut server = reading(1, "run_id:a role:master used_memory:5");
+        server.clients = inspect::facts::clients("addr=h:9 name=<script>alert(1)</script> cmd=get");
+        board.add(1000, server);
+        let text = json::to_string(json!([now(&board, ""), state(&board, 2000, Json::Null)]));
         assert!(text.contains("\\u003cscript>alert(1)") && !text.contains('<'), "{text}");
         assert!(text.contains(r#""memory":[5]"#) && text.contains(r#""role":"primary""#), "{text}");
     }

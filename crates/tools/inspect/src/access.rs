@@ -122,7 +122,8 @@ impl Access {
         self.connect_with(address, Limits::default())
     }
 
-    pub(crate) fn connect_with(&self, address: &Address, limits: Limits) -> Result<Client, Failure> {
+    /// The same, with limits on the size of replies.
+    pub fn connect_with(&self, address: &Address, limits: Limits) -> Result<Client, Failure> {
         let options = Options {
             connect_timeout: Some(CONNECT),
             read_timeout: Some(self.patience),

@@ -29,7 +29,7 @@ pub(crate) const RETRY_FORBIDDEN: Duration = Duration::from_secs(300);
 pub(crate) const AT_ONCE: usize = 32;
 
 /// What one reply may cost.
-const LIMITS: Limits = Limits { depth: 32, text: 64 << 20, elements: 4_000_000 };
+pub const LIMITS: Limits = Limits { depth: 32, text: 64 << 20, elements: 4_000_000 };
 
 /// What to read besides `INFO` and, of a Sentinel, the groups that it monitors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -41,15 +41,30 @@ impl OwnCalls {
 impl Traffic {
     /// Counts the command that `send` sends.
     pub fn count<S: AsRef<[u8]>, T>(&self, address: &Address, words: &[S], send: impl FnOnce() -> T) -> T {
-        let name = name(words);
-        *self.lock().entry(address.clone()).or_default().calls.sent.entry(name.clone()).or_default() += 1;
+        self.count_all(address, &[words], send)
+    }
+
+    /// The same for a pipeline.
+    pub fn count_all<S: AsRef<[u8]>, T>(
+        &self,
+        address: &Address,
+        commands: &[impl AsRef<[S]>],
+        send: impl FnOnce() -> T,
+    ) -> T {
+        let names: Vec<String> = commands.iter().map(|words| name(words.as_ref())).collect();
+        let add = |counts: fn(&mut OwnCalls) -> &mut Counts| {
+            let mut all = self.lock();
+            let counts = counts(&mut all.entry(address.clone()).or_default().calls);
+            names.iter().for_each(|name| *counts.entry(name.clone()).or_default() += 1);
+        };
+        add(|calls| &mut calls.sent);
         let reply = send();
-        *self.lock().entry(address.clone()).or_default().calls.answered.entry(name).or_default() += 1;
+        add(|calls| &mut calls.answered);
         reply
     }
 
     /// Counts the `INFO` that `send` sends, and returns the calls that its reply covers. They do not include that `INFO`.
-    pub(crate) fn around_info<T>(&self, address: &Address, send: impl FnOnce() -> T) -> (T, OwnCalls) {
+    pub fn around_info<T>(&self, address: &Address, send: impl FnOnce() -> T) -> (T, OwnCalls) {
         let answered = self.sum(address, |calls| &calls.answered);
         let reply = self.count(address, &["INFO"], send);
         let mut sent = self.sum(address, |calls| &calls.sent);

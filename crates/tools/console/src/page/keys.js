@@ -49,7 +49,10 @@ function drawList() {
   const isFiltered = scan.isLargest || scan.query.pattern !== '' || scan.query.type !== ''
   const scanned = isFiltered ? `; scanned about ${count(Math.min(scan.looked, all))} of ${count(all)}` : ' loaded so far'
   const found = scan.isLargest ? `${several(keys.length, 'key')}, largest first` : several(keys.length, 'key')
-  show($('found'), scan.error ?? `${found}${scan.after === null ? '; scan complete' : scanned}`)
+  const isScanned = place => known.state.nodes.some(node => node.place === place && node.state === 'up')
+  const skipped = new Set(known.state.slots.map(([, , owner]) => owner).filter(owner => owner !== null && !isScanned(owner))).size
+  const end = skipped > 0 ? `; ${several(skipped, 'shard')} could not be scanned` : '; scan complete'
+  show($('found'), scan.error ?? `${found}${scan.after === null ? end : scanned}`)
   $('more').hidden = scan.isRunning || !scan.after
 }
 

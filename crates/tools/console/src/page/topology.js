@@ -109,16 +109,17 @@ function server(node, state) {
   const top = Math.max(...node.spark.filter(value => value !== null), 1)
   return h('li', { class: `server ${node.role} ${node.state}`, 'data-id': node.place },
     h('p', { class: 'name' },
-      status({ down: 'bad', new: 'note', up: isHealthy ? 'good' : 'warning' }[node.state]), address(node.place), h('span', { class: 'role' }, role),
+      status({ down: 'bad', new: 'note', up: isHealthy && !node.unready ? 'good' : 'warning' }[node.state]), address(node.place), h('span', { class: 'role' }, role),
       link ? h('span', { class: isHealthy ? 'tag' : 'tag warning' }, link) : null,
       node.busy && node.state === 'up' ? h('span', { class: 'tag' }, node.busy) : null, failoverButton(node, state)),
     figures(node),
     node.state === 'up' && node.role !== 'sentinel' && node.role !== 'proxy'
       ? h('svg', { class: 'spark', width: 56, height: 32, 'aria-hidden': 'true' }, curve(node.spark, 56, 32, top))
       : null,
+    node.unready && isHealthy ? h('p', { class: 'refused' }, `This server ${node.unready}.`) : null,
     roster(node),
     ...indexes(node),
-    node.refused.length > 0 ? h('p', { class: 'refused' }, 'The ACL user lacks permissions. ', node.refused.join('; '), '.') : null)
+    node.refused.length > 0 ? h('p', { class: 'refused' }, `The ACL user may not run ${node.refused.join(', ')}, so some data are missing.`) : null)
 }
 
 function shards(state) {
