@@ -142,10 +142,3 @@ impl Error {
         if matches!(self, Error::Usage(_) | Error::Survey(_)) { 2 } else { 1 }
     }
 }
-
-/// For `upgrade`, whose errors are text.
-impl From<Error> for String {
-    fn from(error: Error) -> String {
-        error.to_string()
-    }
-}

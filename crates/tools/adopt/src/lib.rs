@@ -79,7 +79,7 @@ pub fn main(args: &[OsString]) -> i32 {
 
 /// Runs `rubellite upgrade`, with the same exit codes. `source` is this program's `rubellite_source_id`.
 pub fn upgrade_main(args: &[OsString], source: &str) -> i32 {
-    let Err((line, code)) = upgrade::main(args.get(1..).unwrap_or_default(), source) else { return 0 };
-    let _ = writeln!(std::io::stderr(), "rubellite upgrade: {line}");
-    code
+    let Err(error) = upgrade::main(args.get(1..).unwrap_or_default(), source) else { return 0 };
+    let _ = writeln!(std::io::stderr(), "rubellite upgrade: {error}");
+    error.exit_code()
 }

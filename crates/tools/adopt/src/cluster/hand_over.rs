@@ -110,7 +110,7 @@ fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<()> {
 
 /// Looks whether a replica leads now. If not it is asked to take over, and asked again when that has not come about. `asked` is
 /// when it was asked last.
-pub fn urge(replica: &mut Link, asked: &mut Option<Instant>) -> Result<Seen<()>> {
+fn urge(replica: &mut Link, asked: &mut Option<Instant>) -> Result<Seen<()>> {
     let own = members::own(&members::nodes(replica)?);
     if own.is_some_and(|own| !own.is_replica() && !own.slots.is_empty()) {
         return Ok(Seen::Is(()));

@@ -14,7 +14,7 @@
 
 mod farewell;
 mod findings;
-pub mod hand_over;
+mod hand_over;
 mod join;
 pub mod members;
 mod start;

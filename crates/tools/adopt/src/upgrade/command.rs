@@ -9,18 +9,20 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Address, os_text};
+use client::Address;
+use inspect::text::shown;
+
+use super::error::{Error, Result};
 
 /// How often is looked whether it has ended.
 const INTERVAL: Duration = Duration::from_millis(25);
 
-/// Runs it for a server, and waits for its end. What it prints goes to standard error. The error is a line for people.
-pub fn run(command: &OsStr, address: &Address, within: Duration) -> Result<(), String> {
-    let Address::Tcp { host, port } = address else { return Err(format!("{address} has no TCP port")) };
-    if !is_host(host) {
-        return Err(format!("{host:?} is not a valid host name"));
-    }
-    let failed = |error: io::Error| format!("the command given to --restart cannot be run: {}", os_text(&error));
+/// Runs it for a server, and waits for its end. What it prints goes to standard error.
+pub fn run(command: &OsStr, address: &Address, within: Duration) -> Result<()> {
+    let (host, port) = match address {
+        Address::Tcp { host, port } if is_host(host) => (host, port),
+        _ => return Err(Error::BadAddress(shown(&address.to_string()))),
+    };
     let mut child = Command::new("/bin/sh")
         .arg("-c")
         .arg(command)
@@ -29,17 +31,16 @@ pub fn run(command: &OsStr, address: &Address, within: Duration) -> Result<(), S
         .stdin(Stdio::null())
         .stdout(io::stderr())
         .spawn()
-        .map_err(failed)?;
+        .map_err(Error::RestartCommand)?;
     let begun = Instant::now();
     loop {
-        match child.try_wait().map_err(failed)? {
+        match child.try_wait().map_err(Error::RestartCommand)? {
             Some(status) if status.success() => return Ok(()),
-            Some(status) => return Err(format!("the command given to --restart has failed for {address}: {status}")),
+            Some(status) => return Err(Error::RestartFailed(address.clone(), status)),
             None if begun.elapsed() > within => {
                 let _ = child.kill();
                 let _ = child.wait();
-                let seconds = within.as_secs();
-                return Err(format!("the command given to --restart did not finish for {address} within {seconds} s"));
+                return Err(Error::RestartHung(address.clone(), within.as_secs()));
             }
             None => thread::sleep(INTERVAL),
         }
@@ -69,7 +70,8 @@ mod tests {
 
     #[test]
     fn its_failure_is_told() {
-        let ended = |command: &str, within| run(OsStr::new(command), &Address::tcp("h", 1), within).unwrap_err();
+        let ended =
+            |command: &str, within| run(OsStr::new(command), &Address::tcp("h", 1), within).unwrap_err().to_string();
         assert!(ended("exit 3", SOON).contains("failed for h:1: exit status: 3"));
         assert!(ended("exec sleep 1000", Duration::ZERO).contains("did not finish for h:1"));
     }

@@ -12,6 +12,7 @@ use config::{Config, Included, Mode, Reason, Surroundings, directives};
 use inspect::picture::Server;
 use inspect::text::{shown, shown_bytes};
 
+use super::error::{Error, Result};
 use super::fleet::Fleet;
 use crate::deployment::is_here;
 use crate::renames;
@@ -21,7 +22,7 @@ use crate::settings::{self, Told, quoted};
 const DERIVED: [&str; 4] = ["dir", "replicaof", "rdb-compatible-with", "threads"];
 
 /// The lines below the plan.
-pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[Step]) -> Result<String, String> {
+pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[Step]) -> Result<String> {
     let mut text = String::new();
     let files = rewritten(servers, members, steps);
     if !files.is_empty() {
@@ -83,9 +84,9 @@ fn rewritten(servers: &[Server], members: &Members, steps: &[Step]) -> BTreeSet<
     files
 }
 
-/// A line for each command that a failover needs and that is renamed or disabled.
-pub fn missing_commands(fleet: &Fleet, members: &Members, steps: &[Step]) -> Result<Vec<String>, String> {
-    let mut lines = BTreeSet::new();
+/// An error for each command that a failover needs and that is renamed or disabled.
+pub fn missing_commands(fleet: &Fleet, members: &Members, steps: &[Step]) -> Result<Vec<Error>> {
+    let mut missing = BTreeSet::new();
     for step in steps {
         let Step::HandOver { from, to } = *step else { continue };
         let needs: [(usize, &[&str]); 2] = match members.0[from].way {
@@ -95,14 +96,11 @@ pub fn missing_commands(fleet: &Fleet, members: &Members, steps: &[Step]) -> Res
         };
         for (at, names) in needs {
             for name in renames::missing(&mut fleet.connect(at)?, names)? {
-                let (server, name) = (&members.0[at].name, name.to_uppercase());
-                lines.insert(format!(
-                    "{server} has renamed or disabled {name}, which the failover needs; nothing was changed"
-                ));
+                missing.insert((members.0[at].name.clone(), name.to_uppercase()));
             }
         }
     }
-    Ok(lines.into_iter().collect())
+    Ok(missing.into_iter().map(|(server, command)| Error::MissingCommand { server, command }).collect())
 }
 
 /// The configuration is read with its includes already expanded, and changes no directory.

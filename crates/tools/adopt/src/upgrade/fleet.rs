@@ -1,131 +1,117 @@
-//! The servers of an upgrade: how each is reached, and how it is started anew.
+//! The servers of an upgrade: a connection to each, and how each is restarted.
 
 use std::ffi::OsString;
-use std::thread;
 use std::time::Duration;
 
-use client::Address;
-use discovery::Fields;
+use client::{Address, Value};
 use inspect::access::Access;
-use inspect::picture::Server;
-use inspect::probe::{Depth, Probe};
-use inspect::survey::survey;
-use inspect::text::shown;
+use inspect::picture::{Picture, Server};
+use inspect::probe::{Depth, Probe, read_all};
+use inspect::survey::{Survey, survey};
+use inspect::text::{shown, shown_bytes};
 use topology::group::Group;
 use topology::node::{Files, Node};
 
 use super::command;
+use super::error::Result;
 use super::words::Target;
+use crate::error::Error as Common;
 use crate::work::Link;
 
-/// How long a server of a folder may take to answer one question.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a server of a directory may take to reply.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
+const DEPTH: Depth = Depth { settings: true, ..Depth::STATUS };
+
+/// The list of servers is fixed, so that one that is restarting stays in it.
 pub struct Fleet {
-    pub seats: Vec<Seat>,
+    /// Each server's name in a directory, or its address.
+    pub names: Vec<String>,
+    seats: Vec<Seat>,
     starter: Starter,
-    /// If some servers are unverified: the only addresses that get the password.
-    verified: Option<Vec<Address>>,
 }
 
-/// Where a server is, whichever process serves there.
-pub struct Seat {
-    /// Its name in a folder, or its address.
-    pub name: String,
-    pub address: Address,
-    pub access: Access,
+struct Seat {
+    probe: Probe,
+    access: Access,
+    aliases: Vec<Address>,
 }
 
 enum Starter {
     Folder(Group),
-    Command(OsString),
-    /// There is only something to look at.
-    Nobody,
+    /// Only a plan can do without the command.
+    Command(Option<OsString>),
 }
 
 impl Fleet {
-    /// The error is why nobody could look.
-    pub fn open(target: &Target) -> Result<Fleet, String> {
-        match target {
+    pub fn open(target: &Target) -> Result<Fleet> {
+        let seat = |access: Access, address, aliases| Seat { probe: Probe::new(&access, address), access, aliases };
+        let (mut names, mut seats) = (Vec::new(), Vec::new());
+        let starter = match target {
             Target::Folder(path) => {
-                let group = Group::open(path).map_err(|error| error.to_string())?;
-                let seats = group.nodes.iter().map(|(node, files)| seat(node, files)).collect::<Result<_, _>>()?;
-                Ok(Fleet { seats, starter: Starter::Folder(group), verified: None })
+                let group = Group::open(path).map_err(Common::process)?;
+                for (node, files) in &group.nodes {
+                    let access = access(node, files)?;
+                    names.push(node.name.clone());
+                    seats.push(seat(access.clone(), access.server.address(), Vec::new()));
+                }
+                Starter::Folder(group)
             }
             Target::Servers(access, restart) => {
-                let picture = survey(access).allow_unreachable().map_err(|gap| gap.to_string())?;
-                let verified = picture.servers.iter().any(|server| server.is_unverified).then_some(picture.verified);
-                let seat = |server: Server| Seat {
-                    name: shown(&server.address.to_string()),
-                    address: server.address,
-                    access: if server.is_unverified { access.anonymous() } else { (**access).clone() },
-                };
-                let starter = restart.clone().map_or(Starter::Nobody, Starter::Command);
-                Ok(Fleet { seats: picture.servers.into_iter().map(seat).collect(), starter, verified })
+                for server in survey(access).allow_unreachable()?.servers {
+                    let access = if server.is_unverified { access.anonymous() } else { (**access).clone() };
+                    names.push(shown(&server.address.to_string()));
+                    seats.push(seat(access, server.address, server.aliases));
+                }
+                Starter::Command(restart.clone())
             }
+        };
+        Ok(Fleet { names, seats, starter })
+    }
+
+    /// Reads all servers. Those that fail to answer are in the result too.
+    pub fn read_all(&mut self) -> Picture {
+        let mut servers = read_all(self.seats.iter_mut().map(|seat| &mut seat.probe), DEPTH);
+        servers.iter_mut().zip(&self.seats).for_each(|(server, seat)| server.aliases.clone_from(&seat.aliases));
+        Survey::of(servers).partial()
+    }
+
+    pub fn read(&mut self, at: usize) -> Server {
+        self.seats[at].probe.read(DEPTH)
+    }
+
+    /// Sends a command at most once. An error reply is an error.
+    pub fn ask(&mut self, at: usize, words: &[&str]) -> Result<Value, Common> {
+        let probe = &mut self.seats[at].probe;
+        let address = probe.address().clone();
+        match probe.call(words) {
+            Err(reason) => Err(Common::Connect { address, reason }),
+            Ok(Value::Error(reply)) => {
+                Err(Common::Refused { address, command: shown(&words.join(" ")), reply: shown_bytes(&reply) })
+            }
+            Ok(reply) => Ok(reply),
         }
     }
 
-    pub fn names(&self) -> Vec<&str> {
-        self.seats.iter().map(|seat| seat.name.as_str()).collect()
+    /// A connection for the checks that are shared with `adopt`.
+    pub fn connect(&self, at: usize) -> Result<Link> {
+        Ok(Link::open(&self.seats[at].access, self.seats[at].probe.address())?)
     }
 
-    /// What each server says of itself now.
-    pub fn look(&self) -> Vec<Server> {
-        thread::scope(|scope| {
-            let asked: Vec<_> = self.seats.iter().map(|seat| (seat, scope.spawn(move || seat.look()))).collect();
-            asked.into_iter().map(|(seat, thread)| thread.join().unwrap_or_else(|_| seat.silent())).collect()
-        })
-    }
-
-    pub fn connect(&self, at: usize) -> Result<Link, String> {
-        Ok(Link::open(&self.seats[at].access, &self.seats[at].address)?)
-    }
-
-    pub fn info(&self, at: usize) -> Result<Fields, String> {
-        Ok(self.connect(at)?.info()?)
-    }
-
-    /// The run ID of the server that answers at an address, which may be another name of one of the seats.
-    pub fn run_id_at(&self, address: &Address) -> Option<String> {
-        if self.verified.as_ref().is_some_and(|verified| !verified.contains(address)) {
-            return None;
-        }
-        let info = Link::open(&self.seats.first()?.access, address).ok()?.info().ok()?;
-        info.get("run_id").map(str::to_owned)
-    }
-
-    /// Ends a server and starts it anew. The error is for people.
-    pub fn restart(&self, at: usize, within: Duration) -> Result<(), String> {
+    pub fn restart(&self, at: usize, within: Duration) -> Result<()> {
         match &self.starter {
-            Starter::Folder(group) => group.restart(at).map_err(|error| error.to_string()),
-            Starter::Command(command) => command::run(command, &self.seats[at].address, within),
-            Starter::Nobody => Err("--restart is missing".to_owned()),
+            Starter::Folder(group) => Ok(group.restart(at).map_err(Common::process)?),
+            Starter::Command(Some(command)) => command::run(command, self.seats[at].probe.address(), within),
+            Starter::Command(None) => Err(Common::Usage("--restart is missing".to_owned()).into()),
         }
     }
 }
 
-impl Seat {
-    fn silent(&self) -> Server {
-        Server::new(self.address.clone(), self.access.tool())
-    }
-
-    /// What the server says of itself now.
-    pub fn look(&self) -> Server {
-        Probe::new(&self.access, self.address.clone()).read(Depth { settings: true, ..Depth::STATUS })
-    }
-}
-
-fn seat(node: &Node, files: &Files) -> Result<Seat, String> {
+fn access(node: &Node, files: &Files) -> Result<Access> {
     let mut server = arguments::Server { port: node.port, password: files.password(), ..arguments::Server::default() };
     if let Some(flags) = files.tls() {
         (server.is_secure, server.tls) = (true, flags);
     }
-    server.prepare()?;
-    let address = server.address();
-    Ok(Seat {
-        name: node.name.clone(),
-        address,
-        access: Access { flags: String::new(), ..Access::new(server, PATIENCE) },
-    })
+    server.prepare().map_err(Common::process)?;
+    Ok(Access::new(server, TIMEOUT))
 }

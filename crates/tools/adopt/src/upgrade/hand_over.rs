@@ -3,14 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use client::Value;
-use cluster_admin::order::{Members, Part, Way};
+use cluster_admin::order::{Members, Way};
 use discovery::Fields;
-use discovery::sentinel::instances;
-use inspect::picture::order;
+use inspect::picture::{Server, order};
 
-use super::run::Upgrade;
-use crate::cluster::hand_over::urge;
+use super::error::{Error, Result};
+use super::run::{Upgrade, answer};
+use crate::error::Error as Common;
 use crate::work::Seen;
 
 /// How long a primary holds writes back for a replica that lags, in milliseconds.
@@ -22,26 +21,31 @@ const TRIES: usize = 3;
 /// The priority of the replica that Sentinels choose before all others.
 const FIRST: &str = "1";
 
-/// After how long Sentinels are asked again.
-const ASK_AGAIN: Duration = Duration::from_secs(12);
+/// After how long a failover is requested again, from a Sentinel and from a cluster replica.
+const SENTINEL_RETRY: Duration = Duration::from_secs(12);
+const CLUSTER_RETRY: Duration = Duration::from_secs(7);
 
 impl Upgrade {
     /// `chosen`: this replica and no other.
-    pub fn hand_over(&mut self, members: &Members, from: usize, to: usize, chosen: bool) -> Result<(), String> {
+    pub fn hand_over(&mut self, members: &Members, from: usize, to: usize, chosen: bool) -> Result<()> {
         let begun = match &members.0[from].way {
             Way::Alone => self.by_itself(from, to)?,
             Way::Cluster => {
-                let mut asked = None;
-                self.wait("waiting for the failover", |fleet| Ok(urge(&mut fleet.connect(to)?, &mut asked)?))?;
-                asked
+                let has_slots = |it: &Server| it.myself().is_some_and(|own| !own.is_replica() && !own.slots.is_empty());
+                self.request(to, &["CLUSTER", "FAILOVER"], CLUSTER_RETRY, to, has_slots)?
             }
             Way::Sentinels(name) => {
-                let sentinel = members.0.iter().position(|member| member.part == Part::Sentinel);
-                let sentinel = sentinel.ok_or("no Sentinel was found")?;
-                let priority = if chosen { Some(self.prefer(sentinel, name, to)?) } else { None };
-                let result = self.by_sentinel(sentinel, name, from);
+                let sentinel = self.wait("waiting for a Sentinel", |fleet| {
+                    let picture = fleet.read_all();
+                    let monitors = |it: &Server| it.watched.iter().any(|group| group.is("name", name));
+                    let found = picture.servers.iter().position(monitors);
+                    Ok(found.map_or_else(|| Seen::NotYet(format!("no Sentinel monitors {name}")), Seen::Is))
+                })?;
+                let priority = if chosen { Some(self.prefer(sentinel, to)?) } else { None };
+                let result =
+                    self.request(sentinel, &["SENTINEL", "FAILOVER", name], SENTINEL_RETRY, from, Server::is_replica);
                 if let Some(priority) = priority {
-                    self.tell(to, &["CONFIG", "SET", "replica-priority", &priority])?;
+                    self.send(to, &["CONFIG", "SET", "replica-priority", &priority])?;
                 }
                 result?
             }
@@ -50,111 +54,96 @@ impl Upgrade {
             let took = begun.elapsed().as_millis();
             self.screen.tell(&format!("the failover from {} took {took} ms", members.0[from].name));
         }
-        // A new process reads from its file whose replica it is.
-        let not_told = |at: &usize| members.0[*at].way != Way::Cluster && members.0[*at].remembers;
-        [from, to].into_iter().filter(not_told).try_for_each(|at| self.tell(at, &["CONFIG", "REWRITE"]))
+        // A restarted server reads its role from its configuration file.
+        let has_file = |at: &usize| members.0[*at].way != Way::Cluster && members.0[*at].remembers;
+        [from, to].into_iter().filter(has_file).try_for_each(|at| self.send(at, &["CONFIG", "REWRITE"]))
     }
 
-    /// Has a server do something. Clients are sent away while roles change, and we are one, so a lost connection is tried again.
-    fn tell(&mut self, at: usize, words: &[&str]) -> Result<(), String> {
-        self.wait("sending a command", |fleet| {
-            let reply = fleet.connect(at).and_then(|mut link| Ok(link.try_ask(words)?));
-            match reply.as_ref().map(Value::as_error) {
-                Ok(None) => Ok(Seen::Is(())),
-                Ok(Some(refusal)) => {
-                    Err(format!("{}: {}: {}", fleet.seats[at].name, words.join(" "), String::from_utf8_lossy(refusal)))
-                }
-                Err(line) => Ok(Seen::NotYet(line.clone())),
-            }
+    /// Sends an idempotent command until it gets a reply: servers close their connections when they change roles.
+    fn send(&mut self, at: usize, words: &[&str]) -> Result<()> {
+        self.wait("sending a command", |fleet| match fleet.ask(at, words) {
+            Ok(_) => Ok(Seen::Is(())),
+            Err(lost @ Common::Connect { .. }) => Ok(Seen::NotYet(lost.to_string())),
+            Err(refused) => Err(refused.into()),
         })
     }
 
-    /// The answer is when it began, if it was our doing.
-    fn by_itself(&mut self, from: usize, to: usize) -> Result<Option<Instant>, String> {
-        let (hosts, port) = self.listed_as(to)?;
-        let (mut tries, mut asked) = (0, None);
-        self.wait("waiting for the failover", |fleet| {
-            let info = match fleet.info(from) {
-                Ok(info) => info,
-                Err(line) => return Ok(Seen::NotYet(line)),
-            };
-            if info.is("role", "slave") {
-                return Ok(Seen::Is(()));
-            }
-            if !info.is("master_failover_state", "no-failover") {
-                return Ok(Seen::NotYet("the replica is catching up".to_owned()));
-            }
-            let Some(replica) = find_replica(&info, &hosts, port).filter(|replica| replica.is("state", "online"))
-            else {
-                return Ok(Seen::NotYet(format!("{} is not yet an online replica", fleet.seats[to].name)));
-            };
-            if tries == TRIES {
-                return Err(format!(
-                    "{} aborted the failover {TRIES} times, and accepts writes again",
-                    fleet.seats[from].name
-                ));
-            }
-            (tries, asked) = (tries + 1, Some(Instant::now()));
-            fleet.connect(from)?.ask(&[
-                "FAILOVER",
-                "TO",
-                replica.text("ip"),
-                &port.to_string(),
-                "TIMEOUT",
-                PAUSE_MS,
-            ])?;
-            Ok(Seen::NotYet("writes are paused".to_owned()))
-        })?;
-        Ok(asked)
-    }
-
-    /// The hosts under which its primary may list a replica, the likeliest first, and the port.
-    fn listed_as(&self, replica: usize) -> Result<(Vec<String>, i64), String> {
-        let mut link = self.fleet.connect(replica)?;
-        let (host, port) = order(&self.fleet.seats[replica].address);
-        let announced_port = link.setting("replica-announce-port")?.and_then(|port| port.parse().ok());
-        let announced = link.setting("replica-announce-ip")?.filter(|host| !host.is_empty());
-        let client = link.try_ask(&["CLIENT", "LIST", "TYPE", "master"])?;
-        let client = Fields::of_words(client.as_str().unwrap_or_default().trim(), ' ');
-        let source = client.text("laddr").rsplit_once(':').map(|(ip, _)| ip.trim_matches(['[', ']']).to_owned());
-        let hosts = announced.into_iter().chain(source).chain([host]).collect();
-        Ok((hosts, announced_port.filter(|port| *port != 0).unwrap_or(i64::from(port))))
-    }
-
-    /// The answer is when it began, if it was our doing.
-    fn by_sentinel(&mut self, sentinel: usize, name: &str, from: usize) -> Result<Option<Instant>, String> {
+    /// Requests a failover until a server shows that it is done. Returns the time of the last request, if there was one.
+    fn request(
+        &mut self,
+        at: usize,
+        words: &[&str],
+        retry: Duration,
+        observed: usize,
+        is_done: fn(&Server) -> bool,
+    ) -> Result<Option<Instant>> {
         let mut asked: Option<Instant> = None;
         self.wait("waiting for the failover", |fleet| {
-            match fleet.info(from) {
-                Ok(info) if info.is("role", "slave") => return Ok(Seen::Is(())),
-                Ok(_) => {}
-                Err(line) => return Ok(Seen::NotYet(line)),
+            match answer(fleet, observed) {
+                Seen::Is(server) if is_done(&server) => return Ok(Seen::Is(asked)),
+                Seen::Is(_) => {}
+                Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
             }
-            if asked.is_none_or(|asked| asked.elapsed() > ASK_AGAIN) {
-                // It may not know yet that a replica is back, or be busy with the failover before.
-                let reply = fleet.connect(sentinel)?.try_ask(&["SENTINEL", "FAILOVER", name])?;
-                if let Some(refusal) = reply.as_error() {
-                    return Ok(Seen::NotYet(format!("the Sentinel: {}", String::from_utf8_lossy(refusal))));
+            if asked.is_none_or(|asked| asked.elapsed() > retry) {
+                // It may not know yet that a replica is back, or be busy with the previous failover.
+                if let Err(error) = fleet.ask(at, words) {
+                    return Ok(Seen::NotYet(error.to_string()));
                 }
                 asked = Some(Instant::now());
             }
-            Ok(Seen::NotYet("the Sentinels are failing over".to_owned()))
-        })?;
-        Ok(asked)
+            Ok(Seen::NotYet("the failover is in progress".to_owned()))
+        })
     }
 
-    /// Has Sentinels choose this replica before the others, and waits until they know. The answer is its priority of before.
-    fn prefer(&mut self, sentinel: usize, name: &str, replica: usize) -> Result<String, String> {
-        let before = self.fleet.connect(replica)?.setting("replica-priority")?;
-        self.tell(replica, &["CONFIG", "SET", "replica-priority", FIRST])?;
-        let id = self.fleet.info(replica)?.text("run_id").to_owned();
+    /// Uses `FAILOVER`. Returns the time of the last request, if there was one.
+    fn by_itself(&mut self, from: usize, to: usize) -> Result<Option<Instant>> {
+        let (hosts, port) = self.listed_as(to)?;
+        let (mut tries, mut asked) = (0, None);
+        self.wait("waiting for the failover", |fleet| {
+            let info = match answer(fleet, from) {
+                Seen::Is(server) if server.is_replica() => return Ok(Seen::Is(asked)),
+                Seen::Is(server) => server.info,
+                Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
+            };
+            if !info.is("master_failover_state", "no-failover") {
+                return Ok(Seen::NotYet("the replica is catching up".to_owned()));
+            }
+            let Some(replica) = find_replica(&info, &hosts, port).filter(|it| it.is("state", "online")) else {
+                return Ok(Seen::NotYet(format!("{} is not yet an online replica", fleet.names[to])));
+            };
+            if tries == TRIES {
+                return Err(Error::FailoverAborted(fleet.names[from].clone(), TRIES));
+            }
+            (tries, asked) = (tries + 1, Some(Instant::now()));
+            fleet.ask(from, &["FAILOVER", "TO", replica.text("ip"), &port.to_string(), "TIMEOUT", PAUSE_MS])?;
+            Ok(Seen::NotYet("writes are paused".to_owned()))
+        })
+    }
+
+    /// The hosts under which its primary may list a replica, the likeliest first, and the port.
+    fn listed_as(&mut self, replica: usize) -> Result<(Vec<String>, i64)> {
+        let Server { address, config, .. } = self.read(replica)?;
+        let (host, port) = order(&address);
+        let announced = config.get("replica-announce-ip").filter(|host| !host.is_empty()).map(str::to_owned);
+        let client = self.fleet.ask(replica, &["CLIENT", "LIST", "TYPE", "master"]).ok();
+        let client = Fields::of_words(client.as_ref().and_then(|list| list.as_str()).unwrap_or_default().trim(), ' ');
+        let source = client.text("laddr").rsplit_once(':').map(|(ip, _)| ip.trim_matches(['[', ']']).to_owned());
+        let hosts = announced.into_iter().chain(source).chain([host]).collect();
+        Ok((hosts, config.int("replica-announce-port").filter(|port| *port != 0).unwrap_or(i64::from(port))))
+    }
+
+    /// Makes a Sentinel prefer this replica to the others. Returns its previous priority.
+    fn prefer(&mut self, sentinel: usize, replica: usize) -> Result<String> {
+        let server = self.read(replica)?;
+        let before = server.config.get("replica-priority");
+        let before = before.ok_or_else(|| Error::NoPriority(self.fleet.names[replica].clone()))?;
+        self.send(replica, &["CONFIG", "SET", "replica-priority", FIRST])?;
+        let is_preferred = |it: &Fields| it.is("runid", server.info.text("run_id")) && it.is("slave-priority", FIRST);
         self.wait("waiting for the Sentinels to see the new replica-priority", |fleet| {
-            let known = fleet.connect(sentinel)?.ask(&["SENTINEL", "REPLICAS", name])?;
-            let mut known = instances(&known).map(|known| known.fields);
-            let is_known = known.any(|known| known.is("runid", &id) && known.is("slave-priority", FIRST));
+            let is_known = fleet.read(sentinel).instances.iter().any(|(_, it)| is_preferred(&it.fields));
             Ok(if is_known { Seen::Is(()) } else { Seen::NotYet("the Sentinels poll every ten seconds".to_owned()) })
         })?;
-        before.ok_or_else(|| format!("{} does not report its replica-priority", self.fleet.seats[replica].name))
+        Ok(before.to_owned())
     }
 }
 

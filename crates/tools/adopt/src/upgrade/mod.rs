@@ -18,28 +18,22 @@
 //! 3. A server whose data are nowhere else and on no disk is not restarted.
 
 mod command;
-mod durable;
 mod effects;
+mod error;
 mod fleet;
 mod hand_over;
-mod look;
+mod members;
+mod release;
 mod run;
-mod views;
 mod words;
 
 use std::ffi::OsString;
 
 use crate::screen;
 
-/// The error is a line for people and the exit code.
-pub fn main(words: &[OsString], source: &str) -> Result<(), (String, i32)> {
-    match words::parse(words) {
-        Err(line) => Err((line, 2)),
-        Ok(words::Parsed::Print(text)) => print(&text).map_err(|line| (line, 1)),
-        Ok(words::Parsed::Run(request)) => run::run(&request, look::Release::ours(source)),
+pub fn main(words: &[OsString], source: &str) -> error::Result<()> {
+    match words::parse(words)? {
+        words::Parsed::Print(text) => Ok(screen::print(&text)?),
+        words::Parsed::Run(request) => run::run(&request, release::Release::ours(source)),
     }
-}
-
-fn print(text: &str) -> Result<(), String> {
-    Ok(screen::print(text)?)
 }

@@ -1,20 +1,22 @@
-//! Looks, tells, and goes from step to step.
+//! Prints the plan, and carries it out step by step.
 
 use std::time::{Duration, Instant};
 
-use cluster_admin::order::{DataLoss, Members, Step, Way};
-use inspect::picture::Server;
+use cluster_admin::order::{Members, Step, Way};
+use discovery::Unready;
+use inspect::picture::{Picture, Server};
 use topology::interrupt::Interrupt;
 
-use super::effects;
+use super::error::{Error, Result};
 use super::fleet::Fleet;
-use super::look::{Release, offset, read};
+use super::release::Release;
 use super::words::{Request, Target};
-use super::{print, views};
-use crate::screen::Screen;
+use super::{effects, members};
+use crate::error::Error as Common;
+use crate::screen::{self, Screen};
 use crate::work::Seen;
 
-/// How often is looked.
+/// The interval between two polls.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// An upgrade under way.
@@ -26,46 +28,43 @@ pub struct Upgrade {
     interrupt: Interrupt,
 }
 
-/// The error is a line for people and the exit code.
-pub fn run(request: &Request, ours: Release) -> Result<(), (String, i32)> {
-    let in_the_way = |line| (line, 1);
-    let code = if matches!(request.target, Target::Folder(_)) { 1 } else { 2 };
-    let fleet = Fleet::open(&request.target).map_err(|line| (line, code))?;
-    let servers = fleet.look();
-    print(&format!("This program is {ours}.\n\n{}\n", table(&fleet, &servers))).map_err(in_the_way)?;
-    let is_down = servers.iter().any(|server| server.away.is_some()) && matches!(request.target, Target::Folder(_));
+pub fn run(request: &Request, ours: Release) -> Result<()> {
+    let mut fleet = Fleet::open(&request.target)?;
+    let picture = fleet.read_all();
+    screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet.names, &picture)))?;
+    let is_down = picture.servers.iter().any(|it| it.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
-    let members = read(&fleet.names(), &servers, &ours, &|address| fleet.run_id_at(address))
-        .map_err(|wrong| (format!("all servers must be healthy first:\n  {}{hint}", wrong.join("\n  ")), 1))?;
+    let members =
+        members::read(&fleet.names, &picture, &ours).map_err(|problems| Error::Unhealthy { problems, hint })?;
     let homes = members.homes(request.same_primaries);
     let steps = members.steps(&homes);
     if steps.is_empty() {
-        return print("All servers already run this version.\n").map_err(in_the_way);
+        return Ok(screen::print("All servers already run this version.\n")?);
     }
-    print(&plan(&members, &steps, &homes)).map_err(in_the_way)?;
-    effects::describe(&fleet, &servers, &members, &steps).and_then(|text| print(&text)).map_err(in_the_way)?;
-    let mut dangers: Vec<String> = members.dangers(&steps).iter().map(with_remedy).collect();
-    dangers.extend(effects::missing_commands(&fleet, &members, &steps).map_err(in_the_way)?);
-    if !dangers.is_empty() {
-        return Err((dangers.join("\n"), 1));
+    screen::print(&plan(&members, &steps, &homes))?;
+    screen::print(&effects::describe(&fleet, &picture.servers, &members, &steps)?)?;
+    let mut blockers: Vec<Error> = members.dangers(&steps).into_iter().map(Error::DataLoss).collect();
+    blockers.extend(effects::missing_commands(&fleet, &members, &steps)?);
+    if !blockers.is_empty() {
+        return Err(Error::Blocked(blockers));
     }
     if !request.apply {
-        return print("\nNothing was changed. Rerun with --apply to carry out the plan.\n").map_err(in_the_way);
+        return Ok(screen::print("\nNothing was changed. Rerun with --apply to carry out the plan.\n")?);
     }
-    print("\n").map_err(in_the_way)?;
-    let interrupt = Interrupt::listen().map_err(|error| in_the_way(error.to_string()))?;
+    screen::print("\n")?;
+    let interrupt = Interrupt::listen().map_err(Common::process)?;
     let mut upgrade = Upgrade { fleet, screen: Screen::default(), ours, within: request.within, interrupt };
-    upgrade.go(&homes, &steps).map_err(|line| {
-        let standing = table(&upgrade.fleet, &upgrade.fleet.look());
-        (format!("{line}\n\nCurrent state:\n{standing}\nThe upgrade has stopped. Rerun the command to resume."), 1)
+    upgrade.go(&homes, &steps).map_err(|cause| {
+        let picture = upgrade.fleet.read_all();
+        Error::Stopped { cause: Box::new(cause), table: table(&upgrade.fleet.names, &picture) }
     })
 }
 
-/// Who runs what.
-fn table(fleet: &Fleet, servers: &[Server]) -> String {
-    let rows = fleet.seats.iter().zip(servers).map(|(seat, server)| {
+/// The role and release of each server.
+fn table(names: &[String], picture: &Picture) -> String {
+    let rows = names.iter().zip(&picture.servers).map(|(name, server)| {
         let release = if server.info.is_empty() { server.silence() } else { Release::of(server).to_string() };
-        [seat.name.clone(), server.role().to_owned(), release]
+        [name.clone(), server.role().to_owned(), release]
     });
     let rows: Vec<[String; 3]> = rows.collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -104,22 +103,15 @@ fn line(members: &Members, step: Step, homes: &[usize]) -> String {
     }
 }
 
-fn with_remedy(loss: &DataLoss) -> String {
-    format!("{loss}. Run CONFIG SET appendonly yes and CONFIG REWRITE first")
-}
-
 impl Upgrade {
-    fn go(&mut self, homes: &[usize], planned: &[Step]) -> Result<(), String> {
+    fn go(&mut self, homes: &[usize], planned: &[Step]) -> Result<()> {
         let mut members = self.settle()?;
         while let Some(step) = members.next(homes) {
             if let Some(danger) = members.dangers(&[step]).pop() {
-                return Err(with_remedy(&danger));
+                return Err(Error::DataLoss(danger));
             }
             if matches!(step, Step::Pause(_)) && !planned.contains(&step) {
-                return Err(format!(
-                    "no replica can take over, and the plan does not include: {}",
-                    line(&members, step, homes)
-                ));
+                return Err(Error::Unplanned(line(&members, step, homes)));
             }
             self.screen.begin(&line(&members, step, homes));
             let result = match step {
@@ -130,83 +122,84 @@ impl Upgrade {
             self.screen.end(settled.is_ok());
             members = settled?;
         }
-        print(&format!("All servers run {} now.\n", self.ours))
+        Ok(screen::print(&format!("All servers run {} now.\n", self.ours))?)
     }
 
-    /// Waits until all are well and every replica has what its primary had when it was first seen to follow.
-    fn settle(&mut self) -> Result<Members, String> {
+    /// Waits until all servers are ready, and every replica has reached the offset that its primary had then.
+    fn settle(&mut self) -> Result<Members> {
         let ours = self.ours.clone();
-        let mut goals: Option<Vec<i64>> = None;
+        let mut goals: Option<Vec<u64>> = None;
         self.wait("waiting for all servers to be healthy", |fleet| {
-            let servers = fleet.look();
-            if let Some(stale) = views::disagreement(&fleet.names(), &servers) {
-                goals = None;
-                return Ok(Seen::NotYet(stale));
-            }
-            let members = match read(&fleet.names(), &servers, &ours, &|address| fleet.run_id_at(address)) {
-                Ok(members) => members,
-                Err(wrong) => {
-                    goals = None;
-                    return Ok(Seen::NotYet(wrong.join("; ")));
-                }
-            };
-            let goals = goals
-                .get_or_insert_with(|| (0..servers.len()).map(|at| offset(&servers[members.leader(at)])).collect());
-            let late = (0..servers.len()).find(|at| offset(&servers[*at]) < goals[*at]);
-            Ok(match late {
-                Some(at) => Seen::NotYet(format!("{} is behind its primary", fleet.seats[at].name)),
+            let (picture, earlier) = (fleet.read_all(), goals.take());
+            let members =
+                match (members::transition(&fleet.names, &picture), members::read(&fleet.names, &picture, &ours)) {
+                    (Some(state), _) => return Ok(Seen::NotYet(state)),
+                    (None, Err(problems)) => return Ok(Seen::NotYet(problems.join("; "))),
+                    (None, Ok(members)) => members,
+                };
+            let (all, offset) = (0..picture.servers.len(), |at: usize| picture.servers[at].info.offset());
+            let goals = goals.insert(earlier.unwrap_or_else(|| all.map(|at| offset(members.leader(at))).collect()));
+            Ok(match (0..goals.len()).find(|at| offset(*at) < goals[*at]) {
+                Some(at) => Seen::NotYet(format!("{} is behind its primary", fleet.names[at])),
                 None => Seen::Is(members),
             })
         })
     }
 
-    /// Starts a server anew, and waits until it has come back as what it was, with this program.
-    fn restart(&mut self, at: usize) -> Result<(), String> {
+    /// Restarts a server, and waits until it is back in its role with this program.
+    fn restart(&mut self, at: usize) -> Result<()> {
         let process = |server: &Server| (server.info.text("run_id").to_owned(), server.info.int("process_id"));
-        let before = self.fleet.seats[at].look();
+        let (name, ours) = (self.fleet.names[at].clone(), self.ours.clone());
+        let before = self.read(at)?;
         self.fleet.restart(at, self.within)?;
-        let ours = self.ours.clone();
         self.wait("waiting for the restart", |fleet| {
-            let (name, server) = (&fleet.seats[at].name, fleet.seats[at].look());
-            if server.info.is_empty() {
-                return Ok(Seen::NotYet(format!("{name} is unreachable: {}", server.silence())));
+            let server = match answer(fleet, at) {
+                Seen::Is(server) if process(&server) != process(&before) => server,
+                Seen::Is(_) => return Ok(Seen::NotYet(format!("{name} has not restarted yet"))),
+                Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
+            };
+            if ours.replaces(&server) {
+                let (found, expected) = (Box::new(Release::of(&server)), Box::new(ours.clone()));
+                return Err(Error::WrongRelease { server: name.clone(), found, expected });
             }
-            if process(&server) == process(&before) {
-                return Ok(Seen::NotYet(format!("{name} has not restarted yet")));
-            }
-            let release = Release::of(&server);
-            if release.is_replaced_by(&ours, server.process.is("here", "yes")) {
-                return Err(format!(
-                    "{name} restarted with {release} instead of {ours}: is the new version installed there?"
-                ));
-            }
-            if before.is_replica() && !server.is_replica() && !server.is_in_cluster() && !server.info.is("loading", "1")
-            {
-                // No file has told it whom it follows.
-                let (host, port) = (before.info.text("master_host"), before.info.text("master_port"));
-                fleet.connect(at)?.ask(&["REPLICAOF", host, port])?;
+            if before.is_replica() && !server.is_replica() && !server.is_in_cluster() {
+                if let Err(why @ Unready::Loading { .. }) = server.readiness() {
+                    return Ok(Seen::NotYet(format!("{name} {why}")));
+                }
+                // Its files do not name its primary.
+                fleet.ask(at, &["REPLICAOF", before.info.text("master_host"), before.info.text("master_port")])?;
             }
             Ok(Seen::Is(()))
         })
     }
 
-    /// Looks until it is there, as long as a server may take.
-    pub fn wait<T>(
-        &mut self,
-        what: &str,
-        mut look: impl FnMut(&Fleet) -> Result<Seen<T>, String>,
-    ) -> Result<T, String> {
+    pub fn read(&mut self, at: usize) -> Result<Server> {
+        self.wait("waiting for the server", |fleet| Ok(answer(fleet, at)))
+    }
+
+    /// Polls for at most `--within`.
+    pub fn wait<T>(&mut self, what: &'static str, mut poll: impl FnMut(&mut Fleet) -> Result<Seen<T>>) -> Result<T> {
         let begun = Instant::now();
         loop {
-            self.interrupt.check().map_err(|error| error.to_string())?;
-            match look(&self.fleet)? {
+            if self.interrupt.came() {
+                return Err(Common::Interrupted.into());
+            }
+            match poll(&mut self.fleet)? {
                 Seen::Is(found) => return Ok(found),
                 Seen::NotYet(state) if begun.elapsed() > self.within => {
-                    return Err(format!("timed out {what} after {} s: {state}", self.within.as_secs()));
+                    return Err(Error::TimedOut { what, seconds: self.within.as_secs(), state });
                 }
                 Seen::NotYet(state) => self.screen.progress(&state),
             }
             std::thread::sleep(INTERVAL);
         }
+    }
+}
+
+/// A complete reading of a server, once it gives one.
+pub fn answer(fleet: &mut Fleet, at: usize) -> Seen<Server> {
+    match fleet.read(at) {
+        server if server.failure().is_none() => Seen::Is(server),
+        server => Seen::NotYet(format!("{} is unreachable: {}", fleet.names[at], server.silence())),
     }
 }

@@ -10,6 +10,8 @@ use inspect::access::Access;
 use inspect::draft::{self, unknown};
 use topology::group;
 
+use crate::error::{Error, Result};
+
 #[derive(Debug)]
 pub struct Request {
     pub target: Target,
@@ -118,7 +120,7 @@ The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environme
 Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
 ";
 
-pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
+pub fn parse(words: &[OsString]) -> Result<Parsed> {
     let mut draft = Draft::new(Own {
         folder: None,
         restart: None,
@@ -126,23 +128,26 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
         within: Duration::from_secs(300),
         same_primaries: false,
     });
-    if let Some(text) = draft.read(&TABLE, words, [BEGIN, END], "one server is enough; the others are discovered")? {
+    if let Some(text) = draft
+        .read(&TABLE, words, [BEGIN, END], "one server is enough; the others are discovered")
+        .map_err(Error::Usage)?
+    {
         return Ok(Parsed::Print(text));
     }
     let is_named = draft.names_server();
-    draft.server()?;
+    draft.server().map_err(Error::Usage)?;
     let Own { apply, within, same_primaries, .. } = draft.own;
     let target = match (draft.own.folder.take(), is_named) {
-        (Some(_), true) => return Err("give a directory or a server, not both".to_owned()),
+        (Some(_), true) => return Err(Error::Usage("give a directory or a server, not both".to_owned())),
         (None, true) => {
             if apply && draft.own.restart.is_none() {
-                return Err("--apply needs --restart <command>; see --help for an example".to_owned());
+                return Err(Error::Usage("--apply needs --restart <command>; see --help for an example".to_owned()));
             }
-            let (access, own) = draft.finish(Duration::from_secs(10))?;
+            let (access, own) = draft.finish(Duration::from_secs(10)).map_err(Error::Usage)?;
             Target::Servers(Box::new(access), own.restart)
         }
         (_, false) if draft.own.restart.is_some() => {
-            return Err("--restart is for servers that are named as HOST:PORT".to_owned());
+            return Err(Error::Usage("--restart is for servers that are named as HOST:PORT".to_owned()));
         }
         (folder, false) => Target::Folder(folder.unwrap_or_else(|| PathBuf::from(group::FOLDER))),
     };
@@ -153,11 +158,11 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
 mod tests {
     use super::*;
 
-    fn read(line: &str) -> Result<Request, String> {
+    fn read(line: &str) -> Result<Request> {
         let words: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
         match parse(&words)? {
             Parsed::Run(request) => Ok(*request),
-            Parsed::Print(text) => Err(text),
+            Parsed::Print(text) => Err(Error::Usage(text)),
         }
     }
 
@@ -183,7 +188,7 @@ mod tests {
             ("--nosuch", "--nosuch"),
             ("--help", "Usage: rubellite upgrade"),
         ] {
-            assert!(read(line).unwrap_err().contains(expect), "{line}");
+            assert!(read(line).unwrap_err().to_string().contains(expect), "{line}");
         }
     }
 }
