@@ -19,7 +19,7 @@ use crate::renames;
 use crate::settings::{self, Told, quoted};
 
 /// Settings that a server works out for itself, or that the upgrade restores.
-const DERIVED: [&str; 4] = ["dir", "replicaof", "rdb-compatible-with", "threads"];
+const DERIVED: [&str; 5] = ["dir", "extended-redis-compatibility", "replicaof", "rdb-compatible-with", "threads"];
 
 /// The lines below the plan.
 pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[Step]) -> Result<String> {

@@ -60,7 +60,7 @@ export function json(shown, indented) {
   if (values === undefined || children || toBytes({ text: values }).length > JSON_BYTES) return null
   return () => open(shown, {
     title: 'Edit JSON', action: 'Save', content: textField('value', 'Document', 16, indented(values.slice(1, -1))),
-    run: ({ value }) => send(shown, 'set', { old: values, value: value.replace(/^[ \t]+/gm, '') })
+    run: ({ value }) => send(shown, 'set', { old: values, value: value.replace(/\n[ \t]+/g, '\n') })
   })
 }
 
