@@ -286,7 +286,9 @@ mod tests {
     #[test]
     fn a_file_is_loaded_as_a_whole() {
         let users = with(&with(&Users::default(), "bob", "on"), "default", "-@all");
-        let loaded = users.load(b"# Staff\nuser alice on +get ~x\n\n  #user bob on\n user carol  off\r\n", b"users.acl", words()).unwrap();
+        let loaded = users
+            .load(b"# Staff\nuser alice on +get ~x\n\n  #user bob on\n user carol  off\r\n", b"users.acl", words())
+            .unwrap();
         assert!(loaded.knows(b"alice") && loaded.knows(b"carol") && !loaded.knows(b"bob"));
         assert!(loaded.is_free(UserId::DEFAULT), "a default user that the file does not name is a new one");
         let text = crate::lines(&loaded).join(&b'\n');

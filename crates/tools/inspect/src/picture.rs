@@ -22,8 +22,6 @@ pub struct Picture {
     pub machine: Option<Fields>,
     /// Servers that were named by others, and were too many to be asked.
     pub left_out: usize,
-    /// The addresses that were found without Sentinel hello messages, and so may be sent the password.
-    pub verified: Vec<Address>,
 }
 
 /// One server, in its own words.

@@ -70,8 +70,7 @@ impl Gap {
 impl Survey {
     /// From readings of a fixed list of servers.
     pub fn of(servers: Vec<Server>) -> Survey {
-        let verified = servers.iter().filter(|it| !it.is_unverified).map(|it| it.address.clone()).collect();
-        Survey(Picture { servers, verified, ..Picture::default() })
+        Survey(Picture { servers, ..Picture::default() })
     }
 
     /// Every server was read to the end.
@@ -134,7 +133,6 @@ impl Surveyor {
         self.rejected.retain(|_, (at, _)| at.elapsed() < RETRY_FORBIDDEN);
         let (mut picture, mut known) = (Picture::default(), BTreeSet::new());
         self.explore(true, seeds.to_vec(), &mut known, &mut picture);
-        picture.verified = known.iter().cloned().collect();
         let verified = picture.servers.len();
         let sentinels = self.listen(&picture);
         self.explore(false, sentinels, &mut known, &mut picture);
