@@ -8,6 +8,8 @@ use crate::{NodeId, Transfer};
 
 /// The share of `maxmemory` that a plan may fill, in percent.
 pub const FULL: u64 = 90;
+/// The share at which a transfer stops, because the target is about to evict keys.
+pub const BRIM: u64 = 97;
 
 /// A node's memory, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,17 +65,22 @@ impl Memory {
 
 /// Fails for the first target that the transfers would fill beyond [`FULL`]. What a target gives away is not deducted, because it
 /// may leave last.
+///
+/// The shards of a cache are always full, and a new one takes nearly as much. So a target that ends up less full than all of its
+/// sources are now may be filled up to [`BRIM`].
 pub fn check(
     transfers: &[Transfer],
     memory: impl Fn(&NodeId) -> Memory,
     bytes: impl Fn(&Transfer) -> u64,
 ) -> Result<(), Overflow> {
-    let mut incoming: BTreeMap<&NodeId, u64> = BTreeMap::new();
+    let mut incoming: BTreeMap<&NodeId, (u64, u64)> = BTreeMap::new();
     for transfer in transfers {
-        let sum = incoming.entry(&transfer.to).or_default();
+        let (sum, percent) = incoming.entry(&transfer.to).or_insert((0, BRIM));
         *sum = sum.saturating_add(bytes(transfer));
+        let source = memory(&transfer.from);
+        *percent = source.used.saturating_mul(100).checked_div(source.limit).unwrap_or(0).clamp(FULL, *percent);
     }
-    incoming.into_iter().try_for_each(|(node, bytes)| memory(node).admit(node, bytes, FULL))
+    incoming.into_iter().try_for_each(|(node, (bytes, percent))| memory(node).admit(node, bytes, percent))
 }
 
 #[cfg(test)]
@@ -89,6 +96,15 @@ mod tests {
         assert_eq!(check(500, 1000, 201), Err(Overflow { node: id(2), needed: 902, limit: 1000 }));
         assert_eq!(check(500, 0, u64::MAX), Ok(()));
         assert_eq!(check(1000, 1000, 0), Ok(()));
+    }
+
+    #[test]
+    fn a_full_cache_can_get_another_shard() {
+        let transfers = [Transfer { from: id(0), to: id(1), slots: Vec::new() }];
+        let memory = |source| move |node: &NodeId| Memory { data: 0, used: if *node == id(0) { source } else { 0 }, limit: 1000 };
+        assert_eq!(check(&transfers, memory(1000), |_| 950), Ok(()));
+        assert!(check(&transfers, memory(1000), |_| 980).is_err());
+        assert!(check(&transfers, memory(940), |_| 950).is_err());
     }
 
     #[test]

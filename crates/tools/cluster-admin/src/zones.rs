@@ -17,6 +17,10 @@ use crate::{Node, NodeId, Picture};
 /// and a zone.
 type Exposure = [usize; 4];
 
+fn can_take_over(replica: &Node) -> bool {
+    replica.reachable && !replica.has_flag("nofailover")
+}
+
 impl Picture {
     pub fn place<'a>(&'a self, node: &'a Node) -> Place<'a> {
         Place { host: &node.host, zone: self.zone(&node.id) }
@@ -34,7 +38,7 @@ impl Picture {
 
     pub fn layout(&self) -> Layout<'_> {
         let shard = |primary| {
-            let replica = |node| Replica { place: self.place(node), can_take_over: node.reachable };
+            let replica = |node| Replica { place: self.place(node), can_take_over: can_take_over(node) };
             Shard { primary: self.place(primary), replicas: self.replicas(primary).map(replica).collect() }
         };
         Layout { shards: self.owners().map(shard).collect(), voters: Voters::Primaries }
@@ -47,7 +51,7 @@ impl Picture {
         };
         self.reachable_primaries().filter(|primary| primary.id != *new).min_by_key(|primary| {
             let own = self.place(primary);
-            let members: Vec<_> = self.replicas(primary).map(|node| self.place(node)).chain([own]).collect();
+            let members: Vec<_> = self.replicas(primary).filter(|node| !node.has_flag("nofailover")).map(|node| self.place(node)).chain([own]).collect();
             let before = exposure(&members);
             let after = exposure(&[&members[..], &[place]].concat());
             // Of equal shards, the one in the smallest zone: that zone is likely to get the next nodes, which cannot protect it.

@@ -70,7 +70,11 @@ pub fn stall(info: &Fields) -> Option<Problem> {
             "Start at least three Rubellite Sentinels or cluster nodes; they must also be a majority of all. \
              For a group without them, run DURABILITY FORCE once on the primary.",
         ),
-        "no-witness-majority" => (format!("no witness majority ({})", witnesses_up(info)), RESTORE_WITNESSES),
+        "no-witness-majority" => (
+            format!("no witness majority ({})", witnesses_up(info)),
+            "Restore the Sentinels or cluster nodes, or the network to them. Only if most of them are gone for good, run \
+             DURABILITY FORCE on the server with the highest master_repl_offset.",
+        ),
         "too-few-copies" => (
             format!("fewer than {} copies are in sync", info.number("durability_min_copies")),
             "Restore a replica, or lower durability-min-copies.",

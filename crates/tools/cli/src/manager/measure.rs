@@ -16,6 +16,8 @@ use super::cluster::Cluster;
 /// How many of a node's keys are measured. A larger sample is taken while the smaller does not explain the node's memory, which
 /// happens when a few keys are very large.
 const SAMPLES: [u64; 3] = [40_000, 300_000, 2_000_000];
+/// The most keys of one slot that are measured. They arrive in one reply, which counts against the node's `maxmemory`.
+const MAX_DEPTH: u64 = 16_384;
 /// By so many bytes `INFO` may differ from the sum of the keys, even on an almost empty node.
 const SLACK: u64 = 1 << 20;
 /// CPU time is measured in so many intervals.
@@ -63,7 +65,7 @@ pub fn slot_memory(link: &mut Client, node: &str, slots: &SlotSet) -> Result<Vec
 /// The most keys to take from each slot for a sample of about this size.
 fn depth(counts: &[Count], sample: u64) -> u64 {
     let is_enough = |depth: &u64| counts.iter().map(|count| count.keys.min(*depth)).sum::<u64>() >= sample;
-    (1..=sample.ilog2()).map(|power| 1 << power).find(is_enough).unwrap_or(sample)
+    (1..=sample.ilog2()).map(|power| 1 << power).find(is_enough).unwrap_or(sample).min(MAX_DEPTH)
 }
 
 /// Servers count the time for which a command was preempted, too. One such command must not make its slot look hot.
@@ -153,9 +155,9 @@ impl Cluster<'_> {
     /// of the slots that had to be measured.
     pub fn check_capacity(&mut self, transfers: &[Transfer], known: Option<&Loads>) -> Result<Loads, BalanceError> {
         let mut memory = BTreeMap::new();
-        for to in transfers.iter().map(|transfer| &transfer.to) {
-            if !memory.contains_key(to) {
-                memory.insert(to, self.memory(to)?);
+        for id in transfers.iter().flat_map(|transfer| [&transfer.from, &transfer.to]) {
+            if !memory.contains_key(id) {
+                memory.insert(id, self.memory(id)?);
             }
         }
         let mut sizes = known.cloned().unwrap_or_default();
@@ -236,5 +238,6 @@ mod tests {
         assert_eq!(depth(&counts(&[500; 100]), 800), 8);
         assert_eq!(depth(&counts(&[1, 1, 1, 5000]), 500), 500);
         assert_eq!(depth(&counts(&[3, 4]), 800), 800);
+        assert_eq!(depth(&counts(&[9_000_000]), 2_000_000), MAX_DEPTH);
     }
 }

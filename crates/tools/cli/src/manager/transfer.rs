@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::thread;
 
-use cluster_admin::capacity::Overflow;
+use cluster_admin::capacity::{BRIM, Overflow};
 use cluster_admin::load::Loads;
 use cluster_admin::{Schedule, Slot, Transfer};
 
@@ -17,8 +17,6 @@ use crate::failure::Failure;
 const TOGETHER: usize = 16;
 /// The most transfers at once. Each has a connection to every node.
 const PARALLEL: usize = 8;
-/// A transfer stops before it fills its target beyond this percentage of `maxmemory`. The plan had room, but clients write meanwhile.
-const BRIM: u64 = 97;
 
 /// What a transfer reports.
 pub enum Event<'t> {

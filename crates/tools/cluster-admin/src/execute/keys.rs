@@ -30,10 +30,16 @@ impl<T: Transport> Executor<'_, T> {
         self.count_in(at, slots, databases).await
     }
 
-    /// A server that refuses the question has one database.
+    /// A server without the directive has one database. If the user may not read it, the databases that have keys count.
     pub(super) async fn databases(&mut self, at: &NodeId) -> Result<usize, NodeError> {
         let reply = self.send(at, &[vec!["CONFIG", "GET", "cluster-databases"]]).await?;
-        Ok(Fields::of_reply(&reply[0]).text("cluster-databases").parse().unwrap_or(1).clamp(1, MAX_DATABASES))
+        let count = if reply[0].as_error().is_none() {
+            Fields::of_reply(&reply[0]).text("cluster-databases").parse().ok()
+        } else {
+            let info = Fields::of_info(&self.call(at, vec!["INFO", "keyspace"]).await?);
+            info.iter().filter_map(|(name, _)| name.strip_prefix("db")?.parse::<usize>().ok()?.checked_add(1)).max()
+        };
+        Ok(count.unwrap_or(1).clamp(1, MAX_DATABASES))
     }
 
     pub(super) async fn count_in(

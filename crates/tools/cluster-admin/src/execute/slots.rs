@@ -58,8 +58,13 @@ impl<T: Transport> Executor<'_, T> {
         }
         self.set_slots(to, slots, &["NODE", to.as_str()]).await?;
         let others = self.picture.reachable_primaries().map(|node| &node.id).filter(|id| *id != from && *id != to);
-        for id in std::iter::once(from).chain(others) {
-            self.announce_owner(id, slots, to).await?;
+        self.announce_owner(from, slots, to).await?;
+        for id in others {
+            match self.announce_owner(id, slots, to).await {
+                // A node refuses `SETSLOT` during an atomic migration of its own, and learns of the change from gossip.
+                Err(error) if error.mentions("Slot import in progress") || error.mentions("Slot export in progress") => (),
+                other => other?,
+            }
         }
         Ok(())
     }

@@ -39,9 +39,9 @@ impl Transport for Script {
 }
 
 fn run(script: &str, work: impl AsyncFnOnce(&mut Executor<Script>) -> Result<(), Error>) -> Result<(), Error> {
-    let script = (0..2).fold(script.to_owned(), |text, n| text.replace(&format!("#{n}"), id(n).as_str()));
+    let script = (0..3).fold(script.to_owned(), |text, n| text.replace(&format!("#{n}"), id(n).as_str()));
+    let picture = cluster(if script.contains(id(2).as_str()) { 3 } else { 2 });
     let lines = script.lines().map(|line| line.trim().to_owned()).collect();
-    let picture = cluster(2);
     let mut executor = Executor::new(Script { lines, now: Duration::ZERO }, &picture);
     let result = block_on(work(&mut executor));
     assert_eq!(executor.transport.lines, [""; 0]);
@@ -100,13 +100,36 @@ fn a_slot_that_clients_were_redirected_for_is_moved_instead_of_closed() {
 
 #[test]
 fn a_different_value_on_the_target_is_not_overwritten() {
-    let script = "#0: CONFIG GET cluster-databases -> -NOPERM
+    let script = "#0: CONFIG GET cluster-databases -> *
         #0: CLUSTER GETKEYSINSLOT 7 10 -> *a b
         #0: MIGRATE 10.0.0.0 7001  0 60000 KEYS a b -> -ERR Target instance replied with error: BUSYKEY
         #0: DEBUG DIGEST-VALUE a b -> *1 2
         #1: DEBUG DIGEST-VALUE a b -> *1 3";
     let result = step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, script);
     assert!(matches!(result, Err(Error::KeysDiffer { keys, .. }) if keys == [b"b"]));
+}
+
+#[test]
+fn a_user_without_config_still_empties_every_database() {
+    let script = "#0: CONFIG GET cluster-databases -> -NOPERM
+        #0: INFO keyspace -> db1:keys=1
+        #0: CLUSTER GETKEYSINSLOT 7 10 -> *
+        #0: SELECT 1
+        #0: CLUSTER GETKEYSINSLOT 7 10 -> *
+        #0: SELECT 0";
+    assert_eq!(step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, script), Ok(()));
+}
+
+#[test]
+fn a_bystander_that_migrates_other_slots_does_not_fail_a_move() {
+    let script = "#0: CONFIG GET cluster-databases -> *
+        #1: CLUSTER SETSLOT 7 IMPORTING #0
+        #0: CLUSTER SETSLOT 7 MIGRATING #1
+        #0: CLUSTER COUNTKEYSINSLOT 7 -> :0
+        #1: CLUSTER SETSLOT 7 NODE #1
+        #0: CLUSTER SETSLOT 7 NODE #1
+        #2: CLUSTER SETSLOT 7 NODE #1 -> -ERR Slot import in progress.";
+    assert_eq!(step(Step::Move { slot: slot(7), from: id(0), to: id(1) }, script), Ok(()));
 }
 
 #[test]

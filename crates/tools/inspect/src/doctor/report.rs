@@ -82,19 +82,25 @@ fn write(out: &mut String, finding: &Finding, is_bold: bool) {
     }
     wrap(out, finding.check.why);
     let mut remedies: Vec<&Remedy> = Vec::new();
-    for remedy in finding.cases.iter().flat_map(|case| &case.remedies) {
-        if !remedies.contains(&remedy) {
-            remedies.push(remedy);
+    let mut shown = 0;
+    for case in &finding.cases {
+        // Half of a case's steps could leave things worse than before.
+        let has_room = remedies.len() < REMEDIES;
+        for remedy in &case.remedies {
+            if !remedies.contains(&remedy) {
+                remedies.push(remedy);
+            }
         }
+        shown = if has_room { remedies.len() } else { shown };
     }
-    for remedy in remedies.iter().take(REMEDIES) {
+    for remedy in &remedies[..shown] {
         match remedy {
             // A command stays on its line, so that it can be copied.
             Remedy::Run(command) => out.push_str(&format!("{:MARGIN$}> {command}\n", "")),
             Remedy::Say(text) => wrap(out, text),
         }
     }
-    if remedies.len() > REMEDIES {
+    if remedies.len() > shown {
         wrap(out, "There are more steps; --json lists them all.");
     }
 }

@@ -12,7 +12,7 @@ pub const CHECKS: &[Check] = &[
         gravity: Danger,
         title: "A primary cannot commit writes",
         why: "Its clients wait, and then get NOREPLICAS or MASTERDOWN.",
-        look: Look::Data(stalled),
+        look: Look::Member(stalled),
     },
     Check {
         name: "unsafe-failover-candidate",
@@ -56,10 +56,17 @@ fn case(problem: Problem) -> Case {
     Case::new(problem.cause).say(problem.remedy)
 }
 
-fn stalled(server: &Server) -> Option<Case> {
+fn stalled(picture: &Picture, server: &Server) -> Option<Case> {
     // A new cluster node has no witnesses until it joins, and nothing to commit.
     let is_new = matches!(&server.nodes[..], [alone] if alone.slots.is_empty());
-    let stall = durability::stall(&server.info).filter(|_| !is_new)?;
+    let mut stall = durability::stall(&server.info).filter(|_| !is_new)?;
+    let running = picture.monitors(server).count() as u64;
+    if server.info.is("durability_reason", "no-witness-majority") && running > server.info.number("durability_witnesses") / 2 {
+        stall.cause += &format!(", although {running} Sentinels are running");
+        stall.remedy = "A Sentinel that has lost its files is a new one, and cannot act for the former witness. If that \
+                        happened, run DURABILITY FORCE on the server with the highest master_repl_offset. Otherwise check \
+                        that the Sentinels reach this server, and that their ACL user has +durability|witness.";
+    }
     Some(case(stall).tell(server, "DURABILITY STATUS"))
 }
 

@@ -11,12 +11,15 @@ pub const CHECKS: &[Check] = &[
         gravity: Danger,
         title: "The Sentinels cannot reach quorum",
         why: "Too few Sentinels are reachable to authorize a failover.",
-        look: Look::Watched(|_, _, primary| {
-            let verdict = primary.get("usable")?;
-            (verdict != "yes").then(|| {
-                Case::new(format!("{}: {verdict}", shown(primary.text("name"))))
-                    .say("Start the missing Sentinels, or remove decommissioned ones with SENTINEL RESET.")
-            })
+        look: Look::Watched(|picture, _, primary| {
+            let (name, verdict) = (primary.text("name"), primary.get("usable").filter(|verdict| *verdict != "yes")?);
+            let running = picture.sentinels().filter(|it| it.watched.iter().any(|entry| entry.is("name", name)));
+            let remedy = if running.count() as u64 > primary.number("num-other-sentinels").saturating_add(1) {
+                "The Sentinels have not found each other. They do that through the primary and its replicas: repair those first."
+            } else {
+                "Start the missing Sentinels, or remove decommissioned ones with SENTINEL RESET."
+            };
+            Some(Case::new(format!("{}: {verdict}", shown(name))).say(remedy))
         }),
     },
     Check {
@@ -57,5 +60,7 @@ pub const CHECKS: &[Check] = &[
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("quorum-unreachable", "sentinel; watched name=m usable=NOQUORUM"),
     ("watched-down", "sentinel; watched name=m flags=master,s_down"),
+    ("few-sentinels", "sentinel; watched name=m num-other-sentinels=0"),
+    ("nobody-to-promote", "sentinel; watched name=m num-slaves=0"),
     ("nobody-watches", "connected_slaves:1; client id=1 name=app"),
 ];

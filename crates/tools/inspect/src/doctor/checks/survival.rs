@@ -16,12 +16,10 @@ pub const CHECKS: &[Check] = &[
         gravity: Danger,
         title: "Fewer than three Sentinels monitor a primary",
         why: "If one Sentinel fails, for example with the primary's host, no failover is possible.",
-        look: Look::Risk(|group, risk| {
-            let (Failover::Sentinels { name, .. }, Risk::FewVoters(count)) = (&group.failover, risk) else {
-                return None;
-            };
-            let case = at(&group.shards[0].primary, format!("{}: {count}", shown(name)));
-            Some(case.say("Start more on separate hosts: rubellite sentinel /path/to/sentinel.conf"))
+        look: Look::Watched(|_, _, primary| {
+            let count = primary.int("num-other-sentinels")?.saturating_add(1);
+            let case = Case::new(format!("{}: {count}", shown(primary.text("name"))));
+            (count < 3).then(|| case.say("Start more on separate hosts: rubellite sentinel /path/to/sentinel.conf"))
         }),
     },
     Check {
@@ -55,11 +53,10 @@ pub const CHECKS: &[Check] = &[
         gravity: Warning,
         title: "A monitored primary has no replica",
         why: "The Sentinels have no replica to promote.",
-        look: Look::Risk(|group, risk| {
-            let (Failover::Sentinels { name, .. }, Risk::NoReplica(shard)) = (&group.failover, risk) else {
-                return None;
-            };
-            Some(add_replica(at(&shard.primary, shown(name)), group, shard))
+        look: Look::Watched(|_, _, primary| {
+            let replicas = primary.int("num-slaves").or(primary.int("num-replicas"))?;
+            let remedy = "On a server on another host: REPLICAOF <host> <port>";
+            (replicas == 0).then(|| Case::new(shown(primary.text("name"))).say(remedy))
         }),
     },
     Check {
@@ -146,9 +143,6 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
-/// More planned failovers than this are left to `cluster-spread-primaries`, where the servers have it.
-const FEW_FAILOVERS: usize = 3;
-
 fn at(member: &Member<'_>, fact: impl Into<String>) -> Case {
     Case { place: member.address.to_string(), ..Case::new(fact) }
 }
@@ -224,22 +218,26 @@ fn spread_primaries(mut case: Case, group: &Group<'_>, domain: Domain<'_>) -> Ca
         let goal = spread_over(domain);
         return case.say(format!("No failover can repair this. Add replicas so that the primaries can run {goal}."));
     }
-    let settings = || group.members().filter_map(|member| member.server?.config.get("cluster-spread-primaries"));
-    if plan.len() <= FEW_FAILOVERS || settings().next().is_none() {
-        if plan.len() > 1 {
-            case = case.say("Run these one at a time:");
-        }
-        for failover in plan {
-            case = on(case, &group.shards[failover.shard].replicas[failover.replica].member, "CLUSTER FAILOVER");
-        }
+    let targets = || plan.iter().map(|it| (&group.shards[it.shard], &group.shards[it.shard].replicas[it.replica].member));
+    if plan.len() > 1 {
+        case = case.say("Run these one at a time:");
     }
-    if settings().any(|value| value == "no") {
+    case = targets().fold(case, |case, (_, replica)| on(case, replica, "CLUSTER FAILOVER"));
+
+    let has = |member: &Member<'_>, name, value| member.server.is_some_and(|server| server.config.is(name, value));
+    let is_on = |member: &Member<'_>| has(member, "cluster-spread-primaries", "yes");
+    let is_off = |member: &Member<'_>| has(member, "cluster-spread-primaries", "no");
+    let is_pinned = |shard: &Shard<'_>| has(&shard.primary, "cluster-replica-no-failover", "yes");
+    if targets().any(|(shard, replica)| is_pinned(shard) || !is_on(replica) && !is_off(replica)) {
+        case
+    } else if group.shards.iter().flat_map(|shard| &shard.replicas).any(|replica| !replica.differences.is_empty()) {
+        // The servers do not compare their users and settings.
+        case.say("cluster-spread-primaries could promote a replica that differs from its primary. Repair that first.")
+    } else if targets().any(|(_, replica)| is_off(replica)) {
         let case = case.say("To let the cluster spread its primaries by itself, now and after every failover:");
         with_manager(case, group, "call", " CONFIG SET cluster-spread-primaries yes")
-    } else if settings().next().is_some() {
-        case.say("cluster-spread-primaries is on, so the cluster will repair this by itself.")
     } else {
-        case
+        case.say("cluster-spread-primaries does this once every node is up or forgotten. A node's log says why it waits.")
     }
 }
 
@@ -264,7 +262,10 @@ fn exchanges<'g>(group: &'g Group<'g>) -> Vec<[(&'g Shard<'g>, &'g Member<'g>); 
     };
     let is_exposed = |shard: &Shard<'_>| !shard.replicas.iter().any(|replica| covers(shard, &replica.member));
     let movable = |shard: &'g Shard<'g>| {
-        shard.replicas.iter().filter(|it| it.obstacle.is_none()).map(move |replica| (shard, &replica.member))
+        // Its primary must go on accepting writes while the other replica syncs.
+        let can_spare = shard.copies().count() > shard.min_copies;
+        let replicas = shard.replicas.iter().filter(move |it| can_spare && it.obstacle.is_none());
+        replicas.map(move |replica| (shard, &replica.member))
     };
     // Exposed shards are taken first, because an exchange between two of them repairs both.
     let mut free: Vec<&Shard<'_>> = group.shards.iter().collect();

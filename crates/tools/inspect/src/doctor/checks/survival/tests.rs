@@ -55,7 +55,7 @@ fn deployment(text: &str) -> Picture {
     }
     let addresses: Vec<Address> = servers.iter().map(|server| server.address.clone()).collect();
     for (own, sentinel) in servers.iter_mut().enumerate().skip(first) {
-        let entry = format!("name=m runid=r0 quorum=2 num-other-sentinels={}", addresses.len() - first - 1);
+        let entry = format!("name=m runid=r0 quorum=2 num-slaves={} num-other-sentinels={}", first - 1, addresses.len() - first - 1);
         sentinel.watched.push(Fields::of_words(&entry, ' '));
         for (number, address) in addresses.iter().enumerate().skip(1).filter(|(number, _)| *number != own) {
             let fields = format!("runid=s{number} flags={}", if number < first { "slave" } else { "sentinel" });
@@ -137,6 +137,26 @@ fn crowded_primaries_are_spread_by_failovers_where_that_helps() {
 }
 
 #[test]
+fn spreading_is_suggested_only_where_it_would_work() {
+    let suggests = |change: fn(&mut [Server])| {
+        let report = format!("{:?}", findings(&changed("a b | a c | c b", change)));
+        assert!(report.contains("CLUSTER FAILOVER"), "{report}");
+        report.contains("cluster-spread-primaries yes") || report.contains("cluster-spread-primaries does")
+    };
+    assert!(suggests(|_| ()));
+    assert!(!suggests(|it| it[1].config = Fields::of_lines(&CONFIG.replace("cluster-spread", "other"))));
+    assert!(!suggests(|it| it[0].config.set("cluster-replica-no-failover", "yes")));
+    assert!(!suggests(|it| it[4].users.push("user app on nopass ~* +@all".to_owned())));
+}
+
+#[test]
+fn a_replica_that_writes_depend_on_is_not_exchanged() {
+    let strict = changed("a a | b b | c a", |it| it.iter_mut().for_each(|it| it.config.set("min-replicas-to-write", 1)));
+    let report = findings(&strict)["one-host"].concat();
+    assert!(report.contains("add-node") && !report.contains("CLUSTER REPLICATE"), "{report}");
+}
+
+#[test]
 fn a_host_is_recognized_under_its_name_and_its_address() {
     let picture = changed("db b + 10.0.0.1 10.0.0.1 b", |it| it[0].ips = vec!["10.0.0.1".parse().unwrap()]);
     check(&picture, "majority-at-risk", "host db", &["leave 1 of its Sentinels"]);
@@ -150,7 +170,7 @@ fn sentinels_need_a_majority_and_their_quorum() {
     check(&quorum(&[2, 3]), "", "", &[]);
     let one_down = changed(SENTINEL, |it| it[4].instances[2].1.fields.set("flags", "sentinel,s_down"));
     check(&one_down, "majority-at-risk", "host a", &["Start the Sentinels that are down"]);
-    check(&deployment("a b + a b"), "few-sentinels", "host a", &["m: 2"]);
+    check(&deployment("a b + a b"), "few-sentinels", "host a", &["a:7002 m: 2"]);
 }
 
 #[test]
