@@ -42,6 +42,17 @@ fn a_primary_acknowledges_no_write_after_its_lease() {
 }
 
 #[test]
+fn a_script_that_has_written_is_not_cut_off_by_the_end_of_the_lease() {
+    let mut node = restarted("");
+    let client = node.connect();
+    node.looks_take(5);
+    node.say(client, r#"EVAL "for i = 1, 300 do redis.call('INCR', KEYS[1]) end" 1 k"#);
+    node.looks_take(0);
+    node.pass_idle(501);
+    assert_eq!(node.say(client, "GET k"), "$3\r\n300\r\n");
+}
+
+#[test]
 fn blocked_clients_are_sent_to_the_port_of_their_protocol() {
     let commands = ["BLPOP k 0", "BLMOVE k {k}2 LEFT LEFT 0", "BZMPOP 0 1 k MIN", "XREAD BLOCK 0 STREAMS k $"];
     for (command, (tls, port)) in commands.into_iter().flat_map(|c| [(c, (true, 7443)), (c, (false, 7000))]) {

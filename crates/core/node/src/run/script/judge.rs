@@ -62,7 +62,8 @@ impl Calls<'_, '_> {
             return None;
         }
         let executor = &mut *self.executor;
-        let lease_has_expired = executor.server.lease_has_expired(control);
+        // A script that has written must run to its end.
+        let lease_has_expired = !self.has_written && executor.server.lease_has_expired(control);
         let here = route::route(control, view, &self.client, row, row.flags, args, lease_has_expired).and_then(|()| {
             route::open_slot(
                 &mut executor.lease,
