@@ -10,6 +10,8 @@
 //! 2. It is farthest from the orphan.
 //! 3. Its primary has the most working replicas, and it has the smallest node ID.
 //!
+//! For the first two, a replica with `cluster-replica-no-failover` counts as nearest.
+//!
 //! Redis, Valkey and Rubellite 0.4 use only the last rule. If that chooses one of them, it moves, and the others stay.
 
 use std::cmp::Reverse;
@@ -80,9 +82,10 @@ impl Cluster {
         let distance = |one: Key, other: Key| nodes[one].place().distance(nodes[other].place());
         let spare = replicas().filter(|(key, _)| nodes[*key].placement & MAY_MIGRATE != 0 && !nodes[*key].has_failed());
         let best = spare.min_by_key(|&(key, donor)| {
+            let protection = |it: Key, primary: Key| (!nodes[it].is(Flags::NOFAILOVER)).then(|| distance(it, primary));
             let siblings = nodes[donor].replicas.iter().filter(|it| **it != key && !nodes[**it].has_failed());
-            let weakens_donor = siblings.map(|it| distance(*it, donor)).max() < Some(distance(key, donor));
-            (weakens_donor, Reverse(distance(key, orphan)), by_count(&(key, donor)))
+            let weakens_donor = siblings.filter_map(|it| protection(*it, donor)).max() < protection(key, donor);
+            (weakens_donor, Reverse(protection(key, orphan)), by_count(&(key, donor)))
         });
         best.map(|(key, _)| key)
     }

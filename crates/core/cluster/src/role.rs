@@ -91,6 +91,8 @@ impl Cluster {
         self.become_primary(t, me);
         // The former primary may have voted in any epoch so far, and a shard has one vote.
         self.epochs.last_vote = self.epochs.current;
+        // This promotion outranks any that this node voted for when it was last a primary.
+        self.nomination = None;
         let slots = self.nodes[old].slots.clone();
         slots.iter().for_each(|slot| self.slots.give(&mut self.nodes, slot, me));
         self.judge(t);

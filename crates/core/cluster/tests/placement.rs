@@ -59,6 +59,17 @@ fn the_cluster_survives_one_zone_after_another() {
 }
 
 #[test]
+fn a_zone_can_be_lost_right_after_a_failover_and_its_reversal() {
+    let mut net = cluster("abcbca", 3, 1);
+    for at in [3, 0] {
+        net.ask(at, |cluster, now, out| cluster.failover(now, FailoverMode::Plain, None, false, out)).unwrap();
+        net.until(TIMEOUT, "the replica takes over", |net| net.is_primary(at) && net.is_settled());
+    }
+    [1, 3].into_iter().for_each(|at| net.kill(at));
+    net.until(5 * TIMEOUT, "the others serve", |net| primaries(net) == [0, 2, 4] && net.is_settled());
+}
+
+#[test]
 fn nothing_moves_without_the_directive() {
     let mut net = cluster("aabcaa", 3, 1);
     net.run(4 * QUIET);
@@ -214,6 +225,14 @@ fn an_orphan_gets_a_replica_from_another_zone_that_its_donor_can_spare() {
         assert_eq!(migrants(&mut with_two_donors("abcbcbba", seed)), [7], "the only one outside zone b");
         assert_eq!(migrants(&mut cluster("abccaaa", 3, seed)), [6], "node 3 protects its primary");
     }
+}
+
+#[test]
+fn a_donor_keeps_the_replica_that_can_be_promoted() {
+    let mut net = cluster("abccaaa", 3, 1);
+    configure(&mut net, 3, |config| config.replica_no_failover = true);
+    net.run(2 * TIMEOUT);
+    assert_eq!(migrants(&mut net), [3]);
 }
 
 #[test]

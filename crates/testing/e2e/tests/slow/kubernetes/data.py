@@ -207,8 +207,7 @@ def lost_zone() -> None:
         writer = Writer(lambda: db.connect(proxy))
         writer.start()
         try:
-            # This also outlasts the elections of the planned failovers, during which a primary that has voted distrusts itself.
-            until("steady writes", lambda: len(writer.acknowledged) > 150)
+            until("steady writes", lambda: len(writer.acknowledged) > 10)
             writer.longest_pause = 0
             for node in victims:
                 run("kube-up", "off", node)
