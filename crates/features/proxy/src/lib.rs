@@ -47,6 +47,7 @@ mod router;
 
 mod commands;
 
+pub mod dry_run;
 mod monitor;
 mod worker;
 

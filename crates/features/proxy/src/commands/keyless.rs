@@ -84,7 +84,7 @@ fn judge(router: &Router, calls: &Calls<'_>, args: Args<'_>) -> Result<(), Error
 }
 
 /// Whether the command is known to have its whole effect on one shard, or else to fail the script.
-fn is_complete(router: &Router, name: &[u8], argument: Option<&[u8]>, catches_errors: bool) -> bool {
+pub fn is_complete(router: &Router, name: &[u8], argument: Option<&[u8]>, catches_errors: bool) -> bool {
     let registry = &router.shared.registry;
     let id = registry.command(name).and_then(|id| {
         let has_subcommands = registry.subcommand(id, b"help").is_some();

@@ -28,8 +28,9 @@ pub(super) enum Check {
 impl Check {
     /// Selects the rules for a connection that has just been established.
     pub fn of(server: &Server) -> Check {
-        if server.cluster.is_some() {
-            return Check::Cluster;
+        if let Some(node) = &server.cluster {
+            // A node that is alone can only be replicating a standalone server, which has no node ID.
+            return if node.view().nodes().len() == 1 { Check::None } else { Check::Cluster };
         }
         let is_monitored = server.watched.with(|monitored| monitored.verifies_primary(|| server.has_sentinel_client()));
         if is_monitored && !server.replication.with(|state| state.is_handing_over()) {

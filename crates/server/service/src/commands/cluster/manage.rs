@@ -1,6 +1,6 @@
 //! What changes the cluster's nodes: who belongs to it, who follows whom, epochs.
 
-use ::cluster::FailoverMode;
+use ::cluster::{FailoverMode, Slot};
 use node::server::LogLevel;
 use resp::error;
 use session::Flag;
@@ -56,10 +56,23 @@ pub(super) fn replicate(call: &mut Call<'_, '_>) -> Done {
             }
             change(call, |machine, now, _, out| machine.replicate_no_one(now, out))?;
         }
+        5 if args.at(2).eq_ignore_ascii_case(b"standalone") => return replicate_standalone(call),
         _ => return syntax(call),
     }
     call.client.out.ok();
     Ok(())
+}
+
+/// `CLUSTER REPLICATE STANDALONE host port | NO ONE`: the only node of a cluster replicates a server outside it. It keeps its slots, and
+/// neither `nodes.conf` nor the configuration records the link, so it is a primary again after a restart.
+fn replicate_standalone(call: &mut Call<'_, '_>) -> Done {
+    let view = node(call)?.view();
+    let stops = call.args.at(3).eq_ignore_ascii_case(b"no") && call.args.at(4).eq_ignore_ascii_case(b"one");
+    let is_whole_cluster = view.nodes().len() == 1 && Slot::all().all(|slot| view.is_mine(slot));
+    if !(is_whole_cluster || stops && view.me().is_primary) {
+        return Err(error::replication::REPLICAOF_IN_CLUSTER);
+    }
+    crate::commands::replication::follow(call, 3)
 }
 
 pub(super) fn failover(call: &mut Call<'_, '_>) -> Done {
