@@ -30,7 +30,7 @@ const NEEDED: [&str; 3] = ["CONFIG GET *", "INFO all", "CLIENT LIST"];
 /// Looks at the old servers, and at the folder where ours will be.
 pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
     let folder = request.folder.as_path();
-    let old: Vec<&Server> = deployment.picture.data().filter(|server| server.program().0 != "Rubellite").collect();
+    let old: Vec<&Server> = deployment.replaced().collect();
     let mut findings = Vec::new();
     for server in &old {
         let (program, version) = server.program();
@@ -46,19 +46,23 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
         findings.extend(rights(server));
         findings.extend(commands(server));
         findings.extend(scripts(server));
-        if is_here(server) {
+        if is_here(server) || deployment.grows {
             findings.extend(configuration(server, &request.access));
             findings.extend(unix_socket(server, request.drops_socket));
             let link = Link::open(&request.access, &server.address);
-            findings.push(way_back(server, &link.map(|mut link| modules(&mut link)).unwrap_or_default()));
+            let modules = link.map(|mut link| modules(&mut link)).unwrap_or_default();
+            findings.extend((server.program().0 != "Rubellite").then(|| way_back(server, &modules)));
         }
         findings.extend(owner(server));
     }
     let silent = deployment.picture.servers.iter().filter(|server| server.info.is_empty());
     findings.extend(silent.map(|server| silent_one(deployment, server)));
     findings.extend(deployment.picture.data().filter_map(|server| adopted(server, folder)));
-    findings.extend(memory(deployment, &old));
-    findings.extend(disk(&old, folder));
+    let growth = &request.growth;
+    let local = old.iter().filter(|server| if deployment.grows { growth.nodes.is_empty() } else { is_here(server) });
+    let needed = local.filter_map(|server| server.info.int("used_memory")).sum::<i64>() * (growth.replicas as i64 + 1);
+    findings.extend(memory(deployment, needed));
+    findings.extend(disk(needed, folder));
     findings.extend(permanence(folder));
     // What holds for several servers is told once.
     let mut told = BTreeSet::new();
@@ -134,7 +138,7 @@ fn scripts(server: &Server) -> Option<Finding> {
 
 /// Settings and users that are not carried over as they are. A server that does not show them is a finding of [`rights`].
 fn configuration(server: &Server, access: &Access) -> Vec<Finding> {
-    match Link::open(access, &server.address).and_then(|mut link| settings::ask(&mut link, true)) {
+    match Link::open(access, &server.address).and_then(|mut link| settings::ask(&mut link, is_here(server))) {
         Ok(told) => settings::translate(&told).findings,
         Err(_) if !rights(server).is_empty() => Vec::new(),
         Err(why) => {
@@ -250,10 +254,8 @@ fn adopted(server: &Server, folder: &Path) -> Option<Finding> {
 }
 
 /// Beside each server on this machine there will be one of ours with the same data.
-fn memory(deployment: &Deployment, old: &[&Server]) -> Option<Finding> {
+fn memory(deployment: &Deployment, needed: i64) -> Option<Finding> {
     let available = deployment.picture.machine.as_ref()?.int("available")?;
-    let needed: i64 =
-        old.iter().filter(|server| is_here(server)).filter_map(|server| server.info.int("used_memory")).sum();
     let (has, needs) = (bytes(available), bytes(needed));
     Some(match needed {
         needed if needed > available => Finding::blocker(
@@ -271,13 +273,11 @@ fn memory(deployment: &Deployment, old: &[&Server]) -> Option<Finding> {
 }
 
 /// A snapshot is smaller than the data in memory, an append-only file may be larger.
-fn disk(old: &[&Server], folder: &Path) -> Option<Finding> {
+fn disk(needed: i64, folder: &Path) -> Option<Finding> {
     let folder = std::path::absolute(folder).ok()?;
     let there = folder.ancestors().find(|folder| folder.exists())?;
     let disk = rustix::fs::statvfs(there).ok()?;
     let free = i64::try_from(disk.f_bavail.saturating_mul(disk.f_frsize)).unwrap_or(i64::MAX);
-    let needed: i64 =
-        old.iter().filter(|server| is_here(server)).filter_map(|server| server.info.int("used_memory")).sum();
     let text = format!("disk: {} free in {}, for up to {} of data", bytes(free), there.display(), bytes(needed));
     Some(match needed > free {
         true => {

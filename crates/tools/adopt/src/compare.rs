@@ -21,7 +21,7 @@ use value::digest::Digest;
 use value::extension::Extension;
 use value::{Limits, ValueType};
 
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::work::{Link, Work};
 
 /// Up to so many keys all are compared, beyond it so many.
@@ -85,54 +85,57 @@ type Progress<'a> = &'a mut dyn FnMut(&str) -> Result<()>;
 
 /// The same, over the caller's connections. It changes their databases.
 pub fn compare_links(old: &mut Link, ours: &mut Link, progress: Progress<'_>) -> Result<Compared> {
-    let info = old.info()?;
+    let (mut compared, mut open) = (Compared::default(), Vec::new());
+    compared.of = walk(old, |old, db, batch| {
+        compared.looked_at += batch.len() as u64;
+        progress(&format!("{} keys", compared.looked_at))?;
+        ours.ask(&["SELECT", &db.to_string()])?;
+        let alike = alike(old, ours, batch)?;
+        open.extend(batch.iter().zip(alike).filter(|(_, alike)| !alike).map(|(key, _)| (db, key.clone())));
+        Ok(())
+    })?;
+    settle(progress, old, ours, open, &mut compared)?;
+    // A node of a larger cluster would have to ask the other shards.
+    if !old.info()?.is("cluster_enabled", "1") {
+        select(old, ours, 0)?;
+        let present = indexes(ours);
+        compared
+            .different
+            .extend(indexes(old).difference(&present).map(|name| format!("index {}", shown_bytes(name))));
+    }
+    Ok(compared)
+}
+
+/// Visits all keys in batches, or a sample where there are many, with their database selected. Returns the number of all keys.
+pub fn walk(link: &mut Link, mut visit: impl FnMut(&mut Link, i64, &[Vec<u8>]) -> Result<()>) -> Result<u64> {
+    let info = link.info()?;
     let databases: Vec<(i64, i64)> =
         info.numbered("db").filter_map(|(db, fields)| Some((db.parse().ok()?, fields.int("keys")?))).collect();
     let total: i64 = databases.iter().map(|(_, keys)| keys).sum();
-    let mut compared = Compared { of: total as u64, ..Compared::default() };
-    let mut open = Vec::new();
     for (db, keys) in databases {
-        let mut look = |batch: &[Vec<u8>], old: &mut Link, ours: &mut Link| {
-            compared.looked_at += batch.len() as u64;
-            progress(&format!("{} of {total} keys", compared.looked_at))?;
-            let alike = alike(old, ours, batch)?;
-            open.extend(batch.iter().zip(alike).filter(|(_, alike)| !alike).map(|(key, _)| (db, key.clone())));
-            Ok::<(), Error>(())
-        };
-        select(old, ours, db)?;
+        link.ask(&["SELECT", &db.to_string()])?;
         if total > ALL {
             let share = (SAMPLE as i64 * keys / total).max(1) as usize;
-            for batch in sample(old, share)?.chunks(BATCH) {
-                look(batch, old, ours)?;
-            }
+            sample(link, share)?.chunks(BATCH).try_for_each(|batch| visit(link, db, batch))?;
             continue;
         }
         let mut cursor = b"0".to_vec();
         loop {
-            let reply = old.ask(&[b"SCAN".as_slice(), &cursor, b"COUNT", BATCH.to_string().as_bytes()])?;
-            let [next, keys] = reply.as_array().unwrap_or_default() else {
-                return Err(old.bad_reply("SCAN"));
-            };
-            let keys: Vec<Vec<u8>> = texts(keys.as_array().unwrap_or_default());
-            look(&keys, old, ours)?;
+            let reply = link.ask(&[b"SCAN".as_slice(), &cursor, b"COUNT", BATCH.to_string().as_bytes()])?;
+            let [next, keys] = reply.as_array().unwrap_or_default() else { return Err(link.bad_reply("SCAN")) };
+            visit(link, db, &texts(keys.as_array().unwrap_or_default()))?;
             cursor = next.as_bytes().unwrap_or_default().to_vec();
             if cursor == b"0" || cursor.is_empty() {
                 break;
             }
         }
     }
-    settle(progress, old, ours, open, &mut compared)?;
-    let present = indexes(ours)?;
-    compared.different.extend(indexes(old)?.difference(&present).map(|name| format!("index {}", shown_bytes(name))));
-    Ok(compared)
+    Ok(total as u64)
 }
 
-/// The names of a server's search indexes. None for a cluster node, which would have to ask the other shards.
-fn indexes(link: &mut Link) -> Result<BTreeSet<Vec<u8>>> {
-    let info = link.info()?;
-    // A server without search replies with an error.
-    let listed = if info.is("cluster_enabled", "1") { None } else { link.ask(&[b"FT._LIST".as_slice()]).ok() };
-    Ok(listed.iter().flat_map(|names| texts(names.as_array().unwrap_or_default())).collect())
+/// The names of a server's search indexes. A server without search replies with an error.
+fn indexes(link: &mut Link) -> BTreeSet<Vec<u8>> {
+    link.ask(&["FT._LIST"]).iter().flat_map(|names| texts(names.as_array().unwrap_or_default())).collect()
 }
 
 /// While writes are paused and the replica has caught up: counts all keys, and compares those that were `busy`.

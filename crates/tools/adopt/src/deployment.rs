@@ -6,7 +6,7 @@ use inspect::survey::survey;
 
 use crate::error::Result;
 use crate::recipe::Recipe;
-use crate::{cluster, place};
+use crate::{cluster, grow, place};
 
 /// How the servers of a deployment belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,20 +15,25 @@ pub enum Kind {
     Replicas,
     Sentinels,
     Cluster,
+    /// One primary that becomes a cluster.
+    Grow,
 }
 
 /// By name, as it stands in the record.
-const KINDS: [(&str, Kind); 4] = [
+const KINDS: [(&str, Kind); 5] = [
     ("one-server", Kind::One),
     ("primary-replica", Kind::Replicas),
     ("sentinel", Kind::Sentinels),
     ("cluster", Kind::Cluster),
+    ("grow", Kind::Grow),
 ];
 
 /// A deployment that runs.
 pub struct Deployment {
     pub picture: Picture,
     pub kind: Kind,
+    /// The first server is to become a cluster.
+    pub grows: bool,
 }
 
 impl Kind {
@@ -43,7 +48,7 @@ impl Kind {
     /// As people say it.
     pub fn title(self) -> &'static str {
         match self {
-            Kind::One => "one server",
+            Kind::One | Kind::Grow => "one server",
             Kind::Replicas => "a primary with replicas",
             Kind::Sentinels => "a primary with replicas, monitored by Sentinel",
             Kind::Cluster => "a cluster",
@@ -54,6 +59,7 @@ impl Kind {
         match self {
             Kind::One | Kind::Replicas | Kind::Sentinels => &place::RECIPE,
             Kind::Cluster => &cluster::RECIPE,
+            Kind::Grow => &grow::RECIPE,
         }
     }
 }
@@ -68,7 +74,16 @@ impl Deployment {
             picture if picture.data().count() > 1 => Kind::Replicas,
             _ => Kind::One,
         };
-        Ok(Deployment { picture, kind })
+        Ok(Deployment { picture, kind, grows: false })
+    }
+
+    /// The servers that an adoption would replace.
+    pub fn replaced(&self) -> impl Iterator<Item = &Server> {
+        let is_replaced = move |server: &&Server| match self.grows {
+            true => server.address == self.picture.servers[0].address,
+            false => server.program().0 != "Rubellite",
+        };
+        self.picture.data().filter(is_replaced)
     }
 }
 

@@ -19,8 +19,8 @@ pub enum Error {
     Usage(String),
     #[error(transparent)]
     Survey(#[from] Gap),
-    #[error("{}; nothing was changed", several(*.0 as i64, "blocker"))]
-    Blocked(usize),
+    #[error("{}; nothing was changed. The first: {first}", several(*count as i64, "blocker"))]
+    Blocked { count: usize, first: String },
     #[error("there is nothing to adopt: these servers are Rubellite already")]
     AlreadyRubellite,
     #[error("none of these servers runs on this host")]
@@ -126,6 +126,24 @@ pub enum Error {
         "slots are migrating: {0}. Wait for the migration, or end it with `rubellite cli --cluster fix`, and rerun the command"
     )]
     SlotsMigrating(String),
+
+    // Growing.
+    #[error("this is a cluster or a proxy already. To add shards, see docs/guide/growing.md")]
+    AlreadySharded,
+    #[error(
+        "the Sentinels would take the proxy for a failed primary. Point the clients at the primary, and run SENTINEL REMOVE on each Sentinel"
+    )]
+    UnderSentinel,
+    #[error("{0} is a replica. Name its primary")]
+    NotThePrimary(Address),
+    #[error("{0} has keys, slots or other nodes. Use an empty node, or empty it with FLUSHALL and CLUSTER RESET")]
+    NotEmpty(Address),
+    #[error(transparent)]
+    Cluster(#[from] cluster_admin::execute::Error),
+    #[error("{0}\nRerun `rubellite adopt finish` to resume")]
+    FinishStopped(Box<Error>),
+    #[error(transparent)]
+    Balance(#[from] cli::BalanceError),
 }
 
 impl Error {

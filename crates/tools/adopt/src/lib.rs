@@ -29,6 +29,7 @@
 //! | `work`, `ours`, `compare` | connections and waiting; the new servers; data comparison |
 //! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
 //! | `cluster/` | clusters: new nodes join as replicas and are promoted |
+//! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
 //! | `upgrade/` | rolling upgrade of Rubellite servers |
 //!
 //! To add a kind, write a `recipe::Recipe` and name it in `deployment::Kind::recipe`.
@@ -42,6 +43,7 @@ mod config_file;
 mod deployment;
 mod error;
 mod finding;
+mod grow;
 mod ours;
 mod place;
 mod recipe;

@@ -8,10 +8,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use client::Address;
-use topology::node::{Files, Node};
+use topology::node::{Files, Node, Program};
 use topology::process;
 
 use crate::config_file::ConfigFile;
+use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
@@ -21,11 +22,51 @@ use crate::work::{Seen, Work};
 /// Lines of a log that are shown when a server does not start.
 const LAST_WORDS: usize = 5;
 
-/// The server of ours in a pair, and its files.
-pub fn node(record: &Record, pair: &Pair) -> (Node, Files) {
+/// A server or the proxy of an adoption.
+pub struct Process {
+    pub node: Node,
+    pub files: Files,
+}
+
+impl Process {
+    pub fn is_proxy(&self) -> bool {
+        self.node.program == Program::Proxy
+    }
+
+    /// Its process ID, if it runs.
+    pub fn running(&self) -> Result<Option<i32>> {
+        process::running(&self.node, &self.files).map_err(Error::process)
+    }
+
+    /// Starts it unless it runs, at the port that its configuration has now.
+    pub fn start(&self) -> Result<()> {
+        let node = Node { port: self.files.port().unwrap_or(self.node.port), ..self.node.clone() };
+        if self.running()?.is_some() {
+            return Ok(());
+        }
+        // An interrupted run may have left one that was still starting.
+        process::start(&node, &self.files).or_else(|why| self.running()?.map(drop).ok_or_else(|| Error::process(why)))
+    }
+
+    /// Stops it if it runs. Its files stay.
+    pub fn stop(&self) -> Result<()> {
+        self.running()?.map_or(Ok(()), |id| process::stop(&self.node, id).map_err(Error::process))
+    }
+}
+
+pub fn server(record: &Record, pair: &Pair) -> Process {
     let node = Node::new(&pair.name(), pair.port);
-    let files = node.files(&record.folder);
-    (node, files)
+    Process { files: node.files(&record.folder), node }
+}
+
+pub fn proxy(record: &Record) -> Process {
+    let node = Node { program: Program::Proxy, ..Node::new("proxy", 0) };
+    Process { files: node.files(&record.folder), node }
+}
+
+pub fn all(record: &Record) -> impl Iterator<Item = Process> {
+    let servers = record.pairs.iter().map(|pair| server(record, pair));
+    servers.chain((record.kind == Kind::Grow).then(|| proxy(record)))
 }
 
 /// Starts the server of a pair, unless it runs, and waits until it answers at `address`. `configure` makes the text of its
@@ -36,14 +77,12 @@ pub fn start(
     address: &Address,
     configure: impl FnOnce(&mut Work) -> Result<Settings>,
 ) -> Result<()> {
-    let (node, files) = node(&work.record, pair);
+    let server = server(&work.record, pair);
+    let files = &server.files;
     if !files.config.exists() {
-        write_config(&files, &configure(work)?)?;
+        write_config(files, &configure(work)?)?;
     }
-    if process::running(&node, &files).map_err(Error::process)?.is_none() {
-        let at = files.port().unwrap_or(pair.port);
-        process::start(&Node { port: at, ..node }, &files).map_err(Error::process)?;
-    }
+    server.start()?;
     work.wait("waiting for Rubellite to start", |work| {
         if work.connect(address).and_then(|mut link| link.info()).is_ok_and(|info| !info.is_empty()) {
             return Ok(Seen::Is(()));
@@ -64,8 +103,9 @@ pub fn start(
 /// primary with less than the old server has, which follows it.
 pub fn revive(work: &mut Work) -> Result<()> {
     for pair in work.record.pairs.clone() {
-        let (node, files) = node(&work.record, &pair);
-        if !files.config.exists() || process::running(&node, &files).map_err(Error::process)?.is_some() {
+        let server = server(&work.record, &pair);
+        let files = &server.files;
+        if !files.config.exists() || server.running()?.is_some() {
             continue;
         }
         let lines = ConfigFile::read(&files.config.to_string_lossy(), &files.folder).lines;
@@ -80,24 +120,15 @@ pub fn revive(work: &mut Work) -> Result<()> {
             return Err(Error::StaleFiles(pair.name()));
         }
         let port = files.port().unwrap_or(pair.port);
-        let address = Address::tcp(pair.host(), port);
+        let address = Pair { port, ..pair.clone() }.ours();
         start(work, &pair, &address, |_| Err(Error::file(&files.config)(std::io::ErrorKind::NotFound.into())))?;
         work.screen.tell(&format!("{} was not running, and was restarted", pair.name()));
     }
     Ok(())
 }
 
-/// Stops the server of a pair, if it runs. Its files stay.
-pub fn stop(work: &Work, pair: &Pair) -> Result<()> {
-    let (node, files) = node(&work.record, pair);
-    match process::running(&node, &files).map_err(Error::process)? {
-        Some(process_id) => process::stop(&node, process_id).map_err(Error::process),
-        None => Ok(()),
-    }
-}
-
 /// The configuration file comes last: a start that is resumed takes it for a sign that everything is there.
-fn write_config(files: &Files, settings: &Settings) -> Result<()> {
+pub fn write_config(files: &Files, settings: &Settings) -> Result<()> {
     fs::create_dir_all(&files.folder).map_err(Error::file(&files.folder))?;
     if let Some(users) = &settings.acl_file {
         write_private(&files.folder.join(ACL_FILE), users)?;

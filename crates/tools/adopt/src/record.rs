@@ -3,6 +3,7 @@
 //! ```text
 //!   kind sentinel
 //!   pair 127.0.0.1:6379 7000          the old server, the port of ours beside it
+//!   host 10.0.0.2                     the host of that one, if it is another
 //!   begun start-1
 //!   done start-1
 //!   note moved-1 7001                 what a step has to know later; the last one of a name counts
@@ -45,6 +46,8 @@ pub struct Record {
     notes: BTreeMap<String, String>,
     /// None: it is a plan, and nothing is written.
     file: Option<File>,
+    /// The lines of a plan.
+    unwritten: String,
 }
 
 impl Drop for Record {
@@ -61,7 +64,12 @@ impl Record {
     /// One that is on no disk, to see which steps there would be.
     pub fn plan(kind: Kind, pairs: &[Pair]) -> Record {
         let (steps, notes) = (BTreeMap::new(), BTreeMap::new());
-        Record { folder: PathBuf::new(), kind, pairs: pairs.to_vec(), steps, notes, file: None }
+        let line = |pair: &Pair| {
+            let host = pair.host.as_ref().map(|host| format!("host {host}\n")).unwrap_or_default();
+            format!("pair {} {}\n{host}", pair.old, pair.port)
+        };
+        let unwritten = format!("{HEAD}kind {}\n{}", kind.name(), pairs.iter().map(line).collect::<String>());
+        Record { folder: PathBuf::new(), kind, pairs: pairs.to_vec(), steps, notes, file: None, unwritten }
     }
 
     /// Whether a folder has an adoption that may still go back.
@@ -93,26 +101,28 @@ impl Record {
             steps: BTreeMap::new(),
             notes: BTreeMap::new(),
             file: Some(file),
+            unwritten: String::new(),
         };
         for line in text[..whole].lines().filter(|line| !line.starts_with('#')) {
             record.read(line).ok_or_else(|| record.damaged(line))?;
         }
-        Ok(Some(record))
+        if record.pairs.is_empty() { Err(record.damaged("")) } else { Ok(Some(record)) }
     }
 
-    /// Makes one.
-    pub fn create(folder: &Path, kind: Kind, pairs: &[Pair]) -> Result<Record> {
+    /// Writes a plan to disk.
+    pub fn create(mut self, folder: &Path) -> Result<Record> {
         let failed = Error::file(folder);
         fs::create_dir_all(folder).map_err(failed)?;
-        let file =
-            OpenOptions::new().read(true).append(true).create_new(true).open(folder.join(FILE)).map_err(failed)?;
+        self.folder = fs::canonicalize(folder).map_err(failed)?;
+        // The file appears complete or not at all.
+        let draft = folder.join(format!("{FILE}.{}", std::process::id()));
+        let file = File::create(&draft).map_err(failed)?;
         lock(&file, folder)?;
-        let folder = fs::canonicalize(folder).map_err(failed)?;
-        let mut record = Record::plan(kind, pairs);
-        (record.folder, record.file) = (folder, Some(file));
-        let pairs: String = pairs.iter().map(|pair| format!("pair {} {}\n", pair.old, pair.port)).collect();
-        record.write(&format!("{HEAD}kind {}\n{pairs}", kind.name()))?;
-        Ok(record)
+        self.file = Some(file);
+        let text = std::mem::take(&mut self.unwritten);
+        let linked = self.write(&text).and_then(|()| fs::hard_link(&draft, folder.join(FILE)).map_err(failed));
+        let _ = fs::remove_file(&draft);
+        linked.map(|()| self)
     }
 
     /// Forgets the adoption; the folder and what else is in it stay.
@@ -142,7 +152,12 @@ impl Record {
 
     /// The Sentinels that watch the deployment, as they were seen when it began. `watched` has the names of what they watch.
     pub fn sentinels(&self) -> Vec<Address> {
-        self.note("sentinels").unwrap_or_default().split(' ').filter_map(address).collect()
+        self.addresses("sentinels")
+    }
+
+    /// A note that lists addresses.
+    pub fn addresses(&self, name: &str) -> Vec<Address> {
+        self.note(name).unwrap_or_default().split(' ').filter_map(address).collect()
     }
 
     fn add(&mut self, line: &str) -> Result<()> {
@@ -156,7 +171,10 @@ impl Record {
     }
 
     fn write(&mut self, text: &str) -> Result<()> {
-        let Some(file) = &mut self.file else { return Ok(()) };
+        let Some(file) = &mut self.file else {
+            self.unwritten.push_str(text);
+            return Ok(());
+        };
         let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
         written.map_err(Error::file(&self.folder.join(FILE)))
     }
@@ -167,9 +185,11 @@ impl Record {
             "kind" => self.kind = Kind::named(rest)?,
             "pair" => {
                 let (old, port) = rest.rsplit_once(' ')?;
-                let pair = Pair { number: self.pairs.len() + 1, old: address(old)?, port: port.parse().ok()? };
+                let pair =
+                    Pair { number: self.pairs.len() + 1, old: address(old)?, port: port.parse().ok()?, host: None };
                 self.pairs.push(pair);
             }
+            "host" => self.pairs.last_mut()?.host = Some(rest.to_owned()),
             "note" => {
                 let (name, value) = rest.split_once(' ')?;
                 self.notes.insert(name.to_owned(), value.to_owned());
@@ -193,7 +213,7 @@ fn word(state: State) -> &'static str {
 }
 
 /// `host:port`, with an IPv6 host in brackets.
-fn address(text: &str) -> Option<Address> {
+pub fn address(text: &str) -> Option<Address> {
     let (host, port) = text.rsplit_once(':')?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     Some(Address::tcp(host, port.parse().ok()?))
@@ -214,9 +234,14 @@ mod tests {
     fn what_was_noted_is_there_after_a_crash() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Record::open(dir.path()).unwrap().is_none());
-        let pair = |number, host: &str| Pair { number, old: Address::tcp(host, 6379), port: 7000 + number as u16 };
+        let pair = |number, host: &str| Pair {
+            number,
+            old: Address::tcp(host, 6379),
+            port: 7000 + number as u16,
+            host: (number == 2).then(|| "h".to_owned()),
+        };
         let pairs = [pair(1, "127.0.0.1"), pair(2, "::1")];
-        let mut record = Record::create(dir.path(), Kind::Sentinels, &pairs).unwrap();
+        let mut record = Record::plan(Kind::Sentinels, &pairs).create(dir.path()).unwrap();
         assert!(Record::open(dir.path()).unwrap_err().to_string().contains("another `adopt`"));
         record.set_state("start-1", State::Begun).unwrap();
         record.set_state("start-1", State::Done).unwrap();

@@ -154,9 +154,9 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told> {
 }
 
 /// The settings of an old server, for the Rubellite server that replaces it.
-pub fn take(work: &Work, old: &Address) -> Result<Settings> {
+pub fn take(work: &Work, old: &Address, is_here: bool) -> Result<Settings> {
     let mut link = work.connect(old)?;
-    let told = ask(&mut link, true)?;
+    let told = ask(&mut link, is_here)?;
     let mut settings = translate(&told);
     // After the switchover the old server is a replica, and Redis does not declare its modules.
     let modules = crate::checks::modules(&mut link);

@@ -5,7 +5,7 @@
 //!   back:     from the last step that was begun to the first: begun noted ─► undo ─► undone noted
 //! ```
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::record::State;
 use crate::work::Work;
 
@@ -19,8 +19,10 @@ pub trait Step {
 
     fn run(&self, work: &mut Work) -> Result<()>;
 
-    /// Puts everything back as it was before `run`, whatever part of that has happened.
-    fn undo(&self, work: &mut Work) -> Result<()>;
+    /// Puts everything back as it was before `run`, whatever part of that has happened. The steps of `finish` cannot.
+    fn undo(&self, _: &mut Work) -> Result<()> {
+        Err(Error::FinishBegun)
+    }
 }
 
 /// Does what is not done yet.

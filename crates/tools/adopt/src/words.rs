@@ -1,15 +1,19 @@
 //! The command line of `adopt`.
 
 use std::ffi::OsString;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use arguments::Action::{Switch, Value};
 use arguments::{Flag, Server, Table, bytes, path};
+use client::Address;
 use inspect::access::Access;
 use inspect::draft::{self, unknown};
 
 use crate::error::{Error, Result};
+
+use crate::record;
 
 /// Where ours live when no folder is named.
 const FOLDER: &str = "rubellite-adopted";
@@ -38,6 +42,30 @@ pub struct Request {
     pub stops_old: bool,
     /// Adopt a server although its Unix socket is not taken over.
     pub drops_socket: bool,
+    /// Without `--shards` it has 0 shards.
+    pub growth: Growth,
+}
+
+/// What `--shards` and its options ask for.
+#[derive(Debug, PartialEq)]
+pub struct Growth {
+    pub shards: usize,
+    /// Per shard.
+    pub replicas: usize,
+    /// Running nodes to use. If there are none, the nodes are started on this host.
+    pub nodes: Vec<Address>,
+    /// How long the traffic is watched.
+    pub sample: Duration,
+    /// The proxy gets `cross-slot split`.
+    pub splits: bool,
+    pub allows_failures: bool,
+}
+
+impl Default for Growth {
+    fn default() -> Growth {
+        let sample = Duration::from_secs(5);
+        Growth { shards: 0, replicas: 0, nodes: Vec::new(), sample, splits: false, allows_failures: false }
+    }
 }
 
 pub enum Parsed {
@@ -53,6 +81,7 @@ struct Own {
     apply: bool,
     stops_old: bool,
     drops_socket: bool,
+    growth: Growth,
 }
 
 type Draft = draft::Draft<Own>;
@@ -98,7 +127,64 @@ const OWN: &[Flag<Draft>] = &[
         "Adopt a server that has a Unix socket. The socket stays with the old server, so its clients must use TCP.",
         Switch(|draft| draft.own.drops_socket = true),
     ),
+    Flag::new(
+        &["--shards"],
+        Some("<count>"),
+        "Turn one primary into a cluster of this many shards, behind a proxy at its address.",
+        Value(|draft, value| {
+            draft.own.growth.shards = number(value, 1..=500).ok_or("--shards takes a number from 1 to 500")?;
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--replicas"],
+        Some("<count>"),
+        "With --shards: the replicas of each shard (0).",
+        Value(|draft, value| {
+            draft.own.growth.replicas = number(value, 0..=9).ok_or("--replicas takes a number from 0 to 9")?;
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--nodes"],
+        Some("<host:port,...>"),
+        "With --shards: use these empty cluster nodes, placed by zone, instead of starting nodes on this host.",
+        Value(|draft, value| {
+            let nodes: Option<_> = String::from_utf8_lossy(value).split(',').map(record::address).collect();
+            draft.own.growth.nodes = nodes.ok_or("--nodes takes HOST:PORT addresses, separated by commas")?;
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--sample-seconds"],
+        Some("<seconds>"),
+        "With --shards: how long to watch the traffic with MONITOR, which slows the server (5). 0 skips it.",
+        Value(|draft, value| {
+            let seconds = number(value, 0..=86_400).ok_or("--sample-seconds takes a number from 0 to 86400")?;
+            draft.own.growth.sample = Duration::from_secs(seconds as u64);
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--cross-slot"],
+        Some("<refuse|split>"),
+        "With --shards: whether the proxy splits transactions and blocking pops that span slots (refuse).",
+        Value(|draft, value| {
+            draft.own.growth.splits = value == b"split";
+            [&b"split"[..], b"refuse"].contains(&value).then_some(()).ok_or("--cross-slot takes refuse or split".into())
+        }),
+    ),
+    Flag::new(
+        &["--allow-failures"],
+        None,
+        "With --shards: go on although some of the watched commands would fail.",
+        Switch(|draft| draft.own.growth.allows_failures = true),
+    ),
 ];
+
+fn number(value: &[u8], range: RangeInclusive<usize>) -> Option<usize> {
+    std::str::from_utf8(value).ok()?.parse().ok().filter(|number| range.contains(number))
+}
 
 const COMMON: &[Flag<Draft>] = &Draft::flags();
 
@@ -124,11 +210,15 @@ fn claim(draft: &mut Draft, words: &[OsString]) -> usize {
 
 const BEGIN: &str = "\
 Usage: rubellite adopt HOST:PORT [--apply] [options]
+       rubellite adopt HOST:PORT --shards <count> [--replicas <count>] [--apply] [options]
        rubellite adopt status|back|finish [--dir <directory>] [options]
 
 Replaces a running Redis or Valkey deployment with Rubellite: one server, a primary with replicas, Sentinel, or a cluster. It checks the
 deployment and prints a plan. With --apply it starts a Rubellite replica beside each old server, syncs and compares the data, and switches
 over; clients keep their settings. The old servers then replicate from Rubellite, and their configuration files are rewritten to say so.
+
+With --shards, one primary of Redis, Valkey or Rubellite becomes a cluster. --apply moves the data into one shard and puts a proxy at the
+old address; finish adds the other shards.
 
   status   show the completed steps and the Rubellite servers
   back     roll back to the old servers, keeping all writes
@@ -155,6 +245,7 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
         apply: false,
         stops_old: false,
         drops_socket: false,
+        growth: Growth::default(),
     });
     if let Some(text) = draft
         .read(&TABLE, words, [BEGIN, END], "give one server or one subcommand; the other servers are discovered")
@@ -169,9 +260,20 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
     if draft.own.stops_old && verb != Verb::Finish {
         return Err(usage("--stop-old belongs to `rubellite adopt finish`"));
     }
-    let (access, Own { folder, base_port, apply, stops_old, drops_socket, .. }) =
+    let Growth { shards, replicas, nodes, .. } = &draft.own.growth;
+    if *shards == 0 && draft.own.growth != Growth::default() {
+        return Err(usage("--replicas, --nodes, --sample-seconds, --cross-slot and --allow-failures need --shards"));
+    }
+    let needed = shards * (replicas + 1);
+    if !nodes.is_empty() && nodes.len() != needed {
+        return Err(usage(format!(
+            "--shards {shards} with --replicas {replicas} needs {needed} nodes, and --nodes names {}",
+            nodes.len()
+        )));
+    }
+    let (access, Own { folder, base_port, apply, stops_old, drops_socket, growth, .. }) =
         draft.finish(Duration::from_secs(10)).map_err(usage)?;
-    Ok(Parsed::Run(Box::new(Request { verb, access, folder, base_port, apply, stops_old, drops_socket })))
+    Ok(Parsed::Run(Box::new(Request { verb, access, folder, base_port, apply, stops_old, drops_socket, growth })))
 }
 
 #[cfg(test)]
@@ -199,6 +301,11 @@ mod tests {
             ("db --stop-old", "finish"),
             ("db --base-port x", "1 to 65535"),
             ("--nosuch", "--nosuch"),
+            ("db --shards 0", "1 to 500"),
+            ("db --replicas 1", "need --shards"),
+            ("db --shards 2 --nodes a:1", "needs 2 nodes"),
+            ("db --shards 1 --nodes a", "HOST:PORT"),
+            ("db --shards 2 --cross-slot yes", "refuse or split"),
             ("--help", "Usage: rubellite adopt"),
         ] {
             assert!(read(line).unwrap_err().to_string().contains(expect), "{line}");

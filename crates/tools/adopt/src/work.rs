@@ -144,6 +144,18 @@ impl Link {
         self.client.pipeline(commands).map_err(|reason| self.lost(commands.first().map_or(&[], Vec::as_slice), reason))
     }
 
+    /// The next value that the server pushes, unless the deadline comes first.
+    pub fn next_before(&mut self, deadline: Instant) -> Result<Option<Value>> {
+        let left = deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() || self.client.stream().set_timeouts(Some(left), None).is_err() {
+            return Ok(None);
+        }
+        match self.client.next_value() {
+            Err(client::Error::TimedOut) => Ok(None),
+            value => value.map(Some).map_err(|reason| self.lost(&["MONITOR"], reason)),
+        }
+    }
+
     pub fn info(&mut self) -> Result<Fields> {
         Ok(Fields::of_info(&self.ask(&["INFO", "all"])?))
     }

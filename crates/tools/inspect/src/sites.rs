@@ -129,7 +129,7 @@ fn address(text: &str) -> Option<Address> {
 }
 
 /// The site of the seeds, followed by every site that it or another lists.
-pub(crate) fn survey(surveyor: &mut Surveyor, seeds: &[Address]) -> Vec<Site> {
+pub fn survey(surveyor: &mut Surveyor, seeds: &[Address]) -> Vec<Site> {
     let picture = surveyor.survey(seeds).partial();
     let mut sites = vec![Site { name: picture.site_name().unwrap_or_default().to_owned(), picture, unchecked: None }];
     while sites.len() < MOST {

@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "each test target uses only some of the helpers")]
 
+pub mod adopt;
 pub mod archive;
 pub mod cli_formats;
 pub mod cli_modes;

@@ -77,8 +77,4 @@ impl Step for Forget {
         work.screen.tell("do not restart an old node: it may rejoin the cluster");
         Ok(())
     }
-
-    fn undo(&self, _: &mut Work) -> Result<()> {
-        Err(Error::FinishBegun)
-    }
 }

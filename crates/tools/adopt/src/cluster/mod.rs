@@ -17,21 +17,25 @@ mod findings;
 mod hand_over;
 mod join;
 pub mod members;
-mod start;
+pub mod start;
 
-use crate::recipe::Recipe;
+use crate::recipe::{self, Recipe};
 use crate::record::Record;
 use crate::step::Step;
 
 pub const RECIPE: Recipe = Recipe {
-    findings: findings::findings,
-    members: findings::members,
+    plan: |deployment, request, found| {
+        found.extend(findings::findings(deployment));
+        Ok(Record::plan(deployment.kind, &recipe::pair(findings::members(deployment)?, request.base_port)?))
+    },
     rewrites: findings::rewrites,
     reboot: |_| {
         "Rubellite does not start at boot until you add it to your service manager. After the switchover the old nodes would \
              come back as replicas without their primaries, and the cluster would be down until you start the Rubellite nodes."
     },
+    revive: crate::ours::revive,
     steps,
+    prepare: |_| Vec::new(),
     farewell: farewell::steps,
     stop_old: farewell::stop_old,
 };

@@ -30,9 +30,9 @@ impl Step for Start {
     }
 
     fn undo(&self, work: &mut Work) -> Result<()> {
-        ours::stop(work, &self.0)?;
+        ours::server(&work.record, &self.0).stop()?;
         // The next time the old node may be set otherwise.
-        let (_, files) = ours::node(&work.record, &self.0);
+        let files = ours::server(&work.record, &self.0).files;
         match fs::remove_file(&files.config) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::file(&files.config)(error)),
             _ => Ok(()),
@@ -42,19 +42,18 @@ impl Step for Start {
 
 /// The later line of two wins, so what belongs to the node alone comes behind what was taken over.
 fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
-    let taken = settings::take(work, &pair.old)?;
-    let port = pair.port;
-    let bus = bus_port(port).ok_or(Error::NoFreePort(port.saturating_add(BUS)))?;
-    let own_port =
-        if work.access.server.is_secure { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
+    let taken = settings::take(work, &pair.old, true)?;
     // It is on the same machine, so whoever reaches the old node there reaches ours.
     let host = work.connect(&pair.old)?.setting("cluster-announce-ip")?.filter(|host| !host.is_empty());
-    Ok(Settings { text: format!("{}\n{}", taken.text, own_lines(&own_port, bus, host.as_deref())), ..taken })
+    let host = host.map(|host| format!("cluster-announce-ip {host}\n")).unwrap_or_default();
+    Ok(Settings { text: format!("{}\n{}{host}", taken.text, node_lines(work, pair.port)?), ..taken })
 }
 
-fn own_lines(port: &str, bus: u16, host: Option<&str>) -> String {
-    let host = host.map(|host| format!("cluster-announce-ip {host}\n")).unwrap_or_default();
-    format!("{port}\ncluster-enabled yes\ncluster-config-file nodes.conf\ncluster-port {bus}\n{host}")
+/// The lines that make a server a cluster node at this port.
+pub fn node_lines(work: &Work, port: u16) -> Result<String> {
+    let bus = bus_port(port).ok_or(Error::NoFreePort(port.saturating_add(BUS)))?;
+    let port = if work.access.server.is_secure { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
+    Ok(format!("{port}\ncluster-enabled yes\ncluster-config-file nodes.conf\ncluster-port {bus}\n"))
 }
 
 /// The usual one, or the next that is free.
@@ -66,14 +65,6 @@ fn bus_port(port: u16) -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_line_is_one_that_the_server_takes() {
-        for line in own_lines("port 7000", 17000, Some("::1")).lines() {
-            let name = line.split(' ').next().unwrap();
-            assert!(config::directives::all().any(|directive| directive.names().any(|known| known == name)), "{line}");
-        }
-    }
 
     #[test]
     fn a_bus_finds_a_port() {

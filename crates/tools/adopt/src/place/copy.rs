@@ -51,9 +51,9 @@ impl Step for Start {
     }
 
     fn undo(&self, work: &mut Work) -> Result<()> {
-        ours::stop(work, &self.0)?;
+        ours::server(&work.record, &self.0).stop()?;
         // The next adoption may find other settings. What was copied stays.
-        let (_, files) = ours::node(&work.record, &self.0);
+        let files = ours::server(&work.record, &self.0).files;
         let _ = std::fs::remove_file(&files.config);
         Ok(())
     }
@@ -61,7 +61,7 @@ impl Step for Start {
 
 /// The old server's settings, at our ports, and nobody learns of it.
 fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Settings> {
-    let mut settings = settings::take(work, &pair.old)?;
+    let mut settings = settings::take(work, &pair.old, true)?;
     let mut link = work.connect(&pair.old)?;
     for (name, _) in ANNOUNCED {
         // Without a value it is at its default, and so is ours.

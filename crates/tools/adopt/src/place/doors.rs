@@ -62,9 +62,9 @@ impl Door {
     }
 }
 
-/// The doors of a pair, as they were noted.
+/// The doors of a pair, as they were noted. An old server on another host has none: it stays where it is.
 pub fn noted(record: &Record, pair: &Pair) -> Option<Vec<Door>> {
-    record.note(&format!("doors-{}", pair.number))?.split(' ').map(Door::read).collect()
+    record.note(&format!("doors-{}", pair.number))?.split_whitespace().map(Door::read).collect()
 }
 
 /// Gives ports to a pair, and notes them.

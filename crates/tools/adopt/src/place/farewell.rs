@@ -6,13 +6,14 @@ use discovery::sentinel::Instance;
 
 use super::doors::{self, Who};
 use super::seat;
+use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::step::Step;
 use crate::work::{Seen, Work};
 
-struct Release(Pair);
+pub struct Release(pub Pair);
 
 /// One Sentinel forgets whom it knew, and finds those that are still there.
 struct Forget(Address);
@@ -35,22 +36,22 @@ fn released(pair: &Pair) -> String {
     format!("released-{}", pair.number)
 }
 
-pub fn stop_old(work: &mut Work) -> Result<()> {
-    for pair in work.record.pairs.clone() {
-        let doors = doors::noted(&work.record, &pair).unwrap_or_default();
-        let moved = work.record.note(&released(&pair)).and_then(|port| port.parse().ok());
-        let aside = doors.iter().find(|door| door.public == pair.old_port()).map(|door| door.aside);
-        let config = work.record.note(&format!("old-{}", pair.number));
-        // Another server may have got the port since.
-        let old = moved.into_iter().chain(aside).find_map(|port| {
-            let mut link = work.connect(&Address::tcp(pair.host(), port)).ok()?;
-            let info = link.info().ok()?;
-            (config == Some(info.text("config_file")) && info.get("rubellite_version").is_none()).then_some(link)
-        });
-        match old {
-            Some(link) => work.shut_down(link)?,
-            None => work.screen.tell(&format!("the old server of {} is not running", pair.old)),
-        }
+/// Stops a detached server.
+pub fn stop(work: &mut Work, pair: &Pair) -> Result<()> {
+    let doors = doors::noted(&work.record, pair).unwrap_or_default();
+    let moved = work.record.note(&released(pair)).and_then(|port| port.parse().ok());
+    let aside = doors.iter().find(|door| door.public == pair.old_port()).map_or(pair.old_port(), |door| door.aside);
+    let config = work.record.note(&format!("old-{}", pair.number));
+    // Another server may have got the port since.
+    let old = moved.into_iter().chain([aside]).find_map(|port| {
+        let mut link = work.connect(&Address::tcp(pair.host(), port)).ok()?;
+        let info = link.info().ok()?;
+        let may_be_old = work.record.kind == Kind::Grow || info.get("rubellite_version").is_none();
+        (config == Some(info.text("config_file")) && may_be_old).then_some(link)
+    });
+    match old {
+        Some(link) => work.shut_down(link)?,
+        None => work.screen.tell(&format!("the old server of {} is not running", pair.old)),
     }
     Ok(())
 }
@@ -70,7 +71,7 @@ impl Step for Release {
             work.screen.tell("it is not running, or was detached before");
             return Ok(());
         };
-        if old.is_public {
+        if old.is_public && !doors.is_empty() {
             return Err(Error::NotSwitchedOver(self.0.old.clone()));
         }
         // Before it becomes a primary, so that it never accepts a write to its stale data.
@@ -97,10 +98,6 @@ impl Step for Release {
         ));
         Ok(())
     }
-
-    fn undo(&self, _: &mut Work) -> Result<()> {
-        Err(Error::FinishBegun)
-    }
 }
 
 impl Step for Forget {
@@ -114,10 +111,6 @@ impl Step for Forget {
 
     fn run(&self, work: &mut Work) -> Result<()> {
         forget(work, &self.0)
-    }
-
-    fn undo(&self, _: &mut Work) -> Result<()> {
-        Err(Error::FinishBegun)
     }
 }
 

@@ -7,12 +7,13 @@ use inspect::text::shown;
 use crate::deployment::{Deployment, is_here};
 use crate::error::{Error, Result};
 use crate::finding::Finding;
+use crate::record::Record;
 
 /// The servers on this machine that are not ours yet, the primary first.
 pub fn members(deployment: &Deployment) -> Result<Vec<Address>> {
-    let mut here: Vec<&Server> = old(deployment).filter(|server| is_here(server)).collect();
+    let mut here: Vec<&Server> = deployment.replaced().filter(|server| is_here(server)).collect();
     if here.is_empty() {
-        let all_are_ours = old(deployment).next().is_none();
+        let all_are_ours = deployment.replaced().next().is_none();
         return Err(match all_are_ours {
             true => Error::AlreadyRubellite,
             false => Error::NoLocalServer,
@@ -20,10 +21,6 @@ pub fn members(deployment: &Deployment) -> Result<Vec<Address>> {
     }
     here.sort_by_key(|server| server.is_replica());
     Ok(here.into_iter().map(|server| address(deployment, server)).collect())
-}
-
-fn old(deployment: &Deployment) -> impl Iterator<Item = &Server> {
-    deployment.picture.data().filter(|server| server.program().0 != "Rubellite")
 }
 
 /// The address by which the others know a server: ours will follow, and be followed, there.
@@ -44,7 +41,7 @@ pub fn rewrites(deployment: &Deployment) -> Vec<String> {
         Some(format!("{file} of {}: {why}", server.address))
     };
     let why = "CONFIG REWRITE stores its new port, replicaof and any other setting changed at run time";
-    let servers = old(deployment).filter(|server| is_here(server)).filter_map(|server| line(server, why));
+    let servers = deployment.replaced().filter(|server| is_here(server)).filter_map(|server| line(server, why));
     let why = "the Sentinel records the replicas that come and go";
     servers.chain(deployment.picture.sentinels().filter_map(|server| line(server, why))).collect()
 }
@@ -66,26 +63,13 @@ pub fn reboot(deployment: &Deployment) -> &'static str {
 
 pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for server in old(deployment) {
+    for server in deployment.replaced() {
         let at = server.address.to_string();
         if !is_here(server) {
             findings.push(elsewhere(server, &at));
             continue;
         }
-        if !is_at_least(server.info.text("redis_version"), (6, 2)) {
-            findings.push(Finding::blocker(
-                format!("{at} is {} {}", server.program().0, server.program().1),
-                "before version 6.2 a server cannot change its port, nor pause only writes",
-                "replicate from it with Rubellite and move the clients by hand: docs/guide/moving.md",
-            ));
-        }
-        if server.info.text("config_file").is_empty() {
-            findings.push(Finding::warning(
-                format!("{at} runs without a configuration file"),
-                "after the switchover a restart would bring it back in its old role, with stale data",
-                "disable its service after the switchover",
-            ));
-        }
+        findings.extend(of_server(server));
     }
     let watched = deployment.picture.sentinels().flat_map(|sentinel| &sentinel.watched);
     for primary in watched.filter(|primary| !primary.is("usable", "yes")).take(1) {
@@ -96,6 +80,46 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
         ));
     }
     findings
+}
+
+/// What a switchover needs of an old server.
+pub fn of_server(server: &Server) -> Vec<Finding> {
+    let (mut findings, at) = (Vec::new(), &server.address);
+    if !is_at_least(server.info.text("redis_version"), (6, 2)) {
+        findings.push(Finding::blocker(
+            format!("{at} is {} {}", server.program().0, server.program().1),
+            "before version 6.2 a server cannot change its port, nor pause only writes",
+            "replicate from it with Rubellite and move the clients by hand: docs/guide/moving.md",
+        ));
+    }
+    if server.info.text("config_file").is_empty() {
+        findings.push(Finding::warning(
+            format!("{at} runs without a configuration file"),
+            "after the switchover a restart would bring it back in its old role, with stale data",
+            "disable its service after the switchover",
+        ));
+    }
+    findings
+}
+
+/// Who watches, and the names of what they watch.
+pub fn note_sentinels(record: &mut Record, deployment: &Deployment) -> Result<()> {
+    let sentinels: Vec<_> = deployment.picture.sentinels().collect();
+    let addresses: Vec<String> = sentinels.iter().map(|sentinel| sentinel.address.to_string()).collect();
+    let ports: Vec<i64> = record.pairs.iter().map(|pair| i64::from(pair.old_port())).collect();
+    let watched = sentinels.iter().flat_map(|sentinel| &sentinel.watched);
+    let watched = watched.filter(|primary| primary.int("port").is_some_and(|port| ports.contains(&port)));
+    let mut names: Vec<&str> = watched.map(|primary| primary.text("name")).collect();
+    names.sort_unstable();
+    names.dedup();
+    if sentinels.iter().any(|sentinel| sentinel.is_unverified) {
+        record.set_note("sentinels-login", "no")?;
+    }
+    if !addresses.is_empty() {
+        record.set_note("sentinels", &addresses.join(" "))?;
+        record.set_note("watched", &names.join(" "))?;
+    }
+    Ok(())
 }
 
 fn elsewhere(server: &Server, at: &str) -> Finding {
@@ -143,7 +167,8 @@ mod tests {
             server("localhost", 6379, "role:master", true),
             server("10.0.0.2", 6379, follows, false),
         ];
-        let deployment = Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Replicas };
+        let deployment =
+            Deployment { picture: Picture { servers, ..Picture::default() }, kind: Kind::Replicas, grows: false };
         assert_eq!(members(&deployment).unwrap(), [Address::tcp("10.0.0.1", 6379), Address::tcp("10.0.0.1", 6380)]);
         let findings = findings(&deployment);
         assert_eq!(findings.len(), 1, "{findings:?}");
@@ -156,7 +181,7 @@ mod tests {
             let mut server = server("h", 1, "", true);
             server.info = Fields::of_lines(&format!("role:master\nconfig_file:{file}"));
             let picture = Picture { servers: vec![server], ..Picture::default() };
-            assert!(reboot(&Deployment { picture, kind: Kind::One }).contains(expect));
+            assert!(reboot(&Deployment { picture, kind: Kind::One, grows: false }).contains(expect));
         }
     }
 

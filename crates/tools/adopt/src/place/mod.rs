@@ -19,25 +19,31 @@
 //! | `promote.rs` | the moment in which writes wait |
 //! | `farewell.rs` | the old ones are let go |
 
-mod copy;
-mod doors;
-mod farewell;
-mod members;
+pub mod copy;
+pub mod doors;
+pub mod farewell;
+pub mod members;
 mod promote;
-mod seat;
+pub mod seat;
 
-use crate::recipe::Recipe;
+use crate::recipe::{self, Recipe};
 use crate::record::Record;
 use crate::step::Step;
 
 pub const RECIPE: Recipe = Recipe {
-    findings: members::findings,
-    members: members::members,
+    plan: |deployment, request, findings| {
+        findings.extend(members::findings(deployment));
+        let mut record =
+            Record::plan(deployment.kind, &recipe::pair(members::members(deployment)?, request.base_port)?);
+        members::note_sentinels(&mut record, deployment).map(|()| record)
+    },
     rewrites: members::rewrites,
     reboot: members::reboot,
+    revive: crate::ours::revive,
     steps,
+    prepare: |_| Vec::new(),
     farewell: farewell::steps,
-    stop_old: farewell::stop_old,
+    stop_old: |work| work.record.pairs.clone().iter().try_for_each(|pair| farewell::stop(work, pair)),
 };
 
 fn steps(record: &Record) -> Vec<Box<dyn Step>> {

@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 use discovery::Fields;
 
-use super::doors::Door;
 use super::seat::{SEND_AWAY, Seated};
 use crate::compare::{self, Key};
 use crate::error::{Error, Result};
@@ -38,9 +37,7 @@ const PING: i64 = 14;
 pub struct Succession<'a> {
     pub leader: &'a mut Seated,
     pub heir: &'a mut Seated,
-    pub doors: &'a [Door],
-    /// Where other servers find whoever leads.
-    pub public: (&'a str, u16),
+
     /// Keys that are still to be compared.
     pub busy: Vec<Key>,
 }
@@ -50,13 +47,17 @@ impl Succession<'_> {
     pub fn carry_out(mut self, work: &mut Work) -> Result<Duration> {
         self.come_close(work)?;
         let begun = Instant::now();
-        self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"])?;
-        let ready = self
-            .catch_up(begun)
-            .and_then(|()| compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy));
+        // A proxy finishes its requests before it exits, which it could not do during the pause.
+        if self.leader.proxy.is_some() {
+            self.leader.close()?;
+        }
+        let paused = Instant::now();
+        let ready = self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"]);
+        let ready = ready.and_then(|_| self.catch_up(paused)).and_then(|()| compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy));
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
+            let _ = self.leader.open();
             return Err(self.aborted(why));
         }
         if let Err(why) = self.change_places() {
@@ -71,14 +72,13 @@ impl Succession<'_> {
     }
 
     fn change_places(&mut self) -> Result<()> {
-        let (host, port) = (self.public.0, self.public.1.to_string());
         let before = replication(&mut self.leader.link)?.int("master_repl_offset");
-        self.heir.link.ask(&["REPLICAOF", "NO", "ONE"])?;
+        self.heir.link.ask(&self.heir.replicaof(None))?;
         let who = self.leader.who;
-        let leave = self.doors.iter().map(|door| door.command(door.private(who)));
+        let leave = self.leader.doors.iter().map(|door| door.command(door.private(who)));
         let mut commands: Vec<Vec<String>> = leave.collect();
         commands.extend(SEND_AWAY.map(|kind| ["CLIENT", "KILL", "TYPE", kind].map(str::to_owned).to_vec()));
-        commands.push(["REPLICAOF", host, &port].map(str::to_owned).to_vec());
+        commands.push(self.leader.replicaof(Some(&self.heir.upstream)));
         commands.push(["INFO", "replication"].map(str::to_owned).to_vec());
         let replies = self.leader.link.pipeline(&commands)?;
         if let Some((words, refusal)) =
@@ -91,16 +91,15 @@ impl Succession<'_> {
         if !matches!((before, after), (Some(before), Some(after)) if [0, PING].contains(&(after - before))) {
             return Err(Error::LateWrite);
         }
-        self.heir.open(self.doors)
+        self.heir.open()
     }
 
     /// Nobody has written to the heir, whose port no client knows.
     fn put_back(&mut self) {
-        let (host, port) = (self.public.0, self.public.1.to_string());
-        let _ = self.heir.link.try_ask(&["REPLICAOF", host, &port]);
-        let _ = self.heir.close(self.doors);
-        let _ = self.leader.open(self.doors);
-        let _ = self.leader.link.try_ask(&["REPLICAOF", "NO", "ONE"]);
+        let _ = self.heir.follow(&self.leader.upstream);
+        let _ = self.heir.close();
+        let _ = self.leader.open();
+        let _ = self.leader.link.try_ask(&self.leader.replicaof(None));
         let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);
     }
 

@@ -10,12 +10,14 @@
 
 use client::Address;
 use discovery::Fields;
+use inspect::picture::order;
 
 use super::copy::{ANNOUNCED, link_door};
 use super::doors::{self, Door, Who};
 use super::promote::{Succession, replication};
+use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::ours;
+use crate::ours::{self, Process};
 use crate::recipe::Pair;
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
@@ -63,29 +65,50 @@ pub struct Seated {
     pub link: Link,
     info: Fields,
     pub is_public: bool,
+    /// The ports that it changes itself.
+    pub doors: Vec<Door>,
+    /// The proxy that takes the public ports for it, if it is a cluster node.
+    pub proxy: Option<Process>,
+    /// Where its replicas find it when it leads.
+    pub upstream: (String, u16),
 }
 
 impl Seated {
-    fn leads(&self) -> bool {
+    /// A cluster node, which is public while its proxy runs.
+    pub fn behind(proxy: Process, mut link: Link) -> Result<Seated> {
+        let (info, is_public, upstream) = (link.info()?, proxy.running()?.is_some(), order(&link.address));
+        Ok(Seated { who: Who::Ours, link, info, is_public, doors: Vec::new(), proxy: Some(proxy), upstream })
+    }
+
+    pub fn leads(&self) -> bool {
         self.info.is("role", "master")
     }
 
     /// Takes the public ports.
-    pub fn open(&mut self, doors: &[Door]) -> Result<()> {
-        doors.iter().try_for_each(|door| self.link.ask(&door.command(door.public)).map(drop))?;
+    pub fn open(&mut self) -> Result<()> {
+        self.doors.iter().try_for_each(|door| self.link.ask(&door.command(door.public)).map(drop))?;
+        self.proxy.iter().try_for_each(Process::start)?;
         self.is_public = true;
         Ok(())
     }
 
     /// Leaves them.
-    pub fn close(&mut self, doors: &[Door]) -> Result<()> {
-        doors.iter().try_for_each(|door| self.link.ask(&door.command(door.private(self.who))).map(drop))?;
+    pub fn close(&mut self) -> Result<()> {
+        self.doors.iter().try_for_each(|door| self.link.ask(&door.command(door.private(self.who))).map(drop))?;
+        self.proxy.iter().try_for_each(Process::stop)?;
         self.is_public = false;
         Ok(())
     }
 
-    fn follow(&mut self, host: &str, port: u16) -> Result<()> {
-        self.link.ask(&["REPLICAOF", host, &port.to_string()])?;
+    /// The command that makes it a replica of this address, or else a primary.
+    pub fn replicaof(&self, primary: Option<&(String, u16)>) -> Vec<String> {
+        let name: &[&str] = if self.proxy.is_some() { &["CLUSTER", "REPLICATE", "STANDALONE"] } else { &["REPLICAOF"] };
+        let primary = primary.map_or(["NO", "ONE"].map(str::to_owned), |(host, port)| [host.clone(), port.to_string()]);
+        name.iter().map(|word| (*word).to_owned()).chain(primary).collect()
+    }
+
+    pub fn follow(&mut self, primary: &(String, u16)) -> Result<()> {
+        self.link.ask(&self.replicaof(Some(primary)))?;
         self.info = self.link.info()?;
         Ok(())
     }
@@ -93,10 +116,9 @@ impl Seated {
 
 /// Looks for a server at the ports where it may be. It is known by its configuration file: another adoption may have been quicker.
 pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option<Seated>> {
-    let (_, files) = ours::node(&work.record, pair);
-    let door =
-        doors.iter().find(|door| door.public == pair.old_port()).ok_or_else(|| Error::NoPorts(pair.old.clone()))?;
-    for (port, is_public) in [(door.public, true), (door.private(who), false)] {
+    let files = ours::server(&work.record, pair).files;
+    let private = doors.iter().find(|door| door.public == pair.old_port()).map(|door| door.private(who));
+    for port in private.into_iter().chain([pair.old_port()]) {
         let Ok(mut link) = work.connect(&Address::tcp(pair.host(), port)) else { continue };
         let info = link.info()?;
         let config = info.text("config_file");
@@ -105,47 +127,60 @@ pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option
             Who::Old => work.record.note(&format!("old-{}", pair.number)) == Some(config),
         };
         if is_it && !info.is_empty() {
-            return Ok(Some(Seated { who, link, info, is_public }));
+            // A server that keeps its port is public while it accepts writes.
+            let is_public = port == pair.old_port() && (private.is_some() || info.is("role", "master"));
+            // A cluster node has one port, of the kind by which the old server was named.
+            let grows = work.record.kind == Kind::Grow;
+            let upstream =
+                (pair.host().to_owned(), if grows { pair.old_port() } else { link_door(&mut link, doors)?.public });
+            return Ok(Some(Seated { who, link, info, is_public, doors: doors.to_vec(), proxy: None, upstream }));
         }
     }
     Ok(None)
 }
 
-/// Makes one of the two what the other was: `heir` has the public ports, and leads if this pair does.
+/// Gives one of the two the public ports.
 fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<()> {
     let found = find(work, pair, doors, heir)?;
     let other = find(work, pair, doors, heir.other())?;
-    let (mut heir, mut other) = match (found, other) {
-        (Some(heir), Some(other)) => (heir, other),
-        (Some(heir), None) if heir.who == Who::Old => return alone(work, pair, heir, doors),
-        (None, _) if heir == Who::Ours => return Err(Error::Unreachable(pair.ours())),
-        _ => return Err(Error::Unreachable(pair.old.clone())),
-    };
+    match (found, other) {
+        (Some(heir), Some(other)) => exchange(work, pair, heir, other),
+        (Some(old), None) if old.who == Who::Old => {
+            let is_public = |door: &Door| old.info.int("master_port") == Some(i64::from(door.public));
+            let follows_ours = old.info.is("master_host", pair.host()) && doors.iter().any(is_public);
+            alone(work, pair, old, follows_ours)
+        }
+        (None, _) if heir == Who::Ours => Err(Error::Unreachable(pair.ours())),
+        _ => Err(Error::Unreachable(pair.old.clone())),
+    }
+}
+
+/// Makes one of the two what the other was: `heir` has the public ports, and leads if this pair does.
+pub fn exchange(work: &mut Work, pair: &Pair, mut heir: Seated, mut other: Seated) -> Result<()> {
     // A pause that was left behind would keep what its primary sends from a replica.
     heir.link.ask(&["CLIENT", "UNPAUSE"])?;
-    let public = link_door(&mut heir.link, doors)?.public;
+
     if heir.leads() && other.leads() {
         // Cut off before anybody could reach the one that has no public port.
-        if other.is_public { &mut heir } else { &mut other }.follow(pair.host(), public)?;
+        if other.is_public { heir.follow(&other.upstream) } else { other.follow(&heir.upstream) }?;
     }
     if heir.is_public && other.leads() {
         return Err(Error::SentinelsPromoted(other.link.address));
     }
     if other.leads() && !other.is_public {
         // Cut off between the two: what was begun is finished first.
-        other.open(doors)?;
+        other.open()?;
     }
     let leads = heir.leads() || other.leads();
     if !heir.is_public {
         if other.is_public {
-            check_free(doors, other.who)?;
+            check_free(&other.doors, other.who)?;
         }
         if other.leads() {
             know_password(work, pair, &mut heir.link, &mut other.link)?;
             let busy =
                 if heir.who == Who::Ours { work.busy.remove(&pair.number).unwrap_or_default() } else { Vec::new() };
-            let (leader, heir, public) = (&mut other, &mut heir, (pair.host(), public));
-            let waited = Succession { leader, heir, doors, public, busy }.carry_out(work)?;
+            let waited = Succession { leader: &mut other, heir: &mut heir, busy }.carry_out(work)?;
             let waited = format!("{:.1} ms", waited.as_secs_f64() * 1000.0);
             work.screen.tell(&format!("writes to {} were paused for {waited}", pair.old));
             work.record.set_note("pause", &waited)?;
@@ -153,22 +188,22 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<()> {
             if !leads {
                 follows(work, &mut heir)?;
             }
-            if let Err(why) = other.close(doors).and_then(|()| heir.open(doors)) {
-                let _ = heir.close(doors);
-                let _ = other.open(doors);
+            if let Err(why) = other.close().and_then(|()| heir.open()) {
+                let _ = heir.close();
+                let _ = other.open();
                 return Err(why);
             }
         }
     }
     if leads {
-        other.follow(pair.host(), public)?;
+        other.follow(&heir.upstream)?;
     }
     // Clients and replicas come back to the same address, where the heir is now.
     for kind in SEND_AWAY {
         other.link.ask(&["CLIENT", "KILL", "TYPE", kind])?;
     }
     other.link.ask(&["CLIENT", "UNPAUSE"])?;
-    let left: Vec<u16> = doors.iter().map(|door| door.private(heir.who)).collect();
+    let left: Vec<u16> = heir.doors.iter().map(|door| door.private(heir.who)).collect();
     end_connections(&mut heir.link, &left)?;
     settle(work, pair, &mut heir, &mut other, leads)?;
     if !leads {
@@ -194,16 +229,14 @@ pub fn end_connections(link: &mut Link, ports: &[u16]) -> Result<()> {
 }
 
 /// The old server takes its place again though ours is gone.
-fn alone(work: &mut Work, pair: &Pair, mut old: Seated, doors: &[Door]) -> Result<()> {
-    let follows_ours = old.info.is("master_host", pair.host())
-        && doors.iter().any(|door| old.info.int("master_port") == Some(i64::from(door.public)));
+pub fn alone(work: &mut Work, pair: &Pair, mut old: Seated, follows_ours: bool) -> Result<()> {
     if !old.leads() && follows_ours {
         old.link.ask(&["REPLICAOF", "NO", "ONE"])?;
         work.screen.tell(
             "Rubellite is not running; the old server has all writes up to the moment it lost its replication link",
         );
     }
-    old.open(doors)?;
+    old.open()?;
     announce(work, pair, &mut old, true)?;
     rewrite(work, &mut old);
     Ok(())

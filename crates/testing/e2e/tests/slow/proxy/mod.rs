@@ -4,6 +4,7 @@ mod applications;
 mod deployment;
 mod faults;
 mod features;
+mod growing;
 mod limits;
 mod queues;
 mod tools;

@@ -1,45 +1,27 @@
 //! `rubellite adopt`: a running Redis or Valkey is taken over, taken back and taken over for good, while somebody writes.
 
-use std::path::Path;
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use std::{sync::Arc, thread};
 
-use e2e::{Connection, Output, Program, Server, absent, ports, wait};
+use e2e::{Connection, Program, Server, ports, wait};
+
+use crate::support::adopt::{Folder, adopt, succeeds};
 
 /// The configuration of a server that is adopted. What it is set to is to be found in ours.
-const CONFIG: &str =
+pub const CONFIG: &str =
     "port PORT\nbind 127.0.0.1\nsave \"\"\nrepl-diskless-sync-delay 0\nmaxmemory 512mb\nhash-max-listpack-entries 77\n";
 
-/// Ours under its own name; `None` when a peer stands in its place.
-fn adopt(folder: &Path, words: &[&str]) -> Option<Output> {
-    if !Program::ours().is_rubellite() {
-        absent("only rubellite has `adopt`");
-        return None;
-    }
-    let mut command = Program::ours().by_own_name();
-    command.arg("adopt").args(words).arg("--dir").arg(folder).stdin(Stdio::null());
-    Some(Output::of(command))
-}
-
-#[track_caller]
-fn succeeds(folder: &Path, words: &[&str]) -> String {
-    let output = adopt(folder, words).expect("our program");
-    assert!(output.status.success(), "{words:?}: {output:?}");
-    output.stdout
-}
-
 /// A client with one address and nothing else, that comes back whenever it is sent away. Each write has a key of its own.
-struct Writer {
+pub struct Writer {
     port: u16,
     ends: Arc<AtomicBool>,
     thread: JoinHandle<(u64, Duration)>,
 }
 
 impl Writer {
-    fn start(port: u16) -> Writer {
+    pub fn start(port: u16) -> Writer {
         let ends = Arc::new(AtomicBool::new(false));
         let thread = thread::spawn({
             let ends = ends.clone();
@@ -49,7 +31,7 @@ impl Writer {
     }
 
     /// Every write that was acknowledged is there, and the longest time without one.
-    fn check(self) -> (u64, Duration) {
+    pub fn check(self) -> (u64, Duration) {
         self.ends.store(true, Ordering::Relaxed);
         let (written, longest) = self.thread.join().expect("a writer that ends well");
         let mut reader = Connection::open(self.port).expect("a server at the old address");
@@ -81,28 +63,6 @@ fn write(port: u16, ends: &AtomicBool) -> (u64, Duration) {
         }
     }
     (number, longest)
-}
-
-/// Ends what is left of ours when a test ends, whichever way.
-struct Folder(tempfile::TempDir);
-
-impl Folder {
-    fn new() -> Folder {
-        Folder(tempfile::Builder::new().prefix("rubellite adopt ").tempdir().expect("a folder for a test"))
-    }
-
-    fn path(&self) -> std::path::PathBuf {
-        self.0.path().join("new")
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        for server in std::fs::read_dir(self.path()).into_iter().flatten().flatten() {
-            let Ok(process_id) = std::fs::read_to_string(server.path().join("server.pid")) else { continue };
-            let _ = Command::new("kill").args(["-9", process_id.trim()]).status();
-        }
-    }
 }
 
 #[test]

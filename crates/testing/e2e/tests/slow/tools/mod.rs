@@ -2,6 +2,7 @@
 
 mod adopt;
 mod adopt_cluster;
+mod adopt_grow;
 mod benchmark;
 mod check;
 mod cli_formats;

@@ -1,10 +1,12 @@
 // The JavaScript side of the protocol that `mod.rs` describes.
 const assert = require("node:assert");
+const fs = require("node:fs");
 const readline = require("node:readline");
 const timers = require("node:timers/promises");
 
 const url = new URL(process.env.REDIS_URL);
-exports.connection = { host: url.hostname, port: Number(url.port) };
+exports.connection = { host: url.hostname, port: Number(url.port), password: process.env.REDIS_PASSWORD };
+if (process.env.REDIS_CA_FILE) exports.connection.tls = { ca: fs.readFileSync(process.env.REDIS_CA_FILE) };
 exports.prefix = process.env.HASH_TAG ?? "bull";
 exports.isProducer = process.env.ROLE === "producer";
 

@@ -1,0 +1,303 @@
+//! `rubellite adopt --shards`: one server becomes a cluster while a client that knows no cluster keeps writing.
+
+use std::process::Stdio;
+
+use e2e::{Connection, Hosts, Output, Program, Server, ports, wait};
+
+use super::adopt::{CONFIG, Writer};
+use crate::support::adopt::{Folder, adopt, succeeds};
+
+const LIBRARY: &str =
+    "#!lua name=library\nredis.register_function('read', function(keys) return redis.call('GET', keys[1]) end)";
+const ITEMS: usize = 1500;
+
+fn old_server(program: &Program, more: &str) -> Server {
+    let old = Server::configured(program, "redis.conf", &format!("{CONFIG}{more}"));
+    let items: Vec<_> = (0..ITEMS).map(|n| vec!["SET".to_owned(), format!("item:{n}"), format!("{n:0>200}")]).collect();
+    old.connect().pipeline(&items).unwrap();
+    old
+}
+
+fn has_all_items(connection: &mut Connection) {
+    (0..ITEMS).for_each(|n| connection.expect(&format!("GET item:{n}"), &format!("\"{n:0>200}\"")));
+}
+
+/// The arguments of `--apply` on this host, and the port of the first node.
+fn apply(old: &Server, more: &str) -> (Vec<String>, u16) {
+    let base = ports::claim_row(8);
+    let line = format!("{} --apply --sample-seconds 0 --base-port {base} {more}", old.address());
+    (line.split_whitespace().map(str::to_owned).collect(), base)
+}
+
+#[test]
+fn one_server_grows_is_taken_back_and_grows_for_good_under_writes() {
+    for program in [Program::valkey(), Program::redis_7_0(), Program::ours()] {
+        let old = old_server(&program, "user shop on >secret ~item:* +@all\n");
+        let replica = Server::start_program(&program, &["--replicaof", "127.0.0.1", &old.port().to_string()]);
+        replica.wait_for_info("master_link_status", "up");
+        let mut before = old.connect();
+        before.call(&["FUNCTION", "LOAD", LIBRARY]).unwrap();
+        if program.is_rubellite() {
+            before.expect("FT.CREATE colours PREFIX 1 doc: SCHEMA colour TAG", "OK");
+            (0..50).for_each(|n| drop(before.run(&format!("HSET doc:{n} colour red"))));
+        }
+        ["SELECT 5", "SET other database"].iter().for_each(|line| before.expect(line, "OK"));
+        let (folder, old_id, writer) = (Folder::new(), old.info("run_id"), Writer::start(old.port()));
+        let (words, base) = apply(&old, "--shards 3 --replicas 1");
+
+        let said = succeeds(&folder.path(), &words);
+        assert!(said.contains("no differences") && said.contains("were paused for"), "{said}");
+        assert!(said.contains("databases other than 0 (5)") && said.contains("no way back"), "{said}");
+        assert_eq!(old.info("proxy_status"), "ok");
+        old.run("SET during 1");
+        wait::until("the write on the old replica", || replica.run("GET during").to_string() == "\"1\"");
+        succeeds(&folder.path(), &["back"]);
+        assert_eq!((old.info("run_id"), old.run("INCR during").to_string()), (old_id, "(integer) 2".to_owned()));
+        wait::until("the write on the old replica", || replica.run("GET during").to_string() == "\"2\"");
+
+        succeeds(&folder.path(), &words);
+        old.connect().expect("ACL SETUSER late on >word ~* +@all", "OK");
+        succeeds(&folder.path(), &["finish", "--stop-old"]);
+        assert!(writer.check().0 > 0);
+        let mut now = old.connect();
+        has_all_items(&mut now);
+        if program.is_rubellite() {
+            now.expect("FT.SEARCH colours @colour:{red} LIMIT 0 0", "1) (integer) 50");
+        }
+        ["SELECT 5", "AUTH late word"].iter().for_each(|line| now.expect(line, "OK"));
+        now.expect("GET other", "\"database\"");
+        ["SELECT 0", "AUTH shop secret"].iter().for_each(|line| now.expect(line, "OK"));
+        (0..20).for_each(|n| now.expect(&format!("FCALL read 1 item:{n}"), &format!("\"{n:0>200}\"")));
+        for port in base..base + 6 {
+            let mut node = Connection::open(port).unwrap();
+            let items = node.run("KEYS item:*").to_string().lines().count();
+            assert!((ITEMS / 5..ITEMS / 2).contains(&items), "{port} has {items}");
+            node.expect("CONFIG GET hash-max-listpack-entries", "1) \"hash-max-listpack-entries\"\n2) \"77\"");
+            node.expect("CONFIG GET cluster-replica-no-failover", "1) \"cluster-replica-no-failover\"\n2) \"no\"");
+        }
+        assert!(!adopt(&folder.path(), &["back"]).unwrap().status.success());
+    }
+}
+
+#[test]
+fn the_plan_names_what_would_fail_and_changes_nothing() {
+    for program in [Program::valkey(), Program::redis_8_8(), Program::ours()] {
+        let (old, folder) = (old_server(&program, ""), Folder::new());
+        old.run("SETRANGE {large}:1 3000000 x");
+        let mut command = Folder::command(&folder.path(), &[&old.address().to_string(), "--shards", "3", "--apply"]);
+        let mut tool = command.args(["--sample-seconds", "3"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut client = old.connect();
+
+        while tool.try_wait().unwrap().is_none() {
+            ["MGET a b", "MULTI", "SADD queues mail", "INCR queue:mail", "EXEC"]
+                .iter()
+                .for_each(|line| drop(client.run(line)));
+            client.call(&["EVAL", "return redis.call('GET', 'hidden')", "1", "declared"]).unwrap();
+        }
+        let output = tool.wait_with_output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        for expect in [
+            "OK       handled by the proxy, but not atomically: MGET",
+            "BLOCKER  would fail: MULTI/EXEC",
+            "'queues' and 'queue:mail'",
+            "BLOCKER  would fail: EVAL",
+            "'declared' and 'hidden'",
+            "{large}:1",
+            "cannot prove",
+        ] {
+            assert!(said.contains(expect), "{expect}: {said}");
+        }
+        assert!(output.status.code() == Some(1) && !folder.path().exists() && old.info("connected_slaves") == "0");
+    }
+}
+
+#[test]
+fn replicated_commands_that_cross_slots_apply_on_the_first_node() {
+    let (old, node) = (Server::start_program(&Program::valkey(), &[]), cluster_node(&[]));
+    let follow = format!("CLUSTER REPLICATE STANDALONE 127.0.0.1 {}", old.port());
+    assert!(node.run(&follow).to_string().contains("not allowed"), "it has no slots");
+    ["CLUSTER ADDSLOTSRANGE 0 16383", &follow].iter().for_each(|line| node.connect().expect(line, "OK"));
+    node.wait_for_info("master_link_status", "up");
+    let mut client = old.connect();
+    for line in ["MSET a 1 b 2", "RENAME a c", "MULTI", "SADD s 1", "SUNIONSTORE t s u", "MOVE b 3", "EXEC", "WAIT 1 0"]
+    {
+        client.run(line);
+    }
+    node.connect().expect("CLUSTER REPLICATE STANDALONE NO ONE", "OK");
+    assert_eq!(node.run("DEBUG DIGEST").to_string(), old.run("DEBUG DIGEST").to_string());
+}
+
+fn cluster_node(more: &[&str]) -> Server {
+    let bus = ports::claim().to_string();
+    Server::start(
+        &[&["--cluster-enabled", "yes", "--cluster-port", &bus, "--cluster-databases", "16"][..], more].concat(),
+    )
+}
+
+fn listed(nodes: &[Server]) -> String {
+    nodes.iter().map(|node| node.address().to_string()).collect::<Vec<_>>().join(",")
+}
+
+#[test]
+fn bad_input_is_a_blocker_before_anything_changes() {
+    let folder = Folder::new();
+    let blocks = |old: &Server, more: &str, expect: &str| {
+        let output = adopt(&folder.path(), &apply(old, more).0).unwrap();
+        assert!(output.status.code() == Some(1) && output.stdout.contains(expect), "{expect}: {output:?}");
+        assert!(!folder.path().exists() && old.info("connected_slaves") == "0");
+    };
+    let old = old_server(&Program::valkey(), "user a on >p ~* &* +@all -psync\nuser b on >p ~* &* +@all -monitor\n");
+    blocks(&old, "--shards 2 --user a --pass p", "refuses PSYNC");
+    blocks(&old, "--shards 2 --user b --pass p --sample-seconds 1", "--sample-seconds 0");
+
+    let nodes = [cluster_node(&["--maxmemory", "500kb"]), cluster_node(&[])];
+    let with_nodes = format!("--shards 2 --nodes {}", listed(&nodes));
+    blocks(&old, &with_nodes, "of its maxmemory");
+    nodes[1].run("CLUSTER ADDSLOTS 1");
+    blocks(&old, &with_nodes, "Use an empty node");
+    blocks(&old, &format!("--shards 1 --nodes 127.0.0.1:{}", ports::claim()), "BLOCKER");
+    blocks(&nodes[1], "--shards 2", "is a cluster");
+
+    let _sentinel = Server::sentinel(&Program::ours(), &format!("sentinel monitor main 127.0.0.1 {} 1\n", old.port()));
+    wait::until("the Sentinel", || old.run("CLIENT LIST").text().contains("-pubsub"));
+    blocks(&old, "--shards 2", "SENTINEL REMOVE");
+}
+
+#[test]
+fn running_nodes_get_the_users_and_are_placed_by_zone() {
+    let (old, folder) = (old_server(&Program::valkey(), "user shop on >secret ~item:* +@all\n"), Folder::new());
+    let zones = ["a", "a", "b", "b", "c", "c"];
+    let nodes = zones.map(|zone| cluster_node(&["--availability-zone", zone]));
+    let (words, _) = apply(&old, &format!("--shards 3 --replicas 1 --nodes {}", listed(&nodes)));
+    let writer = Writer::start(old.port());
+    succeeds(&folder.path(), &words);
+    succeeds(&folder.path(), &["back"]);
+    assert!(nodes.iter().all(|node| node.run("DBSIZE").to_string() == "(integer) 0"));
+    succeeds(&folder.path(), &words);
+    succeeds(&folder.path(), &["finish"]);
+    writer.check();
+    let mut shop = old.connect();
+    shop.expect("AUTH shop secret", "OK");
+    has_all_items(&mut shop);
+    let zone_of = |port: String| zones[nodes.iter().position(|node| node.port().to_string() == port).unwrap()];
+    let replicas = nodes.iter().zip(zones).filter(|(node, _)| node.info("role") == "slave");
+    let mut shards: Vec<_> = replicas.map(|(node, zone)| (zone_of(node.info("master_port")), zone)).collect();
+    shards.sort_unstable();
+    assert!(shards.iter().map(|it| it.0).eq(["a", "b", "c"]) && shards.iter().all(|it| it.0 != it.1), "{shards:?}");
+}
+
+#[test]
+fn a_server_on_another_host_keeps_its_address_and_refuses_writes() {
+    let (hosts, folder) = (Hosts::new(2), Folder::new());
+    let mut old = Server::prepare(&Program::valkey(), &["--protected-mode", "no", "--bind", "0.0.0.0"]);
+    old.move_to(hosts.host(0));
+    old.boot();
+    old.run("MSET a 1 b 2");
+    let run = |words: &str| {
+        let words: Vec<&str> = words.split(' ').collect();
+        let output = Output::of(hosts.host(1).command(&Folder::command(&folder.path(), &words)));
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+    let apply = format!("{} --shards 2 --apply --sample-seconds 0", old.address());
+    let said = run(&apply);
+    let proxy = said.split("clients must connect to ").nth(1).and_then(|rest| rest.lines().next()).unwrap();
+    let port = proxy.parse::<std::net::SocketAddr>().unwrap().port();
+    hosts.host(1).connect(port).unwrap().expect("INCR a", "(integer) 2");
+    assert!(old.run("INCR a").to_string().contains("READONLY"));
+    run("back");
+    old.connect().expect("INCR a", "(integer) 3");
+    run(&apply);
+    run("finish --stop-old");
+    hosts.host(1).connect(port).unwrap().expect("MGET a b", "1) \"3\"\n2) \"2\"");
+    assert!(old.wait_for_end().success());
+}
+
+/// What is killed together with the tool.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Victim {
+    OnlyTheTool,
+    Nodes,
+}
+
+/// Runs the tool until its record has gained a line, and kills it. Returns that line, or `None` if the tool has succeeded.
+fn interrupt(folder: &Folder, words: &[String], seen: &[String], victim: Victim) -> Option<String> {
+    let record = || std::fs::read_to_string(folder.path().join("adoption")).unwrap_or_default();
+    let known = record().lines().count();
+    let mut tool = Folder::command(&folder.path(), words).stdout(Stdio::null()).spawn().unwrap();
+    loop {
+        let is_new =
+            |line: &&str| (line.starts_with("begun") || line.starts_with("note pause")) && !seen.contains(&name(line));
+        if let Some(line) = record().lines().skip(known).find(is_new) {
+            tool.kill().and_then(|()| tool.wait()).unwrap();
+            if victim == Victim::Nodes {
+                folder.kill_processes();
+            }
+            return Some(name(line));
+        }
+        if let Some(status) = tool.try_wait().unwrap() {
+            assert!(status.success(), "{words:?} after {seen:?}");
+            return None;
+        }
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+}
+
+fn name(line: &str) -> String {
+    line.split(' ').take(2).collect::<Vec<_>>().join(" ")
+}
+
+/// Reruns a command, interrupting each of its steps once, and returns them.
+fn interrupt_each_step(folder: &Folder, words: &[String], victim: Victim) -> String {
+    let mut seen = Vec::new();
+    while let Some(step) = interrupt(folder, words, &seen, victim) {
+        seen.push(step);
+    }
+    seen.join(", ")
+}
+
+#[test]
+fn every_step_is_interrupted_and_no_acknowledged_write_is_lost() {
+    for victim in [Victim::OnlyTheTool, Victim::Nodes] {
+        let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+        let ((words, _), writer) = (apply(&old, "--shards 2 --replicas 1"), Writer::start(old.port()));
+        let steps = interrupt_each_step(&folder, &words, victim);
+        assert!(steps.contains("compare-1") && steps.contains("switch"), "{steps}");
+        let steps = interrupt_each_step(&folder, &["back".to_owned()], victim);
+        assert!(steps.contains("switch") && old.info("role") == "master", "{steps}");
+        succeeds(&folder.path(), &words);
+        let steps = interrupt_each_step(&folder, &["finish".to_owned(), "--stop-old".to_owned()], victim);
+        assert!(steps.contains("join") && steps.contains("spread"), "{steps}");
+        assert!(writer.check().0 > 0);
+        has_all_items(&mut old.connect());
+    }
+}
+
+#[test]
+fn back_returns_from_every_interrupted_step() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let ((words, _), old_id, writer) = (apply(&old, "--shards 2"), old.info("run_id"), Writer::start(old.port()));
+    let mut seen = Vec::new();
+    while let Some(step) = interrupt(&folder, &words, &seen, Victim::Nodes) {
+        succeeds(&folder.path(), &["back"]);
+        assert_eq!((old.info("run_id"), old.info("role").as_str()), (old_id.clone(), "master"), "{step}");
+        seen.push(step);
+    }
+    assert!(seen.len() >= 3 && writer.check().0 > 0, "{seen:?}");
+}
+
+#[test]
+fn the_tool_is_killed_while_the_address_changes_hands() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let ((words, _), writer) = (apply(&old, "--shards 2"), Writer::start(old.port()));
+    let mut tool = Folder::command(&folder.path(), &words);
+    for rerun in [vec!["back".to_owned()], words.clone()] {
+        let mut witness = old.connect();
+        let mut running = tool.stdout(Stdio::null()).spawn().unwrap();
+        // The old server disconnects its clients before the proxy is started.
+        assert!(witness.call(&["BLPOP", "nothing", "0"]).is_err());
+        running.kill().and_then(|()| running.wait()).unwrap();
+        succeeds(&folder.path(), &rerun);
+    }
+    assert!(old.info("proxy_status") == "ok" && writer.check().0 > 0);
+}

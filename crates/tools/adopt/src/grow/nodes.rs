@@ -1,0 +1,186 @@
+//! The nodes get the old server's settings, and the first one its data.
+
+use client::Address;
+use cluster_admin::Slot;
+use discovery::Fields;
+use inspect::text::shown_bytes;
+
+use super::{EXTERNAL, PROXY};
+use crate::cluster::members;
+use crate::cluster::start;
+use crate::error::{Error, Result};
+use crate::place::copy;
+use crate::recipe::Pair;
+use crate::settings::{self, Settings};
+use crate::step::Step;
+use crate::work::{Link, Seen, Work};
+use crate::{config_file, ours};
+
+/// A node of `--nodes` keeps its own values of the directives that begin so.
+const OF_ITS_HOST: [&str; 10] = [
+    "bind",
+    "protected-mode",
+    "tls-",
+    "cluster-",
+    "maxmemory ",
+    "availability-zone",
+    "dbfilename",
+    "metrics-",
+    "console-",
+    "threads",
+];
+
+pub struct Start(pub Pair);
+pub struct Compare(pub Pair);
+
+pub fn replicate<'a>(host: &'a str, port: &'a str) -> [&'a str; 5] {
+    ["CLUSTER", "REPLICATE", "STANDALONE", host, port]
+}
+
+pub fn check_empty(link: &mut Link) -> Result<()> {
+    let is_alone = matches!(&members::nodes(link)?[..], [only] if only.slots.is_empty());
+    let has_keys = link.info()?.numbered("db").next().is_some();
+    if is_alone && !has_keys { Ok(()) } else { Err(Error::NotEmpty(link.address.clone())) }
+}
+
+impl Start {
+    /// In the record: a node of `--nodes` was empty, so whatever it holds is from this adoption.
+    fn claim(&self) -> String {
+        format!("claimed-{}", self.0.number)
+    }
+
+    /// Users and settings may have changed since the switchover, so later nodes get those of the first.
+    fn settings(&self, work: &Work) -> Result<Settings> {
+        match self.0.number {
+            1 => settings::take(work, &self.0.old, work.record.note(PROXY).is_none()),
+            _ => settings::take(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none()),
+        }
+    }
+}
+
+/// What every node needs, whatever the old server has.
+fn required(work: &Work) -> String {
+    let tls = if work.access.server.is_secure { "yes" } else { "no" };
+    format!("appendonly yes\ntls-cluster {tls}\ntls-replication {tls}\n")
+}
+
+impl Step for Start {
+    fn name(&self) -> String {
+        format!("start-{}", self.0.number)
+    }
+
+    fn plan(&self) -> String {
+        format!("set up the cluster node {} with the settings and users of {}", self.0.ours(), self.0.old)
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        let pair = &self.0;
+        if work.record.note(EXTERNAL).is_some() {
+            let mut link = work.connect(&pair.ours())?;
+            if work.record.note(&self.claim()).is_none() {
+                check_empty(&mut link)?;
+                work.record.set_note(&self.claim(), "yes")?;
+            }
+            let settings = self.settings(work)?;
+            return configure(work, link, &settings);
+        }
+        ours::start(work, pair, &pair.ours(), |work| {
+            let mut settings = self.settings(work)?;
+            let databases =
+                config_file::split(settings.text.as_bytes()).into_iter().rfind(|words| words[0] == b"databases");
+            let databases = databases.and_then(|words| words.get(1).map(|count| shown_bytes(count)));
+            settings.text += &format!("cluster-databases {}\n", databases.as_deref().unwrap_or("16"));
+            settings.text +=
+                &(required(work) + "metrics-port 0\nconsole-port 0\n" + &start::node_lines(work, pair.port)?);
+            settings.text.extend(pair.host.as_ref().map(|host| format!("bind {host}\n")));
+            Ok(settings)
+        })
+    }
+
+    fn undo(&self, work: &mut Work) -> Result<()> {
+        if work.record.note(&self.claim()).is_none() {
+            return start::Start(self.0.clone()).undo(work);
+        }
+        let commands: [&[&str]; 4] =
+            [&replicate("NO", "ONE"), &["FLUSHALL"], &["FUNCTION", "FLUSH"], &["CLUSTER", "RESET"]];
+        let link = work.connect(&self.0.ours());
+        if let Err(error) = link.and_then(|mut link| commands.iter().try_for_each(|words| link.ask(words).map(drop))) {
+            work.screen.tell(&format!("{error}. This node still holds a copy of the data"));
+        }
+        Ok(())
+    }
+}
+
+/// Applies the lines of a configuration to a running node.
+fn configure(work: &mut Work, mut link: Link, settings: &Settings) -> Result<()> {
+    let carried = settings.text.lines().filter(|line| !OF_ITS_HOST.iter().any(|name| line.starts_with(name)));
+    let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
+    for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
+        let [name, first, rest @ ..] = &words[..] else { continue };
+        if name == b"user" {
+            let rules = rest.iter().map(Vec::as_slice);
+            link.ask(&[&b"ACL"[..], b"SETUSER", first, b"reset"].into_iter().chain(rules).collect::<Vec<_>>())?;
+        } else if let Err(error) = link.ask(&[&b"CONFIG"[..], b"SET", name, &words[1..].join(&b' ')]) {
+            if name == b"appendonly" {
+                return Err(error);
+            }
+            work.screen.tell(&format!("{} is not carried over: {error}", shown_bytes(name)));
+        }
+    }
+    link.try_ask(&["ACL", "SAVE"])?;
+    if let Err(error) = link.ask(&["CONFIG", "REWRITE"]) {
+        work.screen.tell(&format!("{error}. A restart of this node would lose the settings and users"));
+    }
+    Ok(())
+}
+
+impl Step for Compare {
+    fn name(&self) -> String {
+        "compare-1".to_owned()
+    }
+
+    fn plan(&self) -> String {
+        format!("give {} all slots, replicate {} into it, and compare the data", self.0.ours(), self.0.old)
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        sync(work, &self.0)?;
+        copy::Compare(self.0.clone()).run(work)
+    }
+
+    fn undo(&self, _: &mut Work) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Makes the first node a replica of the old server, and waits until it could take over at once.
+pub fn sync(work: &mut Work, pair: &Pair) -> Result<()> {
+    let mut link = work.connect(&pair.ours())?;
+    wait_until_loaded(work, &pair.ours())?;
+    if members::myself(&mut link)?.slots.is_empty() {
+        link.ask(&["CLUSTER", "ADDSLOTSRANGE", "0", &(Slot::COUNT - 1).to_string()])?;
+    }
+    link.ask(&replicate(pair.host(), &pair.old_port().to_string()))?;
+    copy::wait_for_copy(work, pair)?;
+    work.wait("waiting for the node to be ready", |_| {
+        let info = link.info()?;
+        let is_ok = Fields::of_info(&link.ask(&["CLUSTER", "INFO"])?).is("cluster_state", "ok");
+        Ok(match info.readiness() {
+            Err(why) => Seen::NotYet(why.to_string()),
+            _ if !info.is("aof_rewrite_in_progress", "0") || !info.is("aof_rewrite_scheduled", "0") => {
+                Seen::NotYet(format!("writing the append-only file, {} s", info.text("aof_current_rewrite_time_sec")))
+            }
+            _ if !is_ok => Seen::NotYet("the cluster state is not ok yet".to_owned()),
+            _ => Seen::Is(()),
+        })
+    })
+}
+
+/// A node that was restarted refuses most commands at first.
+pub fn wait_until_loaded(work: &mut Work, node: &Address) -> Result<()> {
+    work.wait("waiting for a node to load its data", |work| {
+        let info = work.info(node)?;
+        let progress = format!("{node} is loading, {} %", info.text("loading_loaded_perc"));
+        Ok(if info.is("loading", "1") { Seen::NotYet(progress) } else { Seen::Is(()) })
+    })
+}

@@ -1,0 +1,213 @@
+//! The checks before growing, and the choice of nodes.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr, TcpListener};
+
+use client::Address;
+use cluster_admin::NodeId;
+use cluster_admin::capacity::{FULL, Memory};
+use cluster_admin::create::Layout;
+use discovery::Fields;
+use inspect::access::Access;
+use inspect::picture::{Server, order};
+use inspect::text::bytes;
+
+use super::traffic::Sample;
+use super::{CROSS_SLOT, EXTERNAL, OLD_REPLICAS, PROXY, SHARDS, nodes, sizes, spread};
+use crate::cluster::members::digits;
+use crate::deployment::{Deployment, Kind, is_here};
+use crate::error::{Error, Result};
+use crate::finding::Finding;
+use crate::place::members;
+use crate::recipe::{self, Pair};
+use crate::record::Record;
+use crate::words::{Growth, Request};
+use crate::work::Link;
+
+/// Settings of one server that cannot be copied to the nodes of a cluster, each with the remedy.
+const NOT_CARRIED: [(&str, &str); 4] = [
+    ("durability", "set it to async, and turn it on in the cluster afterwards"),
+    ("site-name", "a site is not sharded"),
+    ("archive-url", "clear it, and set up the cluster's archive afterwards"),
+    (
+        "tls-auth-clients-user",
+        "a certificate selects no user through the proxy: let the clients send AUTH, and set it to off",
+    ),
+];
+
+pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Finding>) -> Result<Record> {
+    let (growth, access, server) = (&request.growth, &request.access, &deployment.picture.servers[0]);
+    if deployment.kind == Kind::Cluster || !server.holds_data() && !server.is_sentinel() {
+        return Err(Error::AlreadySharded);
+    } else if deployment.kind == Kind::Sentinels {
+        return Err(Error::UnderSentinel);
+    } else if server.is_replica() {
+        return Err(Error::NotThePrimary(server.address.clone()));
+    }
+    let (old, mut link) = (server.address.clone(), Link::open(access, &server.address)?);
+    findings.extend(members::of_server(server));
+    findings.extend(source(server, &mut link)?);
+    let sample = Sample::take(Link::open(access, &old)?, server, growth, findings)?;
+    let mut databases = sample.databases;
+    databases.extend(server.info.numbered("db").filter_map(|(number, _)| number.parse::<u32>().ok()));
+    let others: Vec<String> = databases.range(1..).map(u32::to_string).collect();
+    if !others.is_empty() {
+        findings.push(Finding::ok(format!("handled by the proxy: databases other than 0 ({})", others.join(", "))));
+    }
+    let sizes = sizes::estimate(&mut link, server, growth.shards, findings)?;
+
+    // The address of this host, as the old server sees it.
+    let own = Fields::of_words(link.ask(&["CLIENT", "INFO"])?.as_str().unwrap_or_default(), ' ');
+    let own = own.text("addr").parse::<SocketAddr>().map_err(|_| link.bad_reply("CLIENT INFO"))?.ip().to_canonical();
+    let count = growth.shards * (growth.replicas + 1);
+    let mut pairs =
+        recipe::pair(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
+    let spare_port = pairs.pop().map_or(request.base_port, |pair| pair.port);
+    if !growth.nodes.is_empty() {
+        let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server };
+        let pair = |(number, (host, port))| Pair { number, old: old.clone(), host: Some(host), port };
+        pairs = (1..).zip(external(access, growth, &needs, findings)?.iter().map(order)).map(pair).collect();
+    } else if !is_here(server) {
+        pairs.iter_mut().for_each(|pair| pair.host = Some(own.to_string()));
+    }
+
+    let mut record = Record::plan(Kind::Grow, &pairs);
+    record.set_note(SHARDS, &growth.shards.to_string())?;
+    record.set_note(CROSS_SLOT, if growth.splits { "split" } else { "refuse" })?;
+    record.set_note("last-port", &(spare_port - 1).to_string())?;
+    record.set_note("old-1", server.info.text("config_file"))?;
+    if !growth.nodes.is_empty() {
+        record.set_note(EXTERNAL, "yes")?;
+    }
+    if !is_here(server) {
+        let proxy = Address::tcp(own.to_string(), spare_port);
+        findings.push(elsewhere(server, own, &proxy, access));
+        record.set_note(PROXY, &proxy.to_string())?;
+        record.set_note("doors-1", "")?;
+    }
+    let replicas = deployment.picture.replicas_of(server).map(|replica| replica.address.to_string());
+    let replicas = replicas.collect::<Vec<_>>().join(" ");
+    if !replicas.is_empty() {
+        findings.push(Finding::warning(
+            format!("the replicas of {old} do not join the cluster: {replicas}"),
+            "they follow the old server, so their data stop changing at `finish`",
+            "point their readers at the proxy before then; --replicas gives the shards replicas of their own",
+        ));
+        record.set_note(OLD_REPLICAS, &replicas)?;
+    }
+    Ok(record)
+}
+
+/// What keeps the old server from being replicated into a cluster.
+fn source(server: &Server, link: &mut Link) -> Result<Vec<Finding>> {
+    let mut findings = Vec::new();
+    // A server that cannot be asked, such as Redis 6.2, fails in the sync instead, which does not change it either.
+    let user = link.try_ask(&["ACL", "WHOAMI"])?;
+    let user = server.config.get("masteruser").filter(|it| !it.is_empty()).or(user.as_str()).unwrap_or("default");
+    let reply = link.try_ask(&["ACL", "DRYRUN", user, "PSYNC", "?", "-1"])?;
+    if let Some(reason) = reply.as_str().filter(|reason| reply.as_error().is_none() && *reason != "OK") {
+        findings.push(Finding::blocker(
+            format!("{} refuses PSYNC", server.address),
+            reason,
+            "connect as a user with all permissions (--user), or stop the writers and use `rubellite cli --cluster import`",
+        ));
+    }
+    for (name, remedy) in NOT_CARRIED {
+        if server.config.get(name).is_some_and(|value| !["", "off", "async"].contains(&value)) {
+            findings.push(Finding::blocker(format!("{name} is set"), "it cannot be carried over to a cluster", remedy));
+        }
+    }
+    if !server.config.is("appendonly", "yes") {
+        findings.push(Finding::warning(
+            "the nodes get appendonly yes, which the old server does not have",
+            "without it, a node that crashes would lose writes",
+            "to run without it, turn it off on each node after `finish`",
+        ));
+    }
+    Ok(findings)
+}
+
+/// The proxy runs on this host, so it cannot take the address of a server on another.
+fn elsewhere(server: &Server, own: IpAddr, proxy: &Address, access: &Access) -> Finding {
+    let (old, what) = (&server.address, format!("{} runs on another host, or in a container", server.address));
+    let remedy = "run adopt on the old server's host";
+    if TcpListener::bind((own, 0)).is_err() {
+        return Finding::blocker(
+            what,
+            format!("it sees this host as {own}, which is not an address of this host"),
+            remedy,
+        );
+    }
+    let certificate = std::path::Path::new(server.config.text("dir")).join(server.config.text("tls-cert-file"));
+    if access.server.is_secure && !certificate.is_file() {
+        let remedy = format!("put certificates for this host at the same paths, or {remedy}");
+        return Finding::blocker(
+            what,
+            format!("its TLS files, such as {}, are not here", certificate.display()),
+            remedy,
+        );
+    }
+    Finding::warning(
+        format!("{what}: from the switchover on, clients must connect to {proxy}"),
+        format!("{old} becomes a read-only replica"),
+        format!("to keep the address, {remedy}"),
+    )
+}
+
+/// What the nodes must be able to hold.
+struct Needs<'a> {
+    /// The bytes of each shard.
+    sizes: Vec<u64>,
+    databases: u32,
+    server: &'a Server,
+}
+
+/// Checks the nodes of `--nodes`, and orders them as the record does, by the layout of `--cluster create`.
+fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut Vec<Finding>) -> Result<Vec<Address>> {
+    let picture = spread::admin(access, &growth.nodes)?.picture;
+    if picture.nodes.iter().map(|node| &node.id).collect::<BTreeSet<&NodeId>>().len() < growth.nodes.len() {
+        return Err(Error::Usage("--nodes names a node twice".to_owned()));
+    }
+    let layout = Layout::of(&picture, growth.replicas);
+    let primaries: Vec<usize> = layout.primaries.iter().map(|primary| primary.0).collect();
+    let replica = |primary: usize, nth: usize| {
+        layout.replicas.iter().filter(|(_, of)| **of == primary).nth(nth).map(|(at, _)| *at)
+    };
+    let replicas = (0..growth.replicas).flat_map(|nth| primaries.iter().filter_map(move |of| replica(*of, nth)));
+    let ordered: Vec<Address> = primaries.iter().copied().chain(replicas).map(|at| growth.nodes[at].clone()).collect();
+
+    let is_loopback = |address: &Address| digits(&order(address).0).map(|ip| ip.is_loopback());
+    for (at, address) in ordered.iter().enumerate() {
+        let mut link = Link::open(access, address)?;
+        if let Err(error) = nodes::check_empty(&mut link) {
+            findings.push(Finding::blocker(error.to_string(), "", ""));
+            continue;
+        }
+        let mut block =
+            |what: String, remedy: &str| findings.push(Finding::blocker(format!("{address} {what}"), "", remedy));
+        // This changes nothing on a primary.
+        if link.ask(&nodes::replicate("NO", "ONE")).is_err() {
+            block("cannot replicate a standalone server".to_owned(), "run this version of Rubellite on it");
+        }
+        if link.setting("cluster-databases")?.and_then(|count| count.parse::<u32>().ok()).unwrap_or(1) < needs.databases
+        {
+            block(
+                "has too few databases".to_owned(),
+                &format!("restart it with cluster-databases {}", needs.databases),
+            );
+        }
+        if is_loopback(&needs.server.address)? && !is_loopback(address)? {
+            block(
+                format!("cannot reach {}", needs.server.address),
+                "name the old server by an address that the nodes can reach",
+            );
+        }
+        // The first shard holds everything until `finish`.
+        let size = if at % growth.shards == 0 { needs.sizes.iter().sum() } else { needs.sizes[at % growth.shards] };
+        if let Err(full) = Memory::of(&link.info()?).admit(&NodeId::new(""), size, FULL) {
+            let (needed, limit) = (bytes(full.needed as i64), bytes(full.limit as i64));
+            block(format!("would hold {needed}, more than {FULL}% of its maxmemory of {limit}"), "raise its maxmemory");
+        }
+    }
+    Ok(ordered)
+}

@@ -1,0 +1,159 @@
+//! `finish`: the other nodes join, and the slots are spread over the shards.
+
+use std::io::Write;
+
+use client::Address;
+use cluster_admin::{Plan, Step as ClusterStep};
+use inspect::access::Access;
+use inspect::doctor::Verdict;
+use inspect::picture::order;
+use inspect::probe::{Depth, Probe};
+use inspect::sites;
+use inspect::survey::Surveyor;
+use inspect::text::several;
+use topology::admin::Admin;
+
+use super::{proxy_address, shards};
+use crate::error::{Error, Result};
+use crate::ours;
+use crate::recipe::Pair;
+use crate::step::Step;
+use crate::work::{PATIENCE, Seen, Work};
+
+pub struct Join;
+/// The number of shards.
+pub struct Spread(pub usize);
+pub struct Check;
+
+pub fn admin(access: &Access, nodes: &[Address]) -> Result<Admin> {
+    let mut admin = Admin::default();
+    for address in nodes {
+        let (host, port) = order(address);
+        let client = access.connect(address).map_err(|reason| Error::Connect { address: address.clone(), reason })?;
+        admin.add(&host, port, client)?;
+    }
+    Ok(admin)
+}
+
+fn nodes(work: &Work) -> Vec<Address> {
+    work.record.pairs.iter().map(Pair::ours).collect()
+}
+
+/// While slots move, a primary that crashes comes back with its append-only file, instead of being replaced by a replica that may lack
+/// its last writes.
+fn forbid_failover(work: &Work, value: &str) -> Result<()> {
+    let set = |replica: &Address| {
+        work.connect(replica)?.ask(&["CONFIG", "SET", "cluster-replica-no-failover", value]).map(drop)
+    };
+    nodes(work).iter().skip(shards(&work.record)).try_for_each(set)
+}
+
+/// Waits until each of these servers reports that it is ready.
+fn wait_until_ready(work: &mut Work, servers: &[Address]) -> Result<()> {
+    for address in servers {
+        let mut probe = Probe::new(&work.access, address.clone());
+        work.wait("waiting for the cluster to be ready", |_| {
+            let server = probe.read(Depth::STATUS);
+            let why = server.failure().map(|it| it.to_string()).or(server.readiness().err().map(|it| it.to_string()));
+            let received = server.info.get("master_sync_read_bytes").map(|bytes| format!(", {bytes} bytes received"));
+            Ok(why
+                .map_or(Seen::Is(()), |why| Seen::NotYet(format!("{address}: {why}{}", received.unwrap_or_default()))))
+        })?;
+    }
+    Ok(())
+}
+
+impl Step for Join {
+    fn name(&self) -> String {
+        "join".to_owned()
+    }
+
+    fn plan(&self) -> String {
+        "join the nodes into one cluster, and wait for the replicas".to_owned()
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        let (nodes, shards) = (nodes(work), shards(&work.record));
+        wait_until_ready(work, &nodes[..1])?;
+        forbid_failover(work, "yes")?;
+        let mut admin = admin(&work.access, &nodes)?;
+        let members = admin.picture.nodes.clone();
+        let id = |at: usize| members[at].id.clone();
+        let meet = (1..nodes.len()).map(|at| ClusterStep::Meet { at: id(at), with: id(0) });
+        let replicas = (shards..nodes.len()).filter(|at| !members[*at].is_replica());
+        let replicate = replicas.map(|at| ClusterStep::Replicate { at: id(at), primary: id(at % shards) });
+        admin.run(&Plan::new("adopt", &admin.picture, meet.chain(replicate).collect()))?;
+        admin.wait_until_ready(PATIENCE)?;
+        wait_until_ready(work, &nodes)?;
+
+        // The proxy must find the cluster at its next start, whichever node is down then.
+        let file = ours::proxy(&work.record).files.config;
+        let seeds: String = nodes[1..].iter().map(|node| format!("upstream {node}\n")).collect();
+        let appended =
+            std::fs::OpenOptions::new().append(true).open(&file).and_then(|mut it| it.write_all(seeds.as_bytes()));
+        appended.map_err(Error::file(&file))
+    }
+}
+
+impl Step for Spread {
+    fn name(&self) -> String {
+        "spread".to_owned()
+    }
+
+    fn plan(&self) -> String {
+        format!("spread the slots over {} by memory", several(self.0 as i64, "shard"))
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        let nodes = nodes(work);
+        forbid_failover(work, "yes")?;
+        wait_until_ready(work, &nodes)?;
+        let mut admin = admin(&work.access, &nodes)?;
+        admin.wait_until_ready(PATIENCE)?;
+        let functions = work.connect(&nodes[0])?.ask(&["FUNCTION", "DUMP"])?;
+        for (node, address) in admin.picture.nodes.iter().zip(&nodes) {
+            if node.slots.is_empty() && !node.is_replica() {
+                work.connect(address)?.ask(&[
+                    &b"FUNCTION"[..],
+                    b"RESTORE",
+                    functions.as_bytes().unwrap_or_default(),
+                    b"FLUSH",
+                ])?;
+            }
+        }
+        let (host, port) = order(&nodes[0]);
+        let first = arguments::Server { host, port, ..work.access.server.clone() };
+        let hot =
+            cli::spread_by_memory(&first, &mut |moved, all| work.screen.progress(&format!("{moved} of {all} slots")))?;
+        hot.iter().for_each(|slot| work.screen.tell(&format!("slot {slot} holds more than a shard's share")));
+        Ok(())
+    }
+}
+
+impl Step for Check {
+    fn name(&self) -> String {
+        "check".to_owned()
+    }
+
+    fn plan(&self) -> String {
+        "turn on automatic failover, and check the cluster and the proxy with `rubellite doctor`".to_owned()
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        let (nodes, proxy) = (nodes(work), proxy_address(&work.record));
+        wait_until_ready(work, &[&nodes[..], std::slice::from_ref(&proxy)].concat())?;
+        forbid_failover(work, "no")?;
+        admin(&work.access, &nodes)?.wait_until_ready(PATIENCE)?;
+        // What is left depends on the user's choices, such as hosts and replicas, so waiting would not remove it.
+        let verdict =
+            Verdict::of(sites::survey(&mut Surveyor::new(&work.access, Depth::ALL), std::slice::from_ref(&proxy)));
+        work.screen.tell(&verdict.summary());
+        for finding in &verdict.findings {
+            work.screen.tell(&format!("{}  {}", finding.check.gravity.label(), finding.check.title));
+        }
+        if !verdict.findings.is_empty() {
+            work.screen.tell(&format!("for the remedies, run: rubellite doctor {proxy}{}", work.access.flags));
+        }
+        Ok(())
+    }
+}

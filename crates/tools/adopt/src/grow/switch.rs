@@ -1,0 +1,174 @@
+//! The proxy takes the old server's address, or gives it back.
+
+use client::Address;
+use inspect::picture::order;
+
+use super::{CROSS_SLOT, PROXY, nodes};
+use crate::error::{Error, Result};
+use crate::ours;
+use crate::place::doors::{self, Door, Who};
+use crate::place::seat::{self, Seated};
+use crate::recipe::Pair;
+use crate::record::{Record, State};
+use crate::settings::{self, Settings, quoted};
+use crate::step::Step;
+use crate::work::Work;
+
+/// The proxy gets the old server's values of the directives that begin so.
+const OF_THE_PROXY: [&str; 8] =
+    ["bind", "protected-mode", "tls-", "tcp-", "timeout", "maxclients", "client-", "proto-max"];
+
+const SWITCH: &str = "switch";
+/// In the record: whether the first node has accepted writes that the old server gets only as its replica.
+const NODE_LEADS: &str = "node-leads";
+
+/// The first node, and the address of the proxy.
+pub struct Switch(pub Pair, pub Address);
+
+/// A replica of the old server follows it to its other port.
+pub struct Repoint(pub Address);
+
+/// Where clients connect after the switchover.
+pub fn proxy_address(record: &Record) -> Address {
+    record.addresses(PROXY).pop().unwrap_or_else(|| record.pairs[0].old.clone())
+}
+
+/// Restarts the nodes that ran before, and the proxy if it had the address.
+pub fn revive(work: &mut Work) -> Result<()> {
+    ours::revive(work)?;
+    match work.record.state(SWITCH) {
+        Some(State::Done) => ours::proxy(&work.record).start(),
+        _ => Ok(()),
+    }
+}
+
+/// Writes the proxy's configuration, with `port` choosing the port of each door.
+fn configure(work: &Work, pair: &Pair, doors: &[Door], port: fn(&Door) -> u16) -> Result<Address> {
+    let (server, (host, own_port)) = (&work.access.server, order(&proxy_address(&work.record)));
+    let taken = settings::take(work, &pair.old, !doors.is_empty())?.text;
+    let taken = taken.lines().filter(|line| OF_THE_PROXY.iter().any(|name| line.starts_with(name)));
+    let mut lines: Vec<String> = taken.chain(["port 0"]).map(str::to_owned).collect();
+    lines.extend(doors.iter().map(|door| format!("{} {}", door.name, port(door))));
+    if doors.is_empty() {
+        lines.push(format!("bind {host}\n{} {own_port}", if server.is_secure { "tls-port" } else { "port" }));
+    }
+    // Nodes that have not joined yet are not seeds: each is a cluster of its own.
+    lines.push(format!("upstream {}", pair.ours()));
+    lines.push(format!("upstream-tls {}", if server.is_secure { "yes" } else { "no" }));
+    lines.extend(server.user.as_ref().map(|user| format!("upstream-user {}", quoted(user))));
+    lines.extend(server.password.as_ref().map(|password| format!("upstream-password {}", quoted(password))));
+    lines.push(format!("cross-slot {}\n", work.record.note(CROSS_SLOT).unwrap_or("refuse")));
+    let settings = Settings { text: lines.join("\n"), acl_file: None, findings: Vec::new() };
+    ours::write_config(&ours::proxy(&work.record).files, &settings)?;
+    Ok(Address::tcp(host, doors.iter().find(|door| door.public == own_port).map_or(own_port, port)))
+}
+
+/// Shows on other ports that the proxy starts and reaches the node, and leaves it configured for the real ones.
+fn rehearse(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<()> {
+    let proxy = ours::proxy(&work.record);
+    proxy.stop()?;
+    let address = configure(work, pair, doors, |door| door.aside)?;
+    proxy.start()?;
+    let reply = work.connect(&address).and_then(|mut link| link.ask(&["EXISTS", "key"]));
+    proxy.stop()?;
+    reply.and_then(|_| configure(work, pair, doors, |door| door.public)).map(drop)
+}
+
+fn node(work: &mut Work, pair: &Pair) -> Result<Seated> {
+    nodes::wait_until_loaded(work, &pair.ours())?;
+    Seated::behind(ours::proxy(&work.record), work.connect(&pair.ours())?)
+}
+
+impl Step for Switch {
+    fn name(&self) -> String {
+        SWITCH.to_owned()
+    }
+
+    fn plan(&self) -> String {
+        format!(
+            "switch over: pause writes, start the proxy at {}, and make the old server a replica of {}",
+            self.1,
+            self.0.ours()
+        )
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        let pair = &self.0;
+        let doors = doors::give(work, pair)?;
+        let mut old = seat::find(work, pair, &doors, Who::Old)?.ok_or_else(|| Error::Unreachable(pair.old.clone()))?;
+        if old.is_public && old.leads() && work.record.note(NODE_LEADS) != Some("yes") {
+            nodes::sync(work, pair)?;
+            rehearse(work, pair, &doors)?;
+        }
+        // The node has one port, with or without TLS.
+        let tls = if work.access.server.is_secure { "yes" } else { "no" };
+        if let Some(before) = old.link.setting("tls-replication")?.filter(|before| before != tls) {
+            work.record.set_note("tls-replication", &before)?;
+            old.link.ask(&["CONFIG", "SET", "tls-replication", tls])?;
+        }
+        let node = node(work, pair)?;
+        seat::exchange(work, pair, node, old)?;
+        work.record.set_note(NODE_LEADS, "yes")
+    }
+
+    fn undo(&self, work: &mut Work) -> Result<()> {
+        let pair = &self.0;
+        let Some(doors) = doors::noted(&work.record, pair) else { return Ok(()) };
+        let mut old = seat::find(work, pair, &doors, Who::Old)?.ok_or_else(|| Error::Unreachable(pair.old.clone()))?;
+        let (proxy, (host, port)) = (ours::proxy(&work.record), order(&pair.ours()));
+        if work.record.note(NODE_LEADS) == Some("yes") && old.leads() {
+            // It was restarted without its new role, so its data are stale.
+            old.follow(&(host, port))?;
+            old.close()?;
+        }
+        work.record.set_note(NODE_LEADS, "no")?;
+        if old.is_public {
+            // A rehearsal may have been interrupted.
+            proxy.stop()?;
+        }
+        match node(work, pair) {
+            Ok(node) => seat::exchange(work, pair, old, node)?,
+            Err(Error::Connect { .. }) => proxy.stop().and_then(|()| seat::alone(work, pair, old, true))?,
+            Err(error) => return Err(error),
+        }
+        if let Some(before) = work.record.note("tls-replication") {
+            let mut link = work.connect(&pair.old)?;
+            link.ask(&["CONFIG", "SET", "tls-replication", before])?;
+            link.try_ask(&["CONFIG", "REWRITE"])?;
+        }
+        let _ = std::fs::remove_file(&proxy.files.config);
+        Ok(())
+    }
+}
+
+impl Repoint {
+    /// The cluster does not depend on this replica, so a failure is only reported.
+    fn point(&self, work: &mut Work, from: fn(&Door) -> u16, to: fn(&Door) -> u16) -> Result<()> {
+        let doors = doors::noted(&work.record, &work.record.pairs[0]).unwrap_or_default();
+        let pointed = work.connect(&self.0).and_then(|mut link| {
+            let Some((host, port)) = link.info()?.primary().as_ref().map(order) else { return Ok(()) };
+            let Some(door) = doors.iter().find(|door| from(door) == port) else { return Ok(()) };
+            link.ask(&["REPLICAOF", &host, &to(door).to_string()])?;
+            link.ask(&["CONFIG", "REWRITE"]).map(drop)
+        });
+        pointed.inspect_err(|error| work.screen.tell(&error.to_string())).or(Ok(()))
+    }
+}
+
+impl Step for Repoint {
+    fn name(&self) -> String {
+        format!("repoint-{}", self.0)
+    }
+
+    fn plan(&self) -> String {
+        format!("keep {} a replica of the old server", self.0)
+    }
+
+    fn run(&self, work: &mut Work) -> Result<()> {
+        self.point(work, |door| door.public, |door| door.aside)
+    }
+
+    fn undo(&self, work: &mut Work) -> Result<()> {
+        self.point(work, |door| door.aside, |door| door.public)
+    }
+}

@@ -1,0 +1,156 @@
+//! Whether the application will work behind the proxy, judged by a sample of `MONITOR`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use inspect::picture::Server;
+use inspect::text::several;
+use proxy::dry_run::{Affected, DryRun, Effect};
+use resp::{OwnedArgs, inline};
+
+use crate::error::{Error, Result};
+use crate::finding::{Finding, Weight};
+use crate::words::Growth;
+use crate::work::Link;
+
+/// The sample ends early after this many commands, before the server's output buffer grows large.
+const MOST_COMMANDS: i64 = 200_000;
+/// For each command and effect.
+const MOST_EXAMPLES: usize = 3;
+
+#[derive(Default)]
+pub struct Sample {
+    dry_run: DryRun,
+    commands: i64,
+    pub databases: BTreeSet<u32>,
+    /// The client of the last request, to which a script's calls belong.
+    client: String,
+    /// How often it was seen, and examples.
+    affected: BTreeMap<(Effect, &'static str), (i64, Vec<Example>)>,
+}
+
+/// A client's address, and [`Affected::detail`].
+type Example = (String, String);
+
+impl Sample {
+    /// Watches the server, and adds the findings.
+    pub fn take(link: Link, server: &Server, growth: &Growth, findings: &mut Vec<Finding>) -> Result<Sample> {
+        let mut sample = Sample::default();
+        let watched = if growth.sample.is_zero() { Ok(()) } else { sample.watch(link, Instant::now() + growth.sample) };
+        match watched {
+            Err(error @ Error::Refused { .. }) => findings.push(Finding::blocker(
+                "the traffic cannot be watched",
+                error.to_string(),
+                "connect as a user who may run MONITOR, or skip this check with --sample-seconds 0",
+            )),
+            other => {
+                other?;
+                findings.extend(sample.findings(server, growth));
+            }
+        }
+        Ok(sample)
+    }
+
+    fn watch(&mut self, mut link: Link, until: Instant) -> Result<()> {
+        link.ask(&["MONITOR"])?;
+        while self.commands < MOST_COMMANDS
+            && let Some(line) = link.next_before(until)?
+        {
+            self.add(line.as_str().unwrap_or_default()).ok_or_else(|| link.bad_reply("MONITOR"))?;
+        }
+        Ok(())
+    }
+
+    /// Reads `1339518083.107412 [0 127.0.0.1:60866] "GET" "key"`.
+    fn add(&mut self, line: &str) -> Option<()> {
+        let rest = line.split_once(" [")?.1;
+        let (origin, words) = rest.split_at(rest.find("] \"")?);
+        let (database, client) = origin.split_once(' ')?;
+        let args = OwnedArgs::from_slices(&inline::split_owned(&words.as_bytes()[1..]).ok()?);
+        self.databases.insert(database.parse().ok()?);
+        self.commands += 1;
+        let affected = if client == "lua" {
+            self.dry_run.script_call(args.as_args())
+        } else {
+            client.clone_into(&mut self.client);
+            self.dry_run.request(client, args.as_args())
+        };
+        if let Some(Affected { effect, command, detail }) = affected {
+            let (count, examples) = self.affected.entry((effect, command)).or_default();
+            *count += 1;
+            let pattern = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "");
+            let most = if effect == Effect::Distributed { 1 } else { MOST_EXAMPLES };
+            if examples.len() < most && examples.iter().all(|(_, known)| pattern(known) != pattern(&detail)) {
+                examples.push((self.client.clone(), detail));
+            }
+        }
+        Some(())
+    }
+
+    fn findings(&self, server: &Server, growth: &Growth) -> Vec<Finding> {
+        let mut findings = vec![Finding::warning(
+            match growth.sample.as_secs() {
+                0 => "the traffic was not watched".to_owned(),
+                seconds => {
+                    format!("the traffic was watched for up to {seconds} s: {}", several(self.commands, "command"))
+                }
+            },
+            "a sample cannot prove that nothing crosses slots: it misses rare jobs, and MONITOR hides administrative commands",
+            "watch longer with --sample-seconds, and exercise the whole application before `finish`, while you can roll back",
+        )];
+        let weight = if growth.allows_failures { Weight::Warning } else { Weight::Blocker };
+        let failure =
+            |what: String, why: String, remedy: &str| Finding { weight, what, why, remedy: remedy.to_owned() };
+        for ((effect, command), (count, examples)) in &self.affected {
+            let command =
+                if *command == "exec" { "MULTI/EXEC".to_owned() } else { command.to_uppercase().replace('|', " ") };
+            for (client, detail) in examples {
+                let known = server.clients.iter().find(|it| it.is("addr", client));
+                let names = known.into_iter().flat_map(|it| [it.text("name"), it.text("lib-name")]);
+                let client: String = names.filter(|it| !it.is_empty()).fold(client.clone(), |all, it| all + " " + it);
+                let seen = format!("{command} (seen {}, for example from {client})", several(*count, "time"));
+                let keys =
+                    detail.split(". Give them").next().unwrap_or_default().rsplit("slot: ").next().unwrap_or_default();
+                findings.push(match effect {
+                    Effect::Distributed | Effect::NeedsSplit if growth.splits || *effect == Effect::Distributed => {
+                        Finding::ok(format!("handled by the proxy, but not atomically: {seen}: {keys}"))
+                    }
+                    Effect::NeedsSplit => failure(
+                        format!("would fail: {seen}"),
+                        format!("its keys are in different slots: {keys}"),
+                        "give the keys a common hash tag; or, if it need not be atomic, rerun with --cross-slot split",
+                    ),
+                    _ => failure(
+                        format!("would fail: {seen}"),
+                        detail.clone(),
+                        "change the application first (docs/guide/growing.md), or accept the errors with --allow-failures",
+                    ),
+                });
+            }
+        }
+        findings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::finding::blocking;
+
+    #[test]
+    fn transactions_of_interleaved_clients_are_kept_apart() {
+        let mut sample = Sample::default();
+        let lines =
+            r#"[0 a:1] "MULTI";[2 [::1]:2] "SET" "] \"" "1";[0 a:1] "SET" "x" "1";[0 a:1] "DEL" "y";[0 a:1] "EXEC""#;
+        lines.split(';').for_each(|line| sample.add(&format!("1.5 {line}")).unwrap());
+        assert_eq!((sample.add("nonsense"), &sample.databases), (None, &BTreeSet::from([0, 2])));
+        let server = Server::new(client::Address::tcp("h", 1), String::new());
+        let found = sample.findings(&server, &Growth::default());
+        assert_eq!((blocking(&found), found[1].why.as_str()), (1, "its keys are in different slots: 'x' and 'y'"));
+        for growth in
+            [Growth { splits: true, ..Growth::default() }, Growth { allows_failures: true, ..Growth::default() }]
+        {
+            assert_eq!(blocking(&sample.findings(&server, &growth)), 0);
+        }
+    }
+}
