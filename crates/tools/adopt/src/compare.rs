@@ -99,9 +99,7 @@ pub fn compare_links(old: &mut Link, ours: &mut Link, progress: Progress<'_>) ->
     if !old.info()?.is("cluster_enabled", "1") {
         select(old, ours, 0)?;
         let present = indexes(ours);
-        compared
-            .different
-            .extend(indexes(old).difference(&present).map(|name| format!("index {}", shown_bytes(name))));
+        compared.different.extend(indexes(old).difference(&present).map(|name| format!("index {}", shown_bytes(name))));
     }
     Ok(compared)
 }

@@ -101,7 +101,9 @@ mod tests {
     #[test]
     fn a_full_cache_can_get_another_shard() {
         let transfers = [Transfer { from: id(0), to: id(1), slots: Vec::new() }];
-        let memory = |source| move |node: &NodeId| Memory { data: 0, used: if *node == id(0) { source } else { 0 }, limit: 1000 };
+        let memory = |source| {
+            move |node: &NodeId| Memory { data: 0, used: if *node == id(0) { source } else { 0 }, limit: 1000 }
+        };
         assert_eq!(check(&transfers, memory(1000), |_| 950), Ok(()));
         assert!(check(&transfers, memory(1000), |_| 980).is_err());
         assert!(check(&transfers, memory(940), |_| 950).is_err());

@@ -51,7 +51,12 @@ impl Picture {
         };
         self.reachable_primaries().filter(|primary| primary.id != *new).min_by_key(|primary| {
             let own = self.place(primary);
-            let members: Vec<_> = self.replicas(primary).filter(|node| !node.has_flag("nofailover")).map(|node| self.place(node)).chain([own]).collect();
+            let members: Vec<_> = self
+                .replicas(primary)
+                .filter(|node| !node.has_flag("nofailover"))
+                .map(|node| self.place(node))
+                .chain([own])
+                .collect();
             let before = exposure(&members);
             let after = exposure(&[&members[..], &[place]].concat());
             // Of equal shards, the one in the smallest zone: that zone is likely to get the next nodes, which cannot protect it.

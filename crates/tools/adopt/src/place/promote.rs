@@ -53,7 +53,9 @@ impl Succession<'_> {
         }
         let paused = Instant::now();
         let ready = self.leader.link.ask(&["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"]);
-        let ready = ready.and_then(|_| self.catch_up(paused)).and_then(|()| compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy));
+        let ready = ready
+            .and_then(|_| self.catch_up(paused))
+            .and_then(|()| compare::check_paused(&mut self.leader.link, &mut self.heir.link, &self.busy));
         if let Err(why) = ready {
             // The first error is the one to tell.
             let _ = self.leader.link.try_ask(&["CLIENT", "UNPAUSE"]);

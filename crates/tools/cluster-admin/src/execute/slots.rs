@@ -62,7 +62,11 @@ impl<T: Transport> Executor<'_, T> {
         for id in others {
             match self.announce_owner(id, slots, to).await {
                 // A node refuses `SETSLOT` during an atomic migration of its own, and learns of the change from gossip.
-                Err(error) if error.mentions("Slot import in progress") || error.mentions("Slot export in progress") => (),
+                Err(error)
+                    if error.mentions("Slot import in progress") || error.mentions("Slot export in progress") =>
+                {
+                    ()
+                }
                 other => other?,
             }
         }

@@ -61,7 +61,9 @@ fn stalled(picture: &Picture, server: &Server) -> Option<Case> {
     let is_new = matches!(&server.nodes[..], [alone] if alone.slots.is_empty());
     let mut stall = durability::stall(&server.info).filter(|_| !is_new)?;
     let running = picture.monitors(server).count() as u64;
-    if server.info.is("durability_reason", "no-witness-majority") && running > server.info.number("durability_witnesses") / 2 {
+    if server.info.is("durability_reason", "no-witness-majority")
+        && running > server.info.number("durability_witnesses") / 2
+    {
         stall.cause += &format!(", although {running} Sentinels are running");
         stall.remedy = "A Sentinel that has lost its files is a new one, and cannot act for the former witness. If that \
                         happened, run DURABILITY FORCE on the server with the highest master_repl_offset. Otherwise check \

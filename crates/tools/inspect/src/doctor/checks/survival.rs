@@ -218,7 +218,8 @@ fn spread_primaries(mut case: Case, group: &Group<'_>, domain: Domain<'_>) -> Ca
         let goal = spread_over(domain);
         return case.say(format!("No failover can repair this. Add replicas so that the primaries can run {goal}."));
     }
-    let targets = || plan.iter().map(|it| (&group.shards[it.shard], &group.shards[it.shard].replicas[it.replica].member));
+    let targets =
+        || plan.iter().map(|it| (&group.shards[it.shard], &group.shards[it.shard].replicas[it.replica].member));
     if plan.len() > 1 {
         case = case.say("Run these one at a time:");
     }
@@ -237,7 +238,9 @@ fn spread_primaries(mut case: Case, group: &Group<'_>, domain: Domain<'_>) -> Ca
         let case = case.say("To let the cluster spread its primaries by itself, now and after every failover:");
         with_manager(case, group, "call", " CONFIG SET cluster-spread-primaries yes")
     } else {
-        case.say("cluster-spread-primaries does this once every node is up or forgotten. A node's log says why it waits.")
+        case.say(
+            "cluster-spread-primaries does this once every node is up or forgotten. A node's log says why it waits.",
+        )
     }
 }
 

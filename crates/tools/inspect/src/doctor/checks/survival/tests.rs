@@ -55,7 +55,11 @@ fn deployment(text: &str) -> Picture {
     }
     let addresses: Vec<Address> = servers.iter().map(|server| server.address.clone()).collect();
     for (own, sentinel) in servers.iter_mut().enumerate().skip(first) {
-        let entry = format!("name=m runid=r0 quorum=2 num-slaves={} num-other-sentinels={}", first - 1, addresses.len() - first - 1);
+        let entry = format!(
+            "name=m runid=r0 quorum=2 num-slaves={} num-other-sentinels={}",
+            first - 1,
+            addresses.len() - first - 1
+        );
         sentinel.watched.push(Fields::of_words(&entry, ' '));
         for (number, address) in addresses.iter().enumerate().skip(1).filter(|(number, _)| *number != own) {
             let fields = format!("runid=s{number} flags={}", if number < first { "slave" } else { "sentinel" });
@@ -151,7 +155,8 @@ fn spreading_is_suggested_only_where_it_would_work() {
 
 #[test]
 fn a_replica_that_writes_depend_on_is_not_exchanged() {
-    let strict = changed("a a | b b | c a", |it| it.iter_mut().for_each(|it| it.config.set("min-replicas-to-write", 1)));
+    let strict =
+        changed("a a | b b | c a", |it| it.iter_mut().for_each(|it| it.config.set("min-replicas-to-write", 1)));
     let report = findings(&strict)["one-host"].concat();
     assert!(report.contains("add-node") && !report.contains("CLUSTER REPLICATE"), "{report}");
 }
