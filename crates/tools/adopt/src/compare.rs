@@ -21,7 +21,7 @@ use value::digest::Digest;
 use value::extension::Extension;
 use value::{Limits, ValueType};
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::work::{Link, Work};
 
 /// Up to so many keys all are compared, beyond it so many.

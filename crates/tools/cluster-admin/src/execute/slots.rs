@@ -60,15 +60,9 @@ impl<T: Transport> Executor<'_, T> {
         let others = self.picture.reachable_primaries().map(|node| &node.id).filter(|id| *id != from && *id != to);
         self.announce_owner(from, slots, to).await?;
         for id in others {
-            match self.announce_owner(id, slots, to).await {
-                // A node refuses `SETSLOT` during an atomic migration of its own, and learns of the change from gossip.
-                Err(error)
-                    if error.mentions("Slot import in progress") || error.mentions("Slot export in progress") =>
-                {
-                    ()
-                }
-                other => other?,
-            }
+            // A node refuses `SETSLOT` during an atomic migration of its own, and learns of the change from gossip.
+            let is_migrating = |it: &NodeError| it.mentions("Slot import in") || it.mentions("Slot export in");
+            self.announce_owner(id, slots, to).await.or_else(|it| if is_migrating(&it) { Ok(()) } else { Err(it) })?;
         }
         Ok(())
     }
