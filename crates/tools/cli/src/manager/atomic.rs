@@ -151,7 +151,7 @@ impl Cluster<'_> {
         self.settle()
     }
 
-    pub fn key_counts(&mut self, at: &NodeId, slots: &[Slot]) -> Vec<usize> {
+    fn key_counts(&mut self, at: &NodeId, slots: &[Slot]) -> Vec<usize> {
         let count = |slot: &Slot| vec!["CLUSTER".to_owned(), "COUNTKEYSINSLOT".to_owned(), slot.to_string()];
         let commands: Vec<_> = slots.iter().map(count).collect();
         let replies = self.link(at).and_then(|link| link.pipeline(&commands).ok()).unwrap_or_default();

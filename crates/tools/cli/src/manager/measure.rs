@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use client::{Client, Value};
 use cluster_admin::capacity::{self, Memory, Overflow};
+use cluster_admin::execute::block_on;
 use cluster_admin::load::Loads;
 use cluster_admin::{NodeId, Slot, SlotSet, Transfer};
 use discovery::Fields;
 
 use super::balance_error::BalanceError;
 use super::cluster::Cluster;
+use super::execute::Voice;
 
 /// How many of a node's keys are measured. A larger sample is taken while the smaller does not explain the node's memory, which
 /// happens when a few keys are very large.
@@ -163,7 +165,11 @@ impl Cluster<'_> {
         let mut sizes = known.cloned().unwrap_or_default();
         for (id, slots) in self.owners() {
             if known.is_none() && transfers.iter().any(|it| it.from == id && memory[&it.to].limit > 0) {
-                sizes.extend(self.slot_memory(&id, &slots).or_else(|_| self.mean_slot_memory(&id, &slots))?);
+                sizes.extend(self.slot_memory(&id, &slots).or_else(|_| {
+                    // The user may lack `MEMORY USAGE`. The measurement may have stopped in another database.
+                    let _ = self.ask(&id, &["SELECT", "0"]);
+                    self.mean_slot_memory(&id, &slots.iter().collect::<Vec<_>>())
+                })?);
             }
         }
         let checked = capacity::check(transfers, |id| memory[id], |it| sizes.sum(it.slots.iter().copied()));
@@ -189,14 +195,14 @@ impl Cluster<'_> {
         slot_memory(link, &node, slots)
     }
 
-    /// For a user who may move slots but not run `MEMORY USAGE`: all keys count as equally large.
-    fn mean_slot_memory(&mut self, id: &NodeId, slots: &SlotSet) -> Result<Vec<(Slot, u64)>, BalanceError> {
-        // The measurement may have stopped in another database. Servers that have only one refuse this.
-        let _ = self.ask(id, &["SELECT", "0"]);
-        let slots: Vec<Slot> = slots.iter().collect();
-        let counts = self.key_counts(id, &slots);
-        let mean = self.memory(id)?.data as f64 / counts.iter().map(|keys| *keys as f64).sum::<f64>().max(1.0);
-        Ok(slots.into_iter().zip(counts).map(|(slot, keys)| (slot, (mean * keys as f64) as u64)).collect())
+    /// An estimate for which all keys of the node count as equally large.
+    pub fn mean_slot_memory(&mut self, id: &NodeId, slots: &[Slot]) -> Result<Vec<(Slot, u64)>, BalanceError> {
+        let info = Fields::of_info(&self.query(id, &["INFO"])?);
+        let mean = Memory::of(&info).data / info.keys().max(1);
+        let counts = block_on(self.executor(Voice::Quiet).count_keys(id, slots));
+        let counts =
+            counts.map_err(|it| BalanceError::Node { node: it.address, reason: it.refusal.text().to_owned() })?;
+        Ok(slots.iter().zip(counts).map(|(slot, keys)| (*slot, mean.saturating_mul(keys))).collect())
     }
 
     fn cpu_counters(&mut self) -> Result<Loads, BalanceError> {

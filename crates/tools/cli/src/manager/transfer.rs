@@ -157,12 +157,15 @@ impl Cluster<'_> {
 
     /// A target evicts keys to make room for `MIGRATE`, and Valkey also for an import.
     fn check_room(&mut self, job: Job<'_>, slots: &[Slot]) -> Result<(), BalanceError> {
-        let (to, bytes) = (&job.transfer.to, job.sizes.sum(slots.iter().copied()));
-        if bytes == 0 {
-            return Ok(());
-        }
+        let Transfer { from, to, .. } = job.transfer;
+        let memory = self.memory(to)?;
+        let bytes = match job.sizes.sum(slots.iter().copied()) {
+            // The limit or the keys may be newer than the plan.
+            0 if memory.limit > 0 => self.mean_slot_memory(from, slots)?.iter().map(|(_, bytes)| bytes).sum(),
+            bytes => bytes,
+        };
         let full = |Overflow { needed, limit, .. }, node| BalanceError::Full { node, needed, limit };
-        self.memory(to)?.admit(to, bytes, BRIM).map_err(|overflow| full(overflow, self.address(to)))
+        memory.admit(to, bytes, BRIM).map_err(|overflow| full(overflow, self.address(to)))
     }
 }
 
