@@ -1,5 +1,6 @@
 //! Moves slots to new shards and away from those that are to be removed, by atomic slot migration.
 
+use cluster_admin::capacity::{self, FULL, Memory};
 use cluster_admin::{NodeId, Picture, Rebalance, Slot, SlotSet, Transfer, Weights};
 use discovery::Fields;
 
@@ -10,8 +11,6 @@ use crate::problem::Cause;
 use crate::resource::Spec;
 
 const BATCH_SLOTS: usize = 2048;
-/// The share of `maxmemory` that a scale-in may fill, in percent.
-const FULL: u64 = 90;
 const RETRY_SECONDS: u64 = 10;
 /// Each attempt fills the target's memory, so these are rare.
 const OOM_RETRY_SECONDS: u64 = 900;
@@ -33,20 +32,15 @@ pub fn next(spec: &Spec, observed: &Observed) -> Option<Next> {
     let named = leaving.filter_map(Member::node).map(|node| (node.id.clone(), 0.0)).collect();
     let transfers = Rebalance::of(&picture, &Weights { named, use_empty: true, threshold: 2.0 })?.transfers;
     let owner = |id: &NodeId| observed.primaries().find(|it| it.node().is_some_and(|node| node.id == *id));
-    for target in transfers.iter().map(|transfer| &transfer.to) {
-        let incoming = transfers.iter().filter(|transfer| transfer.to == *target);
-        let bytes: u64 = incoming.filter_map(|transfer| Some(bytes(owner(&transfer.from)?, transfer))).sum();
-        let Member { pod, report, .. } = owner(target)?;
-        let (needed, limit) = (report.info.number("mem_counted_for_evict") + bytes, report.info.number("maxmemory"));
-        if bytes > 0 && limit > 0 && needed > limit / 100 * FULL {
-            let message = format!(
-                "with {} shards, {} would use over {FULL}% of its maxmemory of {} MiB",
-                spec.shard_count(),
-                pod.name,
-                limit >> 20
-            );
-            return Some(Next::Blocked(Cause::DataWouldNotFit.with(message)));
-        }
+    let memory = |id: &NodeId| owner(id).map(|member| Memory::of(&member.report.info)).unwrap_or_default();
+    if let Err(overflow) = capacity::check(&transfers, memory, |it| owner(&it.from).map_or(0, |from| bytes(from, it))) {
+        let message = format!(
+            "with {} shards, {} would use over {FULL}% of its maxmemory of {} MiB",
+            spec.shard_count(),
+            owner(&overflow.node)?.pod.name,
+            overflow.limit >> 20
+        );
+        return Some(Next::Blocked(Cause::DataWouldNotFit.with(message)));
     }
     let Transfer { from, to, slots } = transfers.first()?;
     let (source, target, slots) = (owner(from)?, owner(to)?, &slots[..slots.len().min(BATCH_SLOTS)]);
@@ -62,7 +56,7 @@ pub fn next(spec: &Spec, observed: &Observed) -> Option<Next> {
 fn bytes(source: &Member, transfer: &Transfer) -> u64 {
     let report = &source.report;
     let keys: u64 = transfer.slots.iter().filter_map(|slot| report.slot_keys.get(slot.index())).sum();
-    report.info.number("mem_keyspace") / report.slot_keys.iter().sum::<u64>().max(1) * keys
+    Memory::of(&report.info).data / report.slot_keys.iter().sum::<u64>().max(1) * keys
 }
 
 fn recent_failure(member: &Member) -> Option<Next> {
