@@ -24,7 +24,8 @@ use crate::words::Request;
 /// The text for standard output and the exit code. The error says why the server could not be inspected.
 pub(crate) fn run(request: &Request) -> Result<(String, i32), String> {
     let access = &request.access;
-    let verdict = Verdict::of(sites::survey(&mut Surveyor::single_use(access), &[access.server.address()]));
+    let verdict =
+        Verdict::of(sites::survey(&mut Surveyor::single_use(access).measuring_slots(), &[access.server.address()]));
     let asked = verdict.servers().next().ok_or("no server to check")?;
     if asked.info.is_empty() {
         return Err(format!("{}: {}", shown(&asked.address.to_string()), asked.silence()));

@@ -30,6 +30,7 @@ pub mod hosts;
 pub mod machine;
 pub mod picture;
 pub mod probe;
+mod shard_memory;
 pub mod sites;
 pub mod survey;
 pub mod text;

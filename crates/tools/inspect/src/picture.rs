@@ -52,6 +52,8 @@ pub struct Server {
     pub histograms: BTreeMap<String, Histogram>,
     /// LATENCY LATEST: what took long, and for how many milliseconds at worst.
     pub events: Vec<(String, i64)>,
+    /// The bytes in each of its slots. Measured only if the shards are uneven.
+    pub slot_memory: Option<Vec<(cluster_admin::Slot, u64)>>,
     /// The cluster as this node sees it.
     pub nodes: Vec<Node>,
     /// Of a primary with `durability replicated`: the names of its witnesses, and whether each is up.
@@ -158,6 +160,7 @@ impl Server {
             users: Vec::new(),
             slow: Vec::new(),
             histograms: BTreeMap::new(),
+            slot_memory: None,
             events: Vec::new(),
             nodes: Vec::new(),
             witnesses: Vec::new(),

@@ -16,6 +16,7 @@ use client::Address;
 use crate::access::{Access, Failure};
 use crate::picture::{Picture, Server, order};
 use crate::probe::{self, AT_ONCE, Depth, Probe, RETRY_FORBIDDEN};
+use crate::shard_memory::Measurements;
 use crate::text::{several, shown};
 use crate::{hello, machine};
 
@@ -109,18 +110,25 @@ pub struct Surveyor {
     rejected: BTreeMap<Address, (Instant, Server)>,
     /// The Sentinels that were heard, by server and the number of Sentinels connected to it.
     heard: BTreeMap<(Address, usize), Vec<Address>>,
+    /// `None` if slots are not measured.
+    measurements: Option<Measurements>,
 }
 
 impl Surveyor {
     /// Sentinels are found from a server only with `depth.clients`.
     pub fn new(access: &Access, depth: Depth) -> Self {
-        let (probes, rejected, heard) = Default::default();
-        Surveyor { access: access.clone(), depth, keeps_connections: true, probes, rejected, heard }
+        let (probes, rejected, heard, measurements) = Default::default();
+        Surveyor { access: access.clone(), depth, keeps_connections: true, probes, rejected, heard, measurements }
     }
 
     /// Closes each connection after its reading, so that a large deployment needs few file descriptors.
     pub(crate) fn single_use(access: &Access) -> Self {
         Surveyor { keeps_connections: false, ..Surveyor::new(access, Depth::ALL) }
+    }
+
+    /// Also measures the memory of the slots of uneven shards.
+    pub(crate) fn measuring_slots(self) -> Self {
+        Surveyor { measurements: Some(Measurements::default()), ..self }
     }
 
     /// Lets the next survey log in to these servers even if they have just rejected that.
@@ -144,6 +152,9 @@ impl Surveyor {
         }
         if picture.servers.iter().any(|server| !server.process.is_empty()) {
             picture.machine = Some(machine::machine());
+        }
+        if let Some(measurements) = &mut self.measurements {
+            measurements.add_to(&mut picture, &self.access);
         }
         Survey(picture)
     }

@@ -1,6 +1,7 @@
 //! The table of checks, by subject, and how they are run over a picture.
 
 mod access;
+mod balance;
 mod clients;
 mod cluster;
 mod durability;
@@ -124,6 +125,7 @@ const CHECKS: &[&[Check]] = &[
     serving::CHECKS,
     replication::CHECKS,
     cluster::CHECKS,
+    balance::CHECKS,
     sentinel::CHECKS,
     survival::CHECKS,
     sites::CHECKS,

@@ -57,7 +57,7 @@ impl Glance {
 /// depend on any one of them.
 pub fn repeat(access: &Access, glance: impl Fn() -> Option<Vec<Glance>>, show: impl Fn(Verdict)) {
     loop {
-        let (mut surveyor, begun) = (Surveyor::new(access, Depth::ALL), Instant::now());
+        let (mut surveyor, begun) = (Surveyor::new(access, Depth::ALL).measuring_slots(), Instant::now());
         while begun.elapsed() < RETRY {
             let Some(seen) = glance() else { return };
             let seeds: Vec<Address> = seen.iter().map(|server| server.address.clone()).collect();

@@ -1,6 +1,7 @@
 //! The cluster manager on clusters of real servers: beside the peer's own manager, as the tutorials type it on a terminal, and
 //! killed in the middle.
 
+mod balance;
 mod placement;
 mod scene;
 

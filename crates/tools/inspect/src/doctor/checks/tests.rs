@@ -28,6 +28,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     serving::EXAMPLES,
     replication::EXAMPLES,
     cluster::EXAMPLES,
+    balance::EXAMPLES,
     sentinel::EXAMPLES,
     sites::EXAMPLES,
     proxy::EXAMPLES,
