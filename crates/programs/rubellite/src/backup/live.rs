@@ -19,7 +19,7 @@ use super::snapshots;
 
 /// The most keys, and about the most bytes, of one pipeline.
 const BATCH_KEYS: usize = 256;
-const BATCH_BYTES: usize = 4 << 20;
+const BATCH_BYTES: usize = 1 << 20;
 /// So many refused keys are named.
 const NAMED: u64 = 10;
 
@@ -195,6 +195,7 @@ impl<'a> Writer<'a> {
             None if reply.as_int() == Some(1) && !self.options.replaces => self.existing += 1,
             None => self.written += 1,
         });
-        sent.map_err(|error| Error::Local(error.to_string()))
+        let checked = sent.and_then(|()| if self.options.is_dry_run { Ok(()) } else { self.router.check_evictions() });
+        checked.map_err(|error| Error::Local(error.to_string()))
     }
 }

@@ -181,7 +181,10 @@ impl Options {
     pub fn parse(words: &[OsString]) -> Result<Options, String> {
         let mut options = Options::default();
         TABLE.read(&mut options, &words.iter().flat_map(split_at_equals).collect::<Vec<_>>())?;
-        options.snapshots = options.places.first().map(|path| snapshots::at(Path::new(path))).unwrap_or_default();
+        options.snapshots = match options.places.first() {
+            Some(path) => snapshots::at(Path::new(path), options.allows_partial).map_err(|error| error.to_string())?,
+            None => Vec::new(),
+        };
         let has_snapshots = !options.snapshots.is_empty();
         let Options { is_live, replaces, is_dry_run, .. } = options;
         let mistakes = [
@@ -251,11 +254,7 @@ impl Options {
 
     /// Whether an option needs the history that an archive has and an RDB file lacks.
     fn needs_archive(&self) -> bool {
-        self.point.is_some()
-            || self.history.is_some()
-            || !self.shards.is_empty()
-            || self.allows_partial
-            || self.changes_ttls()
+        self.point.is_some() || self.history.is_some() || !self.shards.is_empty() || self.changes_ttls()
     }
 
     fn extends_ttls(&self) -> bool {

@@ -8,8 +8,10 @@ use std::time::{Duration, Instant};
 
 use arguments::{Login, Server};
 use client::{Address, Client, Value};
-use discovery::Refusal;
+use discovery::{Fields, Refusal};
 use newtypes::Slot;
+
+use super::output::count_keys;
 
 /// The longest wait for a reply, or for an unavailable deployment.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,13 +54,21 @@ pub struct Router<'a> {
     owners: BTreeMap<u16, Address>,
     /// Each with its selected database.
     connections: BTreeMap<Address, (Client, u16)>,
+    /// For each server that can evict keys, its `evicted_keys` before the first write.
+    evictions: BTreeMap<Address, u64>,
 }
 
 impl<'a> Router<'a> {
     pub fn connect(server: &'a Server) -> Result<Self, Failure> {
         // The connection is not kept, because it may time out during the download.
         connect(server, &server.address())?;
-        Ok(Router { server, nodes: [server.address()].into(), owners: BTreeMap::new(), connections: BTreeMap::new() })
+        Ok(Router {
+            server,
+            nodes: [server.address()].into(),
+            owners: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            evictions: BTreeMap::new(),
+        })
     }
 
     /// Calls `answered` with the final reply to each command, in any order.
@@ -72,6 +82,22 @@ impl<'a> Router<'a> {
                     return Err(failure);
                 }
                 std::thread::sleep(PAUSE);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a server has evicted keys since the first write to it. They may be the application's, or restored ones.
+    pub fn check_evictions(&mut self) -> Result<(), Failure> {
+        for (address, before) in &self.evictions {
+            let Some((client, _)) = self.connections.get_mut(address) else { continue };
+            let evicted = evicted_keys(client).unwrap_or(0).saturating_sub(*before);
+            if evicted > 0 {
+                let cause = format!(
+                    "it is full, and has evicted {}; raise its maxmemory and run this again",
+                    count_keys(evicted)
+                );
+                return Err(Failure::Refused(address.clone(), cause));
             }
         }
         Ok(())
@@ -141,7 +167,13 @@ impl<'a> Router<'a> {
     ) -> Result<Vec<Value>, Failure> {
         let (client, selected) = match self.connections.entry(address.clone()) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert((connect(self.server, address)?, 0)),
+            Entry::Vacant(entry) => {
+                let mut client = connect(self.server, address)?;
+                if let Some(count) = evicted_keys(&mut client) {
+                    self.evictions.entry(address.clone()).or_insert(count);
+                }
+                entry.insert((client, 0))
+            }
         };
         // Not pipelined: after a refused `SELECT` the keys would go to another database.
         if *selected != db {
@@ -180,6 +212,12 @@ fn connect(server: &Server, address: &Address) -> Result<Client, Failure> {
         }
         _ => Ok(client),
     }
+}
+
+/// `None` for a server that cannot evict keys, or does not say.
+fn evicted_keys(client: &mut Client) -> Option<u64> {
+    let info = Fields::of_info(&client.call(&["INFO"]).ok()?);
+    (info.number("maxmemory") > 0 && !info.is("maxmemory_policy", "noeviction")).then(|| info.number("evicted_keys"))
 }
 
 fn unavailable(address: &Address) -> impl Fn(client::Error) -> Failure {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use archive::Error;
 use archive::format::BaseInfo;
 use archive::read::Target;
+use newtypes::Slot;
 use service::drive::restore::Restore;
 
 use super::output::failed;
@@ -15,15 +16,39 @@ use crate::server::offline;
 /// An RDB file does not record its server's `databases`. The target refuses the keys of a database that it lacks.
 const DATABASES: u16 = 0x4000;
 
-/// The file itself, or the `.rdb` files of a directory such as `--cluster backup` writes. Empty for anything else.
-pub fn at(path: &Path) -> Vec<PathBuf> {
-    if path.is_file() {
-        return vec![path.to_owned()];
+/// A node in the `nodes.json` of a `--cluster backup`.
+#[derive(serde::Deserialize)]
+struct Node {
+    name: String,
+    host: String,
+    port: u16,
+    replicate: Option<String>,
+    slots_count: usize,
+}
+
+/// The file itself, or the files of a `--cluster backup`; empty for anything else. The directory may still have the files of former
+/// primaries, so `nodes.json` decides. A backup that lacks slots is an error, unless `allows_partial`.
+pub fn at(path: &Path, allows_partial: bool) -> Result<Vec<PathBuf>, Error> {
+    let list = path.join("nodes.json");
+    if !list.is_file() {
+        return Ok(Vec::from_iter(path.is_file().then(|| path.to_owned())));
     }
-    let entries = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut files: Vec<_> = entries.filter(|file| file.extension().is_some_and(|it| it == "rdb")).collect();
-    files.sort();
-    files
+    let nodes: Vec<Node> = serde_json::from_slice(&fs::read(&list).map_err(failed(&list))?)
+        .map_err(|error| Error::Local(format!("{}: {error}", list.display())))?;
+    let (mut files, mut missing) = (Vec::new(), Slot::COUNT);
+    for Node { name, host, port, slots_count, .. } in nodes.iter().filter(|node| node.replicate.is_none()) {
+        let names = ["redis", "valkey"].map(|family| path.join(format!("{family}-node-{host}-{port}-{name}.rdb")));
+        let written = names.into_iter().filter_map(|file| Some((file.metadata().ok()?.modified().ok()?, file)));
+        if let Some((_, newest)) = written.max() {
+            files.push(newest);
+            missing = missing.saturating_sub(*slots_count);
+        }
+    }
+    if files.is_empty() || missing > 0 && !allows_partial {
+        let advice = if files.is_empty() { "" } else { "; --partial restores the others" };
+        return Err(Error::Local(format!("{} has no RDB file for {missing} slots{advice}", path.display())));
+    }
+    Ok(files)
 }
 
 /// Calls `work` with the data of a file from any server, after all of it has been checked.

@@ -171,15 +171,31 @@ fn rdb_files_are_written_into_a_running_server() {
     let restore = |path: &std::path::Path, options: &[&str]| {
         Archive::in_directory().run(&[&["restore", path.to_str().unwrap(), "--into", &address], options].concat())
     };
-    let (file, bytes) = (directory.path().join("a.rdb"), fs::read(source.folder().join("dump.rdb")).unwrap());
+    let (file, bytes) =
+        (directory.path().join("redis-node-h-1-a.rdb"), fs::read(source.folder().join("dump.rdb")).unwrap());
     fs::write(&file, &bytes[..bytes.len() - 20]).unwrap();
     says(restore(&file, &[]), 1, "a.rdb: ");
     assert_eq!(target.run("DBSIZE").integer(), 0);
     fs::write(&file, &bytes).unwrap();
     says(restore(&file, &["--to-offset", "1"]), 1, "need an archive");
     says(restore(&file, &["--db", "19"]), 0, "Wrote 1 key");
-    says(restore(directory.path(), &[]), 0, "Skipped 1 key");
+    // A cluster's backup, with the file of a former primary and without that of one shard.
+    fs::write(directory.path().join("redis-node-h-3-c.rdb"), "stale").unwrap();
+    let node = |name, port, primary, slots| {
+        format!(r#"{{"name": "{name}", "host": "h", "port": {port}, "replicate": {primary}, "slots_count": {slots}}}"#)
+    };
+    let nodes = [node("a", 1, "null", 16_000), node("b", 2, "null", 384), node("c", 3, r#""a""#, 0)];
+    fs::write(directory.path().join("nodes.json"), format!("[{}]", nodes.join(","))).unwrap();
+    says(restore(directory.path(), &[]), 1, "no RDB file for 384 slots");
+    says(restore(directory.path(), &["--partial"]), 0, "Skipped 1 key");
     assert_eq!(dataset::digest(&target), dataset::digest(&source));
+}
+
+#[test]
+fn a_restore_stops_when_the_target_evicts_keys() {
+    let (archive, _server) = archived(&[], &["EVAL \"for i = 1, 2000 do redis.call('SETRANGE', i, 4000, 'x') end\" 0"]);
+    let target = Server::start(&["--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru"]);
+    says(into(&archive, &target, &[]), 1, "has evicted");
 }
 
 #[test]
