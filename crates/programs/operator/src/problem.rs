@@ -16,6 +16,8 @@ pub enum Cause {
     ShardLost,
     NodeLost,
     MigrationFailing,
+    /// Waiting cannot make the migration work.
+    MigrationRefused,
     /// Only a person can choose the data to continue with.
     RecoveryNeeded,
     PersistenceFailing,

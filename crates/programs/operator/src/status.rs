@@ -2,7 +2,7 @@
 
 use crate::names::Group;
 use crate::observed::{Member, Observed};
-use crate::plan::{Next, health, zones};
+use crate::plan::{Next, health, migration, zones};
 use crate::problem::{Cause, Problem};
 use crate::resource::{Condition, Rubellite, Status};
 
@@ -58,15 +58,20 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
         Next::Wait(cause) => (true, "Waiting", format!("waiting: {cause}")),
         Next::Blocked(problem) => (true, "Blocked", problem.message.clone()),
     };
-    let problem = if let Next::Blocked(problem) = next { Some(problem.clone()) } else { health::failure(observed) };
+    let (blocked, failure) = (if let Next::Blocked(it) = next { Some(it) } else { None }, health::failure(observed));
+    let mut problem = blocked.or(failure.as_ref()).cloned();
+    if is_new && migration::is_left_fenced(observed) {
+        let other = problem.unwrap_or_else(|| Cause::MigrationFailing.with(&activity));
+        problem =
+            Some(other.cause.with(format!("the source refuses writes (min-replicas-to-write); {}", other.message)));
+    }
     let expiring = || Some(Cause::CertificateExpiring.with(&observed.expiry.as_ref()?.message));
     let problem = problem.or_else(expiring).or_else(|| observed.primaries().find_map(full));
     // Helm and Flux wait while Reconciling is true, and fail if Stalled is.
-    let stalled = match next {
-        Next::Blocked(problem) if !may_pass(problem.cause) => {
-            condition("Stalled", true, &format!("{:?}", problem.cause), &problem.message)
-        }
-        _ => condition("Stalled", false, "NotStalled", ""),
+    let needs_recovery = failure.as_ref().filter(|it| it.cause == Cause::RecoveryNeeded);
+    let stalled = match blocked.filter(|it| !may_pass(it.cause)).or(needs_recovery) {
+        Some(problem) => condition("Stalled", true, &format!("{:?}", problem.cause), &problem.message),
+        None => condition("Stalled", false, "NotStalled", ""),
     };
     let reconciling = condition("Reconciling", is_progressing && stalled.status == "False", reason, &activity);
     let degraded = match (&problem, unsettled.filter(|_| !is_new)) {
@@ -95,7 +100,8 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
 
 /// Whether a problem often ends without a change of the resource, as when an issuer creates a Secret or an autoscaler adds a node.
 fn may_pass(cause: Cause) -> bool {
-    matches!(cause, Cause::InvalidSecret | Cause::ApiError | Cause::PodFailing | Cause::TrialFailed | Cause::StepFailed)
+    use Cause::{ApiError, InvalidSecret, MigrationFailing, PodFailing, StepFailed, TrialFailed};
+    matches!(cause, InvalidSecret | ApiError | PodFailing | TrialFailed | StepFailed | MigrationFailing)
 }
 
 /// The operator's own connections outlive the certificate, so the servers still answer it.
@@ -192,6 +198,34 @@ mod tests {
             let holding = current(&mut model).conditions.into_iter().filter(|it| it.status == "True");
             assert_eq!(holding.map(|it| it.r#type).collect::<Vec<_>>(), expected);
         }
+    }
+
+    #[test]
+    fn only_what_needs_a_person_is_stalled() {
+        let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
+        let cluster = discovery::Fields::of_lines("cluster_enabled:1");
+        for (source, reason) in [(Err("timed out".into()), "NotStalled"), (Ok(cluster), "MigrationRefused")] {
+            model.observed.source = Some(source);
+            assert_eq!(current(&mut model).conditions[4].reason, reason);
+        }
+        let mut model = Model::settled(json!({"topology": "cluster"}));
+        let nodes = &mut model.member("db-shard-2-0").report.nodes;
+        nodes.retain(|node| node.has_flag("myself"));
+        nodes[0].id = cluster_admin::NodeId::new("of another cluster");
+        let resource = Rubellite::new("db", serde_json::from_value(model.spec.clone()).unwrap());
+        assert_eq!(
+            of(&resource, &model.observed, &Next::Wait(String::new()), "").conditions[4].reason,
+            "RecoveryNeeded"
+        );
+    }
+
+    #[test]
+    fn a_fence_is_named_while_no_server_has_taken_over() {
+        let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
+        model.waiting = vec!["db-shard-0-0"];
+        model.observed.source =
+            Some(Ok(discovery::Fields::of_lines("min-replicas-to-write:1000000\nmin-replicas-max-lag:10")));
+        assert!(current(&mut model).message.starts_with("the source refuses writes"));
     }
 
     #[test]

@@ -7,11 +7,11 @@ use discovery::sentinel::Instance;
 use discovery::{Address, Fields};
 use serde_json::Value;
 
+use crate::desired::migration::{FENCE, LIMITS};
 use crate::desired::secrets::Secrets;
 use crate::desired::{Desired, final_size};
 use crate::names::{Group, Names, PORT};
 use crate::observed::{Claim, Member, Observed, Pod, Report, Trial};
-use crate::plan::migration::FENCE;
 use crate::plan::{self, Action, Next, health};
 use crate::problem::Problem;
 use crate::resource::{Files, Spec, Topology};
@@ -111,6 +111,11 @@ impl Model {
             node.primary = Some(new.clone());
         }
         self.node(pod).slots = slots;
+    }
+
+    pub fn set_source_limits(&mut self, limits: [u64; 2]) {
+        let source = self.observed.source.iter_mut().flatten().next().unwrap();
+        LIMITS.iter().zip(limits).for_each(|(name, value)| source.set(name, value));
     }
 
     fn node(&mut self, pod: &str) -> &mut Node {
@@ -288,8 +293,9 @@ impl Model {
             }
             Action::CutOver { .. } => {
                 self.is_cut_over = true;
-                self.observed.source.iter_mut().flatten().for_each(|it| it.set("min-replicas-to-write", FENCE));
+                self.set_source_limits(FENCE);
             }
+            Action::LiftFence(limits) => self.set_source_limits(*limits),
             Action::DeleteTrial => self.observed.trial = None,
             Action::GrowClaim { name, size } => {
                 claims.iter_mut().find(|it| it.name == *name).unwrap().size = size.clone()

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use discovery::Fields;
+
 use super::directives::Directives;
 use super::secrets::Secrets;
 use crate::names::PORT;
@@ -11,6 +13,19 @@ use crate::resource::Migration;
 
 /// The [origin](super::secrets::State::origin) of data that were moved in.
 pub const ORIGIN: &str = "migration";
+
+/// The source's directives that the cutover changes, and their values after it.
+pub const LIMITS: [&str; 2] = ["min-replicas-to-write", "min-replicas-max-lag"];
+pub const FENCE: [u64; 2] = [1_000_000, 10];
+
+pub fn limits(source: &Fields) -> [u64; 2] {
+    LIMITS.map(|name| source.number(name))
+}
+
+/// A lag of 0 disables the limit.
+pub fn is_fenced(source: &Fields) -> bool {
+    matches!(limits(source), [replicas, lag] if replicas >= FENCE[0] && lag > 0)
+}
 
 /// The server from which the data come.
 #[derive(Clone)]

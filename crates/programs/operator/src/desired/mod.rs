@@ -22,7 +22,7 @@ pub use self::programs::{is_mutual, upstream};
 use self::secrets::{Secrets, State, hash};
 use self::trial::Trials;
 use crate::names::{COMPONENT, Group, Names, PORT, SENTINELS, SYSTEM_USER};
-use crate::observed::Observed;
+use crate::observed::{Member, Observed};
 use crate::problem::Cause::{DataWouldNotFit, InvalidSpec};
 use crate::problem::Problem;
 use crate::resource::{Files, Object, Spec, Topology};
@@ -114,11 +114,13 @@ impl<'a> Desired<'a> {
             "migrateFrom cannot be removed before the cutover. To give up, delete the resource and its volumes",
         )?;
         state.is_following = following.is_some();
+        let unfenced = observed.source.iter().flatten().find(|it| state.is_following && !migration::is_fenced(it));
+        state.source_limits = unfenced.map(migration::limits).or(state.source_limits);
         let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
         restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
 
-        let pod_limit = observed.servers().filter_map(|member| quantity::bytes(&member.pod.memory_limit)).min();
-        let mut server = programs::server(spec, names, password, pod_limit)?;
+        state.pod_limit = pod_limit(state.pod_limit, observed);
+        let mut server = programs::server(spec, names, password, state.pod_limit)?;
         if let Some(following) = &following {
             // No Sentinel, here or at the source, may promote a server.
             server.set("replica-priority", 0)?;
@@ -178,6 +180,7 @@ impl<'a> Desired<'a> {
             "shards": (0..spec.shard_count()).map(Group::Shard).map(hosts).collect::<Vec<_>>(),
             "has_volumes_in_use": has_volumes_in_use,
             "had_data": state.had_volumes && !observed.may_start_empty(),
+            "may_start_empty": observed.may_start_empty(),
             "archive": spec.archive.as_ref().filter(|_| state.init_secret(spec) == spec.archive_secret()).map(|it| &it.url),
             "follow": following.as_ref().map(|it| &it.lines),
             "restore": restore.map(|it| json!({"url": it.url, "time": it.time, "shards": spec.shard_count()})),
@@ -307,8 +310,21 @@ fn check_memory(directives: &BTreeMap<String, String>, observed: &Observed) -> R
     let limit = directives.get("maxmemory").and_then(|limit| limit.parse::<u64>().ok());
     let Some(limit) = limit.filter(|limit| *limit > 0 && !evicts) else { return Ok(()) };
     observed.servers().try_for_each(|server| {
-        let (info, name) = (&server.report.info, &server.pod.name);
-        let fits = info.number("mem_counted_for_evict") <= limit || (1..=limit).contains(&info.number("maxmemory"));
-        DataWouldNotFit.unless(fits, format!("{name} uses more than the new maxmemory of {limit} bytes"))
+        let name = &server.pod.name;
+        DataWouldNotFit.unless(fits(server, limit), format!("{name} uses more than the new maxmemory of {limit} bytes"))
     })
+}
+
+fn fits(server: &Member, maxmemory: u64) -> bool {
+    let info = &server.report.info;
+    info.number("mem_counted_for_evict") <= maxmemory || (1..=maxmemory).contains(&info.number("maxmemory"))
+}
+
+/// The lowest memory limit of the servers' pods. No change of the spec asks for it, so it counts only once all data are seen to fit.
+fn pod_limit(previous: Option<u64>, observed: &Observed) -> Option<u64> {
+    let limit = observed.servers().filter_map(|member| quantity::bytes(&member.pod.memory_limit)).min();
+    let maxmemory = limit.map_or(u64::MAX, programs::default_maxmemory);
+    let is_safe = |it: &Member| it.report.info.is("loading", "0") && fits(it, maxmemory);
+    let mut servers = observed.expected().filter(|(group, _)| *group != Group::Sentinels);
+    if servers.all(|(_, name)| observed.member(&name).is_some_and(is_safe)) { limit } else { previous }
 }

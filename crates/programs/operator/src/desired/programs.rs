@@ -30,6 +30,10 @@ fn common(spec: &Spec) -> Result<Directives, Problem> {
     Ok(file)
 }
 
+pub fn default_maxmemory(memory_limit: u64) -> u64 {
+    memory_limit / 4 * 3
+}
+
 /// `pod_limit` is the lowest memory limit of the servers' pods, which a LimitRange or a pod template may have set.
 pub fn server(spec: &Spec, names: &Names, password: &str, pod_limit: Option<u64>) -> Result<Directives, Problem> {
     let mut file = common(spec)?;
@@ -55,7 +59,7 @@ pub fn server(spec: &Spec, names: &Names, password: &str, pod_limit: Option<u64>
     }
     let limit = memory_limit(spec)?;
     if let Some(limit) = limit.or(pod_limit) {
-        file.set("maxmemory", limit / 4 * 3)?;
+        file.set("maxmemory", default_maxmemory(limit))?;
     }
     file.set_from_spec(&spec.config, false)?;
 

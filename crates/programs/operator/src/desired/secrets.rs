@@ -48,6 +48,10 @@ pub struct State {
     pub had_volumes: bool,
     /// A migration has begun, and has not been cut over.
     pub is_following: bool,
+    /// The [limits](super::migration::LIMITS) that the source of the migration had before any fence.
+    pub source_limits: Option<[u64; 2]>,
+    /// The pods' memory limit from which the default `maxmemory` follows.
+    pub pod_limit: Option<u64>,
 }
 
 impl State {

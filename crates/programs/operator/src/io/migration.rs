@@ -5,39 +5,49 @@
 //! ```
 //!
 //! The first server is promoted only when it has all of a source that refuses writes, so that does not depend on the pause lasting.
-//! After a crash at any point, the whole sequence can run again.
+//! After a crash before the promotion, the planner lifts the fence, and the whole sequence runs again.
 
 use std::time::{Duration, Instant};
 
 use adopt::verify::{self, Link};
 use discovery::Fields;
 
-use crate::plan::migration::FENCE;
+use crate::desired::migration::{self, FENCE, LIMITS};
 use crate::problem::{Cause::StepFailed, Problem};
 
 const PAUSE_MS: &str = "5000";
 const CATCH_UP: Duration = Duration::from_secs(3);
 /// The comparison must end well before the pass does.
 const COMPARISON: Duration = Duration::from_secs(30);
-const LIMIT: &str = "min-replicas-to-write";
-/// The fence has no effect while this is 0.
-const LAG: &str = "min-replicas-max-lag";
 
 impl From<verify::Error> for Problem {
     fn from(error: verify::Error) -> Problem {
-        StepFailed.with(error.to_string())
+        StepFailed.with(match error {
+            verify::Error::KeyDiffers(key) => format!("a key differs{}", database(&key)),
+            // The rest of this reply names the key.
+            verify::Error::Refused { address, command, reply } if reply.starts_with("NOPERM") => {
+                format!("{address}: {command}: NOPERM")
+            }
+            error => error.to_string(),
+        })
     }
 }
 
-/// Its `INFO`, and the directive of the fence.
+/// Where a key is that a comparison has named. Its name is data, which readers of the status, the Events and the log must not see.
+fn database(key: &str) -> String {
+    let number = key.rsplit_once(" (database ").and_then(|(_, rest)| rest.strip_suffix(')')?.parse::<u32>().ok());
+    number.map(|number| format!(", in database {number}")).unwrap_or_default()
+}
+
+/// Its `INFO`, and the directives of the fence.
 pub fn report(source: &mut Link) -> Result<Fields, Problem> {
-    let (mut fields, limits) = (source.info()?, limits(source)?);
-    fields.set(LIMIT, if limits.is(LAG, "0") { "0" } else { limits.text(LIMIT) });
+    let mut fields = source.info()?;
+    LIMITS.iter().zip(limits(source)?).for_each(|(name, value)| fields.set(name, value));
     Ok(fields)
 }
 
-fn limits(source: &mut Link) -> Result<Fields, Problem> {
-    Ok(Fields::of_reply(&source.ask(&["CONFIG", "GET", "min-replicas-*"])?))
+fn limits(source: &mut Link) -> Result<[u64; 2], Problem> {
+    Ok(migration::limits(&Fields::of_reply(&source.ask(&["CONFIG", "GET", "min-replicas-*"])?)))
 }
 
 /// `directives` are the names and values that the first server gets as it becomes the primary.
@@ -45,25 +55,30 @@ pub fn cut_over(source: &mut Link, first: &mut Link, directives: &[String]) -> R
     let start = Instant::now();
     let compared = verify::compare(source, first, &mut |_| Ok(()))?;
     if let Some(key) = compared.different.first() {
-        return Err(StepFailed.with(format!("{}, such as {key}", compared.line())));
+        return Err(StepFailed.with(compared.line() + &database(key)));
     }
     StepFailed.unless(start.elapsed() < COMPARISON, "the comparison took too long")?;
     let before = limits(source)?;
     source.ask(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"])?;
     let ready = catch_up(source, first).and_then(|()| {
         verify::check_paused(source, first, &compared.busy)?;
-        let fenced = fence(source, &FENCE.to_string(), "10").and_then(|()| catch_up(source, first));
-        fenced.inspect_err(|_| drop(fence(source, before.text(LIMIT), before.text(LAG))))
+        set_limits(source, FENCE).and_then(|()| catch_up(source, first)).map_err(|mut problem| {
+            if let Err(rollback) = set_limits(source, before) {
+                problem.message +=
+                    &format!(". The source may still refuse writes ({}): {}", LIMITS[0], rollback.message);
+            }
+            problem
+        })
     });
-    // If the promotion fails, its outcome is unknown, and the fence stays.
+    // If the promotion fails, its outcome is unknown, and the fence stays until the next pass has seen it.
     let result = ready.and_then(|()| promote(first, directives));
     let _ = source.try_ask(&["CLIENT", "UNPAUSE"]);
     result
 }
 
-fn fence(source: &mut Link, replicas: &str, lag: &str) -> Result<(), Problem> {
-    source.ask(&["CONFIG", "SET", LAG, lag])?;
-    source.ask(&["CONFIG", "SET", LIMIT, replicas])?;
+pub fn set_limits(source: &mut Link, limits: [u64; 2]) -> Result<(), Problem> {
+    let [replicas, lag] = limits.map(|number| number.to_string());
+    source.ask(&["CONFIG", "SET", LIMITS[0], &replicas, LIMITS[1], &lag])?;
     // Many servers have no file that they may write.
     let _ = source.try_ask(&["CONFIG", "REWRITE"]);
     Ok(())
@@ -87,8 +102,24 @@ fn catch_up(source: &mut Link, first: &mut Link) -> Result<(), Problem> {
         if is_linked && own.number("slave_repl_offset") >= goal.number("master_repl_offset") {
             return Ok(());
         }
-        StepFailed
-            .unless(start.elapsed() < CATCH_UP, "the replica has not caught up, so writes continue on the source")?;
+        StepFailed.unless(start.elapsed() < CATCH_UP, "the replica has not caught up")?;
         std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_names_no_key() {
+        let (address, command) = (client::Address::tcp("old", 1), "DUMP".to_owned());
+        let reply = "NOPERM no permissions to access the 'secret' key".to_owned();
+        for (error, message) in [
+            (verify::Error::KeyDiffers("secret (database 1) (database 3)".into()), "a key differs, in database 3"),
+            (verify::Error::Refused { address, command, reply }, "old:1: DUMP: NOPERM"),
+        ] {
+            assert_eq!(Problem::from(error).message, message);
+        }
     }
 }

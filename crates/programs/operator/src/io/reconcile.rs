@@ -1,4 +1,4 @@
-//! One pass over one resource: observe, apply the objects, take one step, report.
+//! One pass over one resource: observe, apply the objects, take the steps, report.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -41,8 +41,8 @@ pub struct Context {
     pub recorder: Recorder,
     pub pool: Pool,
     pub zones: Zones,
-    /// The latest step of each resource, by its UID and whether the step reloads the users.
-    pub recent: Mutex<BTreeMap<(String, bool), Attempt>>,
+    /// The latest step of each resource, by its UID and the position in [`plan::steps`].
+    pub recent: Mutex<BTreeMap<(String, usize), Attempt>>,
     /// This process, as the holder of leases.
     pub identity: String,
     /// The resources whose leases it holds, by `namespace/name`.
@@ -159,12 +159,11 @@ impl<'a> Pass<'a> {
             let delivery = self.deliver(&access).await;
             decision = decision.and_then(|next| delivery.map(|()| next));
         }
-        // The users are reloaded beside any other step or wait.
-        let reload = plan::reload_users(&access.acl_marker, observed);
-        let main = decision.clone().ok().or_else(|| plan::repair(spec, observed).filter(|_| !spec.paused));
-        for (next, is_reload) in [(main.filter(|main| Some(main) != reload.as_ref()), false), (reload, true)] {
-            if let Some(Next::Step(step)) = next {
-                let result = self.take(&step, is_reload).await;
+        let repair = || plan::repair(spec, &self.secrets.state, observed).filter(|_| !spec.paused);
+        let steps = plan::steps(decision.clone().ok().or_else(repair), spec, &access.acl_marker, observed);
+        for (position, step) in steps.iter().enumerate() {
+            if let Some(step) = step {
+                let result = self.take(step, position).await;
                 decision = decision.and_then(|next| result.map(|()| next));
             }
         }
@@ -260,14 +259,14 @@ impl<'a> Pass<'a> {
         Ok(!changed.is_empty())
     }
 
-    fn recent(&self) -> MutexGuard<'_, BTreeMap<(String, bool), Attempt>> {
+    fn recent(&self) -> MutexGuard<'_, BTreeMap<(String, usize), Attempt>> {
         let mut recent = self.context.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.retain(|_, attempt| attempt.time.elapsed() < 3 * REPEAT);
         recent
     }
 
-    async fn take(&self, step: &Step, is_reload: bool) -> Result<(), Problem> {
-        let key = (self.resource.uid().unwrap_or_default(), is_reload);
+    async fn take(&self, step: &Step, position: usize) -> Result<(), Problem> {
+        let key = (self.resource.uid().unwrap_or_default(), position);
         let last = self.recent().get(&key).filter(|last| last.step.message == step.message).cloned();
         match last {
             Some(last) if last.step == *step && last.time.elapsed() < REPEAT => return last.result,
@@ -285,6 +284,8 @@ impl<'a> Pass<'a> {
     async fn execute(&self, step: &Step) -> Result<(), Problem> {
         const CLAIM: &str = "PersistentVolumeClaim";
         let Pass { api, observed, .. } = self;
+        let source =
+            || Source::new(self.resource.spec.migrate_from.as_ref().expect("only a migration has one"), &self.secrets);
         for action in &step.actions {
             match action {
                 Action::Send { pod, command } => {
@@ -292,12 +293,10 @@ impl<'a> Pass<'a> {
                     self.servers.send(&member.pod, command.clone()).await?;
                 }
                 Action::CutOver { pod, directives } => {
-                    let migration = self.resource.spec.migrate_from.as_ref().expect("only a migration is cut over");
                     let member = observed.member(pod).expect("the planner names only observed pods");
-                    self.servers
-                        .cut_over(Source::new(migration, &self.secrets)?, &member.pod, directives.clone())
-                        .await?;
+                    self.servers.cut_over(source()?, &member.pod, directives.clone()).await?;
                 }
+                Action::LiftFence(limits) => self.servers.lift_fence(source()?, *limits).await?,
                 Action::DeletePod { name, uid } => api.delete("Pod", name, Some(uid)).await?,
                 Action::DeleteClaim(name) => api.delete(CLAIM, name, None).await?,
                 Action::DeleteTrial => api.delete("Deployment", &observed.names.with("trial"), None).await?,

@@ -103,6 +103,11 @@ impl Servers {
         .await
     }
 
+    pub async fn lift_fence(&self, source: Source, limits: [u64; 2]) -> Result<(), Problem> {
+        let servers = self.clone();
+        blocking(move || migration::set_limits(&mut servers.connect_source(&source)?, limits)).await
+    }
+
     fn connect_source(&self, source: &Source) -> Result<Link, Problem> {
         let (address, secure) = (Address::tcp(&source.host, source.port), self.options.secure.clone());
         let mut client =

@@ -3,16 +3,14 @@
 //! The cutover fences the source: it stays a primary, so that its own Sentinels do not replace it, but demands more replicas than
 //! it can have. It then refuses writes, and one command undoes that.
 
-use discovery::Fields;
-
 use super::step::{Action, Next, send, step};
 use crate::desired::Desired;
-use crate::desired::migration::{Following, is_promoted};
+use crate::desired::migration::{Following, is_fenced, is_promoted};
+use crate::desired::secrets::State;
 use crate::observed::{Member, Observed};
 use crate::problem::Cause;
+use crate::resource::Spec;
 
-/// The source's `min-replicas-to-write` after the cutover.
-pub const FENCE: u64 = 1_000_000;
 /// How far the first server may be behind when writes are paused, in bytes.
 const CLOSE: u64 = 1 << 20;
 
@@ -20,8 +18,25 @@ fn failing(message: impl Into<String>) -> Option<Next> {
     Some(Next::Blocked(Cause::MigrationFailing.with(message)))
 }
 
-fn is_fenced(source: &Fields) -> bool {
-    source.number("min-replicas-to-write") >= FENCE
+fn refused(message: impl Into<String>) -> Option<Next> {
+    Some(Next::Blocked(Cause::MigrationRefused.with(message)))
+}
+
+/// Whether the source refuses writes, and no server has taken over.
+pub fn is_left_fenced(observed: &Observed) -> bool {
+    observed.source.iter().flatten().any(is_fenced) && !observed.servers().any(Member::is_primary)
+}
+
+/// Undoes a cutover that has ended before the promotion. The next attempt then finds the source's own limits.
+pub fn lift_fence(spec: &Spec, state: &State, observed: &Observed) -> Option<Next> {
+    let host = &spec.migrate_from.as_ref()?.host;
+    let still_follows = observed.servers().any(|it| it.ordinal == 0 && it.report.info.is("master_host", host));
+    let limits = state.source_limits.filter(|_| state.is_following && still_follows && is_left_fenced(observed));
+    step(
+        "LiftingFence",
+        format!("letting {host} accept writes after an incomplete cutover"),
+        limits.map(Action::LiftFence),
+    )
 }
 
 /// The first server, while it is a replica of the source.
@@ -33,7 +48,7 @@ pub fn follower<'a>(desired: &Desired<'_>, observed: &'a Observed) -> Option<&'a
 pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     let Following { source: address, directives, .. } = desired.following.as_ref()?;
     if observed.primaries().next().is_some() && !is_promoted(observed) {
-        return failing(
+        return refused(
             "the image is too old for migrateFrom. Create the resource again with a newer one, and new volumes",
         );
     }
@@ -48,20 +63,22 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
         Err(cause) => return failing(format!("cannot use {host}: {cause}")),
     };
     let wants_cutover = desired.spec.migrate_from.as_ref().is_some_and(|it| it.cut_over);
-    if !source.is("role", "master") || source.is_cluster() {
-        return failing(format!("{host} must be a primary, and not a cluster node"));
+    if source.is_cluster() {
+        return refused(format!("{host} must not be a cluster node"));
+    } else if !source.is("role", "master") {
+        return failing(format!("{host} must be a primary"));
     } else if source.text("redis_version").split('.').next().and_then(|major| major.parse::<u32>().ok()) < Some(7) {
-        return failing(format!(
+        return refused(format!(
             "{host} must run Redis 7.0 or later, or Valkey: scripts of earlier releases ignore the fence"
         ));
     } else if is_fenced(source) && !wants_cutover {
-        return failing(format!(
+        return refused(format!(
             "{host} refuses writes since a cutover. Set cutOver, or reset its min-replicas-to-write"
         ));
     } else if let Some(cause) = own.get("master_link_down_reason").filter(|_| !own.is("master_sync_in_progress", "1")) {
         return failing(format!("{} cannot replicate {host}: {cause}", first.pod.name));
     } else if let Some(commands) = own.get("master_commands_missed") {
-        return failing(format!("{} could not apply writes of {host}: {commands}", first.pod.name));
+        return refused(format!("{} could not apply writes of {host}: {commands}", first.pod.name));
     } else if (1..own.number("mem_counted_for_evict")).contains(&own.number("maxmemory")) {
         return Some(Next::Blocked(Cause::DataWouldNotFit.with(format!("the data of {host} exceed maxmemory"))));
     }
@@ -85,6 +102,10 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
 /// A restart or a failover of the source can lift the fence.
 pub fn watch_source(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     let host = &desired.spec.migrate_from.as_ref()?.host;
-    observed.source.as_ref()?.as_ref().ok().filter(|source| !is_fenced(source))?;
-    failing(format!("{host} accepts writes again, which are not copied. Stop it, and remove migrateFrom"))
+    let what = match observed.source.as_ref()?.as_ref().ok()? {
+        source if !source.is("role", "master") => "has become a replica, and the writes to its primary",
+        source if !is_fenced(source) => "accepts writes again, which",
+        _ => return None,
+    };
+    failing(format!("{host} {what} are not copied. Stop it, and remove migrateFrom"))
 }

@@ -20,34 +20,41 @@ mod tests;
 mod trial;
 pub mod zones;
 
-pub use self::settings::users as reload_users;
 pub use self::step::{Action, Next, Step};
+use crate::desired::secrets::State;
 use crate::desired::{Desired, final_size};
 use crate::observed::Observed;
 use crate::problem::Cause;
 use crate::resource::{Balance, Spec, Topology};
 
 /// What is done even while the spec is invalid.
-pub fn repair(spec: &Spec, observed: &Observed) -> Option<Next> {
-    join(spec, observed).or_else(|| recovery::promote(observed))
+pub fn repair(spec: &Spec, state: &State, observed: &Observed) -> Option<Next> {
+    migration::lift_fence(spec, state, observed)
+        .or_else(|| (spec.topology == Topology::Cluster).then(|| membership::next(observed, spec.shard_count()))?)
+        .or_else(|| settings::mark_volumes(state, observed))
 }
 
-fn join(spec: &Spec, observed: &Observed) -> Option<Next> {
-    if spec.topology == Topology::Cluster { membership::next(observed, spec.shard_count()) } else { None }
+/// The steps of one pass: a promotion, the main step, and a reload of the users. One that keeps failing does not delay the others.
+pub fn steps(main: Option<Next>, spec: &Spec, acl_marker: &String, observed: &Observed) -> [Option<Step>; 3] {
+    let (promotion, reload) = (recovery::promote(observed), settings::users(acl_marker, observed));
+    let main = main.filter(|main| ![promotion.as_ref(), reload.as_ref()].contains(&Some(main)));
+    [promotion.filter(|_| !spec.paused), main, reload].map(|next| match next {
+        Some(Next::Step(step)) => Some(step),
+        _ => None,
+    })
 }
 
 /// The order of the rules is their priority.
 pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
     let spec = desired.spec;
     let wait_unless = |holds: bool, what: &str| (!holds).then(|| Next::Wait(what.to_owned()));
-    join(spec, observed)
-        .or_else(|| settings::mark_volumes(desired, observed))
+    repair(spec, &desired.state, observed)
         .or_else(|| settings::users(&desired.access.acl_marker, observed))
         .or_else(|| settings::directives(desired, observed))
         .or_else(|| zones::announce(desired, observed))
         // A full volume may be the reason why the deployment does not settle.
         .or_else(|| settings::grow_volumes(desired, observed))
-        // Witnesses may refuse it for good, which must not keep the settings from the servers.
+        // It is also taken beside the rules above: see `steps`.
         .or_else(|| recovery::promote(observed))
         .or_else(|| {
             wait_unless(desired.is_proven(observed), "no proxy has started with the current image and settings")

@@ -119,18 +119,21 @@ pub fn is_last_copy(observed: &Observed, member: &Member) -> bool {
         && (info.is("master_sync_refused", "1") || !observed.primary(member.group).is_some_and(has_keys))
 }
 
-/// Whether the deployment has had data on volumes, and has lost them all.
-pub fn has_lost_volumes(spec: &Spec, observed: &Observed) -> bool {
-    let has_data = |it: &Member| it.report.info.keys() > 0 || it.report.info.is("loading", "1") || it.slots() > 0;
-    let is_restored = spec.archive.is_some() && spec.topology != Topology::Cluster;
-    observed.awaits_volumes() && !observed.servers().any(has_data) && !is_restored
+/// Whether the deployment has lost all volumes with data, and no primary has started from restored ones. Its keys prove nothing:
+/// an older image starts empty, and accepts writes.
+pub fn has_lost_volumes(observed: &Observed) -> bool {
+    let has_loaded = |it: &Member| {
+        ["rdb_last_load_keys_loaded", "rdb_last_load_keys_expired"].iter().any(|name| it.report.info.number(name) > 0)
+    };
+    observed.awaits_volumes() && !observed.servers().any(|it| it.slots() > 0 || it.is_primary() && has_loaded(it))
 }
 
 pub fn lost_volumes(spec: &Spec, observed: &Observed) -> Option<Next> {
     let failure =
         observed.servers().find_map(|it| it.pod.failure.as_ref().filter(|text| text.contains("cannot restore")));
-    let is_lost = has_lost_volumes(spec, observed) || observed.awaits_volumes() && failure.is_some();
-    let started = observed.servers().find(|member| is_lost && (member.pod.is_initializing || member.answers()))?;
+    let is_lost = has_lost_volumes(observed) && !observed.servers().any(|it| it.report.info.is("loading", "1"));
+    let may_restore = spec.archive.is_some() && spec.topology != Topology::Cluster && failure.is_none();
+    let started = observed.servers().find(|it| is_lost && (it.pod.is_initializing && !may_restore || it.answers()))?;
     Some(Next::Blocked(Cause::ShardLost.with(format!(
         "no volume has the data any more. Restore a backup, or continue without them: kubectl annotate pvc {} {}=true{}",
         observed.claim(started)?.name,

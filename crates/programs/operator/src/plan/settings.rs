@@ -2,6 +2,7 @@
 
 use super::step::{Action, Next, send, step};
 use super::{migration, recovery};
+use crate::desired::secrets::State;
 use crate::desired::{Desired, quantity};
 use crate::names::Group;
 use crate::observed::{Claim, Member, Observed};
@@ -51,8 +52,8 @@ pub fn users(marker: &String, observed: &Observed) -> Option<Next> {
     )
 }
 
-pub fn mark_volumes(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
-    let origin = desired.state.origin.as_ref().filter(|_| !recovery::has_lost_volumes(desired.spec, observed))?;
+pub fn mark_volumes(state: &State, observed: &Observed) -> Option<Next> {
+    let origin = state.origin.as_ref().filter(|_| !recovery::has_lost_volumes(observed))?;
     let claims =
         observed.servers().filter(|member| member.pod.is_ready && member.answers()).filter_map(|it| observed.claim(it));
     let unmarked = claims.filter(|claim| claim.origin.is_none() && !claim.is_terminating);

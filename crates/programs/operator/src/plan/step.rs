@@ -36,6 +36,8 @@ pub enum Action {
         pod: String,
         directives: Vec<String>,
     },
+    /// Gives the source of a migration this `min-replicas-to-write` and `min-replicas-max-lag`.
+    LiftFence([u64; 2]),
     DeleteClaim(String),
     DeleteTrial,
     GrowClaim {

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{Next, health, zones};
+use crate::desired::migration::{FENCE, limits};
 use crate::problem::Cause;
 use crate::testing::Model;
 
@@ -405,7 +406,7 @@ fn a_migration_is_cut_over_only_on_request_and_then_ends() {
     assert_eq!(blocked(&mut model), Cause::InvalidSpec);
     model.spec["migrateFrom"] = migration;
     model.spec["migrateFrom"]["cutOver"] = json!(true);
-    for unfit in [source("role:slave"), source("role:master\ncluster_enabled:1"), Some(Err("refused".into()))] {
+    for unfit in [source("role:slave"), Some(Err("refused".into()))] {
         model.observed.source = unfit;
         assert_eq!(blocked(&mut model), Cause::MigrationFailing);
     }
@@ -414,6 +415,8 @@ fn a_migration_is_cut_over_only_on_request_and_then_ends() {
     model.observed.source = source("role:master");
     assert_eq!(completes(&mut model).iter().filter(|step| step.contains("taking over")).count(), 1);
     assert_eq!(config(&mut model), ["replicated", "100"]);
+    model.observed.source.iter_mut().flatten().for_each(|fenced| fenced.set("role", "slave"));
+    assert_eq!(blocked(&mut model), Cause::MigrationFailing);
     model.observed.source = source("role:master");
     assert_eq!(blocked(&mut model), Cause::MigrationFailing);
     model.spec["migrateFrom"] = json!(null);
@@ -425,4 +428,72 @@ fn a_resource_with_data_does_not_become_a_replica() {
     let mut model = stored("standalone");
     model.spec["migrateFrom"] = json!({"host": "old"});
     assert_eq!(blocked(&mut model), Cause::InvalidSpec);
+}
+
+#[test]
+fn the_fence_of_an_incomplete_cutover_is_lifted() {
+    let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
+    model.observed.source =
+        Some(Ok(discovery::Fields::of_lines("role:master\nredis_version:7.0.0\nmaster_replid:old")));
+    // A fence that it has not set is not the operator's to lift.
+    model.set_source_limits(FENCE);
+    assert_eq!(blocked(&mut model), Cause::MigrationRefused);
+    model.set_source_limits([2, 7]);
+    model.run();
+    model.set_source_limits(FENCE);
+    model.spec["migrateFrom"]["cutOver"] = json!(true);
+    model.observed.source.iter_mut().flatten().for_each(|it| it.set("master_repl_offset", 9_000_000));
+    model.run();
+    assert_eq!(model.observed.source.iter().flatten().map(limits).next(), Some([2, 7]));
+}
+
+#[test]
+fn neither_new_keys_nor_an_archive_prove_a_restore() {
+    for archive in [json!(null), json!({"url": "s3://backups"})] {
+        let mut model =
+            Model::settled(json!({"topology": "standalone", "storage": {"size": "1Gi"}, "archive": archive}));
+        model.lose_all();
+        model.waiting = vec!["db-shard-0-0"];
+        assert_eq!(matches!(model.run().1, Next::Wait(_)), !archive.is_null());
+        (model.waiting, model.observed.members) = Default::default();
+        assert_eq!(blocked(&mut model), Cause::ShardLost);
+        model.member("db-shard-0-0").report.info.set("rdb_last_load_keys_loaded", 1);
+        assert!(matches!(planned(&mut model), Next::Step(step) if step.reason == "Restored"));
+    }
+}
+
+#[test]
+fn a_promotion_does_not_wait_for_a_step_that_keeps_failing() {
+    let mut model = stored("cluster");
+    for shard in 0..2 {
+        model.lose_volume(&format!("db-shard-{shard}-0"));
+        model.member(&format!("db-shard-{shard}-1")).report.info.set("master_link_down_since_seconds", 1);
+    }
+    model.spec["storage"]["size"] = json!("2Gi");
+    let steps = model.with_desired("first", |Model { observed, .. }, desired, _| {
+        super::steps(Some(super::next(desired, observed)), desired.spec, &desired.access.acl_marker, observed)
+    });
+    assert_eq!(steps.unwrap().map(|step| Some(step?.reason)), [Some("Promoting"), Some("GrowingVolumes"), None]);
+}
+
+#[test]
+fn volumes_are_marked_without_a_valid_spec() {
+    let mut model = stored("cluster");
+    model.observed.claims[1].origin = None;
+    let state = model.with_desired("first", |_, _, secrets| secrets.state.clone()).unwrap();
+    model.spec["config"] = json!({"typo": 1});
+    let next = super::repair(&serde_json::from_value(model.spec).unwrap(), &state, &model.observed);
+    assert!(matches!(next, Some(Next::Step(step)) if step.reason == "MarkingVolumes"));
+}
+
+#[test]
+fn a_pods_own_memory_limit_counts_once_the_data_fit() {
+    for policy in ["noeviction", "allkeys-lru"] {
+        let mut model = Model::settled(json!({"topology": "standalone", "config": {"maxmemory-policy": policy}}));
+        for (limit, maxmemory) in [("20M", 0), ("40M", 30_000_000), ("20M", 30_000_000)] {
+            model.member("db-shard-0-0").pod.memory_limit = limit.into();
+            completes(&mut model);
+            assert_eq!(model.member("db-shard-0-0").report.config.number("maxmemory"), maxmemory);
+        }
+    }
 }

@@ -97,8 +97,12 @@ pub fn restore_shard(
     words.extend(time.into_iter().flat_map(|time| ["--to-time".into(), time.into()]));
     let mut options = Options::parse(&words).map_err(Error::Local)?;
     let (store, catalog) = open(options.url())?;
-    let whole = Job::new(&*store, &catalog, &options, options.point.unwrap_or(Point::Latest), &[])
-        .map_err(|error| Error::Local(format!("{error}\n{}", report::available(&catalog))))?;
+    let whole = Job::new(&*store, &catalog, &options, options.point.unwrap_or(Point::Latest), &[]).map_err(
+        |error| match error {
+            Error::Empty => error,
+            _ => Error::Local(format!("{error}\n{}", report::available(&catalog))),
+        },
+    )?;
     let shards = if catalog.format.cluster { whole.plan.shards.len() } else { 0 };
     if shards != addresses.len() {
         return Err(Error::Local(match shards {

@@ -187,9 +187,12 @@ fn first_start(host: &str, mount: &Path, directory: &Path) -> Result<Vec<String>
     let mut is_restored = false;
     // The deployment's own archive is newer than the backup from which it once started.
     if let Some(url) = settings.archive.as_ref().filter(|_| primary == host && needs_data(&settings)) {
+        let is_unused = |error: &Error| {
+            !settings.had_data() && matches!(error, Error::Restore(archive::Error::NoArchive | archive::Error::Empty))
+        };
         match restore::from_own_archive(url, directory) {
             Ok(()) => is_restored = true,
-            Err(error) if settings.had_data() => return Err(error),
+            Err(error) if !is_unused(&error) && !settings.may_start_empty => return Err(error),
             Err(error) => eprintln!("Starting without data from the archive: {error}"),
         }
     }
@@ -228,8 +231,9 @@ fn with_peers<T>(
     let ask = |host: &str, command: &[&str]| {
         let silence = |error| match error {
             client::Error::Connect(error) if error.kind() == ErrorKind::ConnectionRefused => Silence::NotRunning,
-            // A pod's name resolves from the time that it has an address.
-            client::Error::Connect(_) if (host, settings.port).to_socket_addrs().is_err() => Silence::NotRunning,
+            client::Error::Connect(_) => {
+                (host, settings.port).to_socket_addrs().err().map_or(Silence::Unknown, Silence::of_lookup)
+            }
             _ => Silence::Unknown,
         };
         let mut client = Client::connect(&Address::tcp(host, settings.port), &options).map_err(silence)?;
@@ -305,8 +309,22 @@ mod tests {
         let starts = |settings: &str, file| start("a", &format!(r#""sentinels":[]{settings}"#), (file, ""));
         assert!(matches!(starts("", "other"), Err(Error::DataLost)));
         assert!(matches!(starts(r#","archive":"file:///dev/null/a""#, "other"), Err(Error::Restore(_))));
-        assert!(starts(r#","archive":"file:///dev/null/a","had_data":false"#, "other").is_ok());
         assert!(starts("", "dump.rdb").is_ok());
+    }
+
+    #[test]
+    fn only_an_unused_archive_is_skipped_without_consent() {
+        let archive = tempfile::tempdir().unwrap();
+        let starts = |more: &str| {
+            let settings = format!(r#""sentinels":[],"archive":"file://{}"{more}"#, archive.path().display());
+            start("a", &settings, ("other", "")).is_ok()
+        };
+        assert!(starts(r#","had_data":false"#) && !starts(""));
+        let format = archive.path().join("format.json");
+        fs::write(&format, r#"{"version":1,"deployment":"d","cluster":false,"founder":"f"}"#).unwrap();
+        assert!(starts(r#","had_data":false"#) && !starts(""));
+        fs::write(&format, "damaged").unwrap();
+        assert!(!starts(r#","had_data":false"#) && starts(r#","had_data":false,"may_start_empty":true"#));
     }
 
     #[test]

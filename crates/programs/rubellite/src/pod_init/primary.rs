@@ -17,6 +17,15 @@ pub enum Silence {
     Unknown,
 }
 
+impl Silence {
+    /// A pod's name resolves from the time that it has an address, but a resolver that fails proves nothing. The standard library
+    /// gives `EAI_NONAME` and `EAI_NODATA` only as the texts of glibc and musl.
+    pub fn of_lookup(error: std::io::Error) -> Silence {
+        let absent = ["service not known", "No address associated", "does not resolve", "no usable address"];
+        if absent.iter().any(|text| error.to_string().contains(text)) { Silence::NotRunning } else { Silence::Unknown }
+    }
+}
+
 /// Sends a command to a host.
 pub type Ask<'a> = &'a dyn Fn(&str, &[&str]) -> Result<Value, Silence>;
 
@@ -124,6 +133,17 @@ mod tests {
         assert!(!starts("a", true, ("", "")) && !starts("a", false, ("b", "")));
         assert!(!starts("a", false, ("b", "db0:keys=1")));
         assert!(starts("b", true, ("a", "role:master")) && !starts("b", true, ("", "")));
+    }
+
+    #[test]
+    fn a_failing_resolver_does_not_prove_that_a_pod_is_down() {
+        let starts = |cause: &str| {
+            let silence =
+                Silence::of_lookup(std::io::Error::other(format!("failed to lookup address information: {cause}")));
+            let sentinels = pods(&[("s0", "a 0"), ("s1", "a 0")]);
+            for_server(&group(false), "a", &|host, command| sentinels(host, command).map_err(|_| silence)).is_ok()
+        };
+        assert!(starts("Name or service not known") && !starts("Temporary failure in name resolution"));
     }
 
     #[test]

@@ -18,6 +18,9 @@ pub struct Settings {
     pub has_volumes_in_use: bool,
     /// See [`Settings::had_data`].
     pub had_data: Option<bool>,
+    /// A person has accepted a start without the data.
+    #[serde(default)]
+    pub may_start_empty: bool,
     pub restore: Option<Restore>,
     /// The URL of the deployment's own archive.
     pub archive: Option<String>,
