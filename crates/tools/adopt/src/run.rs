@@ -175,7 +175,10 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     }
     let (prepare, steps) = ((recipe.prepare)(&record), (recipe.farewell)(&record));
     let mut work = work(&request.access, record)?;
-    (recipe.revive)(&mut work)?;
+    // The other kinds only detach the old servers, and the user may run Rubellite from other files by now.
+    if work.record.kind == Kind::Grow {
+        (recipe.revive)(&mut work)?;
+    }
     step::forward(&mut work, &prepare)?;
     screen::print("From here on there is no way back to the old servers.\n")?;
     work.record.set_state(FINISHED, State::Begun)?;
@@ -211,7 +214,7 @@ fn status(record: &Record) -> Result<()> {
     let mut text: String = steps.iter().map(|step| line(step.as_ref())).collect();
     for it in ours::all(record).filter(|it| it.files.config.exists()) {
         let process =
-            it.running()?.map_or("is not running".to_owned(), |process| format!("is running as process {process}"));
+            it.running().ok().flatten().map_or("is not running".to_owned(), |process| format!("is running as process {process}"));
         text.push_str(&format!("{} {process}, with {}\n", it.node.name, it.files.config.display()));
     }
     text.extend(record.note("pause").map(|pause| format!("writes were paused for {pause} during the switchover\n")));

@@ -31,6 +31,8 @@ const SHARDS: &str = "shards";
 const CROSS_SLOT: &str = "cross-slot";
 /// Set if the nodes are those of `--nodes`.
 const EXTERNAL: &str = "external-nodes";
+/// The names of the checks of `doctor` that the old server failed.
+const INHERITED: &str = "inherited";
 const OLD_REPLICAS: &str = "old-replicas";
 /// If the old server is on another host: the address of the proxy.
 const PROXY: &str = "proxy";

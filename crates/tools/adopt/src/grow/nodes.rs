@@ -44,7 +44,7 @@ pub fn check_empty(link: &mut Link) -> Result<()> {
 }
 
 impl Start {
-    /// In the record: a node of `--nodes` was empty, so whatever it holds is from this adoption.
+    /// In the record: a node of `--nodes` was empty, so whatever it holds is from this adoption. The value is its `appendonly` then.
     fn claim(&self) -> String {
         format!("claimed-{}", self.0.number)
     }
@@ -79,10 +79,17 @@ impl Step for Start {
             let mut link = work.connect(&pair.ours())?;
             if work.record.note(&self.claim()).is_none() {
                 check_empty(&mut link)?;
-                work.record.set_note(&self.claim(), "yes")?;
+                work.record.set_note(&self.claim(), link.setting("appendonly")?.as_deref().unwrap_or("no"))?;
             }
             let settings = self.settings(work)?;
-            return configure(work, link, &settings);
+            configure(work, &mut link, &settings)?;
+            let Err(error) = link.ask(&["CONFIG", "REWRITE"]) else { return Ok(()) };
+            // The plan has judged a node without a file. One with a read-only file would ignore its append-only file after a crash.
+            if work.record.note(&self.claim()) != Some("yes") && !link.info()?.text("config_file").is_empty() {
+                return Err(error);
+            }
+            work.screen.tell(&format!("{error}. A restart of this node would lose the settings and users"));
+            return Ok(());
         }
         ours::start(work, pair, &pair.ours(), |work| {
             let mut settings = self.settings(work)?;
@@ -112,7 +119,7 @@ impl Step for Start {
 }
 
 /// Applies the lines of a configuration to a running node.
-fn configure(work: &mut Work, mut link: Link, settings: &Settings) -> Result<()> {
+fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()> {
     let carried = settings.text.lines().filter(|line| !OF_ITS_HOST.iter().any(|name| line.starts_with(name)));
     let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
     for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
@@ -127,11 +134,7 @@ fn configure(work: &mut Work, mut link: Link, settings: &Settings) -> Result<()>
             work.screen.tell(&format!("{} is not carried over: {error}", shown_bytes(name)));
         }
     }
-    link.try_ask(&["ACL", "SAVE"])?;
-    if let Err(error) = link.ask(&["CONFIG", "REWRITE"]) {
-        work.screen.tell(&format!("{error}. A restart of this node would lose the settings and users"));
-    }
-    Ok(())
+    link.try_ask(&["ACL", "SAVE"]).map(drop)
 }
 
 impl Step for Compare {

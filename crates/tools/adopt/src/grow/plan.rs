@@ -13,11 +13,11 @@ use inspect::picture::{Server, order};
 use inspect::text::bytes;
 
 use super::traffic::Sample;
-use super::{CROSS_SLOT, EXTERNAL, OLD_REPLICAS, PROXY, SHARDS, nodes, sizes, spread};
+use super::{CROSS_SLOT, EXTERNAL, INHERITED, OLD_REPLICAS, PROXY, SHARDS, nodes, sizes, spread};
 use crate::cluster::members::digits;
 use crate::deployment::{Deployment, Kind, is_here};
 use crate::error::{Error, Result};
-use crate::finding::Finding;
+use crate::finding::{Finding, Weight};
 use crate::place::members;
 use crate::recipe::{self, Pair};
 use crate::record::Record;
@@ -25,8 +25,9 @@ use crate::words::{Growth, Request};
 use crate::work::Link;
 
 /// Settings of one server that cannot be copied to the nodes of a cluster, each with the remedy.
-const NOT_CARRIED: [(&str, &str); 4] = [
+const NOT_CARRIED: [(&str, &str); 5] = [
     ("durability", "set it to async, and turn it on in the cluster afterwards"),
+    ("min-replicas-to-write", "a new shard has no replica at first: set it to 0, and set it on the nodes after `finish`"),
     ("site-name", "a site is not sharded"),
     ("archive-url", "clear it, and set up the cluster's archive afterwards"),
     (
@@ -76,6 +77,8 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     record.set_note(CROSS_SLOT, if growth.splits { "split" } else { "refuse" })?;
     record.set_note("last-port", &(spare_port - 1).to_string())?;
     record.set_note("old-1", server.info.text("config_file"))?;
+    let inherited: Vec<&str> = spread::examine(access, &old).findings.iter().map(|it| it.check.name).collect();
+    record.set_note(INHERITED, &inherited.join(" "))?;
     if !growth.nodes.is_empty() {
         record.set_note(EXTERNAL, "yes")?;
     }
@@ -113,7 +116,7 @@ fn source(server: &Server, link: &mut Link) -> Result<Vec<Finding>> {
         ));
     }
     for (name, remedy) in NOT_CARRIED {
-        if server.config.get(name).is_some_and(|value| !["", "off", "async"].contains(&value)) {
+        if server.config.get(name).is_some_and(|value| !["", "0", "off", "async"].contains(&value)) {
             findings.push(Finding::blocker(format!("{name} is set"), "it cannot be carried over to a cluster", remedy));
         }
     }
@@ -182,6 +185,17 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
         if let Err(error) = nodes::check_empty(&mut link) {
             findings.push(Finding::blocker(error.to_string(), "", ""));
             continue;
+        }
+        if link.info()?.text("config_file").is_empty() && link.setting("appendonly")?.as_deref() != Some("yes") {
+            // A server without persistence is no safer.
+            let config = &needs.server.config;
+            let persists = config.is("appendonly", "yes") || !config.text("save").is_empty();
+            findings.push(Finding {
+                weight: if persists { Weight::Blocker } else { Weight::Warning },
+                what: format!("{address} has neither a configuration file nor appendonly yes"),
+                why: "after a crash it would start without its data, and empty its replicas, such as the old server".to_owned(),
+                remedy: "restart it with a configuration file, or with --appendonly yes".to_owned(),
+            });
         }
         let mut block =
             |what: String, remedy: &str| findings.push(Finding::blocker(format!("{address} {what}"), "", remedy));

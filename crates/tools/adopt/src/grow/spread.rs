@@ -13,12 +13,35 @@ use inspect::survey::Surveyor;
 use inspect::text::several;
 use topology::admin::Admin;
 
-use super::{proxy_address, shards};
+use super::{INHERITED, proxy_address, shards};
 use crate::error::{Error, Result};
 use crate::ours;
 use crate::recipe::Pair;
 use crate::step::Step;
 use crate::work::{PATIENCE, Seen, Work};
+
+/// The checks of `doctor` that mean that the cluster is not built correctly yet. The others judge settings, hosts and past events, which
+/// `finish` cannot change.
+const FAULTS: [&str; 15] = [
+    "slots-uncovered",
+    "cluster-down",
+    "nodes-failed",
+    "moves-interrupted",
+    "keys-aside",
+    "not-serving",
+    "out-of-reach",
+    "proxy-not-ready",
+    "link-down",
+    "replica-late",
+    "replica-differs",
+    "no-successor",
+    "no-way-back",
+    "empty-restart",
+    "aof-failed",
+];
+
+/// How often the shards are measured and leveled at most. Data that change faster than that would never be even.
+const PASSES: usize = 3;
 
 pub struct Join;
 /// The number of shards.
@@ -123,9 +146,18 @@ impl Step for Spread {
         }
         let (host, port) = order(&nodes[0]);
         let first = arguments::Server { host, port, ..work.access.server.clone() };
-        let hot =
-            cli::spread_by_memory(&first, &mut |moved, all| work.screen.progress(&format!("{moved} of {all} slots")))?;
-        hot.iter().for_each(|slot| work.screen.tell(&format!("slot {slot} holds more than a shard's share")));
+        for _ in 0..PASSES {
+            let mut planned = 0;
+            let hot = cli::spread_by_memory(&first, &mut |moved, all| {
+                planned = all;
+                work.screen.progress(&format!("{moved} of {all} slots"));
+            })?;
+            if planned == 0 {
+                hot.iter().for_each(|slot| work.screen.tell(&format!("slot {slot} holds more than a shard's share")));
+                return Ok(());
+            }
+        }
+        work.screen.tell("the data keep changing, so the shards may be uneven: see `rubellite cli --cluster rebalance`");
         Ok(())
     }
 }
@@ -144,16 +176,31 @@ impl Step for Check {
         wait_until_ready(work, &[&nodes[..], std::slice::from_ref(&proxy)].concat())?;
         forbid_failover(work, "no")?;
         admin(&work.access, &nodes)?.wait_until_ready(PATIENCE)?;
-        // What is left depends on the user's choices, such as hosts and replicas, so waiting would not remove it.
-        let verdict =
-            Verdict::of(sites::survey(&mut Surveyor::new(&work.access, Depth::ALL), std::slice::from_ref(&proxy)));
+        let doctor = format!("rubellite doctor {proxy}{}", work.access.flags);
+        let verdict = work.wait("waiting for `doctor` to pass", |work| {
+            let verdict = examine(&work.access, &proxy);
+            let faults = verdict.findings.iter().filter(|finding| FAULTS.contains(&finding.check.name));
+            let faults: Vec<&str> = faults.map(|finding| finding.check.title).collect();
+            let state = format!("{}. For the remedies, run: {doctor}", faults.join(". "));
+            Ok(if faults.is_empty() { Seen::Is(verdict) } else { Seen::NotYet(state) })
+        })?;
         work.screen.tell(&verdict.summary());
         for finding in &verdict.findings {
-            work.screen.tell(&format!("{}  {}", finding.check.gravity.label(), finding.check.title));
+            let check = finding.check;
+            let origin = match work.record.note(INHERITED).unwrap_or_default().split(' ').any(|it| it == check.name) {
+                true => "as on the old server",
+                false => "from the hosts, the number of nodes or the load",
+            };
+            work.screen.tell(&format!("{}  {} ({origin})", check.gravity.label(), check.title));
         }
         if !verdict.findings.is_empty() {
-            work.screen.tell(&format!("for the remedies, run: rubellite doctor {proxy}{}", work.access.flags));
+            work.screen.tell(&format!("for the remedies, run: {doctor}"));
         }
         Ok(())
     }
+}
+
+/// What `rubellite doctor` finds at this address.
+pub fn examine(access: &Access, address: &Address) -> Verdict {
+    Verdict::of(sites::survey(&mut Surveyor::new(access, Depth::ALL), std::slice::from_ref(address)))
 }

@@ -126,7 +126,7 @@ pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option
             Who::Ours => config == files.config.to_string_lossy(),
             Who::Old => work.record.note(&format!("old-{}", pair.number)) == Some(config),
         };
-        if is_it && !info.is_empty() {
+        if is_it && !info.is_empty() && !info.is_proxy() {
             // A server that keeps its port is public while it accepts writes.
             let is_public = port == pair.old_port() && (private.is_some() || info.is("role", "master"));
             // A cluster node has one port, of the kind by which the old server was named.

@@ -153,6 +153,10 @@ fn bad_input_is_a_blocker_before_anything_changes() {
     let nodes = [cluster_node(&["--maxmemory", "500kb"]), cluster_node(&[])];
     let with_nodes = format!("--shards 2 --nodes {}", listed(&nodes));
     blocks(&old, &with_nodes, "of its maxmemory");
+    old.connect().expect("CONFIG SET appendonly yes min-replicas-to-write 1", "OK");
+    blocks(&old, &with_nodes, &format!("BLOCKER  {} has neither a configuration file", nodes[1].address()));
+    blocks(&old, "--shards 2", "BLOCKER  min-replicas-to-write");
+    old.connect().expect("CONFIG SET min-replicas-to-write 0", "OK");
     nodes[1].run("CLUSTER ADDSLOTS 1");
     blocks(&old, &with_nodes, "Use an empty node");
     blocks(&old, &format!("--shards 1 --nodes 127.0.0.1:{}", ports::claim()), "BLOCKER");
@@ -271,6 +275,24 @@ fn every_step_is_interrupted_and_no_acknowledged_write_is_lost() {
         assert!(writer.check().0 > 0);
         has_all_items(&mut old.connect());
     }
+}
+
+#[test]
+fn finish_fails_while_a_replica_could_not_take_over() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let ((words, base), finish) = (apply(&old, "--shards 1 --replicas 1"), ["finish".to_owned()]);
+    succeeds(&folder.path(), &words);
+    let seen = ["begun start-2".to_owned()];
+    interrupt(&folder, &finish, &seen, Victim::OnlyTheTool).unwrap();
+    Connection::open(base).unwrap().expect("ACL SETUSER late on >word ~* +@all", "OK");
+    let mut tool = Folder::command(&folder.path(), &finish);
+    let output = tool.output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("A replica would not serve"), "{output:?}");
+    old.connect().expect("ACL SETUSER late on >word ~* +@all", "OK");
+    let said = succeeds(&folder.path(), &finish);
+    assert!(said.contains("(as on the old server)"), "{said}");
+    assert!(said.contains("on one host (from the hosts"), "{said}");
 }
 
 #[test]
