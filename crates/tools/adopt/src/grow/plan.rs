@@ -60,6 +60,8 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     // The address of this host, as the old server sees it.
     let own = Fields::of_words(link.ask(&["CLIENT", "INFO"])?.as_str().unwrap_or_default(), ' ');
     let own = own.text("addr").parse::<SocketAddr>().map_err(|_| link.bad_reply("CLIENT INFO"))?.ip().to_canonical();
+    // A server in another network namespace may be a visible process, but its address cannot be taken.
+    let is_elsewhere = !is_here(server) || TcpListener::bind((order(&old).0, 0)).is_err();
     let count = growth.shards * (growth.replicas + 1);
     let mut pairs =
         recipe::pair(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
@@ -68,7 +70,7 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
         let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server };
         let pair = |(number, (host, port))| Pair { number, old: old.clone(), host: Some(host), port };
         pairs = (1..).zip(external(access, growth, &needs, findings)?.iter().map(order)).map(pair).collect();
-    } else if !is_here(server) {
+    } else if is_elsewhere {
         pairs.iter_mut().for_each(|pair| pair.host = Some(own.to_string()));
     }
 
@@ -82,7 +84,7 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     if !growth.nodes.is_empty() {
         record.set_note(EXTERNAL, "yes")?;
     }
-    if !is_here(server) {
+    if is_elsewhere {
         let proxy = Address::tcp(own.to_string(), spare_port);
         findings.push(elsewhere(server, own, &proxy, access));
         record.set_note(PROXY, &proxy.to_string())?;

@@ -150,7 +150,9 @@ impl Step for Spread {
             let mut planned = 0;
             let hot = cli::spread_by_memory(&first, &mut |moved, all| {
                 planned = all;
-                work.screen.progress(&format!("{moved} of {all} slots"));
+                if all > 0 {
+                    work.screen.progress(&format!("{moved} of {all} slots"));
+                }
             })?;
             if planned == 0 {
                 hot.iter().for_each(|slot| work.screen.tell(&format!("slot {slot} holds more than a shard's share")));
