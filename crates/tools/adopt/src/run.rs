@@ -213,8 +213,11 @@ fn status(record: &Record) -> Result<()> {
     }
     let mut text: String = steps.iter().map(|step| line(step.as_ref())).collect();
     for it in ours::all(record).filter(|it| it.files.config.exists()) {
-        let process =
-            it.running().ok().flatten().map_or("is not running".to_owned(), |process| format!("is running as process {process}"));
+        let process = it
+            .running()
+            .ok()
+            .flatten()
+            .map_or("is not running".to_owned(), |process| format!("is running as process {process}"));
         text.push_str(&format!("{} {process}, with {}\n", it.node.name, it.files.config.display()));
     }
     text.extend(record.note("pause").map(|pause| format!("writes were paused for {pause} during the switchover\n")));

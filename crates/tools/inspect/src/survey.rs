@@ -127,7 +127,7 @@ impl Surveyor {
     }
 
     /// Also measures the memory of the slots of uneven shards.
-    pub(crate) fn measuring_slots(self) -> Self {
+    pub fn measuring_slots(self) -> Self {
         Surveyor { measurements: Some(Measurements::default()), ..self }
     }
 

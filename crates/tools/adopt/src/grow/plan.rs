@@ -27,7 +27,10 @@ use crate::work::Link;
 /// Settings of one server that cannot be copied to the nodes of a cluster, each with the remedy.
 const NOT_CARRIED: [(&str, &str); 5] = [
     ("durability", "set it to async, and turn it on in the cluster afterwards"),
-    ("min-replicas-to-write", "a new shard has no replica at first: set it to 0, and set it on the nodes after `finish`"),
+    (
+        "min-replicas-to-write",
+        "a new shard has no replica at first: set it to 0, and set it on the nodes after `finish`",
+    ),
     ("site-name", "a site is not sharded"),
     ("archive-url", "clear it, and set up the cluster's archive afterwards"),
     (
@@ -195,7 +198,8 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
             findings.push(Finding {
                 weight: if persists { Weight::Blocker } else { Weight::Warning },
                 what: format!("{address} has neither a configuration file nor appendonly yes"),
-                why: "after a crash it would start without its data, and empty its replicas, such as the old server".to_owned(),
+                why: "after a crash it would start without its data, and empty its replicas, such as the old server"
+                    .to_owned(),
                 remedy: "restart it with a configuration file, or with --appendonly yes".to_owned(),
             });
         }

@@ -22,12 +22,13 @@ use crate::work::{PATIENCE, Seen, Work};
 
 /// The checks of `doctor` that mean that the cluster is not built correctly yet. The others judge settings, hosts and past events, which
 /// `finish` cannot change.
-const FAULTS: [&str; 15] = [
+const FAULTS: [&str; 16] = [
     "slots-uncovered",
     "cluster-down",
     "nodes-failed",
     "moves-interrupted",
     "keys-aside",
+    "shards-uneven",
     "not-serving",
     "out-of-reach",
     "proxy-not-ready",
@@ -40,7 +41,7 @@ const FAULTS: [&str; 15] = [
     "aof-failed",
 ];
 
-/// How often the shards are measured and leveled at most. Data that change faster than that would never be even.
+/// How often the shards are measured and leveled at most. Data that keep changing are never exactly even; `doctor` judges the result.
 const PASSES: usize = 3;
 
 pub struct Join;
@@ -159,7 +160,6 @@ impl Step for Spread {
                 return Ok(());
             }
         }
-        work.screen.tell("the data keep changing, so the shards may be uneven: see `rubellite cli --cluster rebalance`");
         Ok(())
     }
 }
@@ -204,5 +204,5 @@ impl Step for Check {
 
 /// What `rubellite doctor` finds at this address.
 pub fn examine(access: &Access, address: &Address) -> Verdict {
-    Verdict::of(sites::survey(&mut Surveyor::new(access, Depth::ALL), std::slice::from_ref(address)))
+    Verdict::of(sites::survey(&mut Surveyor::new(access, Depth::ALL).measuring_slots(), std::slice::from_ref(address)))
 }

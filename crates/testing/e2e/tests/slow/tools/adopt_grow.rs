@@ -279,19 +279,18 @@ fn every_step_is_interrupted_and_no_acknowledged_write_is_lost() {
 
 #[test]
 fn finish_fails_while_a_replica_could_not_take_over() {
-    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let (old, folder) = (old_server(&Program::valkey(), "slowlog-log-slower-than -1\n"), Folder::new());
     let ((words, base), finish) = (apply(&old, "--shards 1 --replicas 1"), ["finish".to_owned()]);
     succeeds(&folder.path(), &words);
     let seen = ["begun start-2".to_owned()];
     interrupt(&folder, &finish, &seen, Victim::OnlyTheTool).unwrap();
     Connection::open(base).unwrap().expect("ACL SETUSER late on >word ~* +@all", "OK");
-    let mut tool = Folder::command(&folder.path(), &finish);
-    let output = tool.output().unwrap();
+    let output = Folder::command(&folder.path(), &finish).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(1) && said.contains("A replica would not serve"), "{output:?}");
     old.connect().expect("ACL SETUSER late on >word ~* +@all", "OK");
     let said = succeeds(&folder.path(), &finish);
-    assert!(said.contains("(as on the old server)"), "{said}");
+    assert!(said.contains("slow log is disabled (as on the old server)"), "{said}");
     assert!(said.contains("on one host (from the hosts"), "{said}");
 }
 
