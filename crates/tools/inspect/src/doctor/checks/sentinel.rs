@@ -13,9 +13,10 @@ pub const CHECKS: &[Check] = &[
         why: "Too few Sentinels are reachable to authorize a failover.",
         look: Look::Watched(|picture, _, primary| {
             let (name, verdict) = (primary.text("name"), primary.get("usable").filter(|verdict| *verdict != "yes")?);
-            let running = picture.sentinels().filter(|it| it.watched.iter().any(|entry| entry.is("name", name)));
-            let remedy = if running.count() as u64 > primary.number("num-other-sentinels").saturating_add(1) {
-                "The Sentinels have not found each other. They do that through the primary and its replicas: repair those first."
+            let running = picture.sentinels().filter(|it| it.watched.iter().any(|entry| entry.is("name", name))).count() as u64;
+            let remedy = if running > primary.number("num-other-sentinels") && running >= primary.number("quorum") {
+                "Every Sentinel that it knows is running. See whether they reach each other and the primary, and whether they \
+                 are still its witnesses."
             } else {
                 "Start the missing Sentinels, or remove decommissioned ones with SENTINEL RESET."
             };
