@@ -134,6 +134,15 @@ pub enum Error {
         "the Sentinels would take the proxy for a failed primary. Point the clients at the primary, and run SENTINEL REMOVE on each Sentinel"
     )]
     UnderSentinel,
+    #[error("with these data {0} is at its maxmemory. There was no switchover; raise it there with CONFIG SET")]
+    NodeFull(Address),
+    #[error(
+        "{0}, and rerun the command. Nothing was changed. With --force the old server becomes the primary as it is, without the \
+         writes that only Rubellite has"
+    )]
+    NoWayBack(String),
+    #[error("the old server at {0} refuses this user or password, so it cannot be detached. Change them there too, or stop it")]
+    OldPassword(Address),
     #[error("{0} is a replica. Name its primary")]
     NotThePrimary(Address),
     #[error("{0} has keys, slots or other nodes. Use an empty node, or empty it with FLUSHALL and CLUSTER RESET")]

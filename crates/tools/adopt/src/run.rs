@@ -159,6 +159,9 @@ fn go_back(request: &Request, record: Record) -> Result<()> {
     if let Err(error) = (work.record.kind.recipe().revive)(&mut work) {
         work.screen.tell(&error.to_string());
     }
+    if work.record.kind == Kind::Grow {
+        grow::before_back(&mut work, request.force)?;
+    }
     step::back(&mut work, &steps)?;
     let text = format!(
         "\nRolled back: the old servers have their roles and addresses again. Rubellite's files are still in {}.\n",

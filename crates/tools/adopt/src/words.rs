@@ -40,6 +40,8 @@ pub struct Request {
     pub apply: bool,
     /// `finish`: end the old servers as well.
     pub stops_old: bool,
+    /// `back`: give up the writes that the old server cannot get.
+    pub force: bool,
     /// Adopt a server although its Unix socket is not taken over.
     pub drops_socket: bool,
     /// Without `--shards` it has 0 shards.
@@ -80,6 +82,7 @@ struct Own {
     base_port: u16,
     apply: bool,
     stops_old: bool,
+    force: bool,
     drops_socket: bool,
     growth: Growth,
 }
@@ -120,6 +123,12 @@ const OWN: &[Flag<Draft>] = &[
         None,
         "With finish, or after it: also stop the old servers.",
         Switch(|draft| draft.own.stops_old = true),
+    ),
+    Flag::new(
+        &["--force"],
+        None,
+        "With back, after --shards: make the old server the primary even if it lacks writes.",
+        Switch(|draft| draft.own.force = true),
     ),
     Flag::new(
         &["--without-unix-socket"],
@@ -244,6 +253,7 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
         base_port: BASE_PORT,
         apply: false,
         stops_old: false,
+        force: false,
         drops_socket: false,
         growth: Growth::default(),
     });
@@ -260,6 +270,9 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
     if draft.own.stops_old && verb != Verb::Finish {
         return Err(usage("--stop-old belongs to `rubellite adopt finish`"));
     }
+    if draft.own.force && verb != Verb::Back {
+        return Err(usage("--force belongs to `rubellite adopt back`"));
+    }
     let Growth { shards, replicas, nodes, .. } = &draft.own.growth;
     if *shards == 0 && draft.own.growth != Growth::default() {
         return Err(usage("--replicas, --nodes, --sample-seconds, --cross-slot and --allow-failures need --shards"));
@@ -271,9 +284,19 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
             nodes.len()
         )));
     }
-    let (access, Own { folder, base_port, apply, stops_old, drops_socket, growth, .. }) =
+    let (access, Own { folder, base_port, apply, stops_old, force, drops_socket, growth, .. }) =
         draft.finish(Duration::from_secs(10)).map_err(usage)?;
-    Ok(Parsed::Run(Box::new(Request { verb, access, folder, base_port, apply, stops_old, drops_socket, growth })))
+    Ok(Parsed::Run(Box::new(Request {
+        verb,
+        access,
+        folder,
+        base_port,
+        apply,
+        stops_old,
+        force,
+        drops_socket,
+        growth,
+    })))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@
 
 mod nodes;
 mod plan;
+mod preflight;
 mod sizes;
 mod spread;
 mod switch;
@@ -24,6 +25,7 @@ use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
+pub use preflight::before_back;
 pub use switch::proxy_address;
 
 /// Notes in the record.
@@ -44,7 +46,8 @@ pub const RECIPE: Recipe = Recipe {
     revive: switch::revive,
     steps,
     prepare: |record| {
-        record.pairs.iter().skip(1).map(|pair| Box::new(nodes::Start(pair.clone())) as Box<dyn Step>).collect()
+        let starts = record.pairs.iter().skip(1).map(|pair| Box::new(nodes::Start(pair.clone())) as Box<dyn Step>);
+        [Box::new(preflight::Refresh) as Box<dyn Step>].into_iter().chain(starts).collect()
     },
     farewell: finish,
     stop_old: |work| farewell::stop(work, &work.record.pairs[0].clone()),

@@ -1,7 +1,8 @@
 //! The nodes get the old server's settings, and the first one its data.
 
 use client::Address;
-use cluster_admin::Slot;
+use cluster_admin::capacity::{BRIM, Memory};
+use cluster_admin::{NodeId, Slot};
 use discovery::Fields;
 use inspect::text::shown_bytes;
 
@@ -177,6 +178,13 @@ pub fn sync(work: &mut Work, pair: &Pair) -> Result<()> {
             _ => Seen::Is(()),
         })
     })
+}
+
+/// The same data can need more memory on the node. It must not begin to evict keys or refuse writes unless the old server does.
+pub fn check_room(work: &Work, pair: &Pair) -> Result<()> {
+    let is_full = |address| Ok::<_, Error>(Memory::of(&work.info(address)?).admit(&NodeId::new(""), 1, BRIM).is_err());
+    let node = pair.ours();
+    if is_full(&node)? && !is_full(&pair.old)? { Err(Error::NodeFull(node.clone())) } else { Ok(()) }
 }
 
 /// A node that was restarted refuses most commands at first.

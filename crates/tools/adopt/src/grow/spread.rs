@@ -73,7 +73,7 @@ fn forbid_failover(work: &Work, value: &str) -> Result<()> {
 }
 
 /// Waits until each of these servers reports that it is ready.
-fn wait_until_ready(work: &mut Work, servers: &[Address]) -> Result<()> {
+pub fn wait_until_ready(work: &mut Work, servers: &[Address]) -> Result<()> {
     for address in servers {
         let mut probe = Probe::new(&work.access, address.clone());
         work.wait("waiting for the cluster to be ready", |_| {

@@ -20,7 +20,9 @@ const OF_THE_PROXY: [&str; 8] =
 
 const SWITCH: &str = "switch";
 /// In the record: whether the first node has accepted writes that the old server gets only as its replica.
-const NODE_LEADS: &str = "node-leads";
+pub const NODE_LEADS: &str = "node-leads";
+/// Its value after `back --force`: those writes are given up.
+pub const DISCARD: &str = "discard";
 
 /// The first node, and the address of the proxy.
 pub struct Switch(pub Pair, pub Address);
@@ -98,6 +100,7 @@ impl Step for Switch {
         let mut old = seat::find(work, pair, &doors, Who::Old)?.ok_or_else(|| Error::Unreachable(pair.old.clone()))?;
         if old.is_public && old.leads() && work.record.note(NODE_LEADS) != Some("yes") {
             nodes::sync(work, pair)?;
+            nodes::check_room(work, pair)?;
             rehearse(work, pair, &doors)?;
         }
         // The node has one port, with or without TLS.
@@ -121,15 +124,20 @@ impl Step for Switch {
             old.follow(&(host, port))?;
             old.close()?;
         }
-        work.record.set_note(NODE_LEADS, "no")?;
+        let discards = work.record.note(NODE_LEADS) == Some(DISCARD);
+        if !discards {
+            work.record.set_note(NODE_LEADS, "no")?;
+        }
         if old.is_public {
             // A rehearsal may have been interrupted.
             proxy.stop()?;
         }
-        match node(work, pair) {
-            Ok(node) => seat::exchange(work, pair, old, node)?,
-            Err(Error::Connect { .. }) => proxy.stop().and_then(|()| seat::alone(work, pair, old, true))?,
-            Err(error) => return Err(error),
+        match (!discards).then(|| node(work, pair)) {
+            Some(Ok(node)) => seat::exchange(work, pair, old, node)?,
+            None | Some(Err(Error::Connect { .. })) => {
+                proxy.stop().and_then(|()| seat::alone(work, pair, old, true))?
+            }
+            Some(Err(error)) => return Err(error),
         }
         if let Some(before) = work.record.note("tls-replication") {
             let mut link = work.connect(&pair.old)?;

@@ -191,6 +191,19 @@ fn running_nodes_get_the_users_and_are_placed_by_zone() {
 }
 
 #[test]
+fn back_needs_the_node_that_has_the_last_writes() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let mut nodes = [cluster_node(&[]), cluster_node(&[])];
+    succeeds(&folder.path(), &apply(&old, &format!("--shards 2 --nodes {}", listed(&nodes))).0);
+    nodes.iter_mut().for_each(Server::kill);
+    let refused = adopt(&folder.path(), &["back"]).unwrap();
+    assert!(!refused.status.success() && refused.stderr.contains("Start that node"), "{refused:?}");
+    succeeds(&folder.path(), &["back", "--force"]);
+    has_all_items(&mut old.connect());
+    old.connect().expect("SET again 1", "OK");
+}
+
+#[test]
 fn a_server_on_another_host_keeps_its_address_and_refuses_writes() {
     let (hosts, folder) = (Hosts::new(2), Folder::new());
     let mut old = Server::prepare(&Program::valkey(), &["--protected-mode", "no", "--bind", "0.0.0.0"]);

@@ -13,7 +13,8 @@ pub const CHECKS: &[Check] = &[
         why: "Too few Sentinels are reachable to authorize a failover.",
         look: Look::Watched(|picture, _, primary| {
             let (name, verdict) = (primary.text("name"), primary.get("usable").filter(|verdict| *verdict != "yes")?);
-            let running = picture.sentinels().filter(|it| it.watched.iter().any(|entry| entry.is("name", name))).count() as u64;
+            let running =
+                picture.sentinels().filter(|it| it.watched.iter().any(|entry| entry.is("name", name))).count() as u64;
             let remedy = if running > primary.number("num-other-sentinels") && running >= primary.number("quorum") {
                 "Every Sentinel that it knows is running. See whether they reach each other and the primary, and whether they \
                  are still its witnesses."
