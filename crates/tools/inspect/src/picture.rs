@@ -48,6 +48,8 @@ pub struct Server {
     pub clients: Vec<Fields>,
     /// The lines of ACL LIST, with the password hashes masked.
     pub users: Vec<String>,
+    /// Of a replica: the user of its Sentinels, and the commands of a promotion that it may not run.
+    pub denied_to_sentinels: Option<(String, Vec<&'static str>)>,
     pub slow: Vec<Slow>,
     pub histograms: BTreeMap<String, Histogram>,
     /// LATENCY LATEST: what took long, and for how many milliseconds at worst.
@@ -158,6 +160,7 @@ impl Server {
             config: Fields::default(),
             clients: Vec::new(),
             users: Vec::new(),
+            denied_to_sentinels: None,
             slow: Vec::new(),
             histograms: BTreeMap::new(),
             slot_memory: None,

@@ -19,6 +19,15 @@ use crate::{acl, durability, facts, machine};
 const SECRETS: [&str; 6] =
     ["requirepass", "masterauth", "primaryauth", "site-auth", "tls-key-file-pass", "tls-client-key-file-pass"];
 
+/// The transaction with which a Sentinel promotes a replica, and each command's name in ACL rules.
+const PROMOTION: [(&str, &[&str]); 5] = [
+    ("multi", &["MULTI"]),
+    ("slaveof", &["SLAVEOF", "NO", "ONE"]),
+    ("config|rewrite", &["CONFIG", "REWRITE"]),
+    ("client|kill", &["CLIENT", "KILL", "TYPE", "normal"]),
+    ("exec", &["EXEC"]),
+];
+
 /// A clock that took longer than this to read says nothing about its offset.
 const BLUR_MS: i64 = 200;
 
@@ -223,12 +232,39 @@ impl Reading<'_> {
             self.server.events = self.list(&["LATENCY", "LATEST"])?.iter().filter_map(event).collect();
             self.server.users =
                 self.list(&["ACL", "LIST"])?.iter().filter_map(Value::as_bytes).map(acl::mask).collect();
+            if self.server.is_replica() {
+                self.server.denied_to_sentinels = self.denied_to_sentinels()?;
+            }
             if durability::is_primary(&self.server.info) {
                 self.server.witnesses = durability::witnesses(&self.ask(&["DURABILITY", "STATUS"])?);
             }
             self.clock()?;
         }
         Ok(())
+    }
+
+    /// `None` if any Sentinel may promote the server, or if that cannot be determined.
+    fn denied_to_sentinels(&mut self) -> Result<Option<(String, Vec<&'static str>)>, Failure> {
+        let sentinels = || self.server.clients.iter().filter(|it| it.text("name").starts_with("sentinel-"));
+        let users = self.server.users.iter().filter_map(|line| acl::User::parse(line));
+        let users: Vec<_> = users.filter(|user| sentinels().any(|it| it.is("user", user.name))).collect();
+        if users.iter().any(|user| user.permissions.last() == Some(&"+@all")) {
+            return Ok(None);
+        }
+        let (unseen, mut denied) = (self.server.unseen.len(), None);
+        for user in users.iter().map(|user| user.name.to_owned()).collect::<Vec<_>>() {
+            let mut commands = Vec::new();
+            for (name, words) in PROMOTION {
+                let reply = self.ask(&[&["ACL", "DRYRUN", &user], words].concat())?;
+                commands.extend(reply.as_bytes().is_some_and(|text| text != b"OK").then_some(name));
+            }
+            self.server.unseen.truncate(unseen);
+            if commands.is_empty() {
+                return Ok(None);
+            }
+            denied = Some((user, commands));
+        }
+        Ok(denied)
     }
 
     fn clock(&mut self) -> Result<(), Failure> {

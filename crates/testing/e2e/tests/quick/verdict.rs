@@ -105,3 +105,26 @@ fn servers_that_share_a_snapshot_file_are_reported() {
     };
     assert_eq!([beside("other.rdb"), beside("dump.rdb")], [(false, false), (true, true)]);
 }
+
+#[test]
+fn a_replica_that_its_sentinels_may_not_promote_is_no_successor() {
+    if !is_rubellite("doctor") {
+        return;
+    }
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    let replica = Server::start(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    wait::until("the sync", || replica.info("master_link_status") == "up");
+    let mut sentinel = replica.connect();
+    sentinel.expect("ACL SETUSER watcher on nopass +@all -slaveof -config", "OK");
+    sentinel.expect("AUTH watcher any", "OK");
+    sentinel.expect("CLIENT SETNAME sentinel-00000000-cmd", "OK");
+    let report = || output(&["doctor", &primary.port().to_string()]);
+    let text = report();
+    assert!(text.contains("[no-successor]") && text.contains("SETUSER watcher +slaveof '+config|rewrite'"), "{text}");
+    sentinel.expect("ACL SETUSER default -acl|dryrun", "OK");
+    let text = report();
+    assert!(!text.contains("[no-successor]") && !text.contains("DRYRUN"), "{text}");
+    sentinel.expect("ACL SETUSER default +@all", "OK");
+    sentinel.expect("ACL SETUSER watcher +slaveof +config|rewrite", "OK");
+    assert!(!report().contains("[no-successor]"));
+}

@@ -43,8 +43,8 @@ pub enum Risk<'g> {
     Differs(&'g Shard<'g>, &'g Replica<'g>, &'g Difference),
     NoMajority(Domain<'g>, Shortage),
     NoWitnessMajority(Domain<'g>, &'g Shard<'g>, Shortage),
-    /// The primary, old or new, would refuse writes.
-    FewCopies(Domain<'g>, &'g Shard<'g>, Shortage),
+    /// The primary, old or new, would refuse writes with the settings of this member.
+    FewCopies(Domain<'g>, &'g Shard<'g>, &'g Member<'g>, Shortage),
 }
 
 /// The risks of a deployment, each with its group.
@@ -161,8 +161,11 @@ impl<'g> Group<'g> {
             let majority = if shard.witnesses.is_empty() { 0 } else { shard.witnesses.len() / 2 + 1 };
             let witnesses = shortage(&mut shard.witnesses.iter(), majority);
             risks.extend(witnesses.map(|shortage| Risk::NoWitnessMajority(domain, shard, shortage)));
-            let copies = shortage(&mut shard.copies(), shard.min_copies).filter(|shortage| shortage.left > 0);
-            risks.extend(copies.map(|shortage| Risk::FewCopies(domain, shard, shortage)));
+            let strictest = shard.successors(domain).fold(&shard.primary, |strictest, it| {
+                if it.min_copies() > strictest.min_copies() { it } else { strictest }
+            });
+            let copies = shortage(&mut shard.copies(), strictest.min_copies()).filter(|shortage| shortage.left > 0);
+            risks.extend(copies.map(|shortage| Risk::FewCopies(domain, shard, strictest, shortage)));
         }
         risks
     }
@@ -186,6 +189,12 @@ impl<'g> Group<'g> {
 }
 
 impl<'g> Shard<'g> {
+    /// The replicas that may be promoted because `domain` is lost.
+    fn successors(&'g self, domain: Domain<'g>) -> impl Iterator<Item = &'g Member<'g>> {
+        let eligible = self.replicas.iter().filter(|it| it.obstacle.is_none()).map(|it| &it.member);
+        eligible.filter(move |it| self.primary.is_in(domain) && it.survives(domain))
+    }
+
     /// For a shard that has no replica outside `domain` that can take over.
     fn why_lost(&'g self, domain: Domain<'g>) -> Risk<'g> {
         let outside = || self.replicas.iter().filter(|replica| !replica.member.is_in(domain));

@@ -6,8 +6,9 @@ use super::Gravity::{Danger, Warning};
 use super::cluster::manager;
 use super::{Case, Check, Look};
 use crate::doctor::survival::group::{Failover, Group, Member, Replica, Shard};
-use crate::doctor::survival::takeover::{Difference, Lack, Obstacle};
+use crate::doctor::survival::takeover::{self, Difference, Lack, Obstacle};
 use crate::doctor::survival::{Risk, Shortage};
+use crate::picture::Picture;
 use crate::text::{bytes, listed, shell_word, shown};
 
 pub const CHECKS: &[Check] = &[
@@ -113,8 +114,8 @@ pub const CHECKS: &[Check] = &[
         title: "Writes would stop without one host or zone",
         why: "A primary refuses writes while it has fewer copies than durability-min-copies or min-replicas-to-write require.",
         look: Look::Risk(|group, risk| {
-            let Risk::FewCopies(domain, shard, shortage) = risk else { return None };
-            let case = at(&shard.primary, too_few(group, domain, "its copies", shard.copies().count(), shortage));
+            let Risk::FewCopies(domain, shard, member, shortage) = risk else { return None };
+            let case = at(member, too_few(group, domain, "its copies", shard.copies().count(), shortage));
             Some(add_replica(case.say("Lower that setting, or add a replica elsewhere."), group, shard))
         }),
     },
@@ -128,6 +129,13 @@ pub const CHECKS: &[Check] = &[
             Risk::Differs(shard, replica, difference) => Some(differs(shard, &replica.member, difference)),
             _ => None,
         }),
+    },
+    Check {
+        name: "primaries-differ",
+        gravity: Warning,
+        title: "The primaries of a cluster have different users",
+        why: "Users are not copied between nodes. A client fails for the keys of a shard that lacks its user.",
+        look: Look::All(primaries_differ),
     },
     Check {
         name: "smaller-replica",
@@ -266,7 +274,7 @@ fn exchanges<'g>(group: &'g Group<'g>) -> Vec<[(&'g Shard<'g>, &'g Member<'g>); 
     let is_exposed = |shard: &Shard<'_>| !shard.replicas.iter().any(|replica| covers(shard, &replica.member));
     let movable = |shard: &'g Shard<'g>| {
         // Its primary must go on accepting writes while the other replica syncs.
-        let can_spare = shard.copies().count() > shard.min_copies;
+        let can_spare = shard.copies().count() > shard.primary.min_copies();
         let replicas = shard.replicas.iter().filter(move |it| can_spare && it.obstacle.is_none());
         replicas.map(move |replica| (shard, &replica.member))
     };
@@ -293,14 +301,41 @@ fn no_successor(group: &Group<'_>, domain: Option<Domain<'_>>, shard: &Shard<'_>
     let scope = domain.map(|domain| format!("outside {}, ", describe(group, domain))).unwrap_or_default();
     let case = at(&shard.primary, format!("{scope}{}", listed(&reasons)));
     let setting = blocked.iter().find_map(|(member, why)| match why {
-        Obstacle::PriorityZero => Some((member, "CONFIG SET replica-priority 100")),
-        Obstacle::NoFailover => Some((member, "CONFIG SET cluster-replica-no-failover no")),
+        Obstacle::PriorityZero => Some((member, "CONFIG SET replica-priority 100".to_owned())),
+        Obstacle::NoFailover => Some((member, "CONFIG SET cluster-replica-no-failover no".to_owned())),
+        Obstacle::Forbidden { user, commands } => {
+            let rules: Vec<String> = commands.iter().map(|command| shell_word(&format!("+{command}"))).collect();
+            Some((member, format!("ACL SETUSER {} {}", shell_word(user), rules.join(" "))))
+        }
         _ => None,
     });
     match setting {
-        Some((member, words)) => on(case, member, words),
+        Some((member, words)) => on(case, member, &words),
         None => case.say("Start the replica if it is down. If this lasts, see its log."),
     }
+}
+
+const KEEP_USERS: &str =
+    "To keep users across restarts, run ACL SAVE if there is an aclfile, and otherwise CONFIG REWRITE.";
+
+fn primaries_differ(picture: &Picture) -> Option<Case> {
+    let cluster = picture.cluster()?;
+    let is_primary = |id| cluster.node(id).is_some_and(|node| !node.is_replica());
+    let mut primaries: Vec<_> = picture.data().filter(|it| it.myself().is_some_and(|it| is_primary(&it.id))).collect();
+    primaries.sort_by_key(|server| &server.address);
+    let (mut case, mut facts) = (Case::new(""), Vec::new());
+    for (server, difference) in takeover::unshared_users(&primaries) {
+        let Difference::User { name, lack, rules } = difference else { continue };
+        let lack = match lack {
+            Lack::Missing => "is missing",
+            Lack::Disabled => "is disabled",
+            Lack::Password => "lacks a password",
+            Lack::Permissions => "has other permissions",
+        };
+        facts.push(shown(&format!("the user {name} {lack} on {}", server.address)));
+        case = case.tell(server, &format!("ACL SETUSER {} {rules}", shell_word(&name)));
+    }
+    (!facts.is_empty()).then(|| Case { fact: listed(&facts), ..case.say(KEEP_USERS) })
 }
 
 fn differs(shard: &Shard<'_>, replica: &Member<'_>, difference: &Difference) -> Case {
@@ -313,9 +348,7 @@ fn differs(shard: &Shard<'_>, replica: &Member<'_>, difference: &Difference) -> 
                 Lack::Permissions => "has other permissions than on the primary",
             };
             let case = at(replica, format!("the user {} {lack}", shown(name)));
-            on(case, replica, &format!("ACL SETUSER {} {rules}", shell_word(name))).say(
-                "To keep users across restarts, run ACL SAVE if there is an aclfile, and otherwise CONFIG REWRITE.",
-            )
+            on(case, replica, &format!("ACL SETUSER {} {rules}", shell_word(name))).say(KEEP_USERS)
         }
         Difference::Setting { name, primary: wanted, replica: actual } => {
             let value = |text: &str| match text.parse() {

@@ -145,7 +145,9 @@ fn every_check_has_an_example_in_which_it_finds_something() {
         shown.insert(*name);
     }
     let risks = survival::tests::examples().iter().flat_map(examine).collect::<Vec<_>>();
-    shown.extend(risks.iter().filter(|it| matches!(it.check.look, Look::Risk(_))).map(|it| it.check.name));
+    shown.extend(
+        risks.iter().filter(|it| matches!(it.check.look, Look::Risk(_) | Look::All(_))).map(|it| it.check.name),
+    );
     let all: Vec<_> = CHECKS.iter().flat_map(|subject| subject.iter()).collect();
     let names: BTreeSet<_> = all.iter().map(|check| check.name).collect();
     assert_eq!(names.len(), all.len(), "two checks have one name");

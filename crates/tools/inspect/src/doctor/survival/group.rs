@@ -46,8 +46,6 @@ pub struct Shard<'p> {
     pub replicas: Vec<Replica<'p>>,
     /// Those of `durability replicated`, if they are known.
     pub witnesses: Vec<Member<'p>>,
-    /// The copies, including its own, without which the primary refuses writes.
-    pub min_copies: usize,
 }
 
 pub struct Replica<'p> {
@@ -82,6 +80,15 @@ impl Member<'_> {
 
     pub fn survives(&self, domain: Domain<'_>) -> bool {
         !self.is_down && !self.is_in(domain)
+    }
+
+    /// The copies, including its own, without which it refuses writes as a primary.
+    pub fn min_copies(&self) -> usize {
+        let Some(Server { info, config, .. }) = self.server else { return 0 };
+        let durable = info.number("durability_min_copies").max(config.number("durability-min-copies"));
+        let durable = if durability::is_on(info) { durable } else { 0 };
+        let replicas = if config.is("min-replicas-max-lag", "0") { 0 } else { config.number("min-replicas-to-write") };
+        durable.max(replicas.saturating_add(1)) as usize
     }
 
     pub fn name(&self) -> String {
@@ -248,8 +255,11 @@ impl<'p> Finder<'p> {
             },
         );
 
+        let needs_all = best.is_some() && monitors.iter().all(|(it, _)| it.info.get("rubellite_version").is_none());
         let exclusion = |member: &Member<'_>| {
-            member.server.filter(|_| !matches!(failover, Failover::Manual)).and_then(takeover::by_priority)
+            let by_priority =
+                member.server.filter(|_| !matches!(failover, Failover::Manual)).and_then(takeover::by_priority);
+            by_priority.or_else(|| takeover::by_acl(member.server?, needs_all))
         };
         let replicas = replicas.iter().map(|member| (member.clone(), exclusion(member)));
         let is_suspected = |(_, entry): &(_, &discovery::Fields)| entry.text("flags").contains("s_down");
@@ -286,11 +296,5 @@ fn shard<'p>(
         Some(Member { is_down: !is_up, ..member.clone() })
     };
     let witnesses = primary.server.and_then(|server| server.witnesses.iter().map(witness).collect());
-    let min_copies = primary.server.map_or(0, |server| {
-        let durable = if durability::is_on(&server.info) { server.info.number("durability_min_copies") } else { 0 };
-        let is_enforced = !server.config.is("min-replicas-max-lag", "0");
-        let replicas = if is_enforced { server.config.number("min-replicas-to-write") } else { 0 };
-        durable.max(replicas.saturating_add(1)) as usize
-    });
-    Shard { witnesses: witnesses.unwrap_or_default(), primary, replicas, min_copies }
+    Shard { witnesses: witnesses.unwrap_or_default(), primary, replicas }
 }

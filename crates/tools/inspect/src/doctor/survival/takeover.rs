@@ -2,6 +2,7 @@
 //!
 //! Replication copies data and functions, but neither users nor settings. Only what a replica lacks counts as a difference.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use discovery::Unready;
@@ -19,6 +20,11 @@ pub enum Obstacle {
     NoFailover,
     NotInSync,
     Unready(Unready),
+    /// The Sentinels' user may not run these commands of a promotion.
+    Forbidden {
+        user: String,
+        commands: Vec<&'static str>,
+    },
 }
 
 /// A clause to follow the replica's name.
@@ -29,6 +35,9 @@ impl fmt::Display for Obstacle {
             Obstacle::PriorityZero => "has replica-priority 0",
             Obstacle::NoFailover => "has cluster-replica-no-failover yes",
             Obstacle::NotInSync => "is outside the in-sync set",
+            Obstacle::Forbidden { user, commands } => {
+                return write!(f, "does not let the Sentinels' user {} run {}", shown(user), commands.join(", "));
+            }
             Obstacle::Unready(why) => return f.write_str(&shown(&why.to_string())),
         })
     }
@@ -109,6 +118,13 @@ pub fn by_priority(replica: &Server) -> Option<Obstacle> {
     (replica.config.get("replica-priority").or_else(reported) == Some("0")).then_some(Obstacle::PriorityZero)
 }
 
+/// Whether its ACL keeps the Sentinels from promoting it. Those of Redis and Valkey need every command of their transaction
+/// (`needs_all`). Rubellite's sends the commands one by one if the transaction is refused.
+pub fn by_acl(replica: &Server, needs_all: bool) -> Option<Obstacle> {
+    let (user, commands) = replica.denied_to_sentinels.clone()?;
+    (needs_all || commands.contains(&"slaveof")).then_some(Obstacle::Forbidden { user, commands })
+}
+
 /// What keeps a replica from taking over at present.
 pub fn obstacle(primary: &Server, replica: &Server) -> Option<Obstacle> {
     if durability::is_primary(&primary.info) && !durability::has_member(&primary.info, &replica.info) {
@@ -128,6 +144,31 @@ pub fn differences(primary: &Server, replica: &Server) -> Vec<Difference> {
         fails.then_some(Difference::Setting { name, primary: wanted, replica: actual })
     });
     users.chain(settings).collect()
+}
+
+/// What each server lacks of the users that are enabled on any of them. The most common definition of a user counts as right.
+pub fn unshared_users<'s>(servers: &[&'s Server]) -> Vec<(&'s Server, Difference)> {
+    let readable = servers.iter().filter(|server| !server.users.is_empty());
+    let all: Vec<(&Server, Vec<User<'_>>)> = readable.map(|server| (*server, users(server).collect())).collect();
+    let mut variants: BTreeMap<&str, Vec<(&User<'_>, usize)>> = BTreeMap::new();
+    for user in all.iter().flat_map(|(_, users)| users).filter(|user| user.is_on) {
+        let known = variants.entry(user.name).or_default();
+        match known.iter_mut().find(|(other, _)| user_differences(other, Some(user)).is_empty()) {
+            Some((_, count)) => *count += 1,
+            None => known.push((user, 1)),
+        }
+    }
+    let mut lacks = Vec::new();
+    // A tie must not end in advice to remove a password.
+    for (wanted, _) in
+        variants.values().filter_map(|it| it.iter().max_by_key(|(user, count)| (*count, !user.is_nopass)))
+    {
+        for (server, own) in &all {
+            let differences = user_differences(wanted, own.iter().find(|own| own.name == wanted.name));
+            lacks.extend(differences.into_iter().map(|difference| (*server, difference)));
+        }
+    }
+    lacks
 }
 
 fn user_differences(wanted: &User<'_>, actual: Option<&User<'_>>) -> Vec<Difference> {

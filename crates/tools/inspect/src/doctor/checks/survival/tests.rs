@@ -108,6 +108,7 @@ pub fn examples() -> Vec<Picture> {
     all.push(changed(SENTINEL, |it| it[1].config.set("replica-priority", 0)));
     all.push(changed(SENTINEL, |it| it[1].config = Fields::of_lines("maxmemory:5\ndatabases:1")));
     all.push(changed(SENTINEL, |it| it[0].config.set("min-replicas-to-write", 1)));
+    all.push(changed(CLUSTER, |it| it[0].users.push("user app on nopass".to_owned())));
     all
 }
 
@@ -284,4 +285,37 @@ fn what_is_unknown_is_reported() {
     }
     let unread = changed("a b", |it| it[0].clients.push(Fields::of_words("name=sentinel-1-cmd", ' ')));
     check(&unread, "", "", &["none could be read"]);
+}
+
+#[test]
+fn a_successor_needs_the_copies_that_its_own_settings_require() {
+    let strict = |text| changed(text, |it| it[1].config.set("min-replicas-to-write", 1));
+    check(&strict(CLUSTER), "too-few-copies-left", "host a", &["b:7001 the loss of host a would leave 1 of its"]);
+    check(&strict("a b c + a b c"), "", "", &[]);
+    let two_copies = durable(SENTINEL, |it| {
+        it[1].info.set("durability_reason", "none");
+        it[1].config.set("durability-min-copies", 2);
+    });
+    check(&two_copies, "too-few-copies-left", "host a", &["b:7001 the loss of host a"]);
+}
+
+#[test]
+fn the_primaries_of_a_cluster_need_the_same_users() {
+    let with = |rules: [&str; 3]| {
+        changed(CLUSTER, |it| {
+            let given = it.iter_mut().enumerate().filter(|(at, _)| !rules[at / 2].is_empty());
+            given.for_each(|(at, server)| server.users.push(format!("user app {}", rules[at / 2])));
+        })
+    };
+    let (all, get) = ("on #1 ~* +@all", "on #1 ~* -@all +get");
+    let repair = r"app is missing on c:7004; cli -h c -p 7004 ACL SETUSER app on \><password> '~*' +@all; To keep";
+    check(&with([all, all, ""]), "primaries-differ", "", &[repair]);
+    check(
+        &with([get, all, all]),
+        "primaries-differ",
+        "",
+        &["-p 7000 ACL SETUSER app resetkeys resetchannels '~*' +@all; To"],
+    );
+    check(&with([all; 3]), "", "", &[]);
+    check(&with(["off", "", ""]), "", "", &[]);
 }
