@@ -84,11 +84,13 @@ pub struct Options {
     pub replace: bool,
     /// Assign a slot without an owner to the target, so that its keys can move.
     pub assign_unserved: bool,
+    /// Stop between batches before the target reaches its `maxmemory`.
+    pub watch_memory: bool,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options { batch: 10, timeout_ms: 60_000, replace: false, assign_unserved: false }
+        Options { batch: 10, timeout_ms: 60_000, replace: false, assign_unserved: false, watch_memory: false }
     }
 }
 
@@ -120,7 +122,8 @@ impl<T: Transport> Executor<'_, T> {
             Step::Move { slot, from, to } => self.move_slots(&[*slot], from, to).await?,
             Step::MoveKeys { slot, from, to } => {
                 let databases = self.databases(from).await?;
-                self.move_keys(*slot, from, to, databases).await?;
+                let mut room = self.room(to).await?;
+                self.move_keys(*slot, from, to, databases, &mut room).await?;
             }
             Step::Assign { slot, at, owner } => self.announce_owner(at, &[*slot], owner).await?,
             Step::Import { slot, at, from } => self.set_slots(at, &[*slot], &["IMPORTING", from.as_str()]).await?,

@@ -18,7 +18,7 @@ pub struct Weights {
 
 impl Weights {
     /// The primaries that take part, each with its weight.
-    pub(crate) fn of<'p>(&self, picture: &'p Picture) -> Vec<(&'p Node, f32)> {
+    pub fn of<'p>(&self, picture: &'p Picture) -> Vec<(&'p Node, f32)> {
         let weight = |id: &NodeId| self.named.iter().rev().find(|(named, _)| named == id).map_or(1.0, |(_, w)| *w);
         let involved = picture.primaries().filter(|node| self.use_empty || !node.slots.is_empty());
         involved.map(|node| (node, weight(&node.id))).collect()

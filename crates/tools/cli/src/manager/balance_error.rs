@@ -89,6 +89,10 @@ impl Manager {
             BalanceError::Reported => Err(super::FAILED),
             BalanceError::Unhealthy => self.refuse(&format!("*** {error}")),
             BalanceError::Migration(_) => self.refuse(&error.to_string()),
+            BalanceError::Keys(text) if text.contains("SETSLOT only with") => self.refuse(&format!(
+                "[ERR] A primary became a replica during the move ({text}). Close any open slots with --cluster fix, \
+                 then run the command again."
+            )),
             BalanceError::Keys(text) => self.refuse(&match self.words.is_redis {
                 false => format!("clusterManagerMoveSlot failed: {text}"),
                 true if self.request.command.as_deref() == Some("rebalance") => {

@@ -108,6 +108,15 @@ impl Manager {
                 return Ok(Halt::Refused { place: address, text: refusal.text().to_owned() });
             }
             Error::UnknownNode(_) | Error::UnknownHost(_) | Error::TimedOut(_) => return Err(fatal(error)),
+            Error::Full { ref node, .. } => {
+                let advice = format!(
+                    "That slot and those that were moving with it stay open, and clients are redirected to their keys. Raise \
+                     the node's maxmemory, finish these slots with --cluster fix {node}, then move the remaining ones."
+                );
+                self.error(&format!("\n[ERR] Node {error}. {advice}\n"))?;
+                // Without standard output, the reason is all that the user sees.
+                if self.is_silent { format!("{error}. {advice}") } else { error.to_string() }
+            }
             Error::Migration(error) => {
                 self.print("\n")?;
                 show(&error)?;
@@ -152,11 +161,14 @@ impl Manager {
 impl Cluster<'_> {
     pub fn executor(&mut self, voice: Voice) -> Executor<'_, Links<'_>> {
         let (manager, picture, request) = (self.manager, &self.picture, &self.manager.request);
+        let is_fix = request.command.as_deref() == Some("fix");
         let options = Options {
             batch: usize::try_from(request.pipeline).unwrap_or(1),
             timeout_ms: request.timeout_ms,
             replace: request.replace,
-            assign_unserved: request.command.as_deref() == Some("fix"),
+            assign_unserved: is_fix,
+            // A full cache must still be able to close its open slots.
+            watch_memory: !is_fix,
         };
         let transport =
             Links { manager, picture, links: &mut self.links, began: Instant::now(), voice, output: Ok(()) };

@@ -68,6 +68,10 @@ impl View<'_> {
                 self.end_line()?;
                 manager.warn(&format!("[WARNING] Moving keys with MIGRATE. Atomic slot migration failed: {why}\n"))?;
             }
+            Event::Evicted(node, keys) => {
+                self.end_line()?;
+                manager.warn(&format!("[WARNING] Node {node} evicted {keys} keys while it received slots.\n"))?;
+            }
             Event::Moved(slots) if self.bar.is_some() => self.progress.moved += slots,
             Event::Moved(slots) => {
                 // Redis marks slots only where it does not show them otherwise.

@@ -36,11 +36,18 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         use_empty: request.use_empty,
         threshold: request.threshold.unwrap_or(if request.by == By::Slots { SLOTS_THRESHOLD } else { load::THRESHOLD }),
     };
+    if request.by != By::Slots
+        && !weights.named.is_empty()
+        && weights.of(&cluster.picture).iter().all(|(_, weight)| *weight == 0.0)
+    {
+        return manager.refuse("*** All weights are 0, so no node could take the slots.");
+    }
     let planned = cluster.prepare().and_then(|()| match request.by {
         By::Slots => cluster.plan_by_slots(&weights),
         By::Memory | By::Cpu => cluster.plan_by_load(&weights),
     });
     let Planned { transfers, shards, sizes, is_even } = planned.or_else(|error| manager.abort(error))?;
+    cluster.warn_of_missing_users(&transfers)?;
     let plan = Plan::new("rebalance", &cluster.picture, transfers.iter().flat_map(Transfer::steps).collect());
     let proceeds = manager.announce_with(&plan, shards.as_ref().map(Shards::json).unwrap_or_default())?;
     let threshold = weights.threshold;

@@ -39,6 +39,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let transfer = |Portion { from, slots }| Transfer { from, to: target.clone(), slots };
     let transfers: Vec<Transfer> = portions.into_iter().map(transfer).collect();
     let sizes = cluster.check_capacity(&transfers, None).or_else(|error| manager.abort(error))?;
+    cluster.warn_of_missing_users(&transfers)?;
     let plan = Plan::new("reshard", &cluster.picture, transfers.iter().flat_map(Transfer::steps).collect());
     if !manager.announce(&plan)? {
         return Ok(());

@@ -1,11 +1,14 @@
 //! Runs transfers of slots: atomically where that is possible, otherwise key by key, and several at once.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 use std::thread;
 
+use client::Value;
 use cluster_admin::capacity::{BRIM, Overflow};
 use cluster_admin::load::Loads;
 use cluster_admin::{Schedule, Slot, Transfer};
+use discovery::Fields;
 
 use super::atomic::Batch;
 use super::balance_error::BalanceError;
@@ -25,6 +28,8 @@ pub enum Event<'t> {
     Moved(usize),
     /// Keys move with `MIGRATE`, because atomic migration failed for this reason.
     FellBack(String),
+    /// The target at this address has evicted so many keys during the transfer.
+    Evicted(String, u64),
 }
 
 type Report<'r, 't> = &'r mut dyn FnMut(Event<'t>) -> Result<(), Failure>;
@@ -59,6 +64,28 @@ impl Cluster<'_> {
         }
         self.await_propagation();
         Ok(())
+    }
+
+    /// Warns of each target that lacks a user of its sources. Nodes that refuse `ACL USERS` are not compared.
+    pub fn warn_of_missing_users(&mut self, transfers: &[Transfer]) -> Result<(), Failure> {
+        let mut users = |id| -> Option<BTreeSet<String>> {
+            let reply = self.ask(id, &["ACL", "USERS"]).ok()?;
+            let names = reply.as_array()?.iter().filter_map(Value::as_bytes);
+            Some(names.map(|name| String::from_utf8_lossy(name).escape_debug().to_string()).collect())
+        };
+        let mut missing: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+        for Transfer { from, to, .. } in transfers {
+            if let Some((wanted, own)) = users(from).zip(users(to)).filter(|(wanted, own)| !wanted.is_subset(own)) {
+                missing.entry(to).or_default().extend(&wanted - &own);
+            }
+        }
+        missing.into_iter().try_for_each(|(to, names)| {
+            let (node, names) = (self.address(to), Vec::from_iter(names).join(", "));
+            self.manager.warn(&format!(
+                "[WARNING] Node {node} lacks these users, whose clients will fail for the slots that it gets: {names}. \
+                 `rubellite doctor {node}` shows the commands that create them.\n"
+            ))
+        })
     }
 
     fn transfer_in_parallel<'t>(
@@ -104,8 +131,21 @@ impl Cluster<'_> {
     }
 
     fn transfer<'t>(&mut self, job: Job<'t>, report: Report<'_, 't>) -> Result<(), BalanceError> {
-        let Transfer { from, to, slots } = job.transfer;
+        let to = &job.transfer.to;
         report(Event::Started(job.transfer))?;
+        let evicted = |cluster: &mut Self| {
+            cluster.ask(to, &["INFO", "stats"]).ok().map(|reply| Fields::of_info(&reply).number("evicted_keys"))
+        };
+        let before = evicted(self);
+        let outcome = self.transfer_slots(job, report);
+        if let Some((before, after)) = before.zip(evicted(self)).filter(|(before, after)| after > before) {
+            report(Event::Evicted(self.address(to), after - before))?;
+        }
+        outcome
+    }
+
+    fn transfer_slots<'t>(&mut self, job: Job<'t>, report: Report<'_, 't>) -> Result<(), BalanceError> {
+        let Transfer { from, to, slots } = job.transfer;
         let atomic = self.manager.request.atomic;
         match atomic {
             Some(true) => {

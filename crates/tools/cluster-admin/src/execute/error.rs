@@ -2,7 +2,7 @@
 
 use resp::Value;
 
-use crate::NodeId;
+use crate::{NodeId, Slot};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -16,6 +16,9 @@ pub enum Error {
     CannotCompare(Vec<NodeError>),
     #[error("{} keys have different values on {from} and {to}", keys.len())]
     KeysDiffer { from: String, to: String, keys: Vec<Vec<u8>> },
+    /// The slot stays open, and so do those that were opened with it.
+    #[error("{node} has no room for more keys of slot {slot}")]
+    Full { node: String, slot: Slot },
     #[error("node {0} is not in the cluster")]
     UnknownNode(NodeId),
     #[error("Invalid IP address or hostname specified: {0}")]

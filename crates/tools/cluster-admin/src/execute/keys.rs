@@ -6,6 +6,7 @@ use discovery::Fields;
 use resp::Value;
 
 use super::{Error, Event, Executor, NodeError, Transport};
+use crate::capacity::{BRIM, Memory};
 use crate::command::cluster;
 use crate::{NodeId, Slot};
 
@@ -14,6 +15,9 @@ const ABSENT: &[u8] = b"0000000000000000000000000000000000000000";
 
 /// The most that `cluster-databases` is believed.
 const MAX_DATABASES: usize = 1 << 20;
+
+/// The most keys of a slot that move before their size on a target with a `maxmemory` is known.
+const FIRST_BATCH: usize = 10;
 
 /// Keys on their way.
 struct Batch<'a> {
@@ -58,24 +62,46 @@ impl<T: Transport> Executor<'_, T> {
         Ok(counts)
     }
 
+    /// The memory of a target, if it is watched and has a limit.
+    pub(super) async fn room(&mut self, at: &NodeId) -> Result<Option<Memory>, NodeError> {
+        if !self.options.watch_memory {
+            return Ok(None);
+        }
+        let reply = self.send(at, &[vec!["INFO", "memory"]]).await?;
+        Ok(Some(Memory::of(&Fields::of_info(&reply[0]))).filter(|memory| memory.limit > 0))
+    }
+
+    /// A key is expected to take as much of `room` as those of the previous batch did. That includes search indexes, which no
+    /// estimate on the source can assign to a slot.
     pub(super) async fn move_keys(
         &mut self,
         slot: Slot,
         from: &NodeId,
         to: &NodeId,
         databases: usize,
+        room: &mut Option<Memory>,
     ) -> Result<(), Error> {
         self.transport.report(Event::SlotStarted { slot, from, to });
         let list = [cluster(&["GETKEYSINSLOT", &slot.to_string(), &self.options.batch.max(1).to_string()])];
+        let mut bytes_per_key = None;
         for db in 0..databases {
             loop {
                 let reply = self.send_in(from, db, &list).await.map_err(Error::Migration)?;
                 let keys = reply[0].as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
-                let batch = Batch { from, to, db, keys: keys.map(<[u8]>::to_vec).collect() };
+                let mut batch = Batch { from, to, db, keys: keys.map(<[u8]>::to_vec).collect() };
                 if batch.keys.is_empty() {
                     break;
                 }
+                if let Some(memory) = room {
+                    batch.keys.truncate(bytes_per_key.map_or(FIRST_BATCH, |_| usize::MAX));
+                    let bytes = bytes_per_key.unwrap_or(0_u64).max(1).saturating_mul(batch.keys.len() as u64);
+                    memory.admit(to, bytes, BRIM).map_err(|_| Error::Full { node: self.picture.address(to), slot })?;
+                }
                 self.move_batch(slot, &batch).await?;
+                if let Some(before) = *room {
+                    *room = self.room(to).await?;
+                    bytes_per_key = room.map(|now| now.used.saturating_sub(before.used) / batch.keys.len() as u64);
+                }
                 self.transport.report(Event::KeysMoved(batch.keys.len()));
             }
         }

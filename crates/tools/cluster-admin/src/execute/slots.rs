@@ -47,10 +47,11 @@ impl<T: Transport> Executor<'_, T> {
 
     /// The new owner learns of the change first: if it were last and failed before, the slots would have no owner.
     async fn finish_move(&mut self, slots: &[Slot], from: &NodeId, to: &NodeId, databases: usize) -> Result<(), Error> {
+        let mut room = self.room(to).await?;
         // A migrating slot gets no new keys, so an empty one stays empty.
         for (slot, keys) in slots.iter().zip(self.count_in(from, slots, databases).await?) {
             if keys > 0 {
-                self.move_keys(*slot, from, to, databases).await?;
+                self.move_keys(*slot, from, to, databases, &mut room).await?;
             } else {
                 self.transport.report(Event::SlotStarted { slot: *slot, from, to });
                 self.transport.report(Event::SlotFinished);

@@ -296,3 +296,51 @@ fn bad_input_is_named_and_changes_nothing() {
     scene.servers.pop();
     is_refused(&scene, rebalance(&place, "memory", &[]), &format!("Cannot reach {gone}."));
 }
+
+fn reshard_first_slot(scene: &Scene) -> super::scene::Ended {
+    let (place, from, to) = (scene.place(0), scene.id(0), scene.id(1));
+    let words = ["reshard", &place, "--cluster-from", &from, "--cluster-to", &to, "--cluster-slots", "1"];
+    scene.manage(&[&words[..], &["--cluster-yes", KEY_BY_KEY]].concat(), "")
+}
+
+#[test]
+fn index_memory_that_the_estimate_misses_evicts_nothing() {
+    let scene = filled(&Program::ours(), [12_000, 1000, 1000, 1000]);
+    scene.servers[0].connect().expect("FT.CREATE ix PREFIX 1 d SCHEMA t TEXT", "OK");
+    wait::until("the target has the index", || !scene.servers[1].run("FT._LIST").items().is_empty());
+    let tag = (0..).map(|n| format!("t{n}")).find(|tag| Slot::of(tag.as_bytes()).index() == 0).unwrap();
+    let text = |n: u32| (0..30).map(|at| format!("w{:x} ", (n * 30 + at).wrapping_mul(2_654_435_761))).collect();
+    let sets: Vec<_> =
+        (0..1500).map(|n| vec!["HSET".to_owned(), format!("d{{{tag}}}{n}"), "t".to_owned(), text(n)]).collect();
+    assert!(!scene.servers[0].connect().pipeline(&sets).unwrap().iter().any(Reply::is_error));
+    let limit = scene.servers[1].info("used_memory").parse::<u64>().unwrap() + 3_000_000;
+    scene.servers[1].connect().expect(&format!("CONFIG SET maxmemory {limit} maxmemory-policy allkeys-lru"), "OK");
+
+    let ended = reshard_first_slot(&scene);
+    assert_eq!(scene.servers[1].info("evicted_keys"), "0");
+    assert!(ended.code == Some(1) && ended.out.contains("no room for more keys of slot 0"), "{ended:?}");
+    scene.servers[1].connect().expect("CONFIG SET maxmemory 0", "OK");
+    scene.must(&["fix", &scene.place(1)]);
+    assert_eq!((scene.slots(1), scene.keys() as usize), (4097, KEYS + 1500));
+}
+
+#[test]
+fn a_target_that_lacks_a_user_is_named() {
+    let scene = filled(&Program::ours(), [2100, 300, 300, 300]);
+    scene.servers[0].connect().expect("ACL SETUSER app on nopass", "OK");
+    let warning = format!("Node {} lacks these users", scene.place(1));
+    assert!(scene.must(&rebalance(&scene.place(0), "memory", &["--dry-run"])).contains(&warning));
+    let ended = reshard_first_slot(&scene);
+    assert!(ended.code == Some(0) && ended.out.contains(&warning) && ended.out.contains(": app."), "{ended:?}");
+    scene.servers[1].connect().expect("ACL SETUSER default -acl", "OK");
+    let ended = reshard_first_slot(&scene);
+    assert!(ended.code == Some(0) && !ended.out.contains("lacks"), "{ended:?}");
+}
+
+#[test]
+fn weights_that_are_all_zero_are_refused() {
+    let scene = filled(&Program::ours(), [300; 4]);
+    let [a, b, c, d] = [0, 1, 2, 3].map(|n| format!("{}=0", scene.id(n)));
+    let ended = scene.manage(&rebalance(&scene.place(0), "memory", &["--cluster-weight", &a, &b, &c, &d]), "");
+    assert!(ended.code == Some(1) && ended.out.contains("All weights are 0"), "{ended:?}");
+}
