@@ -89,6 +89,7 @@ fn main() {
                     link,
                     hollow: false,
                     is_shutting_down: false,
+                    users: 0,
                 }));
                 bus.tell(Event::Timer);
             }

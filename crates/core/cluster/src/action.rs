@@ -56,6 +56,8 @@ pub struct Replication {
     pub hollow: bool,
     /// A shutdown is under way. It may still be aborted.
     pub is_shutting_down: bool,
+    /// A digest of the ACL users, which replication does not copy.
+    pub users: u16,
 }
 
 /// A replica's link to its primary.

@@ -139,6 +139,7 @@ impl Cluster {
                 link: PrimaryLink::Down { since: now.unix },
                 hollow: false,
                 is_shutting_down: false,
+                users: 0,
             },
             followed: Followed::default(),
             upstream: Upstream::default(),

@@ -50,6 +50,8 @@ pub(crate) struct Node {
     pub process: crate::crash::Process,
     /// The last [`crate::codec::Header::placement`] that it sent; for this node, only its offers.
     pub placement: u8,
+    /// The last [`crate::codec::Header::users`] that it sent; 0 if none.
+    pub users: u16,
     /// Its recent returns from FAIL.
     pub outages: crate::spread::Setbacks,
     /// The last epoch in which it has asked for votes.
@@ -121,6 +123,7 @@ impl Node {
             participation: None,
             process: Default::default(),
             placement: 0,
+            users: 0,
             outages: Default::default(),
             asked_in: Epoch(0),
             link: None,

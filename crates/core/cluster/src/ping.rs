@@ -54,6 +54,7 @@ impl Cluster {
             message_flags,
             placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
+            users: 0,
             route: 0,
         }
     }
@@ -89,6 +90,9 @@ impl Cluster {
         header.message_flags |= HAS_EXTENSIONS;
         if to.is_some_and(|key| self.distrusts(key, t.now)) {
             header.placement |= DISTRUSTS;
+        }
+        if to.is_some_and(|key| self.nodes[key].replica_of == Some(self.nodes.me)) {
+            header.users = self.users_digest();
         }
         header.route = self.route_of(id);
         let extensions = understands.then(|| self.extensions(t.now));

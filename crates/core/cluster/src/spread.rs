@@ -8,6 +8,7 @@
 //!
 //! 1. **The plan counts only on replicas that will act.** A replica that has the directive and could take over says so in its
 //!    header. All of them give the same layout to the [planner](placement), and the one in its first failover goes on.
+//!    A replica whose ACL users differ from its primary's makes no offer, because it might refuse the clients.
 //! 2. **One failover at a time**, even if their views differ. A node is unsettled from the start of its poll, and a poll needs
 //!    an answer from every node to a ping sent after that. Of two overlapping polls, at least one therefore sees the other.
 //! 3. **Any node can veto**, with or without the directive. It is unsettled for a quiet period after any change to `nodes.conf`, a
@@ -47,6 +48,8 @@ pub(crate) struct Spread {
     withdrawn_until: i64,
     failed_attempts: Setbacks,
     logged: Option<Obstacle>,
+    /// The offer is withheld because of the ACL users, and that is logged.
+    users_differ: bool,
 }
 
 #[derive(Clone, Copy, Default, Debug)]
@@ -142,12 +145,22 @@ impl Cluster {
         KNOWS_PLACEMENT | self.nodes.myself().placement | if is_settled { 0 } else { UNSETTLED }
     }
 
+    /// [`Header::users`], where 0 stands for none.
+    pub(crate) fn users_digest(&self) -> u16 {
+        self.replication.users.max(1)
+    }
+
     pub(crate) fn distrusts(&self, key: Key, now: i64) -> bool {
         now < self.nodes[key].outages.backoff_until(1, self.quiet_ms())
     }
 
     pub(crate) fn hear_placement(&mut self, t: &mut Turn<'_>, sender: Key, header: &Header) {
         let bits = if header.durability == 0 { 0 } else { header.placement };
+        if bits & KNOWS_PLACEMENT == 0 {
+            self.nodes[sender].users = 0;
+        } else if header.users != 0 {
+            self.nodes[sender].users = header.users;
+        }
         if (std::mem::replace(&mut self.nodes[sender].placement, bits) ^ bits) & MAY_TAKE_OVER != 0 {
             self.spread.unsettle(t.now);
         }
@@ -169,8 +182,18 @@ impl Cluster {
     }
 
     /// Announces changes in what this node is willing to do.
-    pub(crate) fn update_offers(&mut self, now: i64) {
+    pub(crate) fn update_offers(&mut self, t: &mut Turn<'_>) {
+        let now = t.now;
+        let primary = self.nodes.myself().replica_of.filter(|_| self.config.spread_primaries);
+        let users_differ = primary.is_some_and(|key| ![0, self.users_digest()].contains(&self.nodes[key].users));
+        if !std::mem::replace(&mut self.spread.users_differ, users_differ) && users_differ {
+            t.notice(|| {
+                "This replica will not take over to spread the primaries while its ACL users differ from its primary's."
+                    .to_owned()
+            });
+        }
         let may_take_over = self.config.spread_primaries
+            && !users_differ
             && self.nodes.myself().is_replica()
             && !self.config.replica_no_failover
             && now >= self.spread.withdrawn_until

@@ -36,7 +36,7 @@ impl Cluster {
         }
         self.seek(t);
         self.check_manual_timeout(t);
-        self.update_offers(t.now);
+        self.update_offers(t);
         self.spread_if_needed(t);
         if self.nodes.myself().is_replica() {
             self.try_manual(t);

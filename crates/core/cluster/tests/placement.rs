@@ -95,7 +95,7 @@ fn failovers_come_one_at_a_time_even_if_the_views_differ() {
 #[test]
 fn the_plan_does_not_wait_for_a_replica_that_will_not_act() {
     type Obstacle = fn(&mut Net);
-    let obstacles: [(&str, Obstacle); 5] = [
+    let obstacles: [(&str, Obstacle); 6] = [
         ("no directive", |net| configure(net, 3, |config| config.spread_primaries = false)),
         ("no failover", |net| configure(net, 3, |config| config.replica_no_failover = true)),
         ("no failover back", |net| configure(net, 0, |config| config.replica_no_failover = true)),
@@ -103,6 +103,7 @@ fn the_plan_does_not_wait_for_a_replica_that_will_not_act() {
             configure(net, 3, |config| config.spread_primaries = false);
             net.nodes[3].is_foreign = true;
         }),
+        ("other users", |net| net.nodes[3].users = 7),
         ("lag", |net| (net.nodes[0].offset, net.nodes[3].lag) = (100, 10)),
     ];
     for (name, obstacle) in obstacles {
@@ -153,6 +154,34 @@ fn a_replica_outside_the_roster_does_not_take_over() {
     assert_eq!(attempts(&net), 0);
     join(&mut net, 3, true);
     net.until(2 * QUIET, "it asks for the pause", |net| net.nodes[0].pauses == 1);
+}
+
+#[test]
+fn a_replica_does_not_take_over_while_its_users_differ() {
+    type Change = fn(&mut Net);
+    let releases: [(&str, Change); 3] = [
+        ("the replica gets the users", |net| net.nodes[3].users = 7),
+        ("the primary drops them", |net| net.nodes[0].users = 0),
+        ("the primary sends no digest", |net| net.nodes[0].is_foreign = true),
+    ];
+    for (name, release) in releases {
+        let mut net = crowded(9);
+        net.nodes[0].users = 7;
+        net.run(5 * QUIET);
+        assert_eq!(attempts(&net), 0, "{name}");
+        assert_eq!(net.nodes[3].log.iter().filter(|line| line.contains("ACL users differ")).count(), 1, "{name}");
+        release(&mut net);
+        net.until(3 * QUIET, name, |net| net.is_primary(3));
+    }
+}
+
+#[test]
+fn a_user_created_just_before_the_failover_prevents_it() {
+    let mut net = crowded(10);
+    net.run(QUIET - 200);
+    net.nodes[0].users = 7;
+    net.run(3 * QUIET);
+    assert_eq!(attempts(&net), 0);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A user: whether it may come in, by which passwords, and its selectors.
 
 use resp::inline;
+use sha2::{Digest, Sha256};
 use structures::glob;
 
 use crate::password::PasswordHash;
@@ -136,6 +137,20 @@ impl User {
     pub fn describe(&self) -> Vec<u8> {
         let selectors = self.selectors.iter().map(|selector| [b"(", &selector.describe()[..], b")"].concat());
         self.root_rules().into_iter().chain(selectors).collect::<Vec<_>>().join(&b' ')
+    }
+
+    /// Its share of [`crate::Users::digest`]. Only the order of command rules affects it.
+    pub(crate) fn digest(&self) -> u16 {
+        let selectors = self.all_selectors().map(|selector| {
+            let mut rules = selector.rules();
+            rules.sort_by_cached_key(|rule| (!matches!(rule.first(), Some(b'+' | b'-'))).then(|| rule.clone()));
+            rules.join(&b' ')
+        });
+        let mut parts: Vec<_> = self.passwords.iter().map(PasswordHash::hex).chain(selectors).collect();
+        parts.sort();
+        parts.extend([self.name.clone(), vec![self.on.into(), self.nopass.into()]]);
+        let hash = Sha256::digest(parts.join(&b'\n'));
+        u16::from_be_bytes([hash[0], hash[1]])
     }
 
     /// What is outside of parentheses, rule by rule.

@@ -45,12 +45,13 @@ pub struct Users {
     free: u64,
     /// How many users there are to whom something is forbidden.
     restricted: usize,
+    digest: u16,
 }
 
 impl Default for Users {
     fn default() -> Self {
         let mut users =
-            Users { names: Names::default(), slots: Vec::new(), vacant: Vec::new(), free: 0, restricted: 0 };
+            Users { names: Names::default(), slots: Vec::new(), vacant: Vec::new(), free: 0, restricted: 0, digest: 0 };
         users.put(User::unrestricted());
         users
     }
@@ -153,6 +154,11 @@ impl Users {
         self.restricted == 0
     }
 
+    /// A checksum for comparing the users of two servers. It is too short to confirm a guessed password.
+    pub fn digest(&self) -> u16 {
+        self.digest
+    }
+
     /// Whether a user may run a command.
     pub fn check(&self, id: UserId, asked: &Asked<'_>) -> Result<(), Denied> {
         match self.get(id) {
@@ -220,6 +226,7 @@ impl Users {
         let is_restricted = |user: &Option<Arc<User>>| user.as_ref().is_some_and(|user| !user.is_free());
         let free = user.as_ref().is_some_and(|user| user.is_free());
         let restricted = is_restricted(&user);
+        self.digest ^= user.as_deref().map_or(0, User::digest) ^ self.get(id).map_or(0, User::digest);
         let (shelf, place) = (id.0 as usize / SHELF, id.0 as usize % SHELF);
         if self.slots.len() == shelf {
             self.slots.push(Arc::new(vec![None; SHELF]));
@@ -266,6 +273,19 @@ mod tests {
         assert!(!with(&more, "alice", "-get").is_free(alice));
         let names: Vec<_> = more.iter().map(|user| user.name.clone()).collect();
         assert_eq!(names, [b"alice".to_vec(), b"carol".to_vec(), b"default".to_vec()]);
+    }
+
+    #[test]
+    fn the_digest_depends_on_the_users_and_not_on_their_order() {
+        let bob = with(&Users::default(), "bob", "on >a >b ~x ~y +@read -get (+set) (+del)");
+        let alice = with(&Users::default(), "alice", "on");
+        let both = with(&alice, "bob", "(+del) (+set) ~y ~x >b >a on +@read -get");
+        assert_eq!(both.digest(), with(&bob, "alice", "on").digest());
+        assert_ne!(both.digest(), bob.digest());
+        assert_eq!(both.without(b"alice").unwrap().digest(), bob.digest());
+        for change in ["off", "<a", "nopass", "~z", "&c", "+@read", "clearselectors"] {
+            assert_ne!(with(&bob, "bob", change).digest(), bob.digest(), "{change}");
+        }
     }
 
     #[test]

@@ -198,8 +198,14 @@ impl Bus {
                     true => PrimaryLink::Up { heard: now.unix },
                     false => PrimaryLink::Down { since: UnixMillis(START_MS) },
                 };
-                let replication =
-                    Replication { offset: OFFSET, data_offset: OFFSET, link, hollow: false, is_shutting_down: false };
+                let replication = Replication {
+                    offset: OFFSET,
+                    data_offset: OFFSET,
+                    link,
+                    hollow: false,
+                    is_shutting_down: false,
+                    users: 0,
+                };
                 self.nodes[n].machine.handle(now, Event::Replication(replication), &mut out);
                 Event::Timer
             }

@@ -15,8 +15,8 @@ pub(crate) const SIGNATURE: &[u8; 4] = b"RCmb";
 pub(crate) const VERSION: u16 = 1;
 /// How many bytes an address field has.
 pub(crate) const IP_LENGTH: usize = 46;
-/// The reserved bytes before [`Header::route`].
-const RESERVED: usize = 26;
+/// The reserved bytes before [`Header::users`].
+const RESERVED: usize = 24;
 
 /// The sender is a primary that has paused its writes for a failover.
 pub(crate) const PAUSED: u8 = 1;
@@ -65,6 +65,8 @@ pub(crate) struct Header {
     pub placement: u8,
     /// A [`crate::Participation`], and [`STOPPING`].
     pub durability: u8,
+    /// In a primary's ping or pong to its replica, a digest of its ACL users ([`crate::spread`]); otherwise 0.
+    pub users: u16,
     /// In a pong to a Rubellite node, a digest of the connection's addresses ([`crate::crash`]); otherwise 0.
     pub route: u32,
 }
@@ -89,6 +91,7 @@ impl Header {
         let ip = text(cursor.take(IP_LENGTH)?);
         let extensions = cursor.u16()?;
         cursor.take(RESERVED)?;
+        let users = cursor.u16()?;
         let route = cursor.u32()?;
         let second_port = cursor.u16()?;
         let bus_port = cursor.u16()?;
@@ -111,6 +114,7 @@ impl Header {
             message_flags,
             placement,
             durability,
+            users,
             route,
         };
         Some((header, usize::from(count), usize::from(extensions)))
@@ -134,6 +138,7 @@ impl Header {
         put_text(&mut out, &self.ip, IP_LENGTH);
         out.extend_from_slice(&small(extensions).to_be_bytes());
         out.extend_from_slice(&[0; RESERVED]);
+        out.extend_from_slice(&self.users.to_be_bytes());
         out.extend_from_slice(&self.route.to_be_bytes());
         out.extend_from_slice(&self.second_port.to_be_bytes());
         out.extend_from_slice(&self.bus_port.to_be_bytes());

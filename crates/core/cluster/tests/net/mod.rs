@@ -63,6 +63,8 @@ pub struct Sim {
     /// A full sync has taken its data and not brought the new.
     pub hollow: bool,
     pub is_shutting_down: bool,
+    /// The digest of its ACL users.
+    pub users: u16,
     /// Its headers lack what only this release sends.
     pub is_foreign: bool,
     /// As a replica, it stays so many bytes behind.
@@ -168,6 +170,7 @@ impl Net {
             heard: self.now,
             hollow: false,
             is_shutting_down: false,
+            users: 0,
             is_foreign: false,
             lag: 0,
             compares_offsets: true,
@@ -469,10 +472,10 @@ impl Net {
             } else {
                 PrimaryLink::Down { since: heard }
             };
-            let Sim { hollow, is_shutting_down, .. } = self.nodes[at];
+            let Sim { hollow, is_shutting_down, users, .. } = self.nodes[at];
             self.tell(
                 at,
-                Event::Replication(Replication { offset, data_offset: offset, link, hollow, is_shutting_down }),
+                Event::Replication(Replication { offset, data_offset: offset, link, hollow, is_shutting_down, users }),
             );
         }
     }

@@ -235,7 +235,8 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
         offset => offset,
     };
     let is_shutting_down = server.life.shutdown.is_under_way();
-    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow, is_shutting_down }
+    let users = control.users.digest();
+    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow, is_shutting_down, users }
 }
 
 /// Reports that to the state machine. It must precede the machine's other events.

@@ -240,7 +240,7 @@ fn spread_primaries(mut case: Case, group: &Group<'_>, domain: Domain<'_>) -> Ca
     if targets().any(|(shard, replica)| is_pinned(shard) || !is_on(replica) && !is_off(replica)) {
         case
     } else if group.shards.iter().flat_map(|shard| &shard.replicas).any(|replica| !replica.differences.is_empty()) {
-        // The servers do not compare their users and settings.
+        // The servers do not compare their settings, nor their users with a primary of another release.
         case.say("cluster-spread-primaries could promote a replica that differs from its primary. Repair that first.")
     } else if targets().any(|(_, replica)| is_off(replica)) {
         let case = case.say("To let the cluster spread its primaries by itself, now and after every failover:");
