@@ -141,7 +141,9 @@ pub enum Error {
          writes that only Rubellite has"
     )]
     NoWayBack(String),
-    #[error("the old server at {0} refuses this user or password, so it cannot be detached. Change them there too, or stop it")]
+    #[error(
+        "the old server at {0} refuses this user or password, so it cannot be detached. Change them there too, or stop it"
+    )]
     OldPassword(Address),
     #[error("{0} is a replica. Name its primary")]
     NotThePrimary(Address),
