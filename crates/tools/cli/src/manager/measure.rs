@@ -18,8 +18,10 @@ use super::execute::Voice;
 /// How many of a node's keys are measured. A larger sample is taken while the smaller does not explain the node's memory, which
 /// happens when a few keys are very large.
 const SAMPLES: [u64; 3] = [40_000, 300_000, 2_000_000];
-/// The most keys of one slot that are measured. They arrive in one reply, which counts against the node's `maxmemory`.
-const MAX_DEPTH: u64 = 16_384;
+/// The keys of a slot arrive in one reply, which counts against `maxmemory`. So many are measured even on a full node.
+const SAFE_DEPTH: u64 = 16_384;
+/// The free memory that each further key needs.
+const BYTES_PER_KEY: u64 = 1024;
 /// By so many bytes `INFO` may differ from the sum of the keys, even on an almost empty node.
 const SLACK: u64 = 1 << 20;
 /// CPU time is measured in so many intervals.
@@ -49,10 +51,11 @@ pub fn slot_memory(link: &mut Client, node: &str, slots: &SlotSet) -> Result<Vec
             keys,
         }));
     }
-    let total = Memory::of(&info).data as f64;
+    let memory = Memory::of(&info);
+    let total = memory.data as f64;
     let (mut sizes, mut sum) = (Vec::new(), 0.0);
     for sample in SAMPLES {
-        let depth = depth(&counts, sample);
+        let depth = depth(&counts, sample).min(max_depth(memory));
         sizes = probe.sizes(&counts, depth)?;
         sum = sizes.iter().sum();
         if (total - sum).abs() <= total / 10.0 + SLACK as f64 || counts.iter().all(|count| count.keys <= depth) {
@@ -67,7 +70,11 @@ pub fn slot_memory(link: &mut Client, node: &str, slots: &SlotSet) -> Result<Vec
 /// The most keys to take from each slot for a sample of about this size.
 fn depth(counts: &[Count], sample: u64) -> u64 {
     let is_enough = |depth: &u64| counts.iter().map(|count| count.keys.min(*depth)).sum::<u64>() >= sample;
-    (1..=sample.ilog2()).map(|power| 1 << power).find(is_enough).unwrap_or(sample).min(MAX_DEPTH)
+    (1..=sample.ilog2()).map(|power| 1 << power).find(is_enough).unwrap_or(sample)
+}
+
+fn max_depth(Memory { used, limit, .. }: Memory) -> u64 {
+    if limit == 0 { u64::MAX } else { SAFE_DEPTH.max(limit.saturating_sub(used) / BYTES_PER_KEY) }
 }
 
 /// Servers count the time for which a command was preempted, too. One such command must not make its slot look hot.
@@ -244,6 +251,11 @@ mod tests {
         assert_eq!(depth(&counts(&[500; 100]), 800), 8);
         assert_eq!(depth(&counts(&[1, 1, 1, 5000]), 500), 500);
         assert_eq!(depth(&counts(&[3, 4]), 800), 800);
-        assert_eq!(depth(&counts(&[9_000_000]), 2_000_000), MAX_DEPTH);
+    }
+
+    #[test]
+    fn a_full_node_is_not_asked_for_long_lists_of_keys() {
+        let depth = |used, limit| max_depth(Memory { data: 0, used, limit });
+        assert_eq!([depth(1 << 30, 1 << 30), depth(0, 1 << 30), depth(1 << 30, 0)], [SAFE_DEPTH, 1 << 20, u64::MAX]);
     }
 }
