@@ -133,6 +133,10 @@ impl Step for Spread {
         forbid_failover(work, "yes")?;
         wait_until_ready(work, &nodes)?;
         let mut admin = admin(&work.access, &nodes)?;
+        // The first node may have crashed before it saved all the nodes that had joined.
+        let id = |at: usize| admin.picture.nodes[at].id.clone();
+        let meet = (1..nodes.len()).map(|at| ClusterStep::Meet { at: id(0), with: id(at) }).collect();
+        admin.run(&Plan::new("adopt", &admin.picture, meet))?;
         admin.wait_until_ready(PATIENCE)?;
         let functions = work.connect(&nodes[0])?.ask(&["FUNCTION", "DUMP"])?;
         for (node, address) in admin.picture.nodes.iter().zip(&nodes) {

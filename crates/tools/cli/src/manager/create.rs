@@ -37,8 +37,9 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     let is_closed = friends.iter().all(|friend| cluster.is_member(friend));
     let left = layout.as_ref().filter(|_| is_begun && is_closed).and_then(|layout| layout.resume(&cluster.picture));
     for node in &nodes {
-        // Clients can write as soon as the primaries have met.
-        let has_joined = left.is_some() && !cluster.picture.is_alone(&node.id);
+        // Clients can write as soon as the primaries have met. A node may have been read just before another's `MEET` reached it.
+        let is_met = !cluster.picture.is_alone(&node.id) || friends.iter().any(|friend| is_listed_as(node, friend));
+        let has_joined = left.is_some() && is_met;
         if !has_joined {
             cluster.insist_on_empty(node)?;
         }
@@ -121,13 +122,15 @@ fn show(manager: &Manager, picture: &Picture, layout: &Layout, plan: &Plan) -> R
     manager.show_zones(&picture)
 }
 
+/// During a handshake, a node is listed under a random ID.
+fn is_listed_as(node: &Node, listed: &Node) -> bool {
+    node.id == listed.id || listed.has_flag("handshake") && node.port == listed.port
+}
+
 impl Cluster<'_> {
-    /// Whether a line of `CLUSTER NODES` is about a node of the picture. During a handshake the ID is not yet known.
+    /// Whether a line of `CLUSTER NODES` is about a node of the picture.
     pub fn is_member(&self, listed: &Node) -> bool {
-        self.picture
-            .nodes
-            .iter()
-            .any(|node| node.id == listed.id || listed.has_flag("handshake") && node.port == listed.port)
+        self.picture.nodes.iter().any(|node| is_listed_as(node, listed))
     }
 
     /// A node that joins must have no keys and know no other node.

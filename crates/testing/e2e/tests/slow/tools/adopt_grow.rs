@@ -295,7 +295,7 @@ fn finish_fails_while_a_replica_could_not_take_over() {
     let (old, folder) = (old_server(&Program::valkey(), "slowlog-log-slower-than -1\n"), Folder::new());
     let ((words, base), finish) = (apply(&old, "--shards 1 --replicas 1"), ["finish".to_owned()]);
     succeeds(&folder.path(), &words);
-    let seen = ["begun start-2".to_owned()];
+    let seen = ["begun refresh", "begun start-2"].map(str::to_owned);
     interrupt(&folder, &finish, &seen, Victim::OnlyTheTool).unwrap();
     Connection::open(base).unwrap().expect("ACL SETUSER late on >word ~* +@all", "OK");
     let output = Folder::command(&folder.path(), &finish).output().unwrap();
