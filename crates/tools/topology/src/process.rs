@@ -122,7 +122,19 @@ pub fn is_alive(process_id: i32) -> bool {
     let Some(pid) = Pid::from_raw(process_id) else { return false };
     // A process that may not be signalled exists as well.
     let exists = !matches!(test_kill_process(pid), Err(rustix::io::Errno::SRCH));
-    exists && !is_zombie(process_id)
+    if exists && is_zombie(process_id) {
+        wait_for_threads(process_id);
+        return false;
+    }
+    exists
+}
+
+/// A process is a zombie once its main thread has ended, but holds its ports until the last thread has.
+fn wait_for_threads(process_id: i32) {
+    let (begun, threads) = (Instant::now(), format!("/proc/{process_id}/task"));
+    while std::fs::read_dir(&threads).is_ok_and(|threads| threads.count() > 1) && begun.elapsed() < PATIENCE {
+        std::thread::sleep(INTERVAL);
+    }
 }
 
 #[cfg(target_os = "linux")]
