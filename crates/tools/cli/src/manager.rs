@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The crate `cluster-admin` plans and executes the steps; here are the output, the questions and the
-//! connections. Texts are the peers' byte for byte: Redis' when called `redis-cli`, Valkey's otherwise (`words.rs`).
+//! connections. The output matches Redis' when called `redis-cli`, and Valkey's otherwise (`words.rs`).
 //!
 //! Our own are `--dry-run`, which prints the plan and changes nothing, and `--cluster-plan <file>`, which keeps it: `--cluster
 //! apply <file>` does what is left of a plan when the manager, or its terminal, has died.

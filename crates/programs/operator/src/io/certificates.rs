@@ -59,7 +59,7 @@ pub fn next(tls: &Tls, secrets: &Secrets, is_mutual: bool, now: i64) -> Certific
     }
 }
 
-/// Without any CA, the pods trust this certificate alone. A public CA would vouch for everybody, because they compare no host names.
+/// Without any CA, the pods trust this certificate alone. They do not verify host names, so a public CA would admit any peer.
 fn wanted(tls: &Tls, secrets: &Secrets) -> Result<Files, Problem> {
     let (certificate, key) = (secrets.key(&tls.secret_name, "tls.crt")?, secrets.key(&tls.secret_name, "tls.key")?);
     let separate = tls.ca_secret_name.as_ref().map(|name| secrets.key(name, "ca.crt")).transpose()?;

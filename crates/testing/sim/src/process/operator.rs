@@ -170,7 +170,7 @@ impl Operator {
                     Ok(false) => self.bench.borrow_mut().clean = false,
                     Err(halt) => {
                         self.bench.borrow_mut().clean = false;
-                        hand.note(format!("cannot mend yet: {halt}"));
+                        hand.note(format!("cannot repair yet: {halt}"));
                     }
                 }
                 hand.sleep(500_000).await;

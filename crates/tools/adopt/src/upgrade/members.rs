@@ -126,7 +126,7 @@ fn can_join(replica: &Server, primary: &Server) -> bool {
         && !evicts
 }
 
-/// What passes by itself, and so blocks the next step but not the plan: a server's first second, and gossip that has not spread.
+/// Transient states, which block the next step but not the plan: a server's first second, and gossip that has not spread.
 pub fn transition(names: &[String], picture: &Picture) -> Option<String> {
     let servers = || names.iter().zip(&picture.servers);
     if let Some((name, _)) = servers().find(|(_, server)| server.readiness() == Err(Unready::Starting)) {
