@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """The throughput of three shards and the latency during resharding, compared with the better of Valkey and Redis in the same run.
 
-  benches/cluster.py PEERS OURS [--only set,get,reshard] [--rounds 3] [--scale 1]
+  benches/cluster.py PEERS OURS [--only set,get,reshard] [--rounds 3] [--seconds 1] [--scale 1]
 
 Throughput: 50 clients of `valkey-benchmark --cluster`, and the CPU time of all three primaries. In cluster mode the generator
-notices its end only every 250 ms, so the rates of a small --scale mean little.
+notices its end only every 250 ms, so the rate comes from the servers' command counters instead of its report.
 
 Resharding: each server's own `--cluster reshard`, which must be beside it, moves 1,000 slots of a million keys back and forth.
 Meanwhile one client reads and writes random keys, and its latency includes redirections. A ratio above 1 favours Rubellite.
@@ -21,7 +21,7 @@ import subprocess
 import sys
 import time
 
-from server import THREE_SHARDS, Options, Program, Server, generate, keep, parser, start_cluster, until, wire
+from server import THREE_SHARDS, Options, Program, Server, generate, keep, parser, start_cluster, under_load, until, wire
 from table import CPU, RATE, Measure, Table, medians
 
 KEYS = 1_000_000
@@ -29,33 +29,34 @@ VALUE = b"v" * 64
 MOVED_SLOTS = 1000
 # The generator adds the hash tag of a random slot. With more keys, the SET before the rounds would leave most GETs a miss.
 KEYS_PER_SLOT = 4
-# The generator's arguments, and its number of requests.
-LOADS = {
-    "GET": ("-t get -P 16", 2_000_000),
-    "SET": ("-t set -P 16", 2_000_000),
-    "GET, no pipeline": ("-t get", 250_000),
-    "SET, no pipeline": ("-t set", 250_000),
-}
+GENERATOR = f"--cluster -c 50 -r {KEYS_PER_SLOT} -d {len(VALUE)}"
+FILL_REQUESTS = 1_000_000
+LOADS = {"GET": "-t get -P 16", "SET": "-t set -P 16", "GET, no pipeline": "-t get", "SET, no pipeline": "-t set"}
 
 
-def throughput(options: Options, nodes: list[Server], load: str, requests: int) -> tuple[float, float]:
-    count, before = options.scaled(requests), sum(node.cpu() for node in nodes)
-    rate = generate(options, nodes[0], count, f"--cluster -c 50 -r {KEYS_PER_SLOT} -d {len(VALUE)} {load}")
-    return rate, (sum(node.cpu() for node in nodes) - before) / count * 1e6
+def throughput(options: Options, nodes: list[Server], load: str) -> tuple[float, float]:
+    def counters() -> tuple[int, float, float]:
+        return sum(node.commands() for node in nodes), sum(node.cpu() for node in nodes), time.perf_counter()
+
+    with under_load(options, nodes[0], f"{GENERATOR} {load}"):
+        before = counters()
+        time.sleep(options.seconds)
+        commands, cpu, seconds = (end - start for start, end in zip(before, counters(), strict=True))
+    return commands / seconds, cpu / commands * 1e6
 
 
 def measure(options: Options) -> Table:
     table = Table("Three shards", RATE, CPU)
-    for name in filter(options.wants, LOADS):
-        with contextlib.ExitStack() as stack:
-            clusters = [start_cluster(program, stack, THREE_SHARDS) for program in options.all_programs()]
-            for nodes in clusters:
-                throughput(options, nodes, *LOADS["SET"])
-            rounds = [[throughput(options, nodes, *LOADS[name]) for nodes in clusters] for _ in range(options.rounds)]
+    with contextlib.ExitStack() as stack:
+        clusters = [start_cluster(program, stack, THREE_SHARDS) for program in options.all_programs()]
+        for nodes in clusters:
+            generate(options, nodes[0], options.scaled(FILL_REQUESTS), f"{GENERATOR} {LOADS['SET']}")
+        for name in filter(options.wants, LOADS):
+            rounds = [[throughput(options, nodes, LOADS[name]) for nodes in clusters] for _ in range(options.rounds)]
             for nodes in clusters:
                 for node in nodes:
                     node.check_no_errors()
-        table.add(name, *map(medians, zip(*rounds, strict=True)))
+            table.add(name, *map(medians, zip(*rounds, strict=True)))
     return table
 
 

@@ -107,6 +107,9 @@ class Server:
         found = re.search(rf"^{field}:(.*?)\r?$", self.say("INFO", "everything").decode(errors="replace"), re.M)
         return found.group(1) if found else ""
 
+    def commands(self) -> int:
+        return int(self.info("total_commands_processed"))
+
     def send(self, batch: bytes) -> bytes:
         """Sends a pipeline and reads all of its replies, while still sending; returns the first bytes."""
         # Joining the two would copy the batch, which takes longer than a server needs for long values.
@@ -303,11 +306,29 @@ def on_cpus(cpus: set[int]) -> Iterator[None]:
         os.sched_setaffinity(0, former)
 
 
-def generator_output(options: Options, server: Server, count: int, arguments: str) -> str:
-    """Runs the load generator, which is the same for both servers, and returns its report."""
+def generator_command(options: Options, server: Server, count: int, arguments: str) -> list[str | pathlib.Path]:
+    """The load generator is the same for all servers."""
     generator = options.generator or options.peers / "bin/valkey-benchmark"
-    command: list[str | pathlib.Path] = [generator, "-p", str(server.port), "-n", str(count)]
-    return subprocess.run([*command, *shlex.split(arguments)], capture_output=True, text=True, check=True).stdout
+    return [generator, "-p", str(server.port), "-n", str(count), *shlex.split(arguments)]
+
+
+def generator_output(options: Options, server: Server, count: int, arguments: str) -> str:
+    """Runs the load generator and returns its report."""
+    return subprocess.run(generator_command(options, server, count, arguments), capture_output=True, text=True, check=True).stdout
+
+
+@contextlib.contextmanager
+def under_load(options: Options, server: Server, arguments: str) -> Iterator[None]:
+    """Runs the load generator during the block, which starts when the server has processed a thousand commands."""
+    started = server.commands() + 1000
+    with subprocess.Popen(generator_command(options, server, 2**31 - 1, f"-q {arguments}"), stdout=subprocess.DEVNULL) as generator:
+        try:
+            until("the load has started", lambda: server.commands() > started or generator.poll() is not None)
+            yield
+            if generator.poll() is not None:
+                sys.exit(f"{server.name}: the load generator ended with status {generator.returncode}")
+        finally:
+            generator.kill()
 
 
 def generate(options: Options, server: Server, count: int, arguments: str) -> float:
