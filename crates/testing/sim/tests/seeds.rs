@@ -1,8 +1,9 @@
-//! Fresh universes of every scenario, and the same universe twice.
+//! Runs every scenario with a range of seeds, and checks its invariants, its progress and that a seed determines the trace.
 //!
-//! `SIM_SEEDS` says how many of each (20 without it), `SIM_SEED` where to begin (fixed in the cargo configuration). A failure is printed
-//! with the line that repeats it.
+//! `SIM_SEEDS` is the number of seeds (20 by default), and `SIM_SEED` the first (fixed in the cargo configuration). A failure is printed
+//! with the command that reproduces it.
 
+use std::collections::HashSet;
 use std::path::Path;
 
 use roster::weaken::Rule;
@@ -13,6 +14,8 @@ use sim::scenario::Scenario;
 use sim::shrink::shrink;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
+/// How many seeds of each scenario run twice, to compare their traces.
+const REPEATED_SEEDS: u64 = 3;
 
 /// A test for each scenario, so that they run beside each other.
 macro_rules! scenarios {
@@ -87,9 +90,19 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
     let scenario = scenario(file);
     let template = Template::new(&scenario.server);
     let (mut failures, mut progress) = (Vec::new(), Progress::default());
+    let mut traces = HashSet::new();
     for seed in fresh..fresh + count {
         let orders = Orders { seed, ..Orders::default() };
         let outcome = run(&scenario, &template, &orders);
+        assert!(traces.insert(outcome.hash), "{file}: seed {seed} has the trace of an earlier seed");
+        if seed < fresh + REPEATED_SEEDS {
+            let again = run(&scenario, &template, &orders);
+            assert_eq!(
+                (outcome.hash, outcome.events),
+                (again.hash, again.events),
+                "{file}: seed {seed} is not deterministic"
+            );
+        }
         progress += outcome.progress;
         if outcome.violation.is_none() {
             continue;
@@ -139,19 +152,4 @@ fn every_scenario_has_its_test() {
     let mut tested = SCENARIOS.to_vec();
     tested.sort_unstable();
     assert_eq!(there, tested);
-}
-
-#[test]
-fn the_same_seed_is_the_same_universe() {
-    for file in SCENARIOS {
-        let scenario = scenario(file);
-        let template = Template::new(&scenario.server);
-        for seed in 0..3 {
-            let orders = Orders { seed, ..Orders::default() };
-            let (one, two) = (run(&scenario, &template, &orders), run(&scenario, &template, &orders));
-            assert_eq!((one.hash, one.events), (two.hash, two.events), "{file} {seed}");
-            let other = run(&scenario, &template, &Orders { seed: seed + 100, ..Orders::default() });
-            assert_ne!(one.hash, other.hash, "{file} {seed}");
-        }
-    }
 }
