@@ -3,7 +3,7 @@
 
   benches/report.py PEERS bin/redis-server
 
-Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 25 minutes on two
+Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 20 minutes on two
 cores. It changes the page only at the end, so that all figures come from one run. Options that differ from the defaults are
 printed on the page; `--scale 0.01 --rounds 1 --seconds 0.1` is a quick test.
 """

@@ -80,7 +80,8 @@ class Table:
 
 
 def ratio_cell(ratio: float) -> str:
-    """One decimal, because runs differ by more. Bold where the peer is better even after rounding."""
+    """One decimal, and none from 10 on, because runs differ by more. Bold where the peer is better even after rounding."""
     if math.isnan(ratio):
         return "-"
-    return f"**{ratio:.1f}**" if round(ratio, 1) < 1 else f"{ratio:.1f}"
+    text = f"{ratio:.1f}" if round(ratio, 1) < 10 else f"{ratio:.0f}"
+    return f"**{text}**" if round(ratio, 1) < 1 else text
