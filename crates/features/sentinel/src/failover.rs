@@ -160,7 +160,8 @@ impl Sentinel {
             && !group.succession.verdict.is_lost()
             && !self.cannot_lead(primary)
             && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping);
-        if has_found && !is_back && (self.candidate(id, false).is_some() || self.is_stranded(primary)) {
+        let has_successor = || self.candidate(id, false).is_some() || self.has_leading_replica(id);
+        if has_found && !is_back && (has_successor() || self.is_stranded(primary)) {
             self.start_failover(id, Mode::Elected, out);
             return true;
         }

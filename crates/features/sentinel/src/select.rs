@@ -100,6 +100,11 @@ impl Sentinel {
         self.best(id, !empty, heard.filter(|replica| empty || !self.is_empty(id, replica)))
     }
 
+    /// Whether a server that is listed as a replica leads the roster, as after `DURABILITY FORCE`. An elected failover adopts it.
+    pub(crate) fn has_leading_replica(&self, id: GroupId) -> bool {
+        self.reachable(id).any(|server| is_stray(server) && server.calls.part.leads())
+    }
+
     /// Whether a replica with the group's data has moved to the primary's address, and `chosen` has none.
     pub(crate) fn has_last_replica_at_primary(&self, id: GroupId, chosen: Option<InstanceId>) -> bool {
         let (group, server) = (self.group(id), self.primary_of(id));

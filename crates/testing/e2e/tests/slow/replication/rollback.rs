@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use e2e::sentinels::NAME;
 use e2e::{Group, Server, wait};
 
 use super::replicated::{builder, group};
@@ -62,6 +63,24 @@ fn a_primary_is_rolled_back_after_its_replica_has_shut_down() {
     replica.connect().expect("DURABILITY FORCE", "OK");
     leads_with_key(&replica);
     primary.wait_for_info("durability_member", "1");
+}
+
+#[test]
+fn the_sentinels_follow_a_forced_replica_without_waiting_for_the_failover_timeout() {
+    let mut group =
+        builder().sentinel_config(&format!("sentinel failover-timeout {NAME} 3600000")).durable().group(2, 3);
+    group.servers[0].connect().expect("SET key value", "OK");
+    group.servers[1].connect().expect("SAVE", "OK");
+    group.servers.iter_mut().rev().for_each(Server::kill);
+    group.servers.iter_mut().for_each(Server::boot);
+    wait::until("a failover without a candidate", || {
+        group.sentinels.iter().any(|sentinel| sentinel.log().contains("-failover-abort-no-good-slave"))
+    });
+
+    group.servers[1].connect().expect("DURABILITY FORCE", "OK");
+    assert_eq!(group.wait_for_successor(0), 1);
+    group.servers[1].wait_for_info("durability_copies", "3");
+    leads_with_key(&group.servers[1]);
 }
 
 #[test]
