@@ -122,6 +122,8 @@ pub struct Member {
     state_since: u64,
     /// What was committed when the last reign ended.
     last_committed: u64,
+    /// The end of the stream at the start, or at the last tick at which this server could receive data.
+    data_end: u64,
     proposer: Option<Proposer>,
     /// Since when a witness has shown an accepted proposal that would make this copy a member.
     unfinished_since: Option<u64>,
@@ -167,6 +169,7 @@ impl Member {
             state: State::Idle,
             state_since: started,
             last_committed: 0,
+            data_end: found.end,
             proposer: None,
             unfinished_since: None,
             peers: Peers::default(),
@@ -220,6 +223,11 @@ impl Member {
     /// Whether this server is the primary of the newest roster known, in a reign of this process.
     pub fn leads(&self) -> bool {
         matches!(self.state, State::Leading(_))
+    }
+
+    /// False for a primary that does not lead. Its stream still grows, by the hellos of Sentinels.
+    fn can_receive_data(&self) -> bool {
+        !self.is_primary || !self.is_on() || self.leads()
     }
 
     /// Whether the directive may be turned off. Otherwise that would give up a complete copy, or open a primary that cannot lead.
@@ -328,6 +336,9 @@ impl Member {
 
     /// The periodic work, about ten times a second.
     pub fn tick(&mut self, at: Moment) {
+        if self.can_receive_data() {
+            self.data_end = at.end;
+        }
         if let (State::Leading(leader), Some(terms)) =
             (&mut self.state, terms(&self.stored, &self.proposer, self.settings))
         {

@@ -73,7 +73,7 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         "no-witness-majority" => (
             format!("no witness majority ({})", witnesses_up(info)),
             "Restore the Sentinels or cluster nodes, or the network to them. Only if most of them are gone for good, run \
-             DURABILITY FORCE on the server with the highest master_repl_offset.",
+             DURABILITY FORCE on the server with the highest durability_data_offset.",
         ),
         "too-few-copies" => (
             format!("fewer than {} copies are in sync", info.number("durability_min_copies")),
@@ -91,7 +91,7 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         "not-a-member" => (
             "this server may lack committed writes".to_owned(),
             "Bring back a server of the in-sync set. Only if none is left, run DURABILITY FORCE on the server with \
-             the highest master_repl_offset; the writes that it lacks are lost.",
+             the highest durability_data_offset; the writes that it lacks are lost.",
         ),
         "replaced" => (
             "another server has become the primary".to_owned(),

@@ -83,6 +83,13 @@ impl Member {
         self.stored.marks.inherited.map_or(at.end, |inherited| inherited.min(at.end))
     }
 
+    /// The offset by which an operator chooses the copy with the most data. Unlike [`Member::comparable_end`], it also stands still
+    /// on a primary that was replaced, or has lost its file.
+    pub fn data_offset(&self, at: Moment) -> u64 {
+        let end = self.comparable_end(at);
+        if self.can_receive_data() { end } else { end.min(self.data_end) }
+    }
+
     /// A replica's greeting. The last `keepalive_bytes` of its stream change no data.
     pub fn introduction(&self, at: Moment, keepalive_bytes: u64) -> Greeting {
         let end = self.comparable_end(at);

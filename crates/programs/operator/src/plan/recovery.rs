@@ -35,7 +35,8 @@ fn most_complete(observed: &Observed, group: Group) -> Option<&Member> {
     let is_known = pods.all(|(_, name)| has_loaded(&name) || is_blank(observed, group, &name));
     observed.of(group).filter(|member| is_known && member.answers()).max_by_key(|member| {
         let info = &member.report.info;
-        (info.keys() > 0, info.is("durability_member", "1"), info.number("master_repl_offset"))
+        let offset = info.int("durability_data_offset").or(info.int("master_repl_offset"));
+        (info.keys() > 0, info.is("durability_member", "1"), offset)
     })
 }
 

@@ -293,6 +293,23 @@ fn a_durable_group_without_its_witnesses_asks_a_person() {
 }
 
 #[test]
+fn the_advice_ignores_what_a_primary_appends_while_it_cannot_lead() {
+    let mut model = stored("sentinel");
+    for member in model.observed.members.iter_mut().filter(|member| member.answers()) {
+        member.report.info.set("uptime_in_seconds", 100);
+    }
+    for (pod, stream, data) in [("db-shard-0-0", 9000, 100), ("db-shard-0-1", 500, 500)] {
+        let info = &mut model.member(pod).report.info;
+        let fields = [("db0", "keys=1"), ("durability_state", "outside"), ("durability_reason", "not-a-member")];
+        fields.into_iter().for_each(|(name, value)| info.set(name, value));
+        info.set("serving_state", "refused");
+        info.set("master_repl_offset", stream);
+        info.set("durability_data_offset", data);
+    }
+    reported(&model, Cause::RecoveryNeeded, "DURABILITY FORCE to db-shard-0-1");
+}
+
+#[test]
 fn a_cluster_that_has_lost_most_primaries_recovers() {
     for mut model in [Model::settled(json!({"topology": "cluster"})), stored("cluster")] {
         ["db-shard-0-0", "db-shard-1-0"].into_iter().for_each(|pod| model.lose_volume(pod));

@@ -10,8 +10,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     let is_replicated = config.replication.durability == Durability::Replicated;
     page.field("durability_mode", if is_replicated { "replicated" } else { "async" });
     let replicas = server.replication.replicas();
-    let Some((status, acks)) = server.durability.with(|state, at| {
-        (state.status(at), replicas.iter().filter_map(|it| Some((it, state.ack_of(it.id())?))).collect::<Vec<_>>())
+    let Some((status, data_offset, acks)) = server.durability.with(|state, at| {
+        let acks: Vec<_> = replicas.iter().filter_map(|it| Some((it, state.ack_of(it.id())?))).collect();
+        (state.status(at), state.member.data_offset(at), acks)
     }) else {
         // The data are not loaded yet.
         page.field("durability_state", if is_replicated { "outside" } else { "off" });
@@ -34,6 +35,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let committed =
         if page.control.is_replica() { 0 } else { server.journal.committed.get().min(server.journal.end()).0 };
     page.field("durability_committed_offset", committed);
+    page.field("durability_data_offset", data_offset);
     page.field("durability_held_clients", server.clients.held());
     page.field("durability_drops", status.drops);
     page.field("durability_closed_clients", server.durability.closed_clients());

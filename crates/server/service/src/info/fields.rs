@@ -257,6 +257,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_witnesses durability_witnesses_up",
             "Witnesses of the roster, and how many have answered lately. Without witnesses there is no automatic failover."),
         ("durability_committed_offset", "Primary: the replication offset that every in-sync copy has."),
+        ("durability_data_offset",
+            "The replication offset, without what a primary appends while it cannot lead. Compare it to find the copy with the most data."),
         ("durability_held_clients", "Clients whose replies are being held."),
         ("durability_drops", "Members that this process has removed from the roster."),
         ("durability_closed_clients", "Connections closed because their replies could not be committed."),

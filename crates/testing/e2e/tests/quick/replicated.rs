@@ -216,6 +216,32 @@ fn a_primary_that_returns_empty_does_not_lead_or_wipe_its_replica() {
 }
 
 #[test]
+fn the_data_offset_shows_which_server_has_more_after_a_crash() {
+    for has_snapshot in [true, false] {
+        let (mut primary, mut replica) = pair(PATIENT);
+        primary.connect().expect("SET early write", "OK");
+        if has_snapshot {
+            primary.connect().expect("SAVE", "OK");
+        }
+        primary.connect().expect("SET late write", "OK");
+        replica.connect().expect("SAVE", "OK");
+        replica.kill();
+        primary.kill();
+        if !has_snapshot {
+            std::fs::remove_file(state_file(&primary)).unwrap();
+        }
+        primary.boot();
+        replica.boot();
+        primary.wait_for_info("durability_reason", "not-a-member");
+        primary.run(&format!("PUBLISH __sentinel__:hello {}", "x".repeat(10_000)));
+
+        let offsets = |field| [&primary, &replica].map(|server| server.info(field).parse::<u64>().unwrap());
+        assert!(offsets("master_repl_offset")[0] > offsets("master_repl_offset")[1]);
+        assert!(offsets("durability_data_offset")[0] < offsets("durability_data_offset")[1], "{has_snapshot}");
+    }
+}
+
+#[test]
 fn a_copy_survives_a_restart_only_with_a_proof() {
     let aof: &[&str] = &["--appendonly", "yes"];
     for (arguments, shutdown, survives) in
