@@ -4,7 +4,7 @@
   benches/serial.py PEERS OURS [--rounds 3]
 
 All writes pass through these stages one after the other, so the inverse of the longest time estimates the most writes per second
-on any number of cores. The writes are SET with 64 bytes, in pipelines of 16. It needs cargo, and two idle CPUs.
+on any number of cores. The writes are SET with 64 bytes, in pipelines of 16 (512 for the AOF). It needs cargo, and two idle CPUs.
 """
 
 from __future__ import annotations
