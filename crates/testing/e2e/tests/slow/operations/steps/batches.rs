@@ -4,10 +4,11 @@ use crate::operations::finding::Checked;
 use crate::operations::scene::Scene;
 use crate::operations::workload::jobs::TAGS;
 
-/// Reads that need time and working memory, and store nothing.
+/// Reads that need time and working memory, and store nothing. The script takes 17 MB, which is more than `maxmemory`, and
+/// within what `stay_near_maxmemory` allows beyond it.
 pub fn report(scene: &mut Scene) -> Checked {
     let tag = &TAGS[0];
-    let script = "local rows = {} for i = 1, 200000 do rows[i] = {i, 'row ' .. i} end return #rows";
+    let script = "local rows = {} for i = 1, 100000 do rows[i] = {i, 'row ' .. i} end return #rows";
     scene.nodes.send(tag, &format!("EVAL_RO \"{script}\" 1 {tag}:fixed:list"))?;
     scene.nodes.send(tag, &format!("SORT_RO {tag}:fixed:list DESC LIMIT 0 10"))?;
     scene.nodes.send(tag, &format!("HGETALL {tag}:fixed:hash"))
