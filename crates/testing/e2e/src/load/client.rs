@@ -14,6 +14,9 @@ use crate::{Access, Connection, Reply, Server, wait};
 const REFUSALS: &[&str] =
     &["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", "MASTERDOWN", "NOREPLICAS", "UNBLOCKED"];
 
+/// How a script is refused if the cluster goes down between its start and its first write.
+const SCRIPT_REFUSAL: &str = "while the cluster is down";
+
 /// Two nodes can redirect to each other for a moment.
 const MAX_REDIRECTIONS: usize = 5;
 
@@ -260,7 +263,7 @@ fn classify(error: String) -> Failure {
     let cause = error.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(&error).to_owned();
     if cause.contains("The outcome is unknown") {
         Failure::Unknown(cause)
-    } else if cause.split(' ').next().is_some_and(|code| REFUSALS.contains(&code)) {
+    } else if cause.split(' ').next().is_some_and(|code| REFUSALS.contains(&code)) || cause.contains(SCRIPT_REFUSAL) {
         Failure::Refused(cause)
     } else {
         Failure::Unexpected(error)
