@@ -321,13 +321,15 @@ pub const FORMS: &[(Comparison, &str)] = &[
     (Exact, "SORT_RO <list> ALPHA [LIMIT <count> <count>] [DESC]"),
 ];
 
-/// Forms with which Valkey 9.1 and Redis have rules of their own. A BITFIELD of which every write fails makes the key and
-/// tells no one. The others are options that they do not have, and vector sets, of which only Redis knows what DEBUG DIGEST makes.
+/// Forms with which Valkey 9.1 and Redis have rules of their own. A BITFIELD of which every write fails creates the key
+/// without propagating that. A geo search with COUNT picks other members among those at the same distance.
+/// The others are options that they do not have, and vector sets, of which only Redis knows what DEBUG DIGEST makes.
 pub const PEERS_DIVERGE: &[&str] = &[
     "BITFIELD <string> OVERFLOW FAIL",
     "BITOP (DIFF",
+    "GEORADIUS <places> <longitude> <latitude> 9000 km [COUNT",
+    "GEORADIUS_RO",
     "SET <string> <value> (IF",
-    "V",
     "XADD <log> (IDMP",
     "XADD <stream> (KEEPREF",
     "XREADGROUP GROUP <group> <consumer> [COUNT 2]",
