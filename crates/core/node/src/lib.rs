@@ -23,7 +23,7 @@
 //! | [`missed_expiry`] | Shards in which active expiry is overdue |
 //! | [`frozen`] | Keys that `MIGRATE` is sending |
 //! | [`users`] | ACL users from the configuration and the ACL file |
-//! | [`cluster`](crate::cluster) | The cluster state machine and its file, routing, keys that were set aside |
+//! | [`cluster`] | The cluster state machine and its file, routing, keys that were set aside |
 //! | [`watched`] | The Sentinels that monitor this server |
 //! | [`handlers`] | Which handler serves each command, and what it locks |
 //! | **Core** | |
@@ -35,8 +35,8 @@
 //! | **Tasks** | Use an executor on behalf of a subsystem |
 //! | [`expiry`] | Active expiry |
 //! | [`migrate`] | `MIGRATE` |
-//! | [`persistence`](crate::persistence) | Starting saves, and moving the files |
-//! | [`replication`](crate::replication) | The primary's side, role changes, `FAILOVER`, the restart of a monitored primary |
+//! | [`persistence`] | Starting saves, and moving the files |
+//! | [`replication`] | The primary's side, role changes, `FAILOVER`, the restart of a monitored primary |
 //! | [`cluster_actions`] | Applies the decisions of the cluster's state machine |
 //! | **Top** | |
 //! | [`worker`] | The clients of one I/O thread: pipelines, waits, held replies |

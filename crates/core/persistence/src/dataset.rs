@@ -66,7 +66,7 @@ impl StoredCatalog {
 /// The open imports of atomic slot migrations, in each encoding that a snapshot may need.
 #[derive(Clone, Debug, Default)]
 pub struct SlotImports {
-    /// The value of the auxiliary field [`SlotImports::AUX_FIELD`], which every RDB version can hold.
+    /// The value of the auxiliary field `SlotImports::AUX_FIELD`, which every RDB version can hold.
     pub aux_value: Vec<u8>,
     /// The name and the slot ranges of each, for the opcode of Valkey's version.
     pub jobs: Vec<SlotImport>,

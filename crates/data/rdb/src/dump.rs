@@ -25,7 +25,7 @@ pub fn write(form: Form, out: &mut Vec<u8>, content: Payload<'_, Value>) -> Resu
     write_for(form, out, Subject::default(), content)
 }
 
-/// [`write`] for a key whose name some types store.
+/// [`write()`] for a key whose name some types store.
 pub fn write_for(
     form: Form,
     out: &mut Vec<u8>,

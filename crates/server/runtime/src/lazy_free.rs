@@ -2,7 +2,7 @@
 //!
 //! The thread yields its CPU often, so that it delays no client. On a busy CPU it then gets almost none, and clients that overwrite
 //! values allocate faster than it frees. The size of the backlog does not show that: one deleted value may be most of the data set.
-//! So the backlog is *overdue* once the process has grown by [`MOST_GROWTH`] since it began. Then the thread stops yielding, and
+//! So the backlog is *overdue* once the process has grown by `MOST_GROWTH` since it began. Then the thread stops yielding, and
 //! callers free further values themselves.
 
 use std::cell::OnceCell;

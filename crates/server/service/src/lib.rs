@@ -12,7 +12,7 @@
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
 //! | [`info`] | `INFO` and the metrics |
-//! | [`commands`](crate::commands) | The control commands |
+//! | [`commands`] | The control commands |
 //! | [`drive`] | Assembles a server, loads its data, and runs its background work |
 //! | [`testing`] | A server with a fake platform, for tests |
 #![forbid(unsafe_code)]

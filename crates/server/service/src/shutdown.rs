@@ -18,7 +18,7 @@
 //! clients; here clients go on reading meanwhile, and writes wait, so that nothing is acknowledged that the snapshot does not
 //! hold.
 //!
-//! With `FAILOVER`, a primary first [hands its role over](failover) to a replica.
+//! With `FAILOVER`, a primary first hands its role over to a replica.
 
 mod failover;
 

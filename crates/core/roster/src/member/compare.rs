@@ -83,7 +83,7 @@ impl Member {
         self.stored.marks.inherited.map_or(at.end, |inherited| inherited.min(at.end))
     }
 
-    /// The offset by which an operator chooses the copy with the most data. Unlike [`Member::comparable_end`], it also stands still
+    /// The offset by which an operator chooses the copy with the most data. Unlike `comparable_end`, it also stands still
     /// on a primary that was replaced, or has lost its file.
     pub fn data_offset(&self, at: Moment) -> u64 {
         let end = self.comparable_end(at);
