@@ -4,7 +4,7 @@
 //! the same moments as before.
 
 use crate::random::Random;
-use crate::scenario::Scenario;
+use crate::settings::Settings;
 use crate::world::{Micros, Pid};
 
 /// A kind of fault, as scenarios name it.
@@ -86,6 +86,19 @@ pub enum Name {
     Handovers,
     /// The primaries of all groups hang for 14 seconds.
     HangPrimaries,
+    /// A firewall resets the connections, new and established, between a primary and its peers. Clients still reach it.
+    Firewall,
+    /// The same for only the replication links of a primary.
+    UnlinkReplicas,
+    /// The packets between a primary and its replicas are lost.
+    CutReplicas,
+    /// The replicas of a primary hang.
+    PauseReplicas,
+    /// They are killed, and started again later.
+    CrashReplicas,
+    /// A `crash-primary` or `firewall` that ends before the failure timeout, mostly after a fault of the replicas. The plan has
+    /// those faults in its place.
+    ShortOutage,
 }
 
 const NAMES: &[(Name, &str)] = &[
@@ -127,6 +140,12 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Zone, "zone"),
     (Name::Handovers, "handovers"),
     (Name::HangPrimaries, "hang-primaries"),
+    (Name::Firewall, "firewall"),
+    (Name::UnlinkReplicas, "unlink-replicas"),
+    (Name::CutReplicas, "cut-replicas"),
+    (Name::PauseReplicas, "pause-replicas"),
+    (Name::CrashReplicas, "crash-replicas"),
+    (Name::ShortOutage, "short-outage"),
 ];
 
 impl Name {
@@ -138,6 +157,13 @@ impl Name {
     /// As scenarios name it.
     pub fn text(self) -> &'static str {
         NAMES.iter().find(|(kind, _)| *kind == self).map_or("?", |(_, name)| name)
+    }
+
+    /// Whether it can make a primary unreachable for as long as it lasts.
+    fn silences(self) -> bool {
+        use Name::*;
+        let stops = matches!(self, Crash | CrashPrimary | Power | RestartEmpty | Pause | PausePrimary | HangPrimaries);
+        stops || matches!(self, Partition | OneWay | Isolate | IsolatePrimary | Firewall | SwapAddresses | ReuseAddress)
     }
 }
 
@@ -154,7 +180,7 @@ pub struct Fault {
     pub who: Pid,
     /// Which processes stand on one side, as bits.
     pub side: u64,
-    /// How much: microseconds of delay, or milliseconds of a clock's jump.
+    /// How much: microseconds of delay, milliseconds of a clock's jump, or the peers of a primary that are spared, as bits.
     pub amount: i64,
 }
 
@@ -169,7 +195,7 @@ impl Fault {
             }
             Name::Failover | Name::ForceFailover | Name::Handovers | Name::Rewrite | Name::Save | Name::Users => false,
             // The second process is chosen when the fault begins.
-            Name::SwapAddresses => true,
+            Name::SwapAddresses | Name::CutReplicas | Name::PauseReplicas | Name::CrashReplicas => true,
             _ => one == who || other == who,
         }
     }
@@ -178,10 +204,71 @@ impl Fault {
     pub fn has(&self, pid: Pid) -> bool {
         self.side >> (pid.index() % 64) & 1 == 1
     }
+
+    /// Whether a fault of a primary's peers leaves this one alone.
+    pub fn spares(&self, pid: Pid) -> bool {
+        self.amount >> (pid.index() % 64) & 1 == 1
+    }
 }
 
 /// How long `hang-primaries` lasts.
 const HANG: Micros = 14_000_000;
+
+/// How much shorter than the failure timeout a short outage is, and how long the primary runs after it. The timeout counts from
+/// the last answered ping, and until the next.
+const OUTAGE_MARGIN: Micros = 3_000_000;
+
+/// None of a primary's peers, one, or any.
+fn spared_peers(targets: u64, random: &mut Random) -> i64 {
+    let choices = [0, 0, 1 << random.below(targets), random.bits() as i64];
+    *random.pick(&choices)
+}
+
+/// Up to `count` short outages, one after the other.
+fn short_outages(settings: &Settings, count: u64, targets: u64, random: &mut Random) -> Vec<Fault> {
+    let (mut all, mut begin) = (Vec::new(), settings.scenario.calm_ms * 1000);
+    let longest = (settings.stated_failure_ms * 1000).checked_sub(OUTAGE_MARGIN).expect("the timeout is long enough");
+    for _ in 0..count {
+        let lead = *random.pick(&[500_000, 2_000_000, 5_000_000]);
+        let at = begin + random.between(1_000, lead);
+        let until = at + random.between(1_000, longest);
+        if until > settings.scenario.run_ms * 1000 {
+            break;
+        }
+        let name = if random.chance(600) { Name::CrashPrimary } else { Name::Firewall };
+        let outage = Fault { name, at, until, who: Pid(0), side: random.bits(), amount: spared_peers(targets, random) };
+        if random.chance(750) {
+            let name = [Name::UnlinkReplicas, Name::CutReplicas, Name::PauseReplicas, Name::CrashReplicas];
+            // The replicas return from just before the outage to well after an early failover would begin.
+            let until = (at + random.below(3_000_000) - 500_000).clamp(begin + 1, settings.scenario.run_ms * 1000);
+            all.push(Fault {
+                name: *random.pick(&name),
+                at: begin,
+                until,
+                amount: spared_peers(targets, random),
+                ..outage
+            });
+        }
+        all.push(outage);
+        begin = until + OUTAGE_MARGIN;
+    }
+    all
+}
+
+/// Inserts time in the middle of the longest fault that silences a process, so that it lasts beyond a longer failure timeout just as
+/// it would beyond the stated one. Returns the inserted time.
+pub fn stretch(faults: &mut [Fault], extra: Micros) -> Micros {
+    let longest = faults.iter().filter(|fault| fault.name.silences()).max_by_key(|fault| fault.until - fault.at);
+    let Some(middle) = longest.map(|fault| fault.at.midpoint(fault.until)) else { return 0 };
+    for fault in faults {
+        if fault.at > middle {
+            (fault.at, fault.until) = (fault.at + extra, fault.until + extra);
+        } else if fault.until > middle && fault.name.silences() {
+            fault.until += extra;
+        }
+    }
+    extra
+}
 
 /// The simultaneous faults of the host or zone of `fault.who`. Processes are dealt to the `domains` in turn.
 fn of_domain(fault: &Fault, domains: usize, targets: u64) -> Vec<Fault> {
@@ -195,11 +282,16 @@ fn of_domain(fault: &Fault, domains: usize, targets: u64) -> Vec<Fault> {
 }
 
 /// Draws the faults of a universe, whose first processes are `targets` that they may hit.
-pub fn plan(scenario: &Scenario, targets: u64, random: &mut Random) -> Vec<Fault> {
-    let mut all = Vec::new();
+pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault> {
+    let (scenario, mut all) = (&settings.scenario, Vec::new());
     let run = scenario.run_ms * 1000;
     for (name, count) in &scenario.faults {
-        for _ in 0..count.draw(random) {
+        let count = count.draw(random);
+        if *name == Name::ShortOutage {
+            all.extend(short_outages(settings, count, targets, random));
+            continue;
+        }
+        for _ in 0..count {
             let at = random.between(scenario.calm_ms * 1000, run.saturating_sub(100_000));
             // Short ones and long ones are found by different time-outs.
             let length = match random.below(4) {
@@ -215,6 +307,7 @@ pub fn plan(scenario: &Scenario, targets: u64, random: &mut Random) -> Vec<Fault
                     let far = if random.chance(300) { 3_600_000 } else { 5_000 };
                     random.between(0, 2 * far) as i64 - far as i64
                 }
+                Name::Firewall => spared_peers(targets, random),
                 _ => 0,
             };
             let who = Pid(random.below(targets) as u16);

@@ -24,6 +24,7 @@
 //! | servers, Sentinels, clients | `process/` |
 //! | fault injection | `fault.rs` |
 //! | scenarios | `scenario.rs`, `scenarios/*.txt` |
+//! | a run's configuration | `settings.rs`, `directive.rs` |
 //! | invariants | `check.rs`, `history.rs` |
 //! | limits on progress | `progress.rs` |
 //! | one run | `run/` |
@@ -34,6 +35,7 @@
 
 pub mod campaign;
 pub mod check;
+pub mod directive;
 pub mod disk;
 pub mod fault;
 pub mod history;
@@ -44,5 +46,6 @@ pub mod random;
 pub mod run;
 pub mod scale;
 pub mod scenario;
+pub mod settings;
 pub mod shrink;
 pub mod world;

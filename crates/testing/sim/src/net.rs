@@ -57,6 +57,8 @@ struct End {
     lost: VecDeque<Packet>,
     /// How long until that is sent again.
     patience: Micros,
+    /// A firewall has rejected a packet of this end, so no later one can arrive.
+    is_rejected: bool,
 }
 
 #[derive(Debug)]
@@ -68,6 +70,27 @@ struct Conn {
     life: u32,
 }
 
+/// A firewall rule that answers the packets between two processes with a reset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Rejection {
+    /// In either direction.
+    pub between: [Pid; 2],
+    /// Only on connections to this port.
+    pub port: Option<u16>,
+}
+
+impl Rejection {
+    /// The rule for all connections of a process.
+    pub fn all_of(pid: Pid) -> Self {
+        Rejection { between: [pid, pid], port: None }
+    }
+
+    /// Whether it applies to a connection between these processes, to this port.
+    pub fn matches(self, ends: [Pid; 2], port: u16) -> bool {
+        self.between.iter().all(|pid| ends.contains(pid)) && self.port.is_none_or(|only| only == port)
+    }
+}
+
 /// The first wait before something lost is sent again, and the longest.
 const RETRY: Micros = 200_000;
 const RETRY_MOST: Micros = 3_200_000;
@@ -77,6 +100,7 @@ pub struct Net {
     conns: Vec<Conn>,
     /// How many faults cut the way from one to the other.
     cuts: Vec<Vec<u8>>,
+    firewall: Vec<Rejection>,
     /// Additional delay of everything from or to a process, in microseconds.
     slow: Vec<Micros>,
     /// Machines without power.
@@ -94,6 +118,7 @@ impl Net {
         Net {
             conns: Vec::new(),
             cuts: Vec::new(),
+            firewall: Vec::new(),
             slow: Vec::new(),
             dark: Vec::new(),
             routes: Vec::new(),
@@ -130,6 +155,27 @@ impl Net {
     pub fn cut(&mut self, from: Pid, to: Pid, begins: bool) {
         let count = &mut self.cuts[from.index()][to.index()];
         *count = if begins { *count + 1 } else { count.saturating_sub(1) };
+    }
+
+    /// Adds a rule to the firewall, or removes it.
+    pub fn reject(&mut self, rejection: Rejection, begins: bool) {
+        if begins {
+            self.firewall.push(rejection);
+        } else if let Some(at) = self.firewall.iter().position(|it| *it == rejection) {
+            self.firewall.remove(at);
+        }
+    }
+
+    /// Whether the firewall drops a packet that is about to arrive. It then sends a reset to the sender.
+    pub fn rejects(&mut self, now: Micros, agenda: &mut Agenda, conn: ConnId, from: usize, packet: &Packet) -> bool {
+        let Conn { ends, port, .. } = &mut self.conns[conn.index()];
+        let has_rule = self.firewall.iter().any(|rule| rule.matches([ends[CALLER].pid, ends[CALLED].pid], *port));
+        let is_rejected = *packet != Packet::Reset && (has_rule || ends[from].is_rejected);
+        if is_rejected {
+            ends[from].is_rejected = true;
+            self.send(now, agenda, conn, 1 - from, Packet::Reset);
+        }
+        is_rejected
     }
 
     /// Makes everything from and to a process slower, or faster again.
@@ -182,7 +228,7 @@ impl Net {
     /// Opens a connection to a process, whichever process has its address.
     pub fn connect_direct(&mut self, now: Micros, agenda: &mut Agenda, from: Pid, to: Pid, port: u16) -> ConnId {
         let id = ConnId(self.conns.len() as u32);
-        let end = |pid, open| End { pid, open, arrives: 0, lost: VecDeque::new(), patience: RETRY };
+        let end = |pid, open| End { pid, open, arrives: 0, lost: VecDeque::new(), patience: RETRY, is_rejected: false };
         self.conns.push(Conn { ends: [end(from, true), end(to, false)], port, life: 0 });
         self.send(now, agenda, id, CALLER, Packet::Syn);
         id
@@ -278,11 +324,11 @@ impl Net {
         }
     }
 
-    /// Ends all connections of a process from outside: both ends are told. Answers the ends of the process itself.
-    pub fn reset(&mut self, pid: Pid) -> Vec<(ConnId, usize)> {
+    /// Ends the connections that a rule matches, and returns their ends that were open.
+    pub fn reset(&mut self, rule: Rejection) -> Vec<(ConnId, usize)> {
         let mut all = Vec::new();
         for (index, conn) in self.conns.iter_mut().enumerate() {
-            if conn.ends.iter().any(|end| end.pid == pid) && conn.ends.iter().any(|end| end.open) {
+            if rule.matches([conn.ends[CALLER].pid, conn.ends[CALLED].pid], conn.port) {
                 all.extend((0..2).filter(|end| conn.ends[*end].open).map(|end| (ConnId(index as u32), end)));
                 conn.ends.iter_mut().for_each(|end| end.open = false);
             }

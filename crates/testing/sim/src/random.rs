@@ -41,6 +41,28 @@ impl Random {
     }
 }
 
+/// A number, or a range of numbers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Span {
+    /// The least.
+    pub low: u64,
+    /// The most.
+    pub high: u64,
+}
+
+impl Span {
+    pub(crate) fn parse(text: &str) -> Option<Span> {
+        let (low, high) = text.split_once("..").unwrap_or((text, text));
+        let span = Span { low: low.parse().ok()?, high: high.parse().ok()? };
+        (span.low <= span.high).then_some(span)
+    }
+
+    /// One of them.
+    pub fn draw(self, random: &mut Random) -> u64 {
+        random.between(self.low, self.high)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::Random;

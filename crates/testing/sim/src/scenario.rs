@@ -17,6 +17,7 @@
 //!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
 //!   max-backlog 3000         bytes of unsettled changes that an idle site keeps during a last outage
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
+//!   history    complete      the faults give no cause to lose a write, so the final primaries must have every acknowledged one
 //!   operator   patient       without Sentinels: waits for a primary that is gone, and nothing may be lost
 //!   calm-ms    300           how long nothing happens at first
 //!   run-ms     6000          when faults are over
@@ -24,38 +25,19 @@
 //!   min-writes 100           acknowledged writes per run, on average; 1 by default
 //!   max-excused 10%          of those writes may be lost with an excuse; none by default
 //!   max-stopped 5%           of the runs may stop before the final checks; none by default, and at most 20%
-//!   server     repl-timeout 6
+//!   server     repl-timeout 6      a value or range for most runs; the others have the default, or a value in between
+//!   sentinel   failover-timeout 3000
+//!   subject    server appendonly yes   what the scenario is about, so every run has it
 //!   fault      crash 0..4    so many of this kind, at moments that the seed draws
 //! ```
 
 use std::fmt;
 
+use crate::directive::{Override, Owner};
 use crate::fault::Name;
 use crate::process::operator::Chores;
 use crate::progress::Limits;
-use crate::random::Random;
-
-/// A number, or a range of numbers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Span {
-    /// The least.
-    pub low: u64,
-    /// The most.
-    pub high: u64,
-}
-
-impl Span {
-    fn parse(text: &str) -> Option<Span> {
-        let (low, high) = text.split_once("..").unwrap_or((text, text));
-        let span = Span { low: low.parse().ok()?, high: high.parse().ok()? };
-        (span.low <= span.high).then_some(span)
-    }
-
-    /// One of them.
-    pub fn draw(self, random: &mut Random) -> u64 {
-        random.between(self.low, self.high)
-    }
-}
+use crate::random::Span;
 
 /// The topology of one active-active site.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -123,6 +105,8 @@ pub struct Scenario {
     pub max_backlog: Option<usize>,
     /// The history of the clients must be linearizable.
     pub linearizable: bool,
+    /// No acknowledged write may be missing at the end.
+    pub keeps_all_writes: bool,
     /// A rule of the durability protocol that the servers run without.
     pub weakened: Option<roster::weaken::Rule>,
     /// Whether a second deployment under Sentinel runs in the same network.
@@ -141,10 +125,12 @@ pub struct Scenario {
     pub heal_ms: u64,
     /// The progress that its runs must make.
     pub limits: Limits,
-    /// Lines of the servers' configuration.
+    /// The lines of the servers' configuration that every run has.
     pub server: String,
-    /// Lines of the Sentinels' configuration about the group.
+    /// The same for the Sentinels.
     pub sentinel: Vec<String>,
+    /// The directives whose values each run draws.
+    pub overrides: Vec<Override>,
     /// Kinds of faults, and how many.
     pub faults: Vec<(Name, Span)>,
 }
@@ -185,6 +171,7 @@ impl Scenario {
             deletes_are_final: false,
             max_backlog: None,
             linearizable: false,
+            keeps_all_writes: false,
             weakened: None,
             second_deployment: false,
             clients: one(2),
@@ -196,6 +183,7 @@ impl Scenario {
             limits: Limits::default(),
             server: String::new(),
             sentinel: Vec::new(),
+            overrides: Vec::new(),
             faults: Vec::new(),
         };
         for (index, line) in text.lines().enumerate() {
@@ -206,6 +194,11 @@ impl Scenario {
             scenario.line(line).ok_or_else(|| BadLine { line: index + 1, text: line.to_owned() })?;
         }
         Ok(scenario)
+    }
+
+    /// Whether Sentinels replace its primaries.
+    pub fn has_sentinels(&self) -> bool {
+        self.sentinels.high > 0 || self.sites.contains(&SiteShape::Sentinel)
     }
 
     fn line(&mut self, line: &str) -> Option<()> {
@@ -237,6 +230,7 @@ impl Scenario {
             "deletes" if value == "final" => self.deletes_are_final = true,
             "max-backlog" => self.max_backlog = Some(value.parse().ok()?),
             "history" if value == "linearizable" => self.linearizable = true,
+            "history" if value == "complete" => self.keeps_all_writes = true,
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,
             "proxy-clients" => self.proxy_clients = value.parse().ok()?,
@@ -249,11 +243,13 @@ impl Scenario {
             "max-stopped" => {
                 self.limits.max_stopped_percent = value.strip_suffix('%')?.parse().ok().filter(|n| *n <= 20)?
             }
-            "server" => {
-                self.server.push_str(value);
-                self.server.push('\n');
-            }
-            "sentinel" => self.sentinel.push(value.to_owned()),
+            "server" => self.overrides.push(Override::parse(Owner::Server, value)?),
+            "sentinel" => self.overrides.push(Override::parse(Owner::Sentinel, value)?),
+            "subject" => match value.split_once(char::is_whitespace)? {
+                ("server", line) => self.server.push_str(&format!("{}\n", line.trim())),
+                ("sentinel", line) => self.sentinel.push(line.trim().to_owned()),
+                _ => return None,
+            },
             "fault" => {
                 let (name, count) = value.split_once(char::is_whitespace)?;
                 self.faults.push((Name::parse(name)?, Span::parse(count.trim())?));
@@ -270,11 +266,12 @@ mod tests {
 
     #[test]
     fn what_cannot_be_understood_is_named_with_its_line() {
-        let good = Scenario::parse("x", "# about\nreplicas 1..5\n\nfault crash 2\nserver port 6379\n").expect("good");
+        let good =
+            Scenario::parse("x", "# about\nreplicas 1..5\n\nfault crash 2\nsubject server port 6379\n").expect("good");
         assert_eq!(good.replicas, Span { low: 1, high: 5 });
         assert_eq!(good.faults, [(Name::Crash, Span { low: 2, high: 2 })]);
         assert_eq!(good.server, "port 6379\n");
-        for bad in ["replicas", "replicas 5..1", "fault flood 1", "fault crash", "weather bad"] {
+        for bad in ["replicas", "replicas 5..1", "fault flood 1", "fault crash", "weather bad", "server weather bad"] {
             let text = format!("clients 1\n{bad}\n");
             assert_eq!(Scenario::parse("x", &text), Err(BadLine { line: 2, text: bad.to_owned() }));
         }

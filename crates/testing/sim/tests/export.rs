@@ -21,6 +21,7 @@ use sim::process::server::{ServerProgram, address, build};
 use sim::process::{Process, Program, Template};
 use sim::world::{Event, Pid, Universe};
 
+const EVERY_SERVER: &str = "databases 2\nsave \"\"\nrepl-diskless-sync-delay 0\n";
 const NODE: &str = "cluster-enabled yes\ncluster-databases 2\n";
 const SOURCE: Pid = Pid(0);
 /// Hash tags of three slots.
@@ -63,7 +64,7 @@ impl World {
         let pid = Pid(self.processes.len() as u16);
         let mut process = Process::new(pid, &mut self.u);
         dump.into_iter().for_each(|dump| process.disk.place("dump.rdb", dump));
-        let mut template = Template::new(config);
+        let mut template = Template::new(&format!("{EVERY_SERVER}{config}"));
         if pid == SOURCE {
             template.registry.rename(b"setrange", b"overwrite").expect("it exists");
         }

@@ -33,6 +33,7 @@ macro_rules! scenarios {
 scenarios! {
     archive: "archive.txt",
     cluster: "cluster.txt",
+    cluster_early: "cluster-early.txt",
     cluster_migration: "cluster-migration.txt",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
@@ -61,6 +62,7 @@ scenarios! {
     sentinel: "sentinel.txt",
     sentinel_addresses: "sentinel-addresses.txt",
     sentinel_durable: "sentinel-durable.txt",
+    sentinel_early: "sentinel-early.txt",
     sentinel_groups: "sentinel-groups.txt",
     sentinel_zones: "sentinel-zones.txt",
     sites: "sites.txt",

@@ -39,9 +39,8 @@ use host::Desk;
 use script::ScriptProgram;
 use server::ServerProgram;
 
-/// What all servers are told.
-pub const COMMON: &str =
-    "protected-mode no\nenable-debug-command yes\nport 6379\ndatabases 2\nsave \"\"\nrepl-diskless-sync-delay 0\n";
+/// What lets other hosts connect to a server, and the checks read its digest.
+pub const ACCESS: &str = "protected-mode no\nenable-debug-command yes\n";
 
 /// What servers are made from: it costs more than a server.
 pub struct Template {
@@ -56,14 +55,22 @@ pub struct Template {
 impl Template {
     /// From further lines of a configuration file.
     pub fn new(config: &str) -> Self {
-        let text = format!("{COMMON}{config}");
-        let loaded = config::load(text.as_bytes(), config::Mode::Server, &mut NoFiles).expect("a good configuration");
         Template {
-            config: Arc::new(loaded.config),
+            config: load(config),
             registry: Registry::new(Mode::Server),
             sentinels: Registry::new(Mode::Sentinel),
         }
     }
+
+    /// The same with these lines instead.
+    pub fn with(&self, config: &str) -> Self {
+        Template { config: load(config), registry: self.registry.clone(), sentinels: self.sentinels.clone() }
+    }
+}
+
+fn load(lines: &str) -> Arc<Config> {
+    let loaded = config::load(format!("{ACCESS}{lines}").as_bytes(), config::Mode::Server, &mut NoFiles);
+    Arc::new(loaded.expect("a good configuration").config)
 }
 
 /// No file is to be read by a configuration.

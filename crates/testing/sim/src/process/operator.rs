@@ -63,6 +63,8 @@ impl Chores {
 pub struct Bench {
     /// The cluster is made, and all is well.
     pub formed: bool,
+    /// The replicas have synced too, so chores may begin.
+    pub is_ready: bool,
     /// All faults are over: nothing is to be begun, and everything to be mended.
     pub mends: bool,
     /// There is nothing left to mend.
@@ -162,6 +164,9 @@ impl Operator {
             hand.sleep(200_000).await;
         }
         self.bench.borrow_mut().formed = true;
+        while !self.bench.borrow().is_ready {
+            hand.sleep(100_000).await;
+        }
         let mut trouble = false;
         loop {
             if self.bench.borrow().mends {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use config::Config;
 use newtypes::LogLevel;
 use platform::links::{LinkEvent, Network};
 use proxy::{Action, Address, Monitor, Peer, Settings, Shared, Verdict, Worker};
@@ -62,10 +63,15 @@ fn report(monitor: &mut Monitor, link: proxy::ConnId, event: LinkEvent<'_>, now:
 
 impl ProxyProgram {
     /// A proxy whose seeds are these processes at this port.
-    pub fn new(pid: Pid, seeds: &[Pid], port: u16, clients: Vec<ProxyClient>, u: &Universe) -> Self {
-        let mut config = config::Config::default();
+    pub fn new(
+        pid: Pid,
+        mut config: Config,
+        seeds: &[Pid],
+        port: u16,
+        clients: Vec<ProxyClient>,
+        u: &Universe,
+    ) -> Self {
         config.proxy.upstream = seeds.iter().map(|seed| format!("{}:{port}", address(*seed)).into_bytes()).collect();
-        config.proxy.upstream_timeout = 8;
         let now = u.now / 1000;
         let shared =
             Arc::new(Shared::new(Settings::new(&config).expect("there are seeds"), 1, Box::new(OneThread), now));

@@ -1,5 +1,6 @@
 //! A simulated Sentinel: its links, and its file, which the next process reads. It has no host names and no scripts.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use service::drive::assemble::{Parts, assemble};
 
 use super::host::{self, CONFIG, Desk, Ended};
 use super::links::{Arrival, Links};
+use super::server::ServerProgram;
 use super::{NoFiles, Template};
 use crate::disk::SimDisk;
 use crate::net::{CALLER, ConnId};
@@ -82,6 +84,20 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
     let host = SentinelHost::new(&*server.disk, &*server.host, machine, loaded.config, Box::new(Process));
     server.features.attach(Arc::new(host));
     Ok(server)
+}
+
+/// What a Sentinel reports about a group for which nothing is configured.
+pub(crate) fn group_defaults() -> BTreeMap<String, String> {
+    let mut u = Universe::new(0, false);
+    let mut process = super::Process::new(Pid(0), &mut u);
+    process.disk.place(CONFIG, format!("sentinel monitor {GROUP} 10.0.0.2 6379 1\n").into_bytes());
+    let (desk, clock) = (process.new_desk(false), process.clock.clone());
+    let server = build(&Template::new(""), clock.clone(), desk.clone(), &process.disk).expect("its file is valid");
+    let mut sentinel = ServerProgram::new(process.pid, &server, desk, clock, &process.disk).expect("it starts");
+    let reply = sentinel.ask(&["SENTINEL", "MASTER", GROUP], &mut u);
+    // After the array's header, each string follows its length.
+    let mut strings = reply.lines().skip(2).step_by(2).map(str::to_owned);
+    std::iter::from_fn(|| strings.next().zip(strings.next())).collect()
 }
 
 impl<'s> Watcher<'s> {

@@ -411,8 +411,10 @@ impl World<'_> {
 
     /// Takes note of what clients were promised.
     fn hear_promises(&mut self) {
-        let Some(watch) = &mut self.cluster else { return };
+        let Some(watch) = &self.cluster else { return };
         let fresh = std::mem::take(&mut watch.board.borrow_mut().promises);
+        fresh.iter().for_each(|kept| self.note_write(&kept.key, kept.by.0, kept.at));
+        let Some(watch) = &mut self.cluster else { return };
         for kept in fresh {
             let (pid, life) = kept.by;
             let process = &self.processes[pid.index()];

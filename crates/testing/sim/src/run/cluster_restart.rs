@@ -12,7 +12,8 @@ use crate::process::server::{ServerProgram, build};
 use crate::process::{Process, Program};
 use crate::world::{Micros, Pid};
 
-/// For how long before a restart a fault still affects who is elected: FAIL flags and reports outlive their cause.
+/// For how long before a restart a fault still affects who is elected: FAIL flags and reports outlive their cause,
+/// by twice the node timeout.
 const AFTERMATH: Micros = 6_000_000;
 
 /// A write that survives only on replicas.
@@ -48,11 +49,12 @@ impl World<'_> {
     /// Whether faults have hit every replica that could have saved a write.
     pub(super) fn is_excused(&self, risk: &AtRisk) -> bool {
         let faults = self.faults.iter().zip(&self.hit).filter_map(|(fault, hit)| Some((fault, (*hit)?)));
-        let faults: Vec<_> = faults.filter(|(fault, _)| fault.until + AFTERMATH >= risk.since).collect();
+        let aftermath = AFTERMATH + 2 * self.settings.extra.failure_ms * 1000;
+        let faults: Vec<_> = faults.filter(|(fault, _)| fault.until + aftermath >= risk.since).collect();
         risk.holders.iter().all(|holder| {
             faults.iter().any(|(fault, who)| match fault.name {
                 Name::Partition | Name::OneWay | Name::IsolatePrimary | Name::SwapAddresses => true,
-                Name::Isolate => [*holder, risk.primary].contains(who),
+                Name::Isolate | Name::Firewall => [*holder, risk.primary].contains(who),
                 Name::Slow | Name::Reset => false,
                 _ => who == holder,
             })

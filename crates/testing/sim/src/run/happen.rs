@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::World;
 use super::cluster::view_of;
 use crate::fault::Name;
+use crate::net::Rejection;
 use crate::process::host::CONFIG;
 use crate::world::Pid;
 
@@ -21,7 +22,12 @@ impl World<'_> {
                 | Name::PausePrimary
                 | Name::HangPrimaries
                 | Name::IsolatePrimary
-                | Name::RestartEmpty,
+                | Name::RestartEmpty
+                | Name::Firewall
+                | Name::UnlinkReplicas
+                | Name::CutReplicas
+                | Name::PauseReplicas
+                | Name::CrashReplicas,
             ) => self.some_primary(fault.side),
             (true, ..) => fault.who,
         };
@@ -99,8 +105,11 @@ impl World<'_> {
                     self.u.net.cut(a, b, begins);
                 }
             }
+            Name::Firewall | Name::UnlinkReplicas | Name::CutReplicas | Name::PauseReplicas | Name::CrashReplicas => {
+                self.hit_peers(number, who, begins)
+            }
             Name::Slow => self.u.net.slow(who, fault.amount as u64, begins),
-            Name::Reset if begins => self.reset(who),
+            Name::Reset if begins => self.reset(Rejection::all_of(who)),
             Name::Clock if begins => {
                 // Sites whose clocks are a minute apart refuse to link, and so would never converge.
                 let ms = if self.scenario.sites.is_empty() { fault.amount } else { fault.amount % 15_000 };
@@ -133,7 +142,7 @@ impl World<'_> {
             Name::Save if begins => self.begin_save(who),
             Name::Users if begins => self.add_user(who),
             Name::Handovers if begins => self.hand_over_all_shards(),
-            Name::Host | Name::Zone => unreachable!("the plan has the faults of the single processes"),
+            Name::Host | Name::Zone | Name::ShortOutage => unreachable!("the plan has its parts instead"),
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover | Name::Handovers => {}
             Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
         }
@@ -164,8 +173,8 @@ impl World<'_> {
         }
     }
 
-    fn reset(&mut self, who: Pid) {
-        for (conn, end) in self.u.net.reset(who) {
+    pub(super) fn reset(&mut self, rule: Rejection) {
+        for (conn, end) in self.u.net.reset(rule) {
             let pid = self.u.net.pid(conn, end);
             self.processes[pid.index()].closed(conn, true, &mut self.u);
         }
@@ -176,7 +185,7 @@ impl World<'_> {
         let before = self.u.net.reached(owner);
         if before != to {
             self.u.net.route(owner, to);
-            self.reset(before);
+            self.reset(Rejection::all_of(before));
         }
     }
 

@@ -93,7 +93,7 @@ impl World<'_> {
         let siblings: Vec<Pid> = (0..self.servers).map(|n| Pid(n as u16)).filter(|pid| is_sibling(*pid)).collect();
         self.u.trace.say(self.u.now, || format!("server {} gets an earlier disk of server {}", pid.0, source.0));
         let delay = 1_000 + draw % 300_000;
-        if name == Name::RollBackLast && self.u.now + delay < self.scenario.run_ms * 1000 {
+        if name == Name::RollBackLast && self.u.now + delay < self.faults_end {
             siblings.into_iter().for_each(|pid| self.order(pid, &["SHUTDOWN", "SAVE"]));
             self.maintenance.delayed.insert(number, (pid, image));
             self.active[number] = Some(pid);

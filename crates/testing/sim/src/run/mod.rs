@@ -1,7 +1,7 @@
 //! One universe, from its beginning to its end.
 //!
 //! ```text
-//!   build ─► faults happen, clients write ─► heal: all faults are over, everybody runs ─► converge ─► final checks
+//!   start ─► ready ─► faults happen, clients write ─► heal: all faults are over, everybody runs ─► converge ─► final checks
 //! ```
 
 mod archive;
@@ -14,11 +14,13 @@ mod happen;
 mod maintenance;
 mod neighbor;
 mod operator;
+mod outages;
 mod proxy;
 mod site_values;
 mod site_watch;
 mod sites;
 mod spread;
+mod startup;
 mod watch;
 
 use std::cell::OnceCell;
@@ -27,7 +29,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use node::server::Server;
 
 use crate::check::{Ledger, Violation};
-use crate::fault::{Fault, plan};
+use crate::fault::{Fault, plan, stretch};
 use crate::net::{CALLED, ConnId, Packet};
 use crate::process::client::{ClientProgram, Finding};
 use crate::process::host::CONFIG;
@@ -37,14 +39,13 @@ use crate::process::{Process, Program, Template};
 use crate::progress::Progress;
 use crate::random::Random;
 use crate::scenario::Scenario;
+use crate::settings::Settings;
 use crate::world::{Event, Micros, Pid, Universe};
 
 /// How often it is looked whether something outside of the universe's own events is to be done.
 const SLICE: Micros = 100_000;
 /// After so long somebody starts a server again that has ended itself.
 const RESTART: Micros = 700_000;
-/// How long servers run before there are Sentinels.
-const HEAD_START: Micros = 1_000_000;
 /// After so long without agreement the operator looks for groups that have no complete copy.
 const OPERATOR: Micros = 4_000_000;
 /// Lives of servers and Sentinels in one universe.
@@ -104,7 +105,9 @@ impl Arena {
 pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome {
     roster::weaken::set(scenario.weakened);
     let arena = Arena { lives: (0..LIVES).map(|_| OnceCell::new()).collect() };
-    let mut world = World::new(scenario, template, orders, &arena);
+    let settings = Settings::draw(scenario, orders.seed);
+    let template = template.with(&settings.scenario.server);
+    let mut world = World::new(&settings, &template, orders, &arena);
     let lived = catch_unwind(AssertUnwindSafe(|| world.live()));
     let has_panicked = lived.is_err();
     let lived = lived.unwrap_or_else(|panic| {
@@ -141,6 +144,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
 
 struct World<'s> {
     u: Universe,
+    settings: &'s Settings,
     scenario: &'s Scenario,
     template: &'s Template,
     arena: &'s Arena,
@@ -149,6 +153,8 @@ struct World<'s> {
     sentinels: usize,
     think: Micros,
     faults: Vec<Fault>,
+    /// When all faults are over.
+    faults_end: Micros,
     /// Whom the faults under way have hit.
     active: Vec<Option<Pid>>,
     /// Whom faults have hit.
@@ -161,6 +167,7 @@ struct World<'s> {
     /// What neither the ledger nor a watch counts.
     progress: Progress,
     maintenance: maintenance::Maintenance,
+    outages: outages::Outages,
     /// What servers have promised to keep in files.
     kept: Vec<files::Kept>,
     /// The server that is to be the primary, by who sees everything, and which life of it.
@@ -175,8 +182,9 @@ struct World<'s> {
 }
 
 impl<'s> World<'s> {
-    fn new(scenario: &'s Scenario, template: &'s Template, orders: &Orders, arena: &'s Arena) -> Self {
-        let mut u = Universe::new(orders.seed, orders.loud);
+    fn new(settings: &'s Settings, template: &'s Template, orders: &Orders, arena: &'s Arena) -> Self {
+        let (scenario, mut u) = (&settings.scenario, Universe::new(orders.seed, orders.loud));
+        u.trace.say(0, || format!("servers have {:?}, Sentinels {:?}", scenario.server, scenario.sentinel));
         let mut shape = u.random.fork();
         let shards = scenario.shards.draw(&mut shape) as usize;
         let servers = shards.max(1) * (1 + scenario.replicas.draw(&mut shape) as usize);
@@ -184,9 +192,11 @@ impl<'s> World<'s> {
         let servers = if scenario.archive { 0 } else { servers };
         let sentinels = scenario.sentinels.draw(&mut shape) as usize;
         let clients = scenario.clients.draw(&mut shape) as usize;
-        let think = scenario.think_ms.draw(&mut shape) * 1000;
         let mut chance = Random::new(orders.seed.rotate_left(32) ^ 0xfa17);
-        let faults = plan(scenario, (servers + sentinels) as u64, &mut chance);
+        let mut faults = plan(settings, (servers + sentinels) as u64, &mut chance);
+        let faults_end = scenario.run_ms * 1000 + stretch(&mut faults, settings.extra.failure_ms * 1000);
+        // A longer run has as many writes, so that it does not outweigh the others in the limits on progress.
+        let think = scenario.think_ms.draw(&mut shape) * faults_end / scenario.run_ms;
         let operators = usize::from(shards > 0);
         let tags: Vec<String> = (0..scenario.tags).map(|n| format!("{:x}", n ^ shape.bits() << 8)).collect();
         let durable = scenario.linearizable.then(|| durable::Watch::new(tags.clone(), orders.seed));
@@ -195,7 +205,7 @@ impl<'s> World<'s> {
         let processes = (0..servers + sentinels + operators + clients + neighbors)
             .map(|n| Process::new(Pid(n as u16), &mut u))
             .collect();
-        let mut world = World {
+        World {
             active: vec![None; faults.len()],
             hit: vec![None; faults.len()],
             elections: watch::Elections::default(),
@@ -206,6 +216,7 @@ impl<'s> World<'s> {
             ledger: Ledger::default(),
             progress: Progress { runs: 1, ..Progress::default() },
             maintenance: maintenance::Maintenance::default(),
+            outages: outages::Outages::default(),
             kept: vec![files::Kept::default(); servers],
             chosen: (Pid(0), 1),
             chosen_at: 0,
@@ -214,31 +225,15 @@ impl<'s> World<'s> {
             cluster,
             durable,
             u,
+            settings,
             scenario,
             template,
             arena,
             processes,
             servers,
             faults,
-        };
-        for n in (0..servers).filter(|_| scenario.sites.is_empty()) {
-            world.prepare_files(Pid(n as u16));
-            world.start_server(Pid(n as u16), (n > 0 && shards == 0).then_some(Pid(0)));
-            if sentinels > 0 {
-                world.processes[n].disk.place(CONFIG, world.first_server_paper(n));
-            }
+            faults_end,
         }
-        if scenario.second_deployment {
-            world.start_neighbor_servers();
-        }
-        world.start_further_groups();
-        for (number, fault) in world.faults.iter().enumerate() {
-            if world.keep.as_ref().is_none_or(|keep| keep.contains(&number)) {
-                world.u.agenda.enter(fault.at, Event::Fault { number, begins: true });
-                world.u.agenda.enter(fault.until, Event::Fault { number, begins: false });
-            }
-        }
-        world
     }
 
     fn start_server(&mut self, pid: Pid, primary: Option<Pid>) {
@@ -284,24 +279,42 @@ impl<'s> World<'s> {
         process.start(Program::Sentinel(Box::new(program)), &mut self.u);
     }
 
-    /// Starts those who watch and those who write.
-    fn begin(&mut self) {
-        let all_sentinels: Vec<Pid> = (self.servers..self.servers + self.sentinels).map(|n| Pid(n as u16)).collect();
-        for pid in &all_sentinels {
+    /// Starts the servers and the Sentinels.
+    fn start_deployment(&mut self) -> Result<(), String> {
+        for n in 0..self.servers {
+            self.prepare_files(Pid(n as u16));
+            if self.sentinels > 0 {
+                self.processes[n].disk.place(CONFIG, self.first_server_paper(n));
+            }
+        }
+        for pid in self.all_sentinels() {
             let file = [self.first_paper(Pid(0), self.sentinels), self.further_monitors().into_bytes()].concat();
             self.processes[pid.index()].disk.place(CONFIG, file);
-            self.start_sentinel(*pid);
         }
+        if self.scenario.second_deployment {
+            self.start_neighbor_servers();
+        }
+        self.start_further_groups();
+        self.start_in_any_order(&self.all_sentinels())?;
         if self.scenario.second_deployment {
             self.start_neighbor_sentinels();
         }
+        Ok(())
+    }
+
+    fn all_sentinels(&self) -> Vec<Pid> {
+        (self.servers..self.servers + self.sentinels).map(|n| Pid(n as u16)).collect()
+    }
+
+    /// Starts the clients of a group.
+    fn begin(&mut self) {
         if self.durable.is_some() {
             return self.begin_appending(self.servers + self.sentinels);
         }
         for n in 0..self.own_processes() - self.servers - self.sentinels {
             let pid = Pid((self.servers + self.sentinels + n) as u16);
             let random = self.u.random.fork();
-            let finding = if self.sentinels > 0 { Finding::Ask(all_sentinels.clone()) } else { Finding::Told(Pid(0)) };
+            let finding = if self.sentinels > 0 { Finding::Ask(self.all_sentinels()) } else { Finding::Told(Pid(0)) };
             let client = ClientProgram::new(pid, n, finding, self.think, random);
             self.processes[pid.index()].start(Program::Client(Box::new(client)), &mut self.u);
         }
@@ -314,35 +327,35 @@ impl<'s> World<'s> {
         if !self.scenario.sites.is_empty() {
             return self.live_as_sites();
         }
-        let run = self.scenario.run_ms * 1000;
+        self.start_deployment()?;
         if self.cluster.is_some() {
             self.form()?;
-            while self.u.now < run {
-                self.pass((self.u.now + SLICE).min(run))?;
-                self.watch_writers()?;
-            }
-            self.heal()?;
-            return if self.converge()? {
-                self.complete_history().and(self.last_checks_of_cluster()).and_then(|()| self.check_proxy())
-            } else {
-                Ok(())
-            };
+        } else {
+            self.begin();
+            self.begin_proxy();
         }
-        if self.sentinels > 0 {
-            // Replicas that are there when a Sentinel first asks are known at once.
-            self.pass(HEAD_START)?;
-        }
-        self.begin();
-        self.begin_proxy();
-        while self.u.now < run {
-            self.pass((self.u.now + SLICE).min(run))?;
-            if self.sentinels == 0 {
-                self.tend()?;
-            }
+        self.begin_faults()?;
+        self.cluster.iter().for_each(|watch| watch.bench.borrow_mut().is_ready = true);
+        while self.u.now < self.faults_end {
+            self.step((self.u.now + SLICE).min(self.faults_end))?;
         }
         self.heal()?;
-        if self.converge()? {
-            self.complete_history().and(self.last_checks()).and_then(|()| self.check_proxy())
+        if !self.converge()? {
+            return Ok(());
+        }
+        self.check_all_writes()?;
+        self.complete_history()?;
+        if self.cluster.is_some() { self.last_checks_of_cluster() } else { self.last_checks() }?;
+        self.check_proxy()
+    }
+
+    /// Lets time pass, and then does the periodic work of a cluster's checks or of a group's operator.
+    fn step(&mut self, until: Micros) -> Result<(), String> {
+        self.pass(until)?;
+        if self.cluster.is_some() {
+            self.watch_writers()
+        } else if self.sentinels == 0 && self.scenario.sites.is_empty() {
+            self.tend()
         } else {
             Ok(())
         }
@@ -351,12 +364,8 @@ impl<'s> World<'s> {
     /// The operator makes a cluster of the nodes, and clients begin to use it.
     fn form(&mut self) -> Result<(), String> {
         self.begin_cluster();
-        let formed = |world: &Self| world.cluster.as_ref().is_none_or(|watch| watch.bench.borrow().formed);
-        while !formed(self) {
-            if self.u.now >= self.scenario.calm_ms * 1000 {
-                return Err("the cluster could not be made in time".to_owned());
-            }
-            self.pass(self.u.now + SLICE)?;
+        if let Some(bench) = self.cluster.as_ref().map(|watch| watch.bench.clone()) {
+            self.await_creation(&bench, self.scenario.calm_ms)?;
         }
         match self.durable {
             Some(_) => self.begin_appending(self.servers + 1),
@@ -402,6 +411,9 @@ impl<'s> World<'s> {
     }
 
     fn deliver(&mut self, conn: ConnId, from: usize, packet: Packet) -> Result<(), String> {
+        if self.u.net.rejects(self.u.now, &mut self.u.agenda, conn, from, &packet) {
+            return Ok(());
+        }
         let to = 1 - from;
         let (sender, pid) = (self.u.net.pid(conn, from), self.u.net.pid(conn, to));
         let process = &mut self.processes[pid.index()];
@@ -458,6 +470,7 @@ impl<'s> World<'s> {
         let Some(client) = self.processes[pid.index()].client_mut() else { return Ok(()) };
         let fresh = client.take_settled();
         for promise in fresh {
+            self.note_write(&promise.key, promise.by, promise.at);
             // What another than the chosen one has said is worth nothing: the client did not know yet. And what was said
             // before the choice was not known to whoever chose.
             if (promise.by, promise.life) == self.chosen && promise.at > self.chosen_at {
@@ -511,12 +524,7 @@ impl<'s> World<'s> {
         let began = self.u.now;
         let limit = began + self.scenario.heal_ms * 1000;
         while self.u.now < limit {
-            self.pass(self.u.now + SLICE)?;
-            if self.cluster.is_some() {
-                self.watch_writers()?;
-            } else if self.sentinels == 0 {
-                self.tend()?;
-            }
+            self.step(self.u.now + SLICE)?;
             let Some(why) = self.roster_disagreement().or_else(|| self.disagreement()) else {
                 self.healed_in = self.u.now - began;
                 return Ok(true);

@@ -1,5 +1,7 @@
 //! A proxy in front of the cluster or the Sentinels, for scenarios with `proxy-clients`.
 
+use config::Config;
+
 use super::{SLICE, World};
 use crate::fault::Name;
 use crate::process::proxy::ProxyProgram;
@@ -29,7 +31,9 @@ impl World<'_> {
         let pid = Pid(self.processes.len() as u16);
         let seeds: Vec<Pid> = seeds.map(|n| Pid(n as u16)).collect();
         let mut process = Process::new(pid, &mut self.u);
-        process.start(Program::Proxy(Box::new(ProxyProgram::new(pid, &seeds, port, clients, &self.u))), &mut self.u);
+        let config = Config { proxy: self.template.config.proxy.clone(), ..Config::default() };
+        let proxy = ProxyProgram::new(pid, config, &seeds, port, clients, &self.u);
+        process.start(Program::Proxy(Box::new(proxy)), &mut self.u);
         self.processes.push(process);
     }
 

@@ -36,7 +36,7 @@ impl World<'_> {
         self.cut_off(Pid(0), true);
         self.pass(self.u.now + 2 * SECOND)?;
         stop_clients();
-        for _ in 0..20 {
+        for _ in 0..20 + self.settings.extra.settle_ms / 1000 {
             self.watch_sites(watch)?;
             let servers = self.processes[..self.servers].iter().filter_map(|process| process.server());
             let mut sites = servers.filter_map(|it| site::driver::site(&it.server.features));

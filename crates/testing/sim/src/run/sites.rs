@@ -20,14 +20,15 @@ use crate::process::operator::{Bench, Operator};
 use crate::process::script::{Hand, ScriptProgram};
 use crate::process::server::{PORT, address};
 use crate::process::site_client::{LOG, SiteClient, TOTAL, Tally};
-use crate::process::{COMMON, Process, Program};
+use crate::process::{ACCESS, Process, Program};
 use crate::scenario::SiteShape;
 use crate::world::{Micros, Pid};
 
 /// How often convergence is checked.
 const LOOK: Micros = 500_000;
 
-const SENTINELS: usize = 3;
+/// Of a site that has any.
+pub(super) const SENTINELS: usize = 3;
 
 /// Overrides the earlier line of a configuration.
 const NO_PEERS: &str = "site-peers \"\"\n";
@@ -39,13 +40,11 @@ impl World<'_> {
     pub(super) fn live_as_sites(&mut self) -> Result<(), String> {
         let (scenario, mut pids) = (self.scenario, (0..).map(Pid));
         let sites: Vec<Vec<Pid>> = scenario.sites.iter().map(|it| pids.by_ref().take(it.servers()).collect()).collect();
-        (0..sites.len()).for_each(|site| self.start_site(site, &sites));
-        self.pass(LOOK)?;
+        let sentinels: Vec<Pid> = (0..sites.len()).flat_map(|site| self.configure_site(site, &sites)).collect();
+        self.start_in_any_order(&sentinels)?;
         let benches: Vec<_> =
             sites.iter().zip(&scenario.sites).filter_map(|(nodes, shape)| self.manage(nodes, *shape)).collect();
-        while !benches.iter().all(|bench| bench.borrow().formed) && self.u.now < scenario.run_ms * 1000 {
-            self.pass(self.u.now + LOOK / 5)?;
-        }
+        benches.iter().try_for_each(|bench| self.await_creation(bench, scenario.run_ms))?;
         let tally = Rc::<RefCell<Tally>>::default();
         for nodes in &sites {
             let (nodes, random, tally) = (nodes.clone(), self.u.random.fork(), tally.clone());
@@ -53,8 +52,10 @@ impl World<'_> {
             self.start_script(|hand| client.work(hand));
         }
         let mut watch = super::site_watch::Watch::default();
-        while self.u.now < scenario.run_ms * 1000 {
-            self.pass((self.u.now + LOOK).min(scenario.run_ms * 1000))?;
+        self.begin_faults()?;
+        benches.iter().for_each(|bench| bench.borrow_mut().is_ready = true);
+        while self.u.now < self.faults_end {
+            self.pass((self.u.now + LOOK).min(self.faults_end))?;
             self.check_nothing_is_cancelled()?;
             self.watch_sites(&mut watch)?;
         }
@@ -87,9 +88,10 @@ impl World<'_> {
         self.check_additions(&sites[0], &tally.borrow())
     }
 
-    fn start_site(&mut self, site: usize, sites: &[Vec<Pid>]) {
+    /// Places the files of its servers and Sentinels, and returns the Sentinels.
+    fn configure_site(&mut self, site: usize, sites: &[Vec<Pid>]) -> Vec<Pid> {
         let (shape, nodes) = (self.scenario.sites[site], &sites[site]);
-        let mut text = format!("{COMMON}{}site-name s{site}\nsite-peers", self.scenario.server);
+        let mut text = format!("{ACCESS}{}site-name s{site}\nsite-peers", self.scenario.server);
         for (peer, nodes) in sites.iter().enumerate().filter(|(peer, _)| *peer != site) {
             let seeds: Vec<_> = nodes.iter().take(2).map(|pid| format!("{}:{PORT}", address(*pid))).collect();
             text.push_str(&format!(" s{peer}={}", seeds.join(",")));
@@ -101,8 +103,13 @@ impl World<'_> {
                 _ => String::new(),
             };
             self.processes[pid.index()].disk.place(CONFIG, format!("{text}\n{role}\n").into_bytes());
-            self.start_server(*pid, None);
         }
+        let sentinels: Vec<Pid> =
+            (0..SENTINELS).filter(|_| shape == SiteShape::Sentinel).map(|_| self.add_process()).collect();
+        for pid in &sentinels {
+            self.processes[pid.index()].disk.place(CONFIG, self.first_paper(nodes[0], SENTINELS));
+        }
+        sentinels
     }
 
     fn configuration(&self, pid: Pid) -> String {
@@ -160,13 +167,8 @@ impl World<'_> {
         self.processes[pid.index()].start(Program::Script(Box::new(ScriptProgram::new(pid, script))), &mut self.u);
     }
 
-    /// Starts the Sentinels or the operator of a site.
+    /// Starts the operator of a site that is a cluster.
     fn manage(&mut self, nodes: &[Pid], shape: SiteShape) -> Option<Rc<RefCell<Bench>>> {
-        for _ in (0..SENTINELS).filter(|_| shape == SiteShape::Sentinel) {
-            let pid = self.add_process();
-            self.processes[pid.index()].disk.place(CONFIG, self.first_paper(nodes[0], SENTINELS));
-            self.start_sentinel(pid);
-        }
         let SiteShape::Cluster(_, replicas) = shape else { return None };
         let bench = Rc::<RefCell<Bench>>::default();
         let operator = Operator {

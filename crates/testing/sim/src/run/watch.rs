@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::World;
+use crate::directive::Owner;
 use crate::process::sentinel::{GROUP, PORT};
 use crate::process::server::{ServerProgram, pid_of};
 use crate::world::{Micros, Pid};
@@ -265,7 +266,7 @@ impl World<'_> {
         let (primary, port) = (crate::process::server::address(primary), crate::process::server::PORT);
         let mut text = format!("sentinel monitor {group} {primary} {port} {}\n", sentinels / 2 + 1);
         for line in &self.scenario.sentinel {
-            match line.split_once(' ') {
+            match line.split_once(' ').filter(|(option, _)| Owner::Sentinel.default_of(option).is_some()) {
                 Some((option, value)) => text.push_str(&format!("sentinel {option} {group} {value}\n")),
                 None => text.push_str(&format!("sentinel {line}\n")),
             }
@@ -275,7 +276,7 @@ impl World<'_> {
 
     /// The text of a server's first file.
     pub(super) fn first_server_paper(&self, n: usize) -> Vec<u8> {
-        let mut text = format!("{}{}", crate::process::COMMON, self.scenario.server);
+        let mut text = format!("{}{}", crate::process::ACCESS, self.scenario.server);
         if n > 0 {
             let primary = crate::process::server::address(Pid(0));
             text.push_str(&format!("replicaof {primary} {}\n", crate::process::server::PORT));

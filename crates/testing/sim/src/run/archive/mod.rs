@@ -22,7 +22,7 @@ use self::model::{Model, Primary, Report};
 use self::store::{Access, Faults, Objects, Task};
 use super::World;
 use crate::process::host::CONFIG;
-use crate::process::{COMMON, Process};
+use crate::process::{ACCESS, Process};
 use crate::random::Random;
 use crate::world::{EPOCH_MS, Micros, Pid};
 
@@ -69,14 +69,11 @@ struct Run<'t, 'e, 's> {
 
 impl World<'_> {
     pub(super) fn live_with_archive(&mut self) -> Result<(), String> {
-        let mut random = self.u.random.fork();
-        let (retention, bases) = (random.between(8, 40), random.between(3, 30));
-        let aof = random.pick(&["", "", "appendonly yes\n", "appendonly yes\nappendfsync always\n"]);
-        let lines = &self.scenario.server;
-        let config = format!("{COMMON}{lines}{aof}archive-retention {retention}\narchive-base-interval {bases}\n");
+        let (random, config) = (self.u.random.fork(), format!("{ACCESS}{}", self.scenario.server));
         std::thread::scope(|scope| {
             let (objects, members, model) = Default::default();
-            let (retention_ms, operator, primary) = (retention as i64 * 1000, Pid(0), Pid(1));
+            let (retention_ms, operator, primary) =
+                (self.template.config.archive.retention as i64 * 1000, Pid(0), Pid(1));
             Run {
                 world: self,
                 scope,
