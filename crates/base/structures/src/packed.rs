@@ -4,14 +4,24 @@
 
 use std::ptr::NonNull;
 
-/// The size that the allocator gives for a request of `bytes`: steps of 8 up to 64, then four steps to each doubling.
+/// The smallest step between jemalloc's size classes. Its build reads the same variable, which `.cargo/config.toml` sets to 3.
+/// `cargo install --git` ignores that file, and gets jemalloc's default.
+const QUANTUM: usize = match option_env!("JEMALLOC_SYS_WITH_LG_QUANTUM") {
+    Some(exponent) => match u32::from_str_radix(exponent, 10) {
+        Ok(exponent @ 3..=4) => 1 << exponent,
+        _ => panic!("JEMALLOC_SYS_WITH_LG_QUANTUM must be 3 or 4"),
+    },
+    None => 16,
+};
+
+/// The size that the allocator gives for a request of `bytes`: steps of 8 (or 16) up to 64, then four steps to each doubling.
 #[inline]
 pub const fn size_class(bytes: usize) -> usize {
     if bytes <= 8 {
         return 8;
     }
     let step = (1usize << (bytes - 1).ilog2()) / 4;
-    ((bytes - 1) | (step - 1) | 7) + 1
+    ((bytes - 1) | (step - 1) | (QUANTUM - 1)) + 1
 }
 
 /// Bytes of the length `len`.

@@ -16,8 +16,7 @@
 //! The binary makes it the allocator:
 //! `#[global_allocator] static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;`
 //!
-//! jemalloc is built with size classes in steps of 8 bytes (`.cargo/config.toml`). One background thread returns pages
-//! that have been free for a while.
+//! One background thread returns pages that have been free for a while.
 
 mod defrag;
 mod huge_pages;
@@ -31,7 +30,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-
+use structures::packed::size_class;
 use tikv_jemalloc_sys as je;
 
 pub use self::defrag::DefragHeap;
@@ -87,7 +86,7 @@ pub fn begin() {
 pub struct Allocator;
 
 /// Alignment that every block has.
-const QUANTUM: usize = 8;
+const ALIGNMENT: usize = 8;
 /// Below this, aligned blocks come from a small class of a rounded size, whatever the page size.
 const LARGE: usize = 16 * 1024;
 
@@ -130,27 +129,14 @@ fn count_slowly(own: usize, change: i64) {
     USED[own].0.fetch_add(change, Ordering::Relaxed);
 }
 
-/// The size of the class that a block of this size comes from: eight classes up to 64, then four to each doubling.
-#[inline]
-pub const fn class_size(size: usize) -> usize {
-    if size <= 8 {
-        return 8;
-    }
-    // The exponent of the power of two at or above the size, and from it the step between classes there.
-    let above = usize::BITS - (size - 1).leading_zeros();
-    let shift = if above <= 6 { 3 } else { above - 3 };
-    let step = 1usize << shift;
-    (size + step - 1) & !(step - 1)
-}
-
 /// What a block of this layout occupies.
 #[inline]
 pub fn usable_size(layout: Layout) -> usize {
-    if layout.align() <= QUANTUM { class_size(layout.size()) } else { aligned_size(layout) }
+    if layout.align() <= ALIGNMENT { size_class(layout.size()) } else { aligned_size(layout) }
 }
 
 fn aligned_size(layout: Layout) -> usize {
-    let rounded = class_size((layout.size() + layout.align() - 1) & !(layout.align() - 1));
+    let rounded = size_class((layout.size() + layout.align() - 1) & !(layout.align() - 1));
     if rounded < LARGE && layout.align() <= 4096 {
         return rounded;
     }
@@ -160,7 +146,7 @@ fn aligned_size(layout: Layout) -> usize {
 
 #[inline]
 fn flags(layout: Layout) -> c_int {
-    if layout.align() <= QUANTUM { 0 } else { je::MALLOCX_ALIGN(layout.align()) }
+    if layout.align() <= ALIGNMENT { 0 } else { je::MALLOCX_ALIGN(layout.align()) }
 }
 
 // SAFETY: memory comes from jemalloc with at least the size and the alignment of the layout, and goes back to it with the

@@ -14,7 +14,7 @@ fn the_arithmetic_is_jemallocs() {
     for size in sizes {
         // SAFETY: the size is not zero.
         let real = unsafe { tikv_jemalloc_sys::nallocx(size, 0) };
-        assert_eq!(alloc::class_size(size), real, "{size}");
+        assert_eq!(structures::packed::size_class(size), real, "{size}");
     }
     for align in [16, 32, 64, 128, 4096, 8192] {
         for size in (1..40_000).step_by(37) {
@@ -28,6 +28,7 @@ fn the_arithmetic_is_jemallocs() {
 
 /// One test, because others of the same process would count as well.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn what_is_in_use_is_counted() {
     every_way_of_allocating_is_counted_and_aligned();
     what_other_threads_free_is_subtracted();
