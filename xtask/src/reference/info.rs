@@ -52,6 +52,7 @@ mod tests {
 
     #[test]
     fn every_field_is_described() {
+        families::install();
         for (config, command) in [("appendonly yes", "SET a 1"), ("", "REPLICAOF 127.0.0.1 1")] {
             let mut node = Node::start(config);
             let client = node.connect();
@@ -66,6 +67,7 @@ mod tests {
 
     /// Searches the source, because many fields appear only in states that are expensive to reach.
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn every_described_field_exists() {
         let files = [
             "core/node",

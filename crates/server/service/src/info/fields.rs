@@ -228,6 +228,9 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Equal to the process totals: there is no single main thread."),
         ("used_active_time_main_thread used_active_time_io_thread_<n>", "Seconds that each event loop was busy. There are `threads` loops."),
     ]),
+    ("modules", &[
+        ("module", "The name and version of a Redis module whose commands are built in."),
+    ]),
     ("commandstats", &[
         ("cmdstat_<command>", "Calls, total and average microseconds, rejected calls and failed calls."),
     ]),

@@ -58,6 +58,17 @@ impl<F: Fn(&Request) -> Response + Send + Sync + 'static> Service for F {
 
 /// Serves requests as long as the process lives, on threads called `name`.
 pub fn serve(name: &str, listeners: Vec<TcpListener>, service: impl Service) -> io::Result<()> {
+    let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let max_connections = (open_files / 16).clamp(64, MAX_CONNECTIONS as u64) as usize;
+    serve_at_most(max_connections, name, listeners, service)
+}
+
+fn serve_at_most(
+    max_connections: usize,
+    name: &str,
+    listeners: Vec<TcpListener>,
+    service: impl Service,
+) -> io::Result<()> {
     listeners.iter().try_for_each(|listener| listener.set_nonblocking(true))?;
     let (wakeups, waker) = UnixStream::pair()?;
     wakeups.set_nonblocking(true)?;
@@ -70,8 +81,6 @@ pub fn serve(name: &str, listeners: Vec<TcpListener>, service: impl Service) -> 
         let workers = workers.clone();
         thread::Builder::new().name(name.to_owned()).spawn(move || workers.run())?;
     }
-    let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let max_connections = (open_files / 16).clamp(64, MAX_CONNECTIONS as u64) as usize;
     let mut event_loop = EventLoop {
         listeners,
         connections: BTreeMap::new(),
@@ -312,10 +321,13 @@ mod tests {
         }
     }
 
+    /// Above the queue's length, and low enough that the tests need fewer than the usual 1,024 open files.
+    const CONNECTIONS: usize = 160;
+
     fn start() -> (SocketAddr, Arc<RwLock<()>>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (address, gate) = (listener.local_addr().unwrap(), Arc::new(RwLock::new(())));
-        serve("test", vec![listener], Gated(gate.clone())).unwrap();
+        serve_at_most(CONNECTIONS, "test", vec![listener], Gated(gate.clone())).unwrap();
         (address, gate)
     }
 
@@ -360,7 +372,7 @@ mod tests {
         let mut oldest = send(address, "");
         let mut idle = Vec::new();
         // In batches that fit the listen queue.
-        for _ in 0..=MAX_CONNECTIONS / 64 {
+        for _ in 0..=CONNECTIONS / 64 {
             idle.extend((0..64).map(|_| send(address, "")));
             assert!(is_healthy());
             oldest.set_nonblocking(true).unwrap();
