@@ -35,6 +35,11 @@ jobs:
     steps:
       - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl git
       - uses: actions/checkout@v4
+        with:
+          # The areas `upgrade` and `kubernetes` build the last release from the history.
+          fetch-depth: 0
+      # The checkout belongs to another user than the container's root, and git then refuses to read it.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -98,6 +103,7 @@ jobs:
         env:
           # The leaves of a sorted set keep addresses of six bytes.
           MIRIFLAGS: -Zmiri-disable-isolation -Zmiri-permissive-provenance
+          PROPTEST_CASES: default
 
   # A minute for each reader of untrusted bytes; every night.
   fuzz:
