@@ -1,20 +1,20 @@
-//! What `tidy` needs of a `Cargo.toml`: which dependencies a section names, on which line, with which comment.
-//!
-//! Not a TOML parser. The manifests of this workspace hold one dependency a line, and a line that this reader
-//! does not understand is skipped, never misread: a dependency that hides that way would not pass the check that
-//! every dependency of the workspace is used.
+//! What `tidy` reads from a `Cargo.toml`: the dependencies, each with its line and comment, and the options of the library.
 
+use std::io;
 use std::path::Path;
 
-/// One line of a dependency section.
+use toml_edit::{Document, Item, TableLike, TomlError};
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dependency {
     pub name: String,
     /// Counted from 1.
     pub line: usize,
-    /// What stands to the right of `=`, or `true` for `name.workspace = true`.
-    pub value: String,
-    /// The words behind `#` on the same line.
+    /// Whether its version and source come from the root's table.
+    pub inherits: bool,
+    /// Whether it is a directory of this workspace.
+    pub is_ours: bool,
+    /// The text after `#` on the same line.
     pub comment: String,
     pub kind: Kind,
 }
@@ -29,76 +29,46 @@ pub enum Kind {
     Workspace,
 }
 
-impl Dependency {
-    /// Whether version and source come from the root's table.
-    pub fn inherits(&self) -> bool {
-        self.value.contains("workspace = true")
-    }
+const SECTIONS: [(&str, Kind); 3] =
+    [("dependencies", Kind::Normal), ("build-dependencies", Kind::Build), ("dev-dependencies", Kind::Dev)];
 
-    /// Whether the row points to a folder of this workspace.
-    pub fn is_ours(&self) -> bool {
-        self.value.contains("path =")
-    }
+/// Reads the dependencies of a manifest, for all platforms, in the order of their lines.
+pub fn dependencies(path: &Path) -> io::Result<Vec<Dependency>> {
+    parse(&std::fs::read_to_string(path)?).map_err(io::Error::other)
 }
 
-/// Reads the dependencies of a manifest, in the order in which they stand.
-pub fn dependencies(path: &Path) -> std::io::Result<Vec<Dependency>> {
-    Ok(parse(&std::fs::read_to_string(path)?))
+/// An option under `[lib]`, if the manifest sets it.
+pub fn library_option(path: &Path, key: &str) -> Option<bool> {
+    let document = Document::parse(std::fs::read_to_string(path).ok()?).ok()?;
+    document.get("lib")?.get(key)?.as_bool()
 }
 
-fn parse(text: &str) -> Vec<Dependency> {
-    let mut section = None;
+fn parse(text: &str) -> Result<Vec<Dependency>, TomlError> {
+    let document = Document::parse(text)?;
+    let root = document.as_item();
+    let platforms = root.get("target").and_then(Item::as_table_like).into_iter().flat_map(TableLike::iter);
+    let owners = platforms.map(|(_, platform)| platform).chain([root]);
+    let mut sections: Vec<_> = owners.flat_map(|owner| SECTIONS.map(|(name, kind)| (owner.get(name), kind))).collect();
+    sections.push((root.get("workspace").and_then(|workspace| workspace.get("dependencies")), Kind::Workspace));
+
     let mut found = Vec::new();
-    for (number, line) in text.lines().enumerate() {
-        let trimmed = line.trim();
-        if trimmed.starts_with('[') {
-            section = kind_of_section(trimmed);
-            continue;
-        }
-        let Some(kind) = section else { continue };
-        let (body, comment) = split_comment(trimmed);
-        let Some((key, value)) = body.split_once('=') else { continue };
-        let key = key.trim();
-        let (name, value) = match key.strip_suffix(".workspace") {
-            Some(name) => (name, format!("{{ workspace = {} }}", value.trim())),
-            None => (key, value.trim().to_string()),
-        };
-        if name.is_empty() || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_' || b == b'-') {
-            continue;
-        }
-        found.push(Dependency {
-            name: name.to_string(),
-            line: number + 1,
-            value,
-            comment: comment.trim().to_string(),
-            kind,
-        });
-    }
-    found
-}
-
-fn kind_of_section(header: &str) -> Option<Kind> {
-    let name = header.trim_matches(|c| c == '[' || c == ']');
-    match name {
-        "workspace.dependencies" => Some(Kind::Workspace),
-        _ if name.ends_with("dev-dependencies") => Some(Kind::Dev),
-        _ if name.ends_with("build-dependencies") => Some(Kind::Build),
-        _ if name.ends_with("dependencies") => Some(Kind::Normal),
-        _ => None,
-    }
-}
-
-/// Splits a line at the `#` that opens its comment, if any.
-fn split_comment(line: &str) -> (&str, &str) {
-    let mut quoted = false;
-    for (at, c) in line.char_indices() {
-        match c {
-            '"' => quoted = !quoted,
-            '#' if !quoted => return (&line[..at], &line[at + 1..]),
-            _ => {}
+    for (section, kind) in sections {
+        let Some(section) = section.and_then(Item::as_table_like) else { continue };
+        for (name, item) in section.iter() {
+            let start = section.key(name).and_then(|key| key.span()).map_or(0, |span| span.start);
+            let suffix = item.as_value().and_then(|value| value.decor().suffix()?.span()).map_or("", |at| &text[at]);
+            found.push(Dependency {
+                name: name.to_owned(),
+                line: text[..start].matches('\n').count() + 1,
+                inherits: item.get("workspace").and_then(Item::as_bool) == Some(true),
+                is_ours: item.get("path").is_some(),
+                comment: suffix.trim().trim_start_matches('#').trim().to_owned(),
+                kind,
+            });
         }
     }
-    (line, "")
+    found.sort_by_key(|dependency| dependency.line);
+    Ok(found)
 }
 
 #[cfg(test)]
@@ -107,16 +77,33 @@ mod tests {
 
     #[test]
     fn reads_the_forms_that_our_manifests_use() {
-        let text = "[package]\nname = \"x\"\n\n[dependencies]\nresp.workspace = true\nmio = { workspace = true, features = [\"a\"] } # readiness\n\n[dev-dependencies]\nproptest = \"1\" # \"#\"\n[lints]\nworkspace = true\n";
-        let rows: Vec<(String, Kind, bool, String)> =
-            parse(text).into_iter().map(|d| (d.name.clone(), d.kind, d.inherits(), d.comment)).collect();
+        let text = r##"[dependencies]
+resp.workspace = true
+mio = { workspace = true, features = [
+    "a",
+] } # readiness
+[dev-dependencies]
+proptest = "1" # "#"
+[target.'cfg(unix)'.build-dependencies.libc]
+workspace = true
+[workspace.dependencies]
+node = { path = "node" }
+[lints]
+workspace = true
+"##;
+        let found = parse(text).unwrap();
+        let rows: Vec<_> =
+            found.iter().map(|d| (&*d.name, d.line, d.kind, d.inherits, d.is_ours, &*d.comment)).collect();
         assert_eq!(
             rows,
             [
-                ("resp".into(), Kind::Normal, true, String::new()),
-                ("mio".into(), Kind::Normal, true, "readiness".into()),
-                ("proptest".into(), Kind::Dev, false, "\"#\"".into()),
+                ("resp", 2, Kind::Normal, true, false, ""),
+                ("mio", 3, Kind::Normal, true, false, "readiness"),
+                ("proptest", 7, Kind::Dev, false, false, "\"#\""),
+                ("libc", 8, Kind::Build, true, false, ""),
+                ("node", 11, Kind::Workspace, false, true, ""),
             ]
         );
+        assert!(parse("[dependencies").is_err());
     }
 }

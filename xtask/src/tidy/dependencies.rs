@@ -10,7 +10,7 @@ pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     for member in members {
         let path = member.folder.join("Cargo.toml");
         for dependency in manifest::dependencies(&root.join(&path)).unwrap_or_default() {
-            if !dependency.inherits() {
+            if !dependency.inherits {
                 let text = format!("`{}` must come from [workspace.dependencies]", dependency.name);
                 findings.push(Finding::new(&path, dependency.line, text));
             }
@@ -24,7 +24,7 @@ pub fn check(root: &Path, members: &[Member], findings: &mut Vec<Finding>) {
     let table = manifest::dependencies(&root.join("Cargo.toml")).unwrap_or_default();
     for row in table.iter().filter(|d| d.kind == Kind::Workspace) {
         let mut complain = |text: String| findings.push(Finding::new("Cargo.toml", row.line, text));
-        if row.is_ours() {
+        if row.is_ours {
             if !members.iter().any(|m| m.name == row.name) {
                 complain(format!("there is no crate `{}`", row.name));
             }

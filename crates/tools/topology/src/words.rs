@@ -23,7 +23,7 @@ to a cluster if --primaries or --replicas is higher than before.
   --replicas <count>   replicas per primary (default 2; in a cluster 1; in a site 0)
   --durable            set `durability replicated`, so that a failover loses no acknowledged write
                        (sentinel and cluster only)
-  --tls                accept only TLS connections, with generated certificates (needs openssl)
+  --tls                accept only TLS connections, with generated certificates
   --proxy              start a proxy in front of a cluster or a Sentinel group, on the port below the first node
   --metrics-port <p>   metrics port of the first node; the others use consecutive ports, and a proxy the one
                        below. Files for Prometheus and Grafana are written to monitoring/ in the directory
