@@ -56,14 +56,11 @@ install_npm() {
   echo "$*" >"$directory/installed"
 }
 
-# Compiles our crates with clippy, and as fast as a one-time build allows.
+# Makes `cargo test` lint our crates, and run the long tests and the full counts.
 use_ci_build() {
-  export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0
-  # At its usual optimization level, jemalloc takes longer to compile than any crate.
-  export EXTRA_CFLAGS='-g0 -O1'
-  # All cores are busy anyway, and more codegen units compile shared generic code more often.
-  export CARGO_PROFILE_DEV_CODEGEN_UNITS=2
   export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/rustc
+  # The number in .cargo/config.toml cannot be unset. With a value that is no number, proptest keeps each test's own.
+  export PROPTEST_CASES=default
 }
 
 # Puts the tests' temporary directories in memory if there is room and programs may run there. On a busy disk an fsync can take

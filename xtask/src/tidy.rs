@@ -15,6 +15,7 @@
 //! | every link, anchor and path to the manual resolves | `links.rs` |
 //! | the book lists every page of the manual, and no page has text that HTML would hide | `book.rs` |
 //! | every test runs in the quick or the slow tier | `programs.rs` |
+//! | no test target is empty, and none that has tests is switched off | `targets.rs` |
 //! | every public item is used | `unused.rs` |
 //! | files that repeat the version agree with `Cargo.toml` | `version.rs` |
 //!
@@ -32,6 +33,7 @@ mod links;
 mod module_order;
 mod programs;
 mod purity;
+mod targets;
 mod text;
 mod unused;
 mod version;
@@ -100,6 +102,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     links::check(root, &mut findings);
     book::check(root, &mut findings);
     programs::check(&members, &mut findings);
+    targets::check(root, &members, &mut findings);
     unused::check(&members, &mut findings);
     version::check(root, &mut findings);
     findings

@@ -65,6 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn a_crate_uses_only_its_own_layer_and_earlier_ones() {
         let members = crate::tidy::members(&crate::root());
         let named = |name| members.iter().find(|member| member.name == name).unwrap();

@@ -213,6 +213,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: if cfg!(miri) { 2 } else { 48 }, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn a_sorted_set_is_an_ordered_map(steps in prop::collection::vec(step(), 1..50)) {
         let mut world = World::default();
         for step in steps {

@@ -425,6 +425,7 @@ fn tables_cross_threads() {
 /// A scan gives keys in the order of their hashes, and whoever copies them inserts them so: they all fall into one end of
 /// the hash space first.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn entries_may_come_in_the_order_of_their_hashes() {
     const KEYS: u32 = if cfg!(miri) { 300 } else { 50_000 };
     let mut numbers: Vec<u32> = (0..KEYS).collect();

@@ -12,6 +12,7 @@ const SEEDS: u64 = 25;
 /// Crashes, partitions, restarts and failovers by hand for half a minute, then peace: all agree within a bounded time,
 /// and whoever was replaced follows.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn after_healing_every_slot_has_one_owner() {
     for seed in 0..SEEDS {
         let count = 6 + usize::try_from(seed % 4).unwrap();

@@ -15,6 +15,7 @@ fn hand_over(net: &mut Net, replica: usize) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn simultaneous_handovers_in_distant_zones_all_succeed() {
     for seed in 0..5 {
         let mut net = cluster(9, seed);
@@ -40,6 +41,7 @@ fn an_automatic_election_does_not_wait_for_a_manual_one_that_has_failed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn crashed_primaries_are_replaced_long_before_the_node_timeout() {
     for (shards, crashed, within) in [(3, 1, 1500), (9, 3, 2500)] {
         let mut net = cluster(shards, 2);
@@ -50,6 +52,7 @@ fn crashed_primaries_are_replaced_long_before_the_node_timeout() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_primary_that_may_be_running_gets_the_node_timeout() {
     type Fault = fn(&mut Net);
     let faults: [(&str, Fault); 7] = [

@@ -352,16 +352,19 @@ fn survives_at_every_step(fault: Fault) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_write_is_lost_when_the_source_fails_at_any_step() {
     [Fault::Kill, Fault::Restart, Fault::Isolate].into_iter().for_each(|fault| survives_at_every_step(fault(SOURCE)));
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_write_is_lost_when_the_target_fails_at_any_step() {
     [Fault::Kill, Fault::Restart, Fault::Isolate].into_iter().for_each(|fault| survives_at_every_step(fault(TARGET)));
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_write_is_lost_when_the_connection_breaks_at_any_step() {
     survives_at_every_step(Fault::BreakConnections);
 }

@@ -41,6 +41,7 @@ fn attempts(net: &Net) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_cluster_survives_one_zone_after_another() {
     for seed in 0..3 {
         let mut net = cluster("abcbca", 3, seed);
@@ -77,6 +78,7 @@ fn nothing_moves_without_the_directive() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn failovers_come_one_at_a_time_even_if_the_views_differ() {
     for seed in 0..5 {
         let mut net = cluster("aaaaabbccd", 5, seed);
@@ -185,6 +187,7 @@ fn a_user_created_just_before_the_failover_prevents_it() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_operators_failover_stands_for_a_while_and_a_handover_at_shutdown_does_not() {
     for (is_foreign, from_primary) in [(false, false), (true, false), (false, true)] {
         let mut net = cluster("abcbca", 3, 5);
@@ -249,6 +252,7 @@ fn with_two_donors(zones: &str, seed: u64) -> Net {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_orphan_gets_a_replica_from_another_zone_that_its_donor_can_spare() {
     for seed in 0..4 {
         assert_eq!(migrants(&mut with_two_donors("abcbcbba", seed)), [7], "the only one outside zone b");

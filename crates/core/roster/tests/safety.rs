@@ -117,6 +117,7 @@ fn history_with_lost_witnesses(seed: u64) -> Result<bool, String> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn replacing_lost_witnesses_loses_nothing() {
     let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 50 * number("RUBELLITE_SCALE", 1));
     let run = |seed: &u64| history_with_lost_witnesses(*seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
@@ -165,6 +166,7 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn members_hold_every_acknowledged_write_and_reads_are_never_stale() {
     let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 100 * number("RUBELLITE_SCALE", 1));
     let run = |seed| history(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
@@ -173,6 +175,7 @@ fn members_hold_every_acknowledged_write_and_reads_are_never_stale() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn each_weakened_rule_is_caught() {
     // The scenes of `maintenance.rs` and `rollback.rs` weaken the later rules.
     for (number, rule) in Rule::NUMBERED.into_iter().filter(|(number, _)| *number <= 8) {

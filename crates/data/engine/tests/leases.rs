@@ -77,7 +77,7 @@ use sync::{AtomicBool, AtomicU32, Mutex, Ordering};
 use ticket::Wake;
 
 /// Random schedules per test, and as many again of PCT.
-const SCHEDULES: usize = 1500;
+const SCHEDULES: usize = if cfg!(long_tests) { 1500 } else { 30 };
 
 /// What a lease is a hold on.
 pub struct Engine {

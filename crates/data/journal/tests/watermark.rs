@@ -39,6 +39,8 @@ impl Reached for Calls {
     }
 }
 
+const SCHEDULES: usize = if cfg!(long_tests) { 3000 } else { 60 };
+
 #[test]
 fn waits_are_called_once_in_order_of_their_offsets() {
     shuttle::check_random(in_order, 1);
@@ -98,6 +100,6 @@ fn no_call_is_lost() {
         advancing.into_iter().for_each(|thread| thread.join().unwrap());
         assert_eq!((calls.0.lock().len() + at_once, mark.waiting()), (4, 0));
     };
-    shuttle::check_random(scenario, 3000);
-    shuttle::check_pct(scenario, 3000, 3);
+    shuttle::check_random(scenario, SCHEDULES);
+    shuttle::check_pct(scenario, SCHEDULES, 3);
 }

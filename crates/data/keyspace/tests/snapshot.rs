@@ -408,6 +408,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn a_snapshot_has_the_state_of_its_cut(
         by_slot in any::<bool>(),
         before in proptest::collection::vec((0..DATABASES, 0u8..10, 0u8..12), 0..30),

@@ -2,11 +2,9 @@
 //!
 //! The process may not use more than a few hundred megabytes of address space, so an allocation of an announced length ends it.
 
-mod common;
-
 use std::sync::Once;
 
-use common::{entry, plain, plain_payload};
+use crate::common::{self, entry, plain, plain_payload};
 use proptest::prelude::*;
 use rdb::decode::Options;
 use rdb::{Acceptance, Content, Decoder, Event, Form, Meta, Version, dump};

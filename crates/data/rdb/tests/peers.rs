@@ -3,9 +3,7 @@
 //! Equality is that of Valkey's DEBUG DIGEST, which it computes from what it has loaded and we from what we have read. (Redis writes
 //! scores in another way into its digest; what it has loaded is seen in the file that it saves then.)
 
-mod common;
-
-use common::{Plain, entry, read};
+use crate::common::{self, Plain, entry, read};
 use e2e::{Program, Reply, Server, dataset};
 use rdb::decode::Options;
 use rdb::{Acceptance, Checksum, Content, Decoder, Event, Form, Meta, Version, dump};

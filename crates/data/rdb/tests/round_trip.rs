@@ -1,10 +1,8 @@
 //! What is written is what is read, for every type in every encoding, whole or in steps, in chunks of any size.
 
-mod common;
-#[path = "round_trip/redis_8.rs"]
 mod redis_8;
 
-use common::{Plain, entry, plain, plain_payload, read};
+use crate::common::{Plain, entry, plain, plain_payload, read};
 use proptest::prelude::*;
 use rdb::decode::Options;
 use rdb::encode::FieldTimes;

@@ -172,6 +172,7 @@ proptest! {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn trees_of_several_levels_grow_and_shrink() {
     let mut model = json!([Value::from_iter(0..200_000), Value::from_iter((0..40_000).map(|n| (format!("k{n}"), n)))]);
     let mut stored = node(&model);

@@ -56,6 +56,7 @@ fn nested(levels: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_edit_of_a_large_shared_document_allocates_little() {
     let (mut keyspace, text) = (keyspace(), large_document());
     keyspace.call(&["JSON.SET", "original", "$", &text]);
@@ -82,6 +83,7 @@ fn an_edit_of_a_large_shared_document_allocates_little() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_reported_memory_is_what_is_allocated() {
     let (mut keyspace, text) = (keyspace(), large_document());
     let before = ALLOCATED.get().wrapping_sub(FREED.get());
@@ -117,6 +119,7 @@ fn no_edit_nests_deeper_than_128_levels() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn paths_that_multiply_their_work_are_refused() {
     let mut keyspace = keyspace();
     keyspace.call(&["JSON.SET", "d", "$", &nested(128)]);
@@ -158,6 +161,7 @@ fn inflated_replies_and_writes_are_refused_before_they_are_allocated() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn saving_a_large_document_holds_only_a_part_of_its_text() {
     let mut keyspace = keyspace();
     let text = format!(r#"[{},"{}",[],{{}}]"#, large_document(), r#"\u0001\"é"#.repeat(400_000));

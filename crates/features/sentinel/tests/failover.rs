@@ -47,6 +47,7 @@ fn a_dead_process_is_replaced_within_seconds_and_comes_back_as_a_replica() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_death_that_all_see_at_once_splits_no_vote_for_long() {
     let mut longest = 0;
     for seed in 100..125 {
@@ -205,6 +206,7 @@ fn a_hung_primary_is_down_after_the_configured_time() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn never_two_leaders_in_one_epoch_and_one_primary_in_the_end() {
     for seed in 10..30 {
         let mut it = Universe::new(5, &with_grace_off(FILE).replace("5000", "1000"), seed).with_servers(3);

@@ -68,6 +68,7 @@ fn a_former_primary_hears_that_the_pause_is_over_though_nobody_else_is_told_anyt
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_forced_failover_does_not_stumble_over_infos_of_ten_seconds_ago() {
     for wait in 0..10 {
         let mut it = settled(300 + wait);

@@ -438,6 +438,7 @@ fn refused_connections_are_closed_and_their_tokens_free() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_flood_from_one_leaves_turns_to_the_others() {
     let mut bench = Bench::new();
     let mut flood = bench.client();
@@ -756,6 +757,7 @@ fn unix_sockets_are_accepted_too() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn many_clients_of_several_threads_get_their_own_bytes() {
     let server = Server::start(2);
     let listeners = listen(0);

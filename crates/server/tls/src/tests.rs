@@ -133,6 +133,7 @@ fn credentials(settings: &Settings) -> Credentials {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_sample_has_its_expected_result() {
     let directory = tempfile::tempdir().unwrap();
     let mut wrong = Vec::new();
@@ -225,6 +226,7 @@ fn plain_text_is_known_as_such() {
 
 /// Whatever comes in a handshake, and in whatever pieces: an error is the worst.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn damaged_handshakes_are_refused() {
     let credentials = Credentials::read(&settings(), Proof::Required, false).unwrap();
     let caller = Caller::new(&flags("client")).unwrap();

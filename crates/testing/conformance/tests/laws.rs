@@ -99,6 +99,7 @@ fn flags_of(row: &Reply) -> BTreeSet<String> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn commands_that_say_they_read_only_read() {
     let mut court = Court::convene(11, &[]);
     court.try_all(30, |court, trial, changed| {
@@ -112,6 +113,7 @@ fn commands_that_say_they_read_only_read() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_changes_nothing() {
     let mut court = Court::convene_node(15);
     let (mut failed, mut crossed) = (0, 0);
@@ -130,6 +132,7 @@ fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_chang
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_command_that_fails_changes_nothing() {
     let mut court = Court::convene(12, &[]);
     let mut failed = 0;
@@ -145,6 +148,7 @@ fn a_command_that_fails_changes_nothing() {
 /// What changes the data is told to replicas; what does not is not, unless it is a change that the digest cannot
 /// see (an expiry time that moves).
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn what_changes_the_data_is_propagated() {
     let mut court = Court::convene(13, &[]);
     let mut control = court.server.connect();
@@ -163,6 +167,7 @@ fn what_changes_the_data_is_propagated() {
 
 /// Only keys that COMMAND GETKEYS names change.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_command_touches_only_the_keys_that_it_names() {
     let mut court = Court::convene(14, &[]);
     let universe: Vec<Vec<u8>> =
@@ -193,6 +198,7 @@ fn a_command_touches_only_the_keys_that_it_names() {
 
 /// Whatever a script has done when it is killed: nobody can find a trace of it.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_script_that_was_killed_has_never_run() {
     if !Program::ours().is_rubellite() {
         return;
@@ -231,6 +237,7 @@ fn a_script_that_was_killed_has_never_run() {
 /// Limits of the small encodings change how values are stored, not what they are: two servers with different limits
 /// answer alike and end alike.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn encodings_cannot_be_told_from_replies() {
     let zero: &[&str] = &[
         "--hash-max-listpack-entries",
@@ -277,6 +284,7 @@ fn sorted(reply: &Reply) -> Vec<String> {
 /// RESP3 says the same as RESP2 in richer types. Where scores come in pairs in one and flat in the other, the pairs
 /// are made flat first.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn both_protocols_say_the_same() {
     let mut court = Court::convene(16, &[]);
     let mut three = court.server.connect();
@@ -310,6 +318,7 @@ fn flat(reply: &Reply) -> Vec<String> {
 /// The stream that replicas get, run command by command on an empty server, gives the same data; and so do the
 /// snapshot and every single key's DUMP.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn histories_of_several_connections_replay_to_the_same_data() {
     let settings: &[&str] = if Program::ours().is_rubellite() { &["--threads", "3"] } else { &[] };
     let mut court = Court::convene(17, settings);
@@ -399,6 +408,7 @@ impl Transaction {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn transactions_on_several_threads_answer_as_if_one_after_another() {
     assert_serializable(&Program::ours());
 }

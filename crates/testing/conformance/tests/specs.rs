@@ -21,6 +21,7 @@ fn run(program: &Program, specs: &[Spec]) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_specs_hold_on_our_server() {
     run(&Program::ours(), &all_pages());
 }

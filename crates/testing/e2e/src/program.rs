@@ -24,9 +24,14 @@ impl Program {
         static OURS: OnceLock<Program> = OnceLock::new();
         OURS.get_or_init(|| match std::env::var_os("RUBELLITE_BIN") {
             Some(server) => Program::named_by(&PathBuf::from(server)),
-            None => Program { name: "rubellite", folder: built(), family: "redis" },
+            None => Program::built(),
         })
         .clone()
+    }
+
+    /// The binary beside the test that runs, whatever `RUBELLITE_BIN` says.
+    pub fn built() -> Program {
+        Program { name: "rubellite", folder: built(), family: "redis" }
     }
 
     /// Whether this is the project's program, not a real peer that stands in for it.

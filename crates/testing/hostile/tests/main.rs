@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 /// Changed copies that each target takes. `HOSTILE_COPIES` asks for more, `RUBELLITE_SEED` for others.
-const COPIES: usize = 600;
+const COPIES: usize = if cfg!(long_tests) { 600 } else { 20 };
 
 fn seeds(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/seeds").join(name);

@@ -1,6 +1,6 @@
 //! Runs every scenario with a range of seeds, and checks its invariants, its progress and that a seed determines the trace.
 //!
-//! `SIM_SEEDS` is the number of seeds (20 by default), and `SIM_SEED` the first (fixed in the cargo configuration). A failure is printed
+//! `SIM_SEEDS` is the number of seeds (one by default, and 20 in `.ci/run`), and `SIM_SEED` the first (fixed in the cargo configuration). A failure is printed
 //! with the command that reproduces it.
 
 use std::collections::HashSet;
@@ -15,7 +15,8 @@ use sim::shrink::shrink;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
 /// How many seeds of each scenario run twice, to compare their traces.
-const REPEATED_SEEDS: u64 = 3;
+const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 3 } else { 0 };
+const SEEDS: u64 = if cfg!(long_tests) { MIN_RUNS as u64 } else { 1 };
 
 /// A test for each scenario, so that they run beside each other.
 macro_rules! scenarios {
@@ -84,7 +85,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
-    let count = number("SIM_SEEDS").unwrap_or(MIN_RUNS as u64);
+    let count = number("SIM_SEEDS").unwrap_or(SEEDS);
     let fresh = number("SIM_SEED").unwrap_or_else(|| runtime::entropy::seed() >> 16);
     println!("SIM_SEED={fresh} SIM_SEEDS={count}");
     let scenario = scenario(file);
@@ -121,6 +122,7 @@ fn nothing_is_lost_and_all_agree_in_the_end(file: &str) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_that_refuses_all_writes_fails_every_scenario() {
     for file in SCENARIOS {
         let mut scenario = scenario(file);
@@ -132,6 +134,7 @@ fn a_server_that_refuses_all_writes_fails_every_scenario() {
 
 /// Too few runs depend on the read lease or on consent to reseating; the model in `roster` covers those rules.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_weakened_durability_rule_is_caught() {
     let failures = [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart]
         .map(|rule| (rule, "replicated-sentinel.txt"));

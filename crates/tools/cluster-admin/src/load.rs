@@ -376,6 +376,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn a_new_shard_among_many_gets_its_share() {
         for shards in [120, 330] {
             let mut picture = cluster(shards - 1);

@@ -14,6 +14,7 @@ fn elements(list: &Quicklist) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_million_small_elements_cost_little() {
     let mut list = Quicklist::new();
     let options = Options::default();
@@ -45,6 +46,7 @@ fn a_clone_shares_and_stays() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn inner_nodes_are_compressed() {
     let options = Options { fill: -1, compress_depth: 1 };
     let mut list = Quicklist::new();

@@ -237,6 +237,7 @@ mod tests {
 
         /// Also where another server takes over in the middle, whose keys have another order.
         #[test]
+        #[cfg_attr(not(long_tests), ignore = "long")]
         fn every_key_is_found(tags in 1..300usize, each in 1..40usize, count in 1..50usize, shards in 0..5u32, moves: bool) {
             let mut s = Keyspace::of_cluster(1 << shards);
             let names = fill(&mut s, (0..tags).flat_map(|tag| (0..each).map(move |n| format!("{{{tag}}}:{n}"))));

@@ -147,6 +147,7 @@ fn rolls_back(limits: Limits, seed: u64) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_rollback_restores_values_in_their_default_encodings() {
     rolls_back(Limits::default(), 1);
 }
@@ -181,6 +182,7 @@ fn a_rollback_restores_the_lfu_counter_of_a_key_that_was_read() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_undo_log_of_a_small_change_is_small_whatever_the_size_of_the_value() {
     let mut s = Keyspace::new();
     s.env.limits = Limits { list_listpack_size: 2, stream_node_entries: 2, ..Limits::default() };

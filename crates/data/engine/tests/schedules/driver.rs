@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Random schedules per test, and as many again of PCT.
-const SCHEDULES: usize = 3000;
+const SCHEDULES: usize = if cfg!(long_tests) { 3000 } else { 60 };
 
 /// After this many parkings an operation asks for the global lock.
 const PATIENCE: u32 = 3;

@@ -1,8 +1,5 @@
 //! What the tests of this crate share: a plain picture of values, and files read into it.
 
-// Each test program uses a part of this.
-#![allow(dead_code)]
-
 use std::collections::BTreeMap;
 
 use rdb::decode::Options;

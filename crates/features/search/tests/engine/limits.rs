@@ -20,6 +20,7 @@ fn add(store: &mut Store, key: usize) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn churn_adds_no_memory_and_removal_frees_all() {
     const LIVE: usize = 2000;
     let (mut store, mut sizes) = (numbered(LIVE), Vec::new());
@@ -87,6 +88,7 @@ fn a_fuzzy_word_skips_most_terms() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_broad_knn_filter_is_checked_only_near_the_vector() {
     let mut store = Store::new(
         "ON JSON SCHEMA $.n AS n NUMERIC $.v AS v VECTOR HNSW 10 TYPE UINT8 DIM 2 DISTANCE_METRIC L2 M 4 EF_CONSTRUCTION 20",
@@ -153,6 +155,7 @@ fn what_is_left_out_is_refused_by_name() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_word_of_any_script_is_found_in_every_language() {
     let mut random = Random::new(1);
     let alphabets = ["aeinrstyéıü", "αεηιοσςτνμκάώ", "аеиостья", "الونيةهت", "கள்ினதும", "aé東😀σаا்"];

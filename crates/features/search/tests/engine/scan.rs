@@ -228,11 +228,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn queries_of_hashes_equal_a_scan(seed: u64) {
         run(seed, false);
     }
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn queries_of_json_equal_a_scan(seed: u64) {
         run(seed, true);
     }

@@ -175,6 +175,7 @@ fn synonyms_and_phonetic_fields_are_saved() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn synonyms_have_limits() {
     let empty = Definition::parse(b"i", &words("SCHEMA a TEXT")).unwrap();
     let numbers = Vec::from_iter((0..1001).map(|number| number.to_string()));

@@ -46,6 +46,7 @@ proptest! {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn chunks_copy_a_filter_of_several_megabytes() {
     for (prefix, create) in
         [("BF", "BF.RESERVE k 0.001 100 EXPANSION 10000"), ("CF", "CF.RESERVE k 128 EXPANSION 16384")]

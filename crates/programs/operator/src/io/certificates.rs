@@ -192,6 +192,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn pods_that_are_one_stage_apart_trust_each_other() {
         for (authorities, separate) in [(&["stranger"][..], None), (&[], None), (&[], Some("ca"))] {
             let (mut mounted, wanted) = (secret(&["authority"], "server"), secret(authorities, "foreign"));

@@ -91,6 +91,7 @@ fn outcome(pipelines: &[Vec<u8>], config: &str, shards: usize) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_group_cannot_be_told_from_requests_one_by_one() {
     let mut random = Random::new(1);
     let mut request = || {

@@ -59,6 +59,7 @@ fn random_data_load_alike_on_any_number_of_shards() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_damaged_file_gives_the_error_and_the_keys_of_one_decoder() {
     let mut random = Random::new(2);
     let ((file, _), mut server) = (saved(&mut random), start("", 8));

@@ -24,6 +24,7 @@ const HISTORY: &[&str] = &[
 ];
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn each_moment_of_a_history_is_restored() {
     let archive = Archive::in_directory();
     let mut server = archive.start(&["--rename-command", "SADD", "SADD2"]);
@@ -95,6 +96,7 @@ fn bad_input_gets_its_cause_and_leaves_no_files() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_store_that_takes_nothing_is_reported_and_caught_up() {
     let mut archive = Archive::in_directory();
     let [link, next, real] = ["link", "next", "real"].map(|name| archive.directory.path().join(name));

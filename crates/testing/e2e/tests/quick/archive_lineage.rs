@@ -30,6 +30,7 @@ fn newest_base(archive: &Archive, server: &Server) -> PathBuf {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_that_restarts_empty_needs_a_takeover() {
     let archive = Archive::in_directory();
     let mut server = with_a_key(&archive, &[]);
@@ -44,6 +45,7 @@ fn a_server_that_restarts_empty_needs_a_takeover() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_restart_continues_without_a_new_base() {
     for appendonly in ["yes", "no"] {
         let archive = Archive::in_directory();
@@ -139,6 +141,7 @@ fn a_restore_at_start_replaces_a_damaged_base_by_an_older_one() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn restarts_during_an_outage_of_the_store_need_no_takeover() {
     for appendonly in ["yes", "no"] {
         let mut archive = Archive::in_directory();

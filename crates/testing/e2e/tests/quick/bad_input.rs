@@ -291,6 +291,7 @@ fn limits_of_clients() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn idle_clients_are_closed_and_subscribers_are_not() {
     let server = Server::start(&[]);
     let mut subscriber = server.connect();

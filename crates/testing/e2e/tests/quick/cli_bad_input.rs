@@ -174,6 +174,7 @@ fn strange_node(nodes: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn clusters_that_are_none() {
     let closed = closed_port();
     let unreachable = format!(

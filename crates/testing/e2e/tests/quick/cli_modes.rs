@@ -74,6 +74,7 @@ fn keys_are_listed_and_reported() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_pause_of_the_input_does_not_count_against_the_server_of_a_pipe() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
@@ -92,6 +93,7 @@ fn a_pause_of_the_input_does_not_count_against_the_server_of_a_pipe() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_pipe_tells_when_no_reply_comes() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
@@ -133,6 +135,7 @@ fn until_shown(mut command: Command, text: &str, meanwhile: impl Fn()) -> (Strin
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn views_go_on_until_they_are_left() {
     let server = Server::start(&[]);
     let port = server.port().to_string();

@@ -217,6 +217,7 @@ fn an_asked_node_is_asked_first() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_cluster_of_ours_sends_a_session_where_keys_are() {
     let servers = [(); 2].map(|()| Builder::ours().config(&format!("cluster-port {}", e2e::ports::claim())).node());
     let [one, two] = [servers[0].port(), servers[1].port()];
@@ -351,6 +352,7 @@ fn a_lost_server_is_found_again() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_view_waits_for_its_server() {
     let mut scene = Scene::set();
     let mut terminal = Terminal::run(&cli(scene.server.port(), &["--stat", "-i", "0.05"]), scene.home.path());

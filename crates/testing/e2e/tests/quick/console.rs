@@ -81,6 +81,7 @@ fn a_destructive_command_is_described_instead_of_run_on_request() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_confirmation_counts_every_shard_that_the_command_reaches() {
     let cluster = Builder::ours().cluster(3, 0);
     let console = console_of(&cluster.nodes[0], &["--write"]);
@@ -213,6 +214,7 @@ fn what_is_wrong_is_told_in_words() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_plan_is_a_picture_until_somebody_who_may_write_wants_it_done() {
     if !is_ours() {
         return;
@@ -245,6 +247,7 @@ fn a_plan_is_a_picture_until_somebody_who_may_write_wants_it_done() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_heaviest_keys_are_found() {
     if !is_ours() {
         return;

@@ -70,11 +70,13 @@ fn check_keys(add: &str) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn strings() {
     check_keys("call(i % 2 == 0 and 'SET' or 'APPEND', key, text)");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn listpacks_and_intsets() {
     check_keys(
         "local words = {} for n = 1, 60 do words[n] = n * 1e12 + i end \
@@ -84,26 +86,31 @@ fn listpacks_and_intsets() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_hash_with_field_expiry() {
     check(3000, "call('HSET', 'h', key, text) call('HEXPIRE', 'h', 9999, 'FIELDS', 1, key)", "call('HDEL', 'h', key)");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_set() {
     check(3000, "call('SADD', 's', text)", "call('SREM', 's', text)");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_sorted_set() {
     check(3000, "call('ZADD', 'z', i % 7, text)", "call('ZREM', 'z', text)");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_list() {
     check(3000, "call('RPUSH', i % 5 == 0 and 'kept' or 'other', text)", "call('LPOP', 'other')");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_stream_with_a_group() {
     let add = "if i == 1 then call('XGROUP', 'CREATE', 'x', 'g', 0, 'MKSTREAM') end \
                call('XADD', 'x', i, 'f', text) call('XREADGROUP', 'GROUP', 'g', 'c' .. i % 3, 'STREAMS', 'x', '>')";
@@ -111,6 +118,7 @@ fn a_stream_with_a_group() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn vector_sets() {
     // Names and attributes take half each.
     let add = "local half = text:sub(400) \
@@ -119,6 +127,7 @@ fn vector_sets() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_array() {
     check(3000, "call('ARSET', 'a', i * 100000, text)", "call('ARDEL', 'a', i * 100000)");
 }

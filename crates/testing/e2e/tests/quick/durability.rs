@@ -115,6 +115,7 @@ fn the_append_only_file_begins_and_ends_while_the_server_runs() {
 
 /// A rewrite that ends removes the files that it replaces, but not from under a load of them.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_append_only_file_is_loaded_whole_while_a_rewrite_ends() {
     let server = Server::start(&["--appendonly", "yes", "--key-load-delay", "200"]);
     let mut client = server.connect();

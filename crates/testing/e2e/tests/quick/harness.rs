@@ -52,6 +52,7 @@ fn the_load_notices_one_write_that_is_missing_doubled_or_torn() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_options_of_the_builder_combine() {
     let cluster = Builder::ours().tls().password("secret").config_file().cluster(3, 0);
     Load::start(Endpoint::servers(&cluster.nodes[..1]), [Job::transaction(keys("key", 20))]).finish();
@@ -76,6 +77,7 @@ fn hanging_subprocess() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_test_that_hangs_ends_the_run() {
     let mut command = this_binary("harness::hanging_subprocess");
     command.env("RUBELLITE_TEST_TIMEOUT", "1");
@@ -85,6 +87,7 @@ fn a_test_that_hangs_ends_the_run() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn ctrl_c_reaches_programs_when_the_tests_run_in_the_background() {
     let test = this_binary("cli_terminal::a_view_waits_for_its_server");
     let mut command = Command::new("sh");

@@ -29,6 +29,7 @@ fn examples(command: &str) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn server_examples_start_a_server() {
     let primary = Server::start(&[]);
     for command in ["rubellite server", "rubellite sentinel", "redis-server"] {
@@ -56,6 +57,7 @@ fn server_examples_start_a_server() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn client_examples_succeed() {
     let server = Server::start(&[]);
     fs::write(server.file("some.file"), "value").unwrap();
@@ -82,6 +84,7 @@ fn client_examples_succeed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_program_prints_its_subcommand_and_the_version() {
     let version = printed("rubellite --version");
     let version = version.trim().strip_prefix("rubellite ").expect("the name, then the version");

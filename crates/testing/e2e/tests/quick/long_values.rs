@@ -19,6 +19,7 @@ fn expect(reply: &Reply, value: &[u8]) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_reply_that_lies_in_a_socket_outlives_its_value() {
     const LEN: usize = 300_000;
     let server = Server::start(&["--threads", "1"]);

@@ -1,7 +1,7 @@
 //! The quick tier's tests of the real binary, run by `cargo test --workspace`.
 //!
-//! A test belongs here if it takes about a second, waits for no failure timeout and needs nothing but the binary. Any other test
-//! belongs in `../slow/`.
+//! A test belongs here if it takes a few seconds at most, waits for no failure timeout and needs nothing but the binary. Any other
+//! test belongs in `../slow/`.
 
 #[path = "../support/mod.rs"]
 mod support;

@@ -58,6 +58,7 @@ fn what_is_flushed_makes_room_also_while_it_is_saved() {
 
 /// A table that doubles would take some hundred kilobytes at once, and keys would have to go for it.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn tables_grow_by_steps_for_which_no_key_is_evicted() {
     let server = Server::start(&["--threads", "1", "--maxmemory-policy", "allkeys-random"]);
     let mut client = server.connect();
@@ -88,6 +89,7 @@ fn a_database_costs_nothing_until_it_has_a_key() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn large_values_do_not_outrun_the_eviction_of_small_ones() {
     // The shortest time slices: a write needs many of them.
     let limits = ["--maxmemory", "10mb", "--maxmemory-policy", "allkeys-random", "--maxmemory-eviction-tenacity", "0"];
@@ -104,6 +106,7 @@ fn large_values_do_not_outrun_the_eviction_of_small_ones() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_memory_of_a_burst_is_released() {
     let server = Server::start(&["--threads", "1", "--notify-keyspace-events", "KEA", "--appendonly", "yes"]);
     server.run("CONFIG SET repl-backlog-size 16kb commandlog-request-larger-than -1 slowlog-log-slower-than -1");

@@ -113,6 +113,7 @@ fn save(server: &Server, lines: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_command_evicts_or_refuses() {
     for shape in SHAPES {
         let server = Server::start(OPTIONS);
@@ -126,6 +127,7 @@ fn no_command_evicts_or_refuses() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_save_or_sync_evicts_or_refuses() {
     for shape in SHAPES {
         let server = Server::start(OPTIONS);
@@ -157,6 +159,7 @@ fn bases(path: &Path) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_archive_base_evicts_or_refuses() {
     for shape in SHAPES {
         let archive = Archive::in_directory();
@@ -173,6 +176,7 @@ fn no_archive_base_evicts_or_refuses() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_migration_evicts_or_refuses() {
     let source = migration::node(&Program::ours(), OPTIONS);
     let target = migration::node(&Program::ours(), &["--maxmemory-clients", "200kb"]);
@@ -202,6 +206,7 @@ fn fill_journal(server: &Server) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_journal_of_a_server_without_replicas_evicts_nothing() {
     let archive = Archive::in_directory();
     let (source, target) = (migration::node(&Program::ours(), SMALL_CACHE), migration::node(&Program::ours(), &[]));
@@ -227,6 +232,7 @@ fn the_backlog_counts_once_there_is_a_replica() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_large_value_that_is_flushed_during_a_save_is_saved() {
     let server = Server::start(&["--save", ""]);
     for shape in SHAPES {
@@ -241,6 +247,7 @@ fn a_large_value_that_is_flushed_during_a_save_is_saved() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn data_of_each_type_count_as_much_as_they_allocate() {
     let small = [
         ("'SET', i, i", 100_000),

@@ -8,6 +8,7 @@ use crate::support::migrate::{fill, move_all};
 /// Both are I/O bound on each other: if a migration held up the thread that has to answer the other's RESTORE, both
 /// would wait until their time is over.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn two_servers_migrate_into_each_other() {
     const KEYS: usize = 2_000;
     for threads in ["1", "3"] {
@@ -29,6 +30,7 @@ fn two_servers_migrate_into_each_other() {
 
 /// A client that counts on a server while the counter moves away: no count is lost and none is made twice.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn no_write_falls_between_the_copy_and_the_deletion() {
     const COUNTS: i64 = 3_000;
     for threads in ["1", "3"] {
@@ -64,6 +66,7 @@ fn no_write_falls_between_the_copy_and_the_deletion() {
 /// A value that is big enough to be unpacked apart from the command: it arrives as it was, on its own and in a transaction, and
 /// the requests behind it are answered behind it.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_big_value_arrives_as_it_was() {
     for threads in ["1", "3"] {
         let one = Server::start(&["--threads", threads]);

@@ -9,6 +9,7 @@ use e2e::{Program, Server, absent, wait};
 use crate::support::http::{ask, get};
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn who_watches_reads_metrics_health_and_readiness() {
     if !Program::ours().is_rubellite() {
         absent("the page is ours");
@@ -47,6 +48,7 @@ fn who_watches_reads_metrics_health_and_readiness() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_collector_is_told_of_slow_commands_and_holds_up_nobody() {
     if !Program::ours().is_rubellite() {
         absent("traces are ours");

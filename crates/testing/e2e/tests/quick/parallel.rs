@@ -30,6 +30,7 @@ fn catch_up(primary: &Server, replica: &Server) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_restart_and_a_full_sync_on_several_threads_give_the_same_data() {
     let mut primary = Server::start(&["--threads", "4", "--repl-diskless-sync-delay", "0"]);
     dataset::fill(&primary);
@@ -47,6 +48,7 @@ fn a_restart_and_a_full_sync_on_several_threads_give_the_same_data() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_backlog_of_random_commands_reaches_the_replica_its_aof_and_its_own_replica() {
     let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
     dataset::fill(&primary);
@@ -72,6 +74,7 @@ fn a_backlog_of_random_commands_reaches_the_replica_its_aof_and_its_own_replica(
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn readers_of_a_replica_that_catches_up_see_only_whole_transactions_in_order() {
     const KEYS: i64 = 32;
     const TRANSACTIONS: i64 = 15_000;
@@ -106,6 +109,7 @@ fn readers_of_a_replica_that_catches_up_see_only_whole_transactions_in_order() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_that_catches_up_copies_no_filter() {
     let primary = Server::start(&[]);
     let replica = Builder::ours().arguments(&["--threads", "4"]).replica_of(&primary);

@@ -101,6 +101,7 @@ fn keys_that_expire_while_the_primary_is_down_are_deleted_on_the_replica() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_edited_or_restored_aof_causes_a_full_sync() {
     for restores in [false, true] {
         let (mut primary, replica) = pair(&[], &[]);

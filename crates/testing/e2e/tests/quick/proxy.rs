@@ -182,6 +182,7 @@ fn a_shutdown_answers_what_was_received() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_ca_file_is_reloaded_without_a_certificate_of_the_proxy_s_own() {
     let (server, upstream) = tls::server(&["--tls-auth-clients", "no"]);
     let trusted = server.file("trusted.crt");

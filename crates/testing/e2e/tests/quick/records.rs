@@ -108,6 +108,7 @@ fn through_the_aof_and_its_checker() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn through_a_replica() {
     if !is_rubellite("journal records") {
         return;
@@ -134,6 +135,7 @@ fn through_a_replica() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn through_a_slot_migration() {
     if !is_rubellite("journal records") {
         return;

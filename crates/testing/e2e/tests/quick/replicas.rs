@@ -82,6 +82,7 @@ fn request(reader: &mut impl Read) -> Option<Vec<String>> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_copy_that_cannot_be_read_costs_the_replica_nothing() {
     let primary = Pretender::start(FOREIGN, b"");
     for how in ["disabled", "on-empty-db", "swapdb"] {

@@ -86,6 +86,7 @@ fn whatever_reveals_a_write_waits_for_the_replica() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_late_replica_is_dropped_and_added_again() {
     let (primary, replica) = pair(HASTY);
     replica.signal("STOP");
@@ -97,6 +98,7 @@ fn a_late_replica_is_dropped_and_added_again() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn too_few_copies_refuse_new_commands_and_close_waiting_ones() {
     let (primary, replica) = pair(HASTY);
     primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
@@ -165,6 +167,7 @@ fn without_witnesses_nothing_is_acknowledged_until_forced() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_planned_failover_keeps_both_members() {
     let (primary, replica) = pair(&[]);
     primary.connect().expect("SET key value", "OK");
@@ -177,6 +180,7 @@ fn a_planned_failover_keeps_both_members() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_failover_to_a_dropped_member_is_given_up() {
     let (primary, target) = pair(&[]);
     let _other = follower(&primary, MODE);
@@ -242,6 +246,7 @@ fn the_data_offset_shows_which_server_has_more_after_a_crash() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_copy_survives_a_restart_only_with_a_proof() {
     let aof: &[&str] = &["--appendonly", "yes"];
     for (arguments, shutdown, survives) in
@@ -352,6 +357,7 @@ fn a_cloned_replica_joins_under_its_own_copy_id() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_rolled_back_primary_does_not_lead_or_wipe_its_replica() {
     let (mut primary, replica) = pair(&[PATIENT, AOF].concat());
     let image = clone_of(&mut primary);
@@ -483,6 +489,7 @@ fn asynchronous_and_writable_replicas_are_no_members() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_mode_is_turned_on_and_off_in_a_running_group() {
     let primary = Server::start(PATIENT);
     let replica = follower(&primary, PATIENT);

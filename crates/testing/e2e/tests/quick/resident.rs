@@ -30,6 +30,7 @@ fn run_all(client: &mut Connection, lines: impl Iterator<Item = String>) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn values_of_each_type_that_are_overwritten_or_evicted_do_not_pile_up() {
     // The shapes take turns on one CPU and on all.
     for (at, shape) in SHAPES.iter().enumerate() {

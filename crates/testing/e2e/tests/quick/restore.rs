@@ -99,6 +99,7 @@ fn chosen_keys_are_labelled_and_cannot_continue_the_archive() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn held_ttls_keep_what_was_alive_and_nothing_else() {
     let lines = ["DEBUG SET-ACTIVE-EXPIRE 0", "HSET hash dead 1 brief 1 lasting 1", "SET dead 1 PX 1"];
     let (archive, server) = archived(&[], &[&lines[..], &["HPEXPIRE hash 1 FIELDS 1 dead"]].concat());
@@ -220,6 +221,7 @@ fn refusals_of_the_target_and_bad_options_fail_the_restore() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_site_flush_is_undone_at_every_site() {
     let Some(mut sites) = Sites::start(2, &[]) else { return };
     let archive = Archive::in_directory();
@@ -239,6 +241,7 @@ fn a_site_flush_is_undone_at_every_site() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_running_cluster_gets_keys_back_while_a_slot_moves() {
     let (archive, cluster, time) = archived_cluster();
     cluster.nodes.iter().for_each(|node| run_all(node, &["FLUSHALL"]));
@@ -254,6 +257,7 @@ fn a_running_cluster_gets_keys_back_while_a_slot_moves() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn shards_that_are_restored_separately_form_a_cluster_at_new_addresses() {
     let (archive, _old, time) = archived_cluster();
     let mut nodes = Vec::from_iter((0..3).map(|_| Server::prepare(&Program::ours(), NODE)));
@@ -271,6 +275,7 @@ fn shards_that_are_restored_separately_form_a_cluster_at_new_addresses() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_lost_shard_does_not_block_the_others() {
     let (archive, mut cluster, _) = archived_cluster();
     let [first, lost] = [0, 2].map(|at| cluster.nodes[at].run("CLUSTER MYSHARDID").text());
@@ -305,6 +310,7 @@ fn logs(history: PathBuf) -> Vec<PathBuf> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_idle_shard_does_not_pass_for_complete() {
     let (archive, mut cluster, _) = archived_cluster();
     instant();
@@ -339,6 +345,7 @@ fn a_time_after_the_end_is_restored_only_after_a_shutdown() {
 
 /// The endpoint speaks TLS but not HTTP, so only the handshake counts.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_private_authority_needs_no_system_certificates() {
     let ((_server, port), mut archive) = (tls::server(&[]), Archive::in_directory());
     archive.environment = vec![

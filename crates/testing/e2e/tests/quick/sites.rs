@@ -53,6 +53,7 @@ fn in_row(row: usize, line: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn each_row_of_the_conflict_table_holds() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     let run = |site: usize, column: fn(&Conflict) -> &'static str| {
@@ -79,6 +80,7 @@ fn each_row_of_the_conflict_table_holds() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_command_reaches_the_peer_its_replica_and_its_aof() {
     let Some(sites) = Sites::start(2, &["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]) else { return };
     let primary = sites.servers[1].port().to_string();
@@ -106,6 +108,7 @@ fn every_command_reaches_the_peer_its_replica_and_its_aof() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn replies_are_those_of_a_plain_server() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let plain = Server::start(&[]);
@@ -148,6 +151,7 @@ fn a_value_of_the_greatest_length_reaches_the_peer() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn merges_wake_blocked_clients_and_a_flush_reaches_all_sites() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
@@ -234,6 +238,7 @@ fn a_key_expires_only_when_no_peer_can_have_extended_it() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_restored_site_catches_up_and_brings_nothing_back() {
     let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0", "--save", ""]) else { return };
     let members: Vec<String> = (0..3000).map(|n| n.to_string()).collect();
@@ -270,6 +275,7 @@ fn let_it_settle(server: &Server) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replaced_site_that_has_run_without_peers_deletes_nothing() {
     let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     sites.servers[0].run("SET k v");
@@ -283,6 +289,7 @@ fn a_replaced_site_that_has_run_without_peers_deletes_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_backup_is_restored_after_all_sites_have_started_empty() {
     let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     sites.servers[0].run("SET k v");
@@ -301,6 +308,7 @@ fn a_backup_is_restored_after_all_sites_have_started_empty() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_site_that_is_restored_from_its_archive_keeps_its_metadata() {
     let Some(mut sites) = Sites::start(2, &[]) else { return };
     let archive = Archive::in_directory();

@@ -38,6 +38,7 @@ fn what_cannot_be_merged_is_refused_by_name() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_link_to_the_wrong_server_stays_down_with_its_reason() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let eu = &sites.servers[0];
@@ -89,6 +90,7 @@ fn a_replica_with_an_array_is_not_promoted_to_a_site() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_without_the_name_of_its_site_warns() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let primary = sites.servers[0].port().to_string();

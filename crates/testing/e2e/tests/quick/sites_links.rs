@@ -28,6 +28,7 @@ fn wait_for_reason(server: &Server, peer: &str, reason: &str) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn links_use_tls_and_an_acl_user() {
     if !is_rubellite() {
         return;
@@ -141,6 +142,7 @@ fn a_peer_may_have_more_databases() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_link_stays_down_while_the_peer_refuses_merges() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
@@ -156,6 +158,7 @@ fn a_link_stays_down_while_the_peer_refuses_merges() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn idle_sites_write_nothing_and_restart_without_a_full_exchange() {
     let Some(mut sites) = Sites::start(2, &["--appendonly", "yes", "--site-settle-time", "1"]) else { return };
     sites.servers[0].run("SET k v");
@@ -178,6 +181,7 @@ fn idle_sites_write_nothing_and_restart_without_a_full_exchange() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn info_metrics_and_doctor_show_the_links() {
     let Some(mut sites) = Sites::start(2, &[]) else { return };
     let port = ports::claim();

@@ -11,6 +11,7 @@ fn for_each(server: &Server, count: usize, line: impl Fn(usize) -> String) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn both_sides_of_a_partition_bound_their_backlogs_and_revive_nothing() {
     let Some(sites) = Sites::start(2, &["--site-backlog-size", "4kb"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
@@ -90,6 +91,7 @@ fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_peer_that_was_removed_brings_nothing_back() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     let eu = &sites.servers[0];
@@ -102,6 +104,7 @@ fn a_peer_that_was_removed_brings_nothing_back() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_emptied_site_is_not_ready_until_it_has_its_data() {
     let Some(mut sites) = Sites::start(2, &[]) else { return };
     let port = ports::claim();
@@ -123,6 +126,7 @@ fn an_emptied_site_is_not_ready_until_it_has_its_data() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_lag_of_a_hot_key_grows() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     sites.cut();

@@ -15,6 +15,7 @@ fn noise(len: usize) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn transactions_arrive_whole_and_before_the_messages_that_follow_them() {
     let Some(sites) = Sites::start(2, &["--io-threads", "2"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
@@ -45,6 +46,7 @@ fn transactions_arrive_whole_and_before_the_messages_that_follow_them() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn small_changes_of_a_long_string_are_sent_as_patches_and_conflicts_as_values() {
     let Some(sites) = Sites::start(2, &["--appendonly", "yes"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
@@ -78,6 +80,7 @@ fn small_changes_of_a_long_string_are_sent_as_patches_and_conflicts_as_values() 
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_change_goes_around_a_broken_link() {
     let Some(sites) = Sites::start(3, &[]) else { return };
     sites.route(0, |to| to == 2);
@@ -143,6 +146,7 @@ fn a_script_cannot_keep_its_writes_from_the_aof() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_check_finds_a_value_that_was_altered_in_a_file() {
     let Some(mut sites) = Sites::start(2, &["--site-settle-time", "0", "--rdbchecksum", "no"]) else { return };
     let check = |sites: &Sites| sites.servers[0].run("SITE CHECK s1").items()[0].items().to_vec();

@@ -41,6 +41,7 @@ fn concurrently(sites: &Sites, first: &str, second: &str) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn concurrent_entries_all_stay_and_deletes_cancel_what_they_have_seen() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     run(&sites.servers[0], "XADD trimmed 1 f a; XADD deleted 1 f a; XGROUP CREATE deleted g 0; XADD again 9 f a");
@@ -140,6 +141,7 @@ fn a_late_entry_reaches_its_group_the_replicas_and_the_files() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_streams_and_field_deadlines_of_a_plain_dump_reach_the_peer() {
     let Some(mut sites) = Sites::start(2, &[]) else { return };
     let plain = Server::start(&[]);
@@ -173,6 +175,7 @@ fn the_longest_deadline_of_a_field_wins() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_field_expires_everywhere_unless_a_peer_has_extended_it() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };

@@ -5,6 +5,7 @@ use e2e::{Program, Server};
 use crate::support::slot_migration::{join, move_under_load, node};
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn slots_move_under_pipelined_writes_with_moved_as_the_only_error() {
     let nodes = [(); 2].map(|()| node(&Program::ours(), &[]));
     join(&nodes[0], &nodes[1]);

@@ -1,7 +1,7 @@
 //! Each topology starts, serves a client and changes its primary. Failovers are requested, so no test waits for a failure timeout.
 
 use e2e::load::{Client, Endpoint};
-use e2e::{Builder, Server, cluster, dataset, wait};
+use e2e::{Builder, Program, Server, cluster, dataset, wait};
 
 /// Waits until the two have swapped roles, and checks that a write reaches the old primary.
 fn assert_swapped(old: &Server, new: &Server) {
@@ -37,6 +37,21 @@ fn a_replica_syncs_reconnects_and_takes_over() {
     assert_eq!(primary.info("sync_full"), "1", "the reconnect is a partial resync");
     primary.connect().expect("FAILOVER", "OK");
     assert_swapped(&primary, &replica);
+}
+
+/// The two differ when `RUBELLITE_BIN` is set, as `.ci/cross` does for a server of another architecture.
+#[test]
+fn the_server_under_test_replicates_to_and_from_the_built_one() {
+    for [from, to] in [[Program::ours(), Program::built()], [Program::built(), Program::ours()]] {
+        let primary = Builder::of(&from).server();
+        dataset::fill(&primary);
+        let replica = Builder::of(&to).replica_of(&primary);
+        dataset::wait_until_equal(&primary, &replica);
+        primary.connect().expect("FLUSHALL", "OK");
+        dataset::fill(&primary);
+        dataset::wait_until_equal(&primary, &replica);
+        assert_eq!(primary.info("sync_full"), "1", "the second data set arrives as commands");
+    }
 }
 
 #[test]

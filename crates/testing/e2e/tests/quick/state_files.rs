@@ -104,6 +104,7 @@ enum Fault {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_state_file_is_deleted_truncated_and_corrupted() {
     if !is_rubellite("state files") {
         return;
@@ -168,6 +169,7 @@ fn assert_in_use(directory: &Path) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_reset_keeps_the_data_and_gives_up_every_identity() {
     if !is_rubellite("state files") {
         return;
@@ -207,6 +209,7 @@ fn a_reset_keeps_the_data_and_gives_up_every_identity() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_reset_finds_a_server_whose_dir_is_elsewhere_or_has_changed() {
     if !is_rubellite("state files") {
         return;

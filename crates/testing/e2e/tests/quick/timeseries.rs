@@ -165,6 +165,7 @@ fn a_rule_ends_when_its_destination_expires() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_write_waits_while_the_keys_of_a_rule_are_on_two_nodes() {
     let Some(_) = start(&[]) else { return };
     let [one, other] = [(); 2].map(|()| migration::node(&Program::ours(), &[]));

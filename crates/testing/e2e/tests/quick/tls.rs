@@ -34,6 +34,7 @@ fn both_sides_say_why_nobody_gets_in() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn certificates_are_exchanged_under_open_connections() {
     let (server, port) = server(&["--tls-auth-clients", "optional", "--tls-auth-clients-user", "CN"]);
     server.run("ACL SETUSER Client-only on allcommands allkeys");

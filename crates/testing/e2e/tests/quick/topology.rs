@@ -81,6 +81,7 @@ fn only_what_is_missing_is_started_and_only_ours_is_stopped() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn ctrl_c_leaves_nothing_running() {
     let Some(mut topology) = Topology::new() else { return };
     topology.base_port = ports::claim_row(6);

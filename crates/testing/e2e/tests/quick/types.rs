@@ -392,6 +392,7 @@ fn create_many(server: &Server, of: &ValueType, bytes: u64) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn memory_accounting() {
     let Some(types) = types() else { return };
     for of in types {
@@ -414,6 +415,7 @@ fn number_of_keys(server: &Server) -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn defragmentation() {
     let Some(types) = types() else { return };
     let server = start(&["--active-defrag-ignore-bytes", "1", "--active-defrag-threshold-lower", "0"]);
@@ -438,6 +440,7 @@ fn defragmentation() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn both_slot_migrations_and_the_proxy() {
     let Some(_) = types() else { return };
     let [one, other] = [(); 2].map(|()| migration::node(&Program::ours(), &[]));
@@ -474,6 +477,7 @@ fn a_migration_target_declares_its_types_only_if_asked() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_value_above_the_request_limits_migrates() {
     let Some(_) = types() else { return };
     let limits = ["--proto-max-bulk-len", "1mb", "--client-query-buffer-limit", "1mb", "--rdbcompression", "no"];
@@ -521,6 +525,7 @@ fn restore_from_an_archive() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_site_merges_whole_values_and_refuses_the_others() {
     let Some(types) = types() else { return };
     // Without a settle time, a reloaded site counts as behind. The test reads what it has loaded before any refill.

@@ -7,6 +7,7 @@ use crate::support::vectors::{KEYS, fill, follow};
 
 /// A replica and a start come to the same graph, not only to the same elements.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_graph_is_the_same_everywhere() {
     let links = |server: &Server| -> String {
         let of = |key: &str, i: usize| server.run(&format!("VLINKS {key} {i} WITHSCORES")).to_string();

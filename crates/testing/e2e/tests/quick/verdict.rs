@@ -107,6 +107,7 @@ fn servers_that_share_a_snapshot_file_are_reported() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_that_its_sentinels_may_not_promote_is_no_successor() {
     if !is_rubellite("doctor") {
         return;

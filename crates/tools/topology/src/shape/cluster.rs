@@ -117,6 +117,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn nodes_become_a_cluster_once() {
         let (servers, nodes, files) = start();
         form(&RECIPE.sizes, &nodes, &files).unwrap();
@@ -128,6 +129,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn a_cluster_that_was_begun_is_finished() {
         let (servers, nodes, files) = start();
         // All slots have an owner and all nodes have met, which looks like a cluster that is well.

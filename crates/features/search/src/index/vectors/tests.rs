@@ -37,6 +37,7 @@ fn recall(vectors: &Vectors, goal: Goal, among: Option<&[DocId]>) -> f64 {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn recall_and_memory_hold_under_churn() {
     const DOCS: u32 = 1800;
     let (mut random, mut vectors, mut sizes) = (Random::new(1), Vectors::new(SPACE, Some(HNSW)), Vec::new());

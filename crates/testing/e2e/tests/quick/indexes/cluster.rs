@@ -26,6 +26,7 @@ pub fn move_slots(source: &Server, target: &Server, range: &str) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn replies_equal_those_of_one_server() {
     let Some([mut one, other, proxy]) = pair(&[]) else { return };
     let single = start(&[]).unwrap();
@@ -83,6 +84,7 @@ fn replies_equal_those_of_one_server() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn results_are_whole_while_slots_move() {
     let Some([one, other, proxy]) = pair(&[]) else { return };
     ok(&proxy, CREATE);
@@ -108,6 +110,7 @@ fn results_are_whole_while_slots_move() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn concurrent_changes_are_ordered_and_a_flush_of_all_shards_is_final() {
     let Some([one, other, _]) = pair(&[]) else { return };
     for [first, second] in [[&one, &other], [&other, &one]] {
@@ -124,6 +127,7 @@ fn concurrent_changes_are_ordered_and_a_flush_of_all_shards_is_final() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_flush_of_one_shard_keeps_the_indexes() {
     let Some([one, other, proxy]) = pair(&[]) else { return };
     move_slots(&one, &other, "1 8000");
@@ -137,6 +141,7 @@ fn a_flush_of_one_shard_keeps_the_indexes() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn new_and_restarted_nodes_get_the_definitions() {
     let Some([one, mut other, proxy]) = pair(&["--save", ""]) else { return };
     ok(&proxy, "FT.CREATE dropped SCHEMA n TAG");
@@ -156,6 +161,7 @@ fn new_and_restarted_nodes_get_the_definitions() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn nodes_log_in_with_primaryauth() {
     let Some([one, other, _]) = pair(&[]) else { return };
     ok(&other, "ACL SETUSER peer on >secret ~* +@search");
@@ -166,6 +172,7 @@ fn nodes_log_in_with_primaryauth() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_shard_that_refuses_writes_stops_changes_but_not_queries() {
     let Some([one, other, proxy]) = pair(&[]) else { return };
     ok(&proxy, CREATE);

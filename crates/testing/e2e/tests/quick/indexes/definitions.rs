@@ -26,6 +26,7 @@ fn assert_defined(server: &Server) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn in_each_kind_of_file() {
     let Some(mut server) = start(&[]) else { return };
     define(&server);
@@ -67,6 +68,7 @@ fn a_replica_without_search_gets_no_snapshot_with_an_index() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn in_an_archive() {
     let Some(_) = start(&[]) else { return };
     let archive = Archive::in_directory();

@@ -10,6 +10,7 @@ fn number(server: &Server, name: &str) -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_query_never_sees_half_a_transaction() {
     let Some(server) = start(&[]) else { return };
     ok(&server, CREATE);
@@ -37,6 +38,7 @@ fn a_query_never_sees_half_a_transaction() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_large_result_is_that_of_one_instant() {
     const DOCUMENTS: usize = 11_000;
     let Some(server) = start(&[]) else { return };
@@ -68,6 +70,7 @@ fn an_expired_document_is_not_found_before_it_is_deleted() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_long_query_lets_its_thread_serve_others_and_times_out() {
     let Some(server) = start(&["--threads", "1"]) else { return };
     fill(&server, 10_000);
@@ -90,6 +93,7 @@ fn a_long_query_lets_its_thread_serve_others_and_times_out() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_server_is_not_ready_while_it_rebuilds_an_index() {
     let port = e2e::ports::claim();
     let Some(server) = start(&["--metrics-port", &port.to_string(), "--enable-debug-command", "yes"]) else { return };
@@ -112,6 +116,7 @@ fn a_server_is_not_ready_while_it_rebuilds_an_index() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn an_index_counts_as_data_and_follows_eviction() {
     let Some(server) = start(&["--maxmemory-policy", "allkeys-random"]) else { return };
     fill(&server, 3000);
@@ -226,6 +231,7 @@ fn an_added_field_stops_only_the_queries_that_use_it() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_build_ends_when_its_vectors_are_in_the_graph() {
     let Some(server) = start(&[]) else { return };
     server.run("EVAL \"for n = 1, 2000 do redis.call('HSET', 'd:' .. n, 'v', struct.pack('<f', n)) end\" 0");

@@ -136,6 +136,7 @@ fn check(client: &mut Connection, query: &str, expected: &BTreeMap<String, Docum
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn after_writes_expiry_rollbacks_and_full_syncs() {
     let Some(primary) = start(&["--enable-debug-command", "yes", "--lua-kill-after", "20"]) else { return };
     let (replica, mut model) = (start(&[]).unwrap(), Model::new());
@@ -171,6 +172,7 @@ fn after_writes_expiry_rollbacks_and_full_syncs() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn at_each_step_of_both_slot_migrations() {
     let Some([one, other, proxy]) = super::cluster::pair(&[]) else { return };
     let (mut model, shards, asked) = (Model::new(), [&one, &other], [&one, &other, &proxy]);

@@ -219,6 +219,7 @@ fn in_an_archive() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn in_a_cluster_and_through_the_proxy() {
     let Some([one, mut other, proxy]) = pair(&["--appendonly", "yes"]) else { return };
     ok(&one, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 4000 12000 NODE {}", migration::id(&other)));

@@ -30,6 +30,7 @@ fn assert_highlighted(reply: &Reply) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn in_a_transaction_and_after_a_restart() {
     let Some(mut server) = start(&[]) else { return };
     fill(&server);
@@ -44,6 +45,7 @@ fn in_a_transaction_and_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn on_each_node_of_a_cluster_and_through_the_proxy() {
     let Some([one, other, proxy]) = pair(&[]) else { return };
     super::cluster::move_slots(&one, &other, "1 8000");

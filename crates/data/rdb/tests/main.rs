@@ -1,0 +1,6 @@
+//! The RDB format: round trips, damaged input, and the files of Redis and Valkey.
+
+mod common;
+mod hostile;
+mod peers;
+mod round_trip;
