@@ -17,6 +17,7 @@
 //! | Reads while `durability-min-copies` stops commits | `witness_lease.rs` |
 //! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
 //! | What a server knows of its Sentinels | `monitored.rs`, `hello.rs` |
+//! | What a primary reports for an early failover | `offset_report.rs` |
 //! | What must be guessed about Redis and Valkey | `guesses.rs` |
 //!
 //! Times are milliseconds of a monotonic clock.
@@ -29,6 +30,7 @@ mod guesses;
 pub mod hello;
 mod lease;
 pub mod monitored;
+pub mod offset_report;
 mod origin;
 mod reason;
 mod state;

@@ -28,7 +28,9 @@ pub enum Event<'a> {
     LinkUp { link: LinkId, peer: IpAddr, local: Option<IpAddr> },
     /// A connection that the machine asked for was refused: the host is up, and nothing listens.
     Refused { link: LinkId },
-    /// A connection is gone, or never came to be. Not told for links that the machine closed itself.
+    /// The peer has closed a connection with a FIN, so everything that it sent has arrived.
+    Closed { link: LinkId },
+    /// A connection has failed, or was never established. Not reported for links that the machine closed itself.
     LinkDown { link: LinkId },
     /// Bytes arrived, cut anywhere: the machine finds the packets in them.
     Received { link: LinkId, bytes: &'a [u8] },
@@ -63,10 +65,10 @@ pub struct Replication {
 /// A replica's link to its primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PrimaryLink {
-    /// In sync; the primary was last heard at this time.
+    /// In sync. `heard` changes whenever data arrive.
     Up { heard: UnixMillis },
-    /// Not in sync since this time.
-    Down { since: UnixMillis },
+    /// Not in sync.
+    Down,
 }
 
 /// What is to be done.

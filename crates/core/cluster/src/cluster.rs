@@ -73,6 +73,8 @@ pub struct Cluster {
     pub(crate) stalled: bool,
     /// The process is about to exit in order.
     pub(crate) is_stopping: bool,
+    /// The offset that a replica needs in order to replace this primary early.
+    pub(crate) reported_offset: Option<u64>,
     /// Somebody has reached this node, and so told it its address.
     pub(crate) knows_own_ip: bool,
     pub(crate) todo: Todo,
@@ -136,7 +138,7 @@ impl Cluster {
             replication: Replication {
                 offset: 0,
                 data_offset: 0,
-                link: PrimaryLink::Down { since: now.unix },
+                link: PrimaryLink::Down,
                 hollow: false,
                 is_shutting_down: false,
                 users: 0,
@@ -150,6 +152,7 @@ impl Cluster {
             debug: Debug::default(),
             stalled: false,
             is_stopping: false,
+            reported_offset: None,
             knows_own_ip: false,
             todo: Todo::default(),
             ticks: 0,
@@ -255,6 +258,7 @@ impl Cluster {
             Event::Accepted { link, peer, local } => cluster.accepted(t, link, peer, local),
             Event::LinkUp { link, peer, local } => cluster.link_up(t, link, peer, local),
             Event::Refused { link } => cluster.refused(t, link),
+            Event::Closed { link } => cluster.closed_by_peer(t, link),
             Event::LinkDown { link } => cluster.link_down(t, link),
             Event::Received { link, bytes } => cluster.received(t, link, bytes),
             Event::Sent { link, bytes } => cluster.sent(link, bytes),

@@ -64,7 +64,7 @@ impl Cluster {
             t.verbose(|| log_text::cluster::reported(&self.called(by), &self.called(about), true));
         }
         self.agree_on_failure(t, about);
-        self.fail_crashed_primary(t, about);
+        self.check_crashed_primary(t);
     }
 
     /// How many others say now that a node cannot be reached.

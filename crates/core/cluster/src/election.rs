@@ -101,8 +101,10 @@ impl Cluster {
             self.election.obstacle = None;
             return;
         };
-        let has_failed = self.nodes[primary].has_failed() || self.is_primary_behind();
+        let has_failed = self.nodes[primary].has_failed() || self.is_primary_behind() || self.may_replace_early();
         if !manual && (!has_failed || self.config.replica_no_failover) {
+            // The votes for this outage must not count in the next one.
+            self.election.reset();
             self.election.obstacle = None;
             return;
         }
@@ -223,10 +225,14 @@ impl Cluster {
         let mine = (std::cmp::Reverse(self.replication.offset), me.id);
         let better = |key: &&Key| {
             let node = &self.nodes[**key];
-            let stands = !node.is(Flags::NOFAILOVER) && !self.is_outside_roster(**key);
-            **key != self.nodes.me && stands && (std::cmp::Reverse(node.offset), node.id) < mine
+            **key != self.nodes.me && self.may_stand(**key) && (std::cmp::Reverse(node.offset), node.id) < mine
         };
         self.nodes[primary].replicas.iter().filter(better).count()
+    }
+
+    /// Whether another replica takes part in elections.
+    pub(crate) fn may_stand(&self, replica: Key) -> bool {
+        !self.nodes[replica].is(Flags::NOFAILOVER) && !self.is_outside_roster(replica)
     }
 
     /// How many other primaries have failed recently whose shards come before this one.
@@ -234,11 +240,9 @@ impl Cluster {
         let factor = i64::try_from(self.config.replica_validity_factor).unwrap_or(i64::MAX);
         let shard = self.nodes.myself().shard;
         let before = self.nodes.iter().filter(|(_, node)| {
-            node.has_failed()
-                && node.votes()
-                && !node.replicas.is_empty()
-                && (factor == 0 || now - node.failed_at <= self.config.timeout_ms().saturating_mul(factor))
-                && node.shard < shard
+            let is_recent = factor == 0 || now - node.failed_at <= self.config.timeout_ms().saturating_mul(factor);
+            let is_down = if node.has_failed() { is_recent } else { node.process.refused.is_some() };
+            is_down && node.votes() && !node.replicas.is_empty() && node.shard < shard
         });
         before.count()
     }
@@ -261,7 +265,7 @@ impl Cluster {
         let config_epoch = self.nodes.epoch_of(self.nodes.me);
         t.notice(|| text::election_started(self.election.epoch.0, config_epoch.0));
         let mut header = self.header();
-        if self.manual.is_running() || self.is_best_ranked() || self.is_primary_behind() {
+        if self.manual.is_running() || self.is_best_ranked() || self.is_primary_behind() || self.may_replace_early() {
             header.message_flags |= FORCE_ACK;
         }
         let bytes = packet::bare(Kind::AuthRequest, &header);
@@ -315,7 +319,11 @@ impl Cluster {
             me.config_epoch = epoch;
             t.notice(|| format!("configEpoch set to {epoch} after successful failover"));
         }
+        let crashed = self.my_primary().filter(|_| self.may_replace_early());
         self.replace_primary(t);
+        if let Some(former) = crashed {
+            self.announce_crash(t, former);
+        }
     }
 
     /// Another replica asks for votes.

@@ -39,6 +39,8 @@ pub(crate) struct Link {
     pub extensions: bool,
     /// The peer is a Rubellite node.
     pub is_rubellite: bool,
+    /// The last offset report on this link.
+    pub reported_offset: Option<u64>,
     pub peer: Option<IpAddr>,
     pub local: Option<IpAddr>,
 }
@@ -94,6 +96,7 @@ fn new(now: i64, node: Option<Key>) -> Link {
         queued: 0,
         extensions: false,
         is_rubellite: false,
+        reported_offset: None,
         peer: None,
         local: None,
     }
@@ -199,6 +202,7 @@ impl Cluster {
             self.close_inbound(t, key);
         }
         self.nodes[key].inbound = Some(id);
+        self.nodes[key].process.exit = None;
         let Some(link) = self.links.get_mut(id) else { return };
         link.node = Some(key);
         let peer = link.peer;

@@ -123,7 +123,7 @@ impl Cluster {
     }
 
     fn is_busy(&self) -> bool {
-        let is_syncing = self.nodes.myself().is_replica() && matches!(self.replication.link, PrimaryLink::Down { .. });
+        let is_syncing = self.nodes.myself().is_replica() && self.replication.link == PrimaryLink::Down;
         let has_open_slots = !self.slots.migrating.is_empty() || !self.slots.importing.is_empty();
         !self.health.ok
             || is_syncing

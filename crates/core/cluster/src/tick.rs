@@ -39,6 +39,7 @@ impl Cluster {
         self.update_offers(t);
         self.spread_if_needed(t);
         if self.nodes.myself().is_replica() {
+            self.check_crashed_primary(t);
             self.try_manual(t);
             self.try_failover(t);
             self.migrate_if_needed(t);

@@ -42,16 +42,16 @@ pub(crate) struct Upstream {
     saved_at: Option<i64>,
 }
 
-/// Which node a replica was last in sync with, and until when.
+/// Which node a replica was last in sync with, and until when on the monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 enum Synced {
     /// None that it could replace: its data are unknown, another shard's, or its own as a primary.
     #[default]
     Never,
     /// The predecessor of its primary.
-    WithFormer(UnixMillis),
+    WithFormer(i64),
     /// Its primary, which had this config epoch.
-    WithPrimary(UnixMillis, Epoch),
+    WithPrimary(i64, Epoch),
 }
 
 impl Upstream {
@@ -62,7 +62,7 @@ impl Upstream {
     }
 
     /// When this replica last had all the data of its shard, if it ever did.
-    pub fn fresh_until(&self) -> Option<UnixMillis> {
+    fn fresh_until(&self) -> Option<i64> {
         match self.synced {
             Synced::Never => None,
             Synced::WithFormer(at) | Synced::WithPrimary(at, _) => Some(at),
@@ -76,26 +76,33 @@ impl Upstream {
 }
 
 impl Cluster {
-    fn my_primary(&self) -> Option<Key> {
+    pub(crate) fn my_primary(&self) -> Option<Key> {
         self.nodes.myself().replica_of.filter(|_| self.nodes.myself().is_replica())
     }
 
     /// Records how the replication link stands. To be called before `self.replication` is updated.
     pub(crate) fn track_sync(&mut self, t: &mut Turn<'_>, now: Replication) {
         let Some(primary) = self.my_primary().filter(|_| self.upstream.verified) else { return };
-        match (now.link, self.replication.link, &mut self.upstream.synced) {
-            (PrimaryLink::Up { heard }, _, synced) => {
-                *synced = Synced::WithPrimary(heard, self.nodes[primary].config_epoch);
-                self.upstream.behind = None;
-                let period = self.validity_ms().map_or(i64::MAX, |validity| validity / SAVES_PER_VALIDITY);
-                if self.upstream.saved_at.is_none_or(|at| t.now - at >= period) {
-                    self.upstream.saved_at = Some(t.now);
-                    t.out.push(Action::RefreshConfig);
-                }
-            }
-            (PrimaryLink::Down { since }, PrimaryLink::Up { .. }, Synced::WithPrimary(at, _)) => *at = since,
-            _ => {}
+        if now.link == PrimaryLink::Down {
+            return;
         }
+        // The link's own time is on the wall clock, so it only shows that more data have arrived.
+        let at = match self.upstream.synced {
+            Synced::WithPrimary(at, _) if now.link == self.replication.link => at,
+            _ => t.now,
+        };
+        self.upstream.synced = Synced::WithPrimary(at, self.nodes[primary].config_epoch);
+        self.upstream.behind = None;
+        let period = self.validity_ms().map_or(i64::MAX, |validity| validity / SAVES_PER_VALIDITY);
+        if self.upstream.saved_at.is_none_or(|at| t.now - at >= period) {
+            self.upstream.saved_at = Some(t.now);
+            t.out.push(Action::RefreshConfig);
+        }
+    }
+
+    /// Whether this replica has received its present primary's stream at or after this time.
+    pub(crate) fn was_in_sync_since(&self, since: i64) -> bool {
+        matches!(self.upstream.synced, Synced::WithPrimary(at, _) if at >= since)
     }
 
     /// The time of the last sync, for `nodes.conf`.
@@ -104,7 +111,9 @@ impl Cluster {
         let is_up = matches!(self.replication.link, PrimaryLink::Up { .. });
         match (&self.recovery, self.upstream.synced) {
             (Recovery::Loading { synced_at, .. }, _) => *synced_at,
-            (_, Synced::WithPrimary(at, epoch)) if is_up || epoch == self.nodes[primary].config_epoch => Some(at),
+            (_, Synced::WithPrimary(at, epoch)) if is_up || epoch == self.nodes[primary].config_epoch => {
+                Some(self.wall.unix(at))
+            }
             _ => None,
         }
     }
@@ -115,9 +124,11 @@ impl Cluster {
         // A diskless sync leaves an older snapshot in place, which may be from another shard.
         let is_of_shard = loaded.slots.is_empty() || loaded.slots.iter().any(|slot| primary.slots.contains(slot));
         if loaded.offset > 0 && is_of_shard && self.upstream.synced == Synced::Never {
-            let at = loaded.saved_at.map_or(synced_at, |saved_at| saved_at.min(synced_at));
+            let at = self.wall.timer(loaded.saved_at.map_or(synced_at, |saved_at| saved_at.min(synced_at)));
+            // A time in the future would make the data seem recent for too long.
+            let at = at.min(t.now);
             self.upstream.synced = Synced::WithPrimary(at, primary.config_epoch);
-            let age_s = (t.now - self.wall.timer(at)).max(0) / 1000;
+            let age_s = (t.now - at) / 1000;
             t.notice(|| text::restored_sync(loaded.offset, age_s));
         }
     }
@@ -206,7 +217,7 @@ impl Cluster {
     pub(crate) fn is_too_old(&self, now: i64) -> bool {
         let Some(validity) = self.validity_ms() else { return false };
         let Some(last) = self.upstream.fresh_until() else { return true };
-        let (age, timeout) = (now - self.wall.timer(last), self.config.timeout_ms());
+        let (age, timeout) = (now - last, self.config.timeout_ms());
         // The time that failure detection took does not count.
         (if age > timeout { age - timeout } else { age }) > validity
     }

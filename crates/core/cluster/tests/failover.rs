@@ -1,13 +1,18 @@
 //! Simultaneous elections, and the early failover of a crashed primary.
 
 use crate::net::Net;
-use cluster::{Config, FailoverMode};
+use cluster::{Config, FailoverMode, PrimaryLink};
 
 /// A cluster with the default timeouts. Node `shards + n` is the replica of node `n`.
 fn cluster(shards: usize, seed: u64) -> Net {
     let mut net = Net::form_with(2 * shards, shards, seed, Config::default());
     net.run(3000);
     net
+}
+
+fn write(net: &mut Net, primary: usize) {
+    net.nodes[primary].offset += 100;
+    net.run(10);
 }
 
 fn hand_over(net: &mut Net, replica: usize) {
@@ -46,16 +51,45 @@ fn crashed_primaries_are_replaced_long_before_the_node_timeout() {
         (0..crashed).for_each(|primary| net.kill(primary));
         let took = net.until(within, "replicas take over", |net| (0..crashed).all(|n| net.is_primary(shards + n)));
         assert!(took > 1000, "{took}");
+        net.run(100);
+        assert_eq!(net.nodes[shards - 1].text().matches("fail ").count(), crashed);
     }
 }
 
 #[test]
-fn a_primary_that_may_be_running_gets_the_node_timeout() {
+fn a_primary_gets_the_node_timeout_if_an_early_failover_could_lose_writes() {
     type Fault = fn(&mut Net);
-    let faults: [(&str, Fault); 7] = [
+    let faults: [(&str, Fault); 12] = [
         ("hang", |net| net.nodes[0].frozen = true),
         ("partition", |net| net.partition(&[0])),
         ("rejected bus port", |net| net.reject_bus(0)),
+        ("firewall on both ports", |net| {
+            net.reject_bus(0);
+            net.nodes[3].follows = None;
+        }),
+        ("unlinked replica", |net| {
+            net.nodes[3].follows = None;
+            write(net, 0);
+            net.kill(0);
+        }),
+        ("lagging replica", |net| {
+            net.nodes[3].lag = 1;
+            write(net, 0);
+            net.kill(0);
+        }),
+        ("restarted replica", |net| {
+            net.kill(3);
+            write(net, 0);
+            net.kill(0);
+            net.restart(3, None);
+        }),
+        ("no offset reports", |net| {
+            net.nodes[0].reports = false;
+            net.kill(0);
+            net.restart(0, None);
+            net.run(5000);
+            net.kill(0);
+        }),
         ("clean shutdown", |net| {
             net.ask(0, |cluster, now, out| cluster.announce_shutdown(now, out));
             net.kill(0);
@@ -115,4 +149,50 @@ fn a_connection_that_a_dying_primary_has_accepted_does_not_delay_its_failover() 
     net.run(200);
     net.kill(0);
     net.until(1500, "the replica takes over", |net| net.is_primary(3));
+}
+
+#[test]
+fn only_a_replica_with_all_writes_stands_in_an_early_election() {
+    for current_one_hangs in [false, true] {
+        let mut net = Net::form_with(7, 3, 6, Config::default());
+        net.run(3000);
+        net.nodes[3].lag = 1;
+        write(&mut net, 0);
+        net.kill(0);
+        if current_one_hangs {
+            net.until(1500, "it sees the crash", |net| net.nodes[6].has_logged("refused connections"));
+            net.nodes[6].frozen = true;
+            net.run(10_000);
+        } else {
+            net.until(1500, "it takes over", |net| net.is_primary(6));
+            net.until(1000, "all agree", Net::is_settled);
+        }
+        assert!(!net.nodes[3].has_logged("Starting a failover election"), "{}", net.picture());
+    }
+}
+
+#[test]
+fn a_step_of_the_wall_clock_does_not_age_a_replica() {
+    let mut net = cluster(3, 7);
+    net.kill(0);
+    net.run(200);
+    net.set_clock_back(-3_600_000);
+    net.until(1500, "the replica takes over", |net| net.is_primary(3));
+}
+
+#[test]
+fn a_replica_ages_from_the_last_data_of_its_primary() {
+    let mut net = Net::form(6, 3, 8);
+    net.nodes[0].frozen = true;
+    let config = Config { replica_no_failover: true, ..net.config.clone() };
+    net.ask(3, |cluster, now, out| cluster.configure(now, config, out));
+    // The link stays up until `repl-timeout`, although nothing arrives.
+    let link = PrimaryLink::Up { heard: net.clocks().unix };
+    net.nodes[3].stuck_link = Some(link);
+    net.run(30_000);
+    net.nodes[3].stuck_link = None;
+    let config = net.config.clone();
+    net.ask(3, |cluster, now, out| cluster.configure(now, config, out));
+    net.run(3000);
+    assert!(!net.is_primary(3) && net.nodes[3].has_logged("Disconnected from primary for longer"), "{}", net.picture());
 }

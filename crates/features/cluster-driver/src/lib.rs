@@ -67,7 +67,8 @@ impl<'s> Bus<'s> {
             LinkEvent::Received(bytes) => Event::Received { link, bytes },
             LinkEvent::Sent(bytes) => Event::Sent { link, bytes },
             LinkEvent::Closed(Some(error)) if error.kind == ErrorKind::ConnectionRefused => Event::Refused { link },
-            LinkEvent::Closed(_) => Event::LinkDown { link },
+            LinkEvent::Closed(None) => Event::Closed { link },
+            LinkEvent::Closed(Some(_)) => Event::LinkDown { link },
         });
     }
 

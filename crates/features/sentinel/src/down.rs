@@ -4,31 +4,12 @@
 //!   SDOWN  I think so            no acceptable answer for down-after · a primary that says it is a replica, for long
 //!                                · a primary that restarted and does not serve, for master-reboot-down-after-period
 //!   ODOWN  enough of us think so SDOWN here, and quorum - 1 other Sentinels said "down" lately
-//!   dead   its process has died  refused or reset without a break for dead-grace-ms, here and for a majority, without a
-//!                                word of goodbye ──► SDOWN at once, and with it ODOWN
 //! ```
 //!
 //! While I think that the primary is down, I ask all other Sentinels once per ask period whether they do, which is also
 //! how votes are asked for ([`crate::vote`]). What they said is forgotten after five periods.
 //!
-//! # The dead
-//!
-//! A refused connection is an answer: the machine lives, the process does not. Waiting the whole `down-after` for a
-//! process that will not come back loses writes for nothing, but three things look alike and are not: a restart (it ends
-//! within the grace, by a connection that is accepted), a firewall between that one server and me (it does not convince a
-//! majority, however small the quorum), a listener that is being replaced. So the grace has to be full of refusals, by a
-//! majority's view, and then the ordinary way goes on: ODOWN by quorum, election by majority. Sentinels of the original
-//! say "down" when their own `down-after` is over; their word counts for what it is.
-//!
-//! By default this shortcut is taken only where the primary provably accepts no writes:
-//!
-//! 1. It did not announce a clean shutdown. `down-after` is meant for an administrator's restart.
-//! 2. It holds its writes after a restart until its role is confirmed (`monitored.rs`), as its INFO says.
-//! 3. It is addressed directly: it sees both ends of our connection as we do. A refusal from a proxy or through NAT says nothing
-//!    about the server behind it.
-//! 4. No replica reports a working link to it.
-//!
-//! An explicit `dead-grace-ms` waives all but the first.
+//! A primary that has [crashed](crate::crash) can be SDOWN sooner.
 //!
 //! # Strangers
 //!
@@ -36,14 +17,13 @@
 //! replicas have been without their link for `down-after` too. Other strangers are found by [`crate::succession`].
 
 use crate::event::{ConnKind, Outbox};
-use crate::instance::{GroupId, Guard, Instance, InstanceId, Ms, Role};
+use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
 use crate::link::Asked;
-use crate::machine::{DEAD_GRACE, Sentinel};
+use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use crate::text::text;
 use newtypes::LogLevel;
 use resp::Value;
-use std::net::SocketAddr;
 
 /// How often others are asked about a process that I see dead.
 const ASK_ABOUT_DEAD: Ms = 200;
@@ -58,35 +38,8 @@ const ANSWER_PERIODS: Ms = 5;
 const HEARD_LATELY: Ms = 3_000;
 
 impl Sentinel {
-    /// How long this instance's process must be seen dead. 0: that is not looked at.
-    pub(crate) fn grace(&self, id: InstanceId) -> Ms {
-        let instance = self.instance(id);
-        if !instance.is_primary() || self.link(id).has_left {
-            return 0;
-        }
-        let default = if self.is_guarded(id) { DEAD_GRACE } else { 0 };
-        self.dead_grace.unwrap_or(default).min(self.group(instance.group).down_after)
-    }
-
-    /// Whether a server holds its writes after a restart, and is reached without a proxy or NAT.
-    pub(crate) fn is_guarded(&self, id: InstanceId) -> bool {
-        let server = self.instance(id);
-        let target = server.addr.ip.map(|ip| SocketAddr::new(ip.to_canonical(), server.addr.port));
-        let route = self.link(id).local.map(|ip| ip.to_canonical()).zip(target);
-        let is_direct = server.data.watchers.iter().any(|watcher| watcher.id == self.myid && watcher.route == route);
-        server.guard != Guard::Open && route.is_some() && is_direct
-    }
-
-    /// Whether I have seen the primary's process dead for the whole grace.
-    pub(crate) fn sees_dead(&self, id: InstanceId) -> bool {
-        let grace = self.grace(id);
-        let is_followed =
-            |since| self.dead_grace.is_none() && self.replicas_heard(id, since).any(|it| it.primary_link_up);
-        grace > 0 && self.link(id).refused.is_some_and(|(first, last)| last - first >= grace && !is_followed(first))
-    }
-
     /// The replicas of a primary that have reported INFO since a moment, and lately.
-    fn replicas_heard(&self, primary: InstanceId, since: Ms) -> impl Iterator<Item = &Instance> {
+    pub(crate) fn replicas_heard(&self, primary: InstanceId, since: Ms) -> impl Iterator<Item = &Instance> {
         let since = since.max(self.now - HEARD_LATELY);
         let replicas = self.group_of(primary).replicas.values().map(|id| self.instance(*id));
         replicas
@@ -140,7 +93,9 @@ impl Sentinel {
             };
         let locked_out = instance.is_primary() && self.is_locked_out(id);
         let deposed = instance.is_primary() && self.cannot_lead(instance);
-        let down = elapsed > down_after || wrong_role || reboot || dead || replaced || locked_out || deposed;
+        let is_overdue = elapsed > down_after || wrong_role || reboot || replaced || locked_out || deposed;
+        let down = is_overdue || dead;
+        self.instance_mut(id).is_overdue = is_overdue;
         if close_commands {
             self.close(id, ConnKind::Commands, out);
         }
@@ -176,29 +131,6 @@ impl Sentinel {
         instance.s_down_since = Some(now);
     }
 
-    /// Agrees with the others that the primary's process is dead, or takes that back.
-    pub(crate) fn check_dead(&mut self, id: GroupId, out: &mut Outbox) {
-        let primary = self.group(id).primary;
-        let dead = self.sees_dead(primary);
-        let agreed = self.group(id).dead_agreed;
-        if agreed && !dead {
-            self.group_mut(id).dead_agreed = false;
-        } else if dead && !agreed && self.seen_down_by(id) >= self.needed_votes(id) {
-            self.group_mut(id).dead_agreed = true;
-            self.draw_first_candidate(id);
-            if !self.instance(primary).s_down {
-                let why = match self.dead_grace {
-                    Some(_) => " ms (dead-grace-ms), and a majority of Sentinels agree",
-                    None => " ms, no replica has a link to it, and a majority of Sentinels agree",
-                };
-                let what = " counts as down before down-after-milliseconds: it has refused connections for ";
-                self.log(LogLevel::Warning, text!(self.described(primary), what, self.grace(primary), why), out);
-                self.set_s_down(primary);
-                self.notify(LogLevel::Warning, "+sdown", primary, "", out);
-            }
-        }
-    }
-
     /// Whether a Sentinel has said lately that the primary is down.
     pub(crate) fn says_down(&self, other: &Instance) -> bool {
         other.says_down && self.is_recent(other)
@@ -210,7 +142,7 @@ impl Sentinel {
     }
 
     /// How many Sentinels say that the primary is down, myself included.
-    fn seen_down_by(&self, id: GroupId) -> usize {
+    pub(crate) fn seen_down_by(&self, id: GroupId) -> usize {
         let says = |id: &&InstanceId| self.says_down(self.instance(**id));
         1 + self.group(id).sentinels.values().filter(says).count()
     }

@@ -24,10 +24,11 @@
 //! exceptions. A leader that found no replica fit to be promoted begins again as soon as there is one, while the original leaves
 //! the group without a primary for minutes. And when votes are split such that nobody can win any more, although enough Sentinels are there, the candidates
 //! draw lots and begin again, where the original lets the whole wait pass. Lots are drawn as well before the first attempt
-//! after a [death](crate::down), which all Sentinels see in the same moment.
+//! after a [crash](crate::crash), which all Sentinels see in the same moment.
 
 use newtypes::LogLevel;
 
+use crate::crash::Requirement;
 use crate::event::{Action, ConnId, ConnKind, Outbox};
 use crate::hand_over::Plan;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, Reconf, Role};
@@ -85,6 +86,8 @@ pub(crate) struct Failover {
     pub started_at: Option<Ms>,
     /// The primary's process has died, as far as anybody could see.
     after_death: bool,
+    /// What an early failover demands of the replica.
+    pub requirement: Requirement,
     /// The last attempt found nobody to promote.
     lacked: bool,
     delay_logged: Option<Ms>,
@@ -183,11 +186,15 @@ impl Sentinel {
         self.current_epoch += 1;
         let epoch = self.current_epoch;
         self.saving.dirty = true;
+        let primary = self.primary_of(id);
+        let is_early = mode == Mode::Elected && !primary.is_overdue;
+        let requirement = self.crash(primary.id).filter(|_| is_early).unwrap_or_default();
         let group = self.group_mut(id);
         let (after_death, delay_logged) = (group.dead_agreed, group.failover.delay_logged);
         let plan = Plan::begun_at(begun);
         let started_at = Some(started_at);
-        group.failover = Failover { mode, epoch, started_at, after_death, delay_logged, plan, ..Failover::default() };
+        group.failover =
+            Failover { mode, epoch, started_at, after_death, requirement, delay_logged, plan, ..Failover::default() };
         self.enter(id, State::WaitStart);
         let primary = self.group(id).primary;
         self.notify_text(LogLevel::Warning, "+new-epoch", primary, text!(epoch), out);

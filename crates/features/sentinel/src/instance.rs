@@ -115,6 +115,8 @@ pub(crate) struct Instance {
 
     pub s_down: bool,
     pub s_down_since: Option<Ms>,
+    /// It is SDOWN for another reason than an early detection of its crash.
+    pub is_overdue: bool,
     pub o_down: bool,
     pub o_down_since: Option<Ms>,
     pub last_pub: Ms,
@@ -188,6 +190,7 @@ impl Instance {
             is_name_confirmed: false,
             s_down: false,
             s_down_since: None,
+            is_overdue: false,
             o_down: false,
             o_down_since: None,
             last_pub: now,

@@ -35,7 +35,7 @@
 //! - A server that answers `NOAUTH` or `WRONGPASS` is alive: a wrong password is reported, never a reason to fail over.
 //!   While passwords rotate, the former one is tried as well.
 //! - A process that has died counts as down after `dead-grace-ms` once a majority has seen the same, if nothing can be lost by
-//!   that (see `down.rs`).
+//!   that (see `crash.rs`).
 //! - Groups whose addresses are reused do not mix (see `foreign.rs`).
 //! - A primary that returns with less data than a replica is replaced (see `succession.rs`).
 //! - Before a replica is chosen, every candidate is asked for its offset again, and offsets are compared within one
@@ -56,6 +56,7 @@ pub mod machine;
 
 mod address;
 mod commands;
+mod crash;
 mod down;
 mod failover;
 mod foreign;
@@ -83,6 +84,7 @@ mod witness;
 
 use authority::dataset;
 pub use authority::hello::{GOODBYE, HELLO_CHANNEL, STOPPING, SUMMONS};
+pub use authority::offset_report::OFFSET_CHANNEL;
 pub use event::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, ScriptId};
 pub use machine::Sentinel;
 pub use settings::seal::{is_cut, seal};

@@ -13,13 +13,14 @@
 //! sent before the connection is ready; the original writes into the socket's buffer at once, and a wrong password
 //! there lets the whole pipeline fail.
 //!
-//! What a broken connection tells: *refused* and *reset* come from a machine that lives and a process that does not.
-//! From the first of them on, with every attempt since ending alike, the process is [dead](crate::down).
+//! How a connection ends, and whether the following attempts are refused, is the evidence for a [crash](crate::crash).
 
+use crate::crash::Process;
 use crate::event::{Action, Broken, ConnId, ConnKind, Outbox};
 use crate::instance::{Credentials, InstanceId, Kind, Ms};
 use crate::machine::Sentinel;
 use crate::text::text;
+use authority::offset_report::{OFFSET_CHANNEL, OffsetReport};
 use newtypes::LogLevel;
 use resp::Value;
 use std::collections::{BTreeMap, VecDeque};
@@ -33,6 +34,7 @@ pub(crate) struct LinkId(pub u64);
 pub(crate) enum Asked {
     Auth,
     Subscribe,
+    SubscribeOffsets,
     Ping,
     Info,
     /// With the epoch, if it asks for a vote.
@@ -124,6 +126,9 @@ pub(crate) struct Link {
     pub refused: Option<(Ms, Ms)>,
     /// It has said that it ends in order.
     pub has_left: bool,
+    pub process: Process,
+    /// The connection on which offset reports were requested.
+    offsets_on: Option<ConnId>,
     /// It closed the connection, and one attempt is due at once to see whether it still listens.
     look_again: bool,
     /// The last error about our password.
@@ -152,6 +157,8 @@ impl Link {
             last_pong: now,
             refused: None,
             has_left: false,
+            process: Process::default(),
+            offsets_on: None,
             look_again: false,
             auth_error: None,
             auth_error_since: now,
@@ -357,6 +364,8 @@ impl Sentinel {
             link.local = local;
             // Unanswered from now on, even if our password has to be looked at first.
             link.unanswered_ping.get_or_insert(now);
+        } else {
+            link.process.connected();
         }
         let wire = link.wire(kind);
         wire.since = now;
@@ -474,6 +483,18 @@ impl Sentinel {
         }
     }
 
+    /// Subscribes to a primary's offset reports. Only Rubellite, which lists its Sentinels in INFO, sends them.
+    pub(crate) fn subscribe_to_offsets(&mut self, id: InstanceId, out: &mut Outbox) {
+        let (server, link) = (self.instance(id), self.link(id));
+        let conn = link.pubsub.conn;
+        if server.is_primary() && !server.data.watchers.is_empty() && link.pubsub.is_ready() && link.offsets_on != conn
+        {
+            self.link_mut(id).offsets_on = conn;
+            let args = vec![self.renamed(id, "SUBSCRIBE"), OFFSET_CHANNEL.to_vec()];
+            self.transmit(id, ConnKind::PubSub, args, Asked::SubscribeOffsets, out);
+        }
+    }
+
     // --- talking
 
     /// Sends a command on a ready commands connection; false, and nothing done, without one.
@@ -535,6 +556,10 @@ impl Sentinel {
             (Asked::HandOver, Some(who)) => self.hand_over_answered(who, &value, out),
             // The connection is of no use; it is tried again later.
             (Asked::Subscribe, _) if value.as_error().is_some() => self.close(id, ConnKind::PubSub, out),
+            (Asked::SubscribeOffsets, _) => {
+                let what = " refuses SUBSCRIBE __sentinel__:offset, which an early failover needs: ";
+                self.log(LogLevel::Warning, text!(self.described(id), what, value.as_error().unwrap_or_default()), out);
+            }
             _ => {}
         }
     }
@@ -542,9 +567,15 @@ impl Sentinel {
     fn pushed(&mut self, id: InstanceId, value: &Value, out: &mut Outbox) {
         self.link_mut(id).pubsub_activity = self.now;
         let items = value.as_array().unwrap_or_default();
-        let [what, _, payload] = items else { return };
-        if let (Some(b"message"), Some(payload)) = (what.as_bytes(), payload.as_bytes()) {
+        let [what, channel, payload] = items else { return };
+        self.link_mut(id).process.heard();
+        if what.as_bytes() == Some(b"subscribe") {
+            self.link_mut(id).pubsub.pending.pop_front();
+        } else if let (Some(b"message"), Some(payload)) = (what.as_bytes(), payload.as_bytes()) {
             match payload {
+                _ if channel.as_bytes() == Some(OFFSET_CHANNEL) => {
+                    self.link_mut(id).process.note_report(OffsetReport::parse(payload));
+                }
                 crate::SUMMONS => self.summoned(id, out),
                 crate::STOPPING => self.hear_stopping(id, out),
                 _ => self.hear_hello(payload, Some(id), out),
@@ -573,6 +604,8 @@ impl Sentinel {
             link.look_again |= had_served;
             // Silence is counted from here, not from the last answer: until now it may have lived.
             link.unanswered_ping.get_or_insert(now);
+        } else {
+            link.process.broken(now, why);
         }
         let name = match kind {
             ConnKind::Commands => "-cmd-link-reconnection",

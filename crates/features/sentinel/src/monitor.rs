@@ -67,7 +67,9 @@ impl Sentinel {
             // Clients are waiting, or an early failure detection depends on the answer.
             let is_urgent = match instance.is_primary() {
                 true => instance.guard == Guard::Waits,
-                false => primary_link.refused.is_some() && !primary.s_down && instance.primary_link_up,
+                false => primary_link.refused.is_some_and(|(first, _)| {
+                    !primary.s_down && (instance.primary_link_up || instance.info_refresh <= Some(first))
+                }),
             };
             let due = match instance.info_refresh {
                 None => true,
@@ -86,6 +88,7 @@ impl Sentinel {
                 self.send_info(id, out);
             }
         }
+        self.subscribe_to_offsets(id, out);
         let ping_period = self.group_of(id).down_after.min(self.periods.ping);
         let link = self.link(id);
         if now - link.last_pong > ping_period && link.last_ping.is_none_or(|last| now - last > ping_period / 2) {

@@ -5,6 +5,7 @@
 //!                   not foreign, not empty, its link to the primary not down for longer than the primary plus
 //!                   10 × down-after
 //!                   with `durability replicated`: a member of the roster, whatever its link and history
+//!                   in an early failover: it has the primary's last reported offset
 //!   best is         who has taken over already (the primary's last word was that it follows it),
 //!                   a replica that follows before one that serves as a primary (which a planned failover never takes),
 //!                   a history of this group before any other, then the lowest priority, the newest history,
@@ -69,7 +70,9 @@ impl Sentinel {
             _ => !fresh(&replica),
         };
         let failover = &self.group(id).failover;
-        let is_wanted = |replica: &&Instance| failover.plan.target.is_none_or(|target| target == replica.id);
+        let is_wanted = |replica: &&Instance| {
+            failover.plan.target.is_none_or(|target| target == replica.id) && failover.requirement.is_met_by(replica)
+        };
         let heard = || self.reachable(id).filter(is_wanted).filter(fresh).filter(|replica| self.is_linked(id, replica));
         let planned = failover.is_planned() && !failover.plan.insists;
         let full = self.best(id, planned, heard().filter(|replica| !self.is_empty(id, replica)));
@@ -155,7 +158,7 @@ impl Sentinel {
     }
 
     /// Replicas that could serve, whatever their last INFO said of their data.
-    fn reachable(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+    pub(crate) fn reachable(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         self.alive(id).filter(|replica| !self.link(replica.id).disconnected())
     }
 

@@ -144,6 +144,7 @@ fn a_server_that_would_lose_writes_has_the_configured_time() {
     // Unless somebody has decided otherwise.
     let mut it = Universe::new(3, &format!("{FILE}sentinel dead-grace-ms 1000\n"), 62).with_servers(1);
     (1..=2).for_each(|number| it.server(number).guards = false);
+    it.server(1).reports = false;
     it.start_all();
     it.settle("mymaster");
     it.kill(1);

@@ -1,6 +1,7 @@
 //! Several Sentinels in a make-believe world: commands, groups, failovers.
 
 mod commands;
+mod crash;
 mod failover;
 mod groups;
 mod identity;

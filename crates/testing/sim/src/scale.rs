@@ -10,7 +10,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use cluster::{Action, Cluster, Config, Event, LinkId, Loaded, Outbox, PrimaryLink, Replication, Saved, Slot, SlotSet};
-use newtypes::{LogLevel, UnixMillis};
+use newtypes::LogLevel;
 
 use crate::process::server::{address, pid_of};
 use crate::random::Random;
@@ -196,7 +196,7 @@ impl Bus {
             Arrival::Timer => {
                 let link = match self.nodes[n % (self.nodes.len() / 2)].is_up {
                     true => PrimaryLink::Up { heard: now.unix },
-                    false => PrimaryLink::Down { since: UnixMillis(START_MS) },
+                    false => PrimaryLink::Down,
                 };
                 let replication = Replication {
                     offset: OFFSET,

@@ -69,6 +69,10 @@ pub struct Sim {
     pub is_foreign: bool,
     /// As a replica, it stays so many bytes behind.
     pub lag: u64,
+    /// Its replication link is reported like this, whatever happens.
+    pub stuck_link: Option<PrimaryLink>,
+    /// As a primary, it reports its offset.
+    pub reports: bool,
     /// False for a replica that accepts any full sync, as Redis does.
     pub compares_offsets: bool,
     pub follows: Option<IpAddr>,
@@ -91,6 +95,7 @@ enum Mail {
     Accepted(LinkId, IpAddr),
     Up(LinkId, IpAddr),
     Down(LinkId),
+    Closed(LinkId),
     Refused(LinkId),
     Bytes(LinkId, Vec<u8>),
 }
@@ -173,6 +178,8 @@ impl Net {
             users: 0,
             is_foreign: false,
             lag: 0,
+            stuck_link: None,
+            reports: true,
             compares_offsets: true,
             follows: None,
             source: None,
@@ -349,7 +356,7 @@ impl Net {
     fn hang_up(&mut self, at: usize, link: LinkId) {
         if let Some((to, other)) = self.wires.remove(&(at, link)) {
             self.wires.remove(&(to, other));
-            self.post(to, Mail::Down(other));
+            self.post(to, if self.nodes[at].rejects_bus { Mail::Down(other) } else { Mail::Closed(other) });
         }
     }
 
@@ -448,6 +455,7 @@ impl Net {
             }
             Mail::Up(link, peer) => self.tell(to, Event::LinkUp { link, peer, local: Some(local) }),
             Mail::Refused(link) => self.tell(to, Event::Refused { link }),
+            Mail::Closed(link) => self.tell(to, Event::Closed { link }),
             Mail::Down(link) => self.tell(to, Event::LinkDown { link }),
             Mail::Bytes(link, bytes) => self.tell(to, Event::Received { link, bytes: &bytes }),
         }
@@ -467,11 +475,11 @@ impl Net {
                 self.nodes[at].heard = self.now;
             }
             let (offset, heard) = (self.nodes[at].offset, UnixMillis(self.nodes[at].heard - self.set_back));
-            let link = if heard == self.clocks().unix {
-                PrimaryLink::Up { heard }
-            } else {
-                PrimaryLink::Down { since: heard }
-            };
+            let link = if heard == self.clocks().unix { PrimaryLink::Up { heard } } else { PrimaryLink::Down };
+            let link = self.nodes[at].stuck_link.unwrap_or(link);
+            if self.nodes[at].reports && self.is_primary(at) {
+                self.ask(at, |cluster, now, out| cluster.report_offset(now, offset, out));
+            }
             let Sim { hollow, is_shutting_down, users, .. } = self.nodes[at];
             self.tell(
                 at,

@@ -223,9 +223,7 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
     let loads = link.stage == replication::LinkStage::Sync && (control.loading || control.async_loading);
     let link = match link.stage {
         replication::LinkStage::Connected => PrimaryLink::Up { heard: UnixMillis(link.last_io) },
-        // Silence counts from its beginning, not from the moment in which the link was given up for it.
-        _ if link.fresh_until > 0 => PrimaryLink::Down { since: UnixMillis(link.fresh_until) },
-        _ => PrimaryLink::Down { since: UnixMillis(link.down_since) },
+        _ => PrimaryLink::Down,
     };
     // Whoever has no version of the data has no offset, whatever the journal was at.
     let end = if hollow { 0 } else { server.journal.end().0 };

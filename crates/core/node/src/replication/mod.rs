@@ -7,11 +7,13 @@
 //! | `FAILOVER` | `failover.rs` |
 //! | a primary under `durability replicated` | `gate.rs` |
 //! | holding writes until the Sentinels confirm the role | `watched.rs` |
+//! | the offset reports that an early failover needs | `offset_report.rs` |
 //! | `WAIT` and `WAITAOF` | `wait.rs` |
 //! | the link to a primary | `server/service/src/replica/` |
 
 pub mod failover;
 pub mod gate;
+pub mod offset_report;
 pub mod primary;
 pub mod role;
 pub mod wait;

@@ -1,7 +1,7 @@
 //! The gossip cluster.
 
 use super::{INT_MAX, LONG_MAX, OTHER_MIGRATION};
-use crate::kind::{slot_stats, Seed, YES_NO, choice, int, memory, optional_text, seeds, signed_memory, text};
+use crate::kind::{Seed, YES_NO, choice, int, memory, optional_text, seeds, signed_memory, slot_stats, text};
 use crate::reason::{self, Reason};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -38,7 +38,7 @@ section! {
     databases: u32 = 1 => "cluster-databases", int(1, INT_MAX), [immutable];
     /// Milliseconds a node may be unreachable before it is marked PFAIL.
     node_timeout: u64 = 15000 => "cluster-node-timeout", int(0, LONG_MAX);
-    /// Milliseconds a primary may refuse connections before a replica replaces it; 0 waits for `cluster-node-timeout`.
+    /// Milliseconds a crashed primary may refuse connections before a current replica replaces it; 0 waits for `cluster-node-timeout`.
     dead_grace_ms: u32 = 1000 => "cluster-dead-grace-ms" | "dead-grace-ms", int(0, INT_MAX);
     /// Milliseconds between cluster bus pings; 0 derives it from `cluster-node-timeout`.
     ping_interval: u64 = 0 => "cluster-ping-interval", int(0, LONG_MAX), [hidden];

@@ -198,7 +198,14 @@ impl Universe {
 
     pub fn kill(&mut self, number: u8) {
         let place = server_at(number);
-        self.servers.get_mut(&place).expect("a server").kill();
+        let server = self.server(number).clone();
+        let report = format!("{} {}", server.history[0], server.offset);
+        let words = [&b"message"[..], sentinel::OFFSET_CHANNEL, report.as_bytes()];
+        for (to, conn) in server.offset_subscribers.into_iter().filter(|_| server.reports) {
+            let value = Value::Array(words.map(|word| Value::Bulk(word.to_vec())).to_vec());
+            self.post_event(to, Event::Reply { conn, value });
+        }
+        self.server(number).kill();
         self.hang_up(place, Broken::Closed);
     }
 

@@ -45,6 +45,10 @@ pub struct Server {
     /// It has come back, and as a primary it waits to hear that.
     pub waits: bool,
     pub keys: u64,
+    /// As a primary it reports its offset.
+    pub reports: bool,
+    /// As a replica it receives nothing, although its link is up.
+    pub lags: bool,
     /// Further lines of its INFO.
     pub extra_info: String,
     /// As a replica it keeps its data rather than sync from a primary that lacks its history.
@@ -64,6 +68,7 @@ pub struct Server {
     pub stays_replica: bool,
     authenticated: Vec<(usize, ConnId)>,
     subscribers: Vec<(usize, ConnId)>,
+    pub offset_subscribers: Vec<(usize, ConnId)>,
     transactions: BTreeMap<(usize, ConnId), Vec<Vec<Vec<u8>>>>,
     pub waiting: Vec<(usize, ConnId, Vec<Vec<u8>>)>,
 }
@@ -89,6 +94,8 @@ impl Server {
             guards: true,
             waits: false,
             keys: 0,
+            reports: true,
+            lags: false,
             extra_info: String::new(),
             keeps_data: false,
             proxied: false,
@@ -100,6 +107,7 @@ impl Server {
             stays_replica: false,
             authenticated: Vec::new(),
             subscribers: Vec::new(),
+            offset_subscribers: Vec::new(),
             transactions: BTreeMap::new(),
             waiting: Vec::new(),
         }
@@ -115,6 +123,7 @@ impl Server {
         self.waiting.clear();
         self.authenticated.clear();
         self.subscribers.clear();
+        self.offset_subscribers.clear();
         self.transactions.clear();
         self.failing_over = false;
         self.paused = false;
@@ -165,7 +174,7 @@ fn replicate(servers: &mut BTreeMap<Place, Server>) {
         .filter(|(_, it)| it.alive && !it.hung && it.primary.is_none())
         .map(|(place, it)| (*place, it.clone()))
         .collect();
-    for server in servers.values_mut().filter(|it| it.alive && !it.hung) {
+    for server in servers.values_mut().filter(|it| it.alive && !it.hung && !it.lags) {
         if let Some(primary) = server.primary.and_then(|at| primaries.get(&at)).filter(|it| !server.refuses(it)) {
             server.history = primary.history.clone();
             server.offset = server.offset.max(primary.offset);
@@ -222,7 +231,10 @@ pub fn serve(
     }
     match name.as_str() {
         "SUBSCRIBE" => {
-            server.subscribers.push((from, conn));
+            match args[1] == sentinel::OFFSET_CHANNEL {
+                true => server.offset_subscribers.push((from, conn)),
+                false => server.subscribers.push((from, conn)),
+            }
             let value =
                 Value::Array(vec![Value::Bulk(b"subscribe".to_vec()), Value::Bulk(args[1].clone()), Value::Integer(1)]);
             vec![(from, conn, value)]

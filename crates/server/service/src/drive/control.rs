@@ -18,6 +18,7 @@ use node::expiry::{Expirer, Sweep};
 use node::life::shutdown::Wish;
 use node::persistence::saving;
 use node::replication::failover;
+use node::replication::offset_report::OffsetReporter;
 use node::replication::primary::ReplicationCron;
 use node::run::{Executor, OwnTask};
 use node::server::Server;
@@ -49,6 +50,7 @@ pub struct ServerCron<'s> {
     /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
     missed: (Sweep, Attempt),
     replicas: ReplicationCron,
+    offset_reporter: OffsetReporter,
     next_tick: u64,
     disk: disk::DiskCron,
 }
@@ -67,6 +69,7 @@ impl<'s> ServerCron<'s> {
             defragmenter: Defragmenter::new(server, first + 1),
             builder: Builder::new(Search::of(&server.features), server.handle(), first + 1),
             replicas: ReplicationCron::default(),
+            offset_reporter: OffsetReporter::new(server),
             next_tick: 0,
             disk: disk::DiskCron::default(),
         };
@@ -95,6 +98,7 @@ impl<'s> ServerCron<'s> {
         self.next_tick = self.millis() + TICK_MS;
         let clock = self.server.engine.clock();
         let began = clock.nanos();
+        self.offset_reporter.tick(&mut self.executor);
         // Estimates of what has outlived its time are made before it goes.
         cron::tick(&mut self.executor, &mut self.attempts, self.server.engine.now());
         let effort = u64::from(self.executor.control().config.memory.active_expire_effort);
@@ -146,6 +150,7 @@ impl<'s> ServerCron<'s> {
     pub fn woken(&mut self) {
         let _event_loop = platform::event_loop::enter();
         let _working = self.server.life.activity[self.executor.me].begin(0);
+        self.offset_reporter.report(&mut self.executor);
         if self.missed.1.is_queued() {
             self.expire_missed();
         }

@@ -1,22 +1,9 @@
 //! Tests of `node::cluster_actions`.
 
-use ::cluster::PrimaryLink;
 use node::cluster_actions::standing;
 use replication::LinkStage;
 
 use crate::testing::Node;
-
-/// A link that nobody has closed is given up after `repl-timeout`; the data were not fresh until then.
-#[test]
-fn data_are_as_old_as_the_last_word_of_the_primary() {
-    let node = Node::start("");
-    node.server.replication.with(|state| {
-        state.link_reached(LinkStage::Connected);
-        state.link_received(1_000);
-        state.link_closed(61_000);
-    });
-    assert_eq!(standing(node.server).link, PrimaryLink::Down { since: keyspace::UnixMillis(1_000) });
-}
 
 #[test]
 fn keys_at_offset_zero_rank_above_an_empty_data_set() {
