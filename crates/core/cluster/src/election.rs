@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!   primary failed ──► delay, by rank ──► request of votes ──► majority of the voting primaries ──► primary
-//!                                          ▲  │ another shard has used this epoch or a later one: again, in a new epoch
-//!                                          └──┤
-//!                                             └──► not won within two node timeouts: again after four
+//!                                          ▲  │ another shard has used this epoch or a later one, or votes are missing:
+//!                                          └──┤ again, in a new epoch
+//!                                             └──► another replica of the shard may have won: again after four node timeouts
 //! ```
 //!
 //! **The delay** lets the news of the failure spread and the replica with the newest data come first: the fixed part is
@@ -15,7 +15,10 @@
 //! **A split vote.** All shards share one epoch, so simultaneous candidates take each other's [votes](crate::vote). Requests are
 //! broadcast, so a candidate sees that, and asks again. Rivals do so in the order of their shards and in different epochs, so at
 //! least one wins each round. The votes of each epoch are counted separately, and late ones still count: a repetition cannot
-//! cost an election that was being won. Redis votes for a shard only once in two node timeouts, hence the long wait.
+//! cost an election that was being won.
+//!
+//! **Missing votes.** A voter may have missed the request, or not have been ready. So the request is repeated every two seconds while
+//! the primary is silent and a majority can be reached. Redis waits for four node timeouts.
 //!
 //! **Who may stand**: a replica that has been in sync with a primary of this shard, and not too long ago: so the shard goes on
 //! when a successor fails before the other replicas have reached it. An old primary that comes back and finds its successor failing
@@ -30,7 +33,7 @@ use crate::cluster::Cluster;
 use crate::codec::header::FORCE_ACK;
 use crate::codec::{Flags, Header, Kind, packet};
 use crate::id::Epoch;
-use crate::node::Key;
+use crate::node::{Key, Node};
 use crate::ping::Audience;
 use crate::turn::Turn;
 use log_text::cluster as text;
@@ -54,6 +57,8 @@ pub(crate) struct Election {
     repeat_at: i64,
     /// The least epoch of the repetition that is due then.
     repeat_in: Option<Epoch>,
+    /// When the last request was sent.
+    asked_at: i64,
     /// When the primary was last asked for its vote.
     reminded: i64,
     obstacle: Option<(Obstacle, i64)>,
@@ -80,6 +85,8 @@ const EMPTY_PENALTY_MS: i64 = 500;
 const SHARD_GAP_MS: i64 = 30;
 /// How long the first request waits for votes before it may be repeated. That doubles twice.
 const REPEAT_MS: i64 = 200;
+/// How long a request that has no rival waits for votes before it is repeated.
+const UNANSWERED_MS: i64 = 2000;
 
 impl Election {
     /// Forgets the attempt; the next one may begin at once.
@@ -126,8 +133,13 @@ impl Cluster {
             self.tell_obstacle(t, Obstacle::Delay);
         } else if age > timeout {
             self.tell_obstacle(t, Obstacle::Expired);
+            if !manual && self.is_unanswered(t.now, primary) {
+                self.election.start = t.now;
+                self.election.votes.clear();
+                self.repeat_unanswered(t);
+            }
         } else if !self.election.asked {
-            self.ask_for_votes(t, Epoch(0));
+            self.ask_for_votes(t, Epoch(0), self.is_best_ranked());
         } else if let Some(epoch) = self.winning_epoch() {
             self.election.won_in = Some(epoch);
             if !self.asks_witnesses(Some(epoch)) {
@@ -135,6 +147,9 @@ impl Cluster {
             }
         } else {
             self.repeat_if_split(t, manual);
+            if !manual && self.is_unanswered(t.now, primary) {
+                self.repeat_unanswered(t);
+            }
             self.remind_primary(t, primary);
             self.tell_obstacle(t, Obstacle::Votes);
         }
@@ -255,17 +270,18 @@ impl Cluster {
             && self.nodes[primary].replicas.iter().all(|key| self.nodes[*key].is(Flags::MY_PRIMARY_FAILED))
     }
 
-    /// Asks in a new epoch, which is at least `least`.
-    fn ask_for_votes(&mut self, t: &mut Turn<'_>, least: Epoch) {
+    /// Asks in a new epoch, which is at least `least`. `is_forced`: voters need not know of the primary's failure yet.
+    fn ask_for_votes(&mut self, t: &mut Turn<'_>, least: Epoch, is_forced: bool) {
         self.epochs.current = self.epochs.current.next().max(least);
         let election = &mut self.election;
         (election.epoch, election.asked, election.reminded) = (self.epochs.current, true, t.now);
         (election.repeat_at, election.repeat_in) = (t.now + (REPEAT_MS << election.votes.len().min(2)), None);
+        election.asked_at = t.now;
         election.votes.insert(election.epoch, BTreeSet::new());
         let config_epoch = self.nodes.epoch_of(self.nodes.me);
         t.notice(|| text::election_started(self.election.epoch.0, config_epoch.0));
         let mut header = self.header();
-        if self.manual.is_running() || self.is_best_ranked() || self.is_primary_behind() || self.may_replace_early() {
+        if is_forced || self.manual.is_running() || self.is_primary_behind() || self.may_replace_early() {
             header.message_flags |= FORCE_ACK;
         }
         let bytes = packet::bare(Kind::AuthRequest, &header);
@@ -282,11 +298,7 @@ impl Cluster {
         let (epoch, shard) = (self.election.epoch, self.nodes.myself().shard);
         let rivals = || self.nodes.iter().filter(|(_, node)| node.asked_in >= first);
         let is_split = self.epochs.current > epoch || rivals().any(|(_, node)| node.asked_in == epoch);
-        // Another replica of this shard may have won. A second winner would discard its writes.
-        let yields = rivals().filter(|(_, node)| node.shard == shard).any(|(_, sibling)| {
-            is_manual || sibling.asked_in > epoch || sibling.asked_in == epoch && self.replica_rank() > 0
-        });
-        if !is_split || yields {
+        if !is_split || self.yields(is_manual) {
             return;
         }
         if self.election.repeat_in.is_none() {
@@ -296,8 +308,38 @@ impl Cluster {
         }
         if let Some(least) = self.election.repeat_in.filter(|_| t.now >= self.election.repeat_at) {
             t.notice(|| format!("The failover election for epoch {epoch} was split. Repeating it."));
-            self.ask_for_votes(t, least);
+            self.ask_for_votes(t, least, self.is_best_ranked());
         }
+    }
+
+    /// Whether another replica of this shard may have won. A second winner would discard its writes.
+    fn yields(&self, is_manual: bool) -> bool {
+        let Some(&first) = self.election.votes.keys().next() else { return false };
+        let (epoch, shard) = (self.election.epoch, self.nodes.myself().shard);
+        // One that is down has lost its lease.
+        let is_rival =
+            |node: &Node| node.shard == shard && node.asked_in >= first && !node.is(Flags::FAIL | Flags::PFAIL);
+        self.nodes.iter().filter(|(_, node)| is_rival(node)).any(|(_, sibling)| {
+            is_manual || sibling.asked_in > epoch || sibling.asked_in == epoch && self.replica_rank() > 0
+        })
+    }
+
+    /// Whether the last request has had no known winner for so long that it is repeated.
+    fn is_unanswered(&self, now: i64, primary: Key) -> bool {
+        let is_reachable = |key: Key, node: &Node| node.votes() && node.is_normal() && self.is_linked(key);
+        let (election, silent_ms) = (&self.election, now - self.nodes[primary].data_received);
+        election.asked
+            && election.won_in.is_none()
+            && now - election.asked_at >= UNANSWERED_MS
+            && (silent_ms >= UNANSWERED_MS || self.is_primary_behind())
+            && self.nodes.iter().filter(|(key, node)| is_reachable(*key, node)).count() >= self.quorum()
+            && !self.yields(false)
+    }
+
+    /// The FAIL that this replica knows may be outdated by now, so each voter checks its own.
+    fn repeat_unanswered(&mut self, t: &mut Turn<'_>) {
+        t.notice(|| format!("The failover election for epoch {} had no winner. Repeating it.", self.election.epoch));
+        self.ask_for_votes(t, Epoch(0), false);
     }
 
     /// A restarted primary does not vote in its first seconds, and a cluster of one or two shards needs its vote.

@@ -3,6 +3,9 @@
 use crate::net::Net;
 use cluster::{Config, FailoverMode, PrimaryLink};
 
+/// The packet type of a request for votes.
+const AUTH_REQUEST: i32 = 5;
+
 /// A cluster with the default timeouts. Node `shards + n` is the replica of node `n`.
 fn cluster(shards: usize, seed: u64) -> Net {
     let mut net = Net::form_with(2 * shards, shards, seed, Config::default());
@@ -195,4 +198,17 @@ fn a_replica_ages_from_the_last_data_of_its_primary() {
     net.ask(3, |cluster, now, out| cluster.configure(now, config, out));
     net.run(3000);
     assert!(!net.is_primary(3) && net.nodes[3].has_logged("Disconnected from primary for longer"), "{}", net.picture());
+}
+
+#[test]
+fn an_election_whose_request_a_voter_has_missed_is_repeated() {
+    for outage_ms in [3000, 40_000] {
+        let mut net = cluster(3, 9);
+        net.nodes[0].frozen = true;
+        net.nodes[1].cluster.debug_mut().drop_packets = Some(AUTH_REQUEST);
+        net.until(30_000, "it asks", |net| net.nodes[3].has_logged("Starting a failover election"));
+        net.run(outage_ms);
+        net.nodes[1].cluster.debug_mut().drop_packets = None;
+        net.until(2500, "the replica takes over", |net| net.is_primary(3));
+    }
 }

@@ -20,11 +20,14 @@
 //! An order whose connection broke before the replica has said what became of it is given again, as long as nobody else
 //! has begun a later failover; the original waits in vain until the failover's time is over.
 //!
-//! After an attempt the next one waits for twice the failover timeout, as does whoever voted for another. There are two
-//! exceptions. A leader that found no replica fit to be promoted begins again as soon as there is one, while the original leaves
-//! the group without a primary for minutes. And when votes are split such that nobody can win any more, although enough Sentinels are there, the candidates
-//! draw lots and begin again, where the original lets the whole wait pass. Lots are drawn as well before the first attempt
-//! after a [crash](crate::crash), which all Sentinels see in the same moment.
+//! After an attempt the next one waits for twice the failover timeout, on the candidate and on its voters. Redis always does; here
+//! there are three exceptions:
+//!
+//! - An election without a known winner is repeated after a random delay, once enough Sentinels can be reached.
+//! - A voter whose candidate has gone down without announcing a new primary waits only for the time of an election.
+//! - A leader that found no replica to promote begins again as soon as there is one.
+//!
+//! There is also a random delay before the first attempt after a [crash](crate::crash), which all Sentinels see at the same moment.
 
 use newtypes::LogLevel;
 
@@ -90,6 +93,8 @@ pub(crate) struct Failover {
     pub requirement: Requirement,
     /// The last attempt found nobody to promote.
     lacked: bool,
+    /// The last election had no known winner.
+    repeats: bool,
     delay_logged: Option<Ms>,
     /// The lot: no attempt before.
     pub not_before: Option<Ms>,
@@ -152,10 +157,16 @@ impl Sentinel {
         if !self.instance(group.primary).o_down || group.failover.in_progress() {
             return false;
         }
+        // A minority would only raise the epoch. When its partition ends, it needs time to see that the primary is up.
+        if group.failover.repeats && 1 + self.reachable_voters(id).count() < self.needed_votes(id) {
+            self.group_mut(id).failover.not_before = Some(self.now + 2 * self.periods.ping);
+            return false;
+        }
         if group.failover.not_before.is_some_and(|at| self.now < at) {
             return false;
         }
         let wait = group.failover_timeout.saturating_mul(2);
+        let wait = if self.has_lost_candidate(id) { wait.min(self.periods.election) } else { wait };
         let has_found = group.failover.lacked && self.now - group.failover.state_since > FIND_AGAIN;
         // A primary that has just returned makes its replicas fit again a moment before its SDOWN ends.
         let primary = self.instance(group.primary);
@@ -238,21 +249,21 @@ impl Sentinel {
             return;
         }
         let epoch = self.group(id).failover.epoch;
-        let elected = self.leader(id, epoch, out).is_some_and(|leader| leader.eq_ignore_ascii_case(&self.myid));
+        let winner = self.leader(id, epoch, out);
+        let elected = winner.as_ref().is_some_and(|leader| leader.eq_ignore_ascii_case(&self.myid));
         let group = self.group(id);
         let forced = group.failover.mode == Mode::Forced && self.vote_is_durable(id);
         if !elected && !forced {
             let timeout = self.periods.election.min(group.failover_timeout);
-            if self.is_split(id, epoch) {
+            if self.is_split(id, epoch) || self.now - group.failover.started_at.unwrap_or(self.now) > timeout {
                 self.abort_failover(id, "-failover-abort-not-elected", out);
                 let lot = self.now + self.chance(DESYNC) as Ms;
                 let group = self.group_mut(id);
                 // A candidate that has our vote in a later epoch is winning, and another attempt would only stop it.
-                if group.leader_epoch <= epoch {
-                    (group.failover.started_at, group.failover.not_before) = (None, Some(lot));
+                if winner.is_none() && group.leader_epoch <= epoch {
+                    let failover = &mut group.failover;
+                    (failover.started_at, failover.not_before, failover.repeats) = (None, Some(lot), true);
                 }
-            } else if self.now - group.failover.started_at.unwrap_or(self.now) > timeout {
-                self.abort_failover(id, "-failover-abort-not-elected", out);
             }
             return;
         }

@@ -25,7 +25,7 @@ use newtypes::LogLevel;
 
 use crate::event::Outbox;
 use crate::failover::Mode;
-use crate::instance::GroupId;
+use crate::instance::{GroupId, Instance};
 use crate::machine::Sentinel;
 use crate::text::text;
 use std::collections::BTreeMap;
@@ -102,8 +102,7 @@ impl Sentinel {
             Some(leader) => *votes.entry(leader).or_default() += 1,
             None => undecided += 1,
         }
-        let others = group.sentinels.values().map(|id| self.instance(*id));
-        for other in others.filter(|other| !other.s_down && self.link(other.id).auth_error.is_none()) {
+        for other in self.reachable_voters(id) {
             there += 1;
             match other.vote.as_deref().filter(|_| other.vote_epoch == epoch) {
                 Some(leader) => *votes.entry(leader).or_default() += 1,
@@ -113,6 +112,22 @@ impl Sentinel {
         }
         let most = votes.values().max().copied().unwrap_or(0);
         there >= needed && most + undecided < needed
+    }
+
+    /// The other Sentinels that can be asked for a vote now.
+    pub(crate) fn reachable_voters(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+        self.group(id).sentinels.values().map(|id| self.instance(*id)).filter(|other| {
+            let link = self.link(other.id);
+            !other.s_down && link.commands.is_ready() && link.auth_error.is_none()
+        })
+    }
+
+    /// Whether the Sentinel that has our last vote is gone, and has announced no new primary.
+    pub(crate) fn has_lost_candidate(&self, id: GroupId) -> bool {
+        let group = self.group(id);
+        let candidate = group.leader.as_ref().and_then(|runid| group.sentinels.get(runid));
+        group.leader_epoch > group.config_epoch
+            && candidate.is_some_and(|id| self.instance(*id).s_down || self.link(*id).refused.is_some())
     }
 
     pub(crate) fn vote_is_durable(&self, id: GroupId) -> bool {

@@ -2,6 +2,7 @@
 
 mod commands;
 mod crash;
+mod election;
 mod failover;
 mod groups;
 mod identity;
