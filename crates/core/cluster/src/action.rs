@@ -60,6 +60,22 @@ pub struct Replication {
     pub is_shutting_down: bool,
     /// A digest of the ACL users, which replication does not copy.
     pub users: u16,
+    pub fitness: Fitness,
+}
+
+/// Whether this node could serve as a primary without evicting keys or refusing writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Fitness {
+    /// `maxmemory`; 0 is no limit.
+    pub memory_limit: u64,
+    /// A number that stands for its `maxmemory-policy`.
+    pub memory_policy: u8,
+    /// The bytes that count against the limit.
+    pub memory_used: u64,
+    /// `min-replicas-to-write`.
+    pub min_replicas: usize,
+    /// Its last snapshot or its AOF has failed.
+    pub has_disk_error: bool,
 }
 
 /// A replica's link to its primary.

@@ -12,7 +12,9 @@
 
 use structures::random::Random;
 
-use crate::action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, PrimaryLink, Replication, SetSlot};
+use crate::action::{
+    Action, Direction, Due, Event, FailoverMode, Fitness, Keys, Outbox, PrimaryLink, Replication, SetSlot,
+};
 use crate::codec::{Flags, Kind};
 use crate::complaints::Complaints;
 use crate::config::Config;
@@ -142,6 +144,7 @@ impl Cluster {
                 hollow: false,
                 is_shutting_down: false,
                 users: 0,
+                fitness: Fitness::default(),
             },
             followed: Followed::default(),
             upstream: Upstream::default(),

@@ -85,6 +85,7 @@ mod tests {
             message_flags: 0,
             placement: 0,
             durability: 1,
+            memory: 0,
             reported_offset: None,
             users: 0,
             route: 0,

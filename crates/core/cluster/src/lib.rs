@@ -56,7 +56,9 @@ mod upstream;
 mod view;
 mod vote;
 
-pub use action::{Action, Direction, Due, Event, FailoverMode, Keys, Outbox, PrimaryLink, Replication, SetSlot};
+pub use action::{
+    Action, Direction, Due, Event, FailoverMode, Fitness, Keys, Outbox, PrimaryLink, Replication, SetSlot,
+};
 pub use cluster::{Cluster, Debug, Saved};
 pub use config::{Config, Endpoint};
 pub use describe::{Asker, Link, Shard, ShardNode};

@@ -54,6 +54,7 @@ impl Cluster {
             message_flags,
             placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
+            memory: 0,
             reported_offset: None,
             users: 0,
             route: 0,
@@ -94,6 +95,7 @@ impl Cluster {
         }
         if to.is_some_and(|key| self.nodes[key].replica_of == Some(self.nodes.me)) {
             header.users = self.users_digest();
+            header.memory = self.memory_digest();
             header.reported_offset = self.reported_offset;
         }
         header.route = self.route_of(id);

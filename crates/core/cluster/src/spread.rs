@@ -8,7 +8,7 @@
 //!
 //! 1. **The plan counts only on replicas that will act.** A replica that has the directive and could take over says so in its
 //!    header. All of them give the same layout to the [planner](placement), and the one in its first failover goes on.
-//!    A replica whose ACL users differ from its primary's makes no offer, because it might refuse the clients.
+//!    A replica makes no offer if it might refuse the clients or their writes, or evict keys that its primary keeps.
 //! 2. **One failover at a time**, even if their views differ. A node is unsettled from the start of its poll, and a poll needs
 //!    an answer from every node to a ping sent after that. Of two overlapping polls, at least one therefore sees the other.
 //! 3. **Any node can veto**, with or without the directive. It is unsettled for a quiet period after any change to `nodes.conf`, a
@@ -17,6 +17,7 @@
 //! 4. **A node that keeps failing waits longer each time.** It forgets that when it restarts, so the others count, and distrust it.
 
 use placement::{Layout, Replica, Shard, Voters};
+use structures::crc64::crc64;
 
 use crate::action::{FailoverMode, PrimaryLink};
 use crate::cluster::Cluster;
@@ -36,6 +37,10 @@ const POLL_MS: i64 = 2000;
 const WITHDRAWN_PERIODS: i64 = 4;
 /// The longest backoff, in quiet periods. Setbacks that are twice as far apart do not add up.
 const LONGEST_PERIODS: i64 = 256;
+/// How full a replica may be, in percent of its `maxmemory`.
+const FULL_PERCENT: u64 = 90;
+/// The same if its primary has the same limit and policy. A cache is always at its limit, and a replica's tables differ slightly.
+const FULL_LIKE_PRIMARY_PERCENT: u64 = 102;
 
 #[derive(Default, Debug)]
 pub(crate) struct Spread {
@@ -48,8 +53,10 @@ pub(crate) struct Spread {
     withdrawn_until: i64,
     failed_attempts: Setbacks,
     logged: Option<Obstacle>,
-    /// The offer is withheld because of the ACL users, and that is logged.
-    users_differ: bool,
+    /// Why the offer is withheld, as logged.
+    defect: Option<&'static str>,
+    /// The last [`Header::memory`] of this replica's primary.
+    primary_memory: Option<(Key, u32)>,
 }
 
 #[derive(Clone, Copy, Default, Debug)]
@@ -150,6 +157,32 @@ impl Cluster {
         self.replication.users.max(1)
     }
 
+    /// [`Header::memory`], where 0 stands for none.
+    pub(crate) fn memory_digest(&self) -> u32 {
+        let fitness = self.replication.fitness;
+        crc64(crc64(0, &fitness.memory_limit.to_be_bytes()), &[fitness.memory_policy]) as u32 | 1
+    }
+
+    /// Why this replica would serve worse than its primary, for the log.
+    fn defect(&self, primary: Key) -> Option<&'static str> {
+        let fitness = self.replication.fitness;
+        let is_alike = self.spread.primary_memory == Some((primary, self.memory_digest()));
+        let percent = if is_alike { FULL_LIKE_PRIMARY_PERCENT } else { FULL_PERCENT };
+        if ![0, self.users_digest()].contains(&self.nodes[primary].users) {
+            Some("its ACL users differ from its primary's")
+        } else if fitness.memory_limit != 0
+            && fitness.memory_used > (fitness.memory_limit / 100).saturating_mul(percent)
+        {
+            Some("its maxmemory is too low for its data")
+        } else if fitness.has_disk_error {
+            Some("it cannot write its snapshot or AOF")
+        } else if fitness.min_replicas > self.nodes[primary].replicas.len() {
+            Some("its min-replicas-to-write exceeds the replicas of its shard")
+        } else {
+            None
+        }
+    }
+
     pub(crate) fn distrusts(&self, key: Key, now: i64) -> bool {
         now < self.nodes[key].outages.backoff_until(1, self.quiet_ms())
     }
@@ -160,6 +193,9 @@ impl Cluster {
             self.nodes[sender].users = 0;
         } else if header.users != 0 {
             self.nodes[sender].users = header.users;
+        }
+        if header.users != 0 && self.my_primary() == Some(sender) {
+            self.spread.primary_memory = Some((sender, header.memory));
         }
         if (std::mem::replace(&mut self.nodes[sender].placement, bits) ^ bits) & MAY_TAKE_OVER != 0 {
             self.spread.unsettle(t.now);
@@ -185,15 +221,13 @@ impl Cluster {
     pub(crate) fn update_offers(&mut self, t: &mut Turn<'_>) {
         let now = t.now;
         let primary = self.nodes.myself().replica_of.filter(|_| self.config.spread_primaries);
-        let users_differ = primary.is_some_and(|key| ![0, self.users_digest()].contains(&self.nodes[key].users));
-        if !std::mem::replace(&mut self.spread.users_differ, users_differ) && users_differ {
-            t.notice(|| {
-                "This replica will not take over to spread the primaries while its ACL users differ from its primary's."
-                    .to_owned()
-            });
+        let defect = primary.and_then(|key| self.defect(key));
+        if let Some(why) = defect.filter(|_| self.spread.defect != defect) {
+            t.notice(|| format!("This replica will not take over to spread the primaries while {why}."));
         }
+        self.spread.defect = defect;
         let may_take_over = self.config.spread_primaries
-            && !users_differ
+            && defect.is_none()
             && self.nodes.myself().is_replica()
             && !self.config.replica_no_failover
             && now >= self.spread.withdrawn_until

@@ -1,7 +1,7 @@
 //! `cluster-spread-primaries`, and replica migration across zones.
 
 use crate::net::{Data, Net, TIMEOUT};
-use cluster::{Config, FailoverMode, SetSlot, Slot};
+use cluster::{Config, FailoverMode, Fitness, SetSlot, Slot};
 
 const QUIET: i64 = 5000;
 
@@ -172,6 +172,28 @@ fn a_replica_does_not_take_over_while_its_users_differ() {
         assert_eq!(net.nodes[3].log.iter().filter(|line| line.contains("ACL users differ")).count(), 1, "{name}");
         release(&mut net);
         net.until(3 * QUIET, name, |net| net.is_primary(3));
+    }
+}
+
+#[test]
+fn a_replica_does_not_take_over_if_it_would_evict_keys_or_refuse_writes() {
+    let memory = |memory_limit, memory_used| Fitness { memory_limit, memory_used, ..Fitness::default() };
+    let cache = memory(1000, 1005);
+    for (primary, replica, takes_over) in [
+        (memory(0, 500), memory(300, 500), false),
+        (memory(2000, 950), memory(1000, 950), false),
+        (memory(2000, 500), memory(1000, 500), true),
+        (cache, cache, true),
+        (cache, Fitness { memory_policy: 1, ..cache }, false),
+        (cache, memory(1000, 1500), false),
+        (cache, Fitness { has_disk_error: true, ..cache }, false),
+        (cache, Fitness { min_replicas: 2, ..cache }, false),
+        (cache, Fitness { min_replicas: 1, ..cache }, true),
+    ] {
+        let mut net = crowded(11);
+        (net.nodes[0].fitness, net.nodes[3].fitness) = (primary, replica);
+        net.run(3 * QUIET);
+        assert_eq!(net.is_primary(3), takes_over, "{primary:?} {replica:?}");
     }
 }
 

@@ -205,6 +205,7 @@ impl Bus {
                     hollow: false,
                     is_shutting_down: false,
                     users: 0,
+                    fitness: cluster::Fitness::default(),
                 };
                 self.nodes[n].machine.handle(now, Event::Replication(replication), &mut out);
                 Event::Timer

@@ -15,8 +15,8 @@ pub(crate) const SIGNATURE: &[u8; 4] = b"RCmb";
 pub(crate) const VERSION: u16 = 1;
 /// How many bytes an address field has.
 pub(crate) const IP_LENGTH: usize = 46;
-/// The reserved bytes before [`Header::reported_offset`].
-const RESERVED: usize = 16;
+/// The reserved bytes before [`Header::memory`].
+const RESERVED: usize = 12;
 
 /// The sender is a primary that has paused its writes for a failover.
 pub(crate) const PAUSED: u8 = 1;
@@ -65,6 +65,8 @@ pub(crate) struct Header {
     pub placement: u8,
     /// A [`crate::Participation`], and [`STOPPING`].
     pub durability: u8,
+    /// In a primary's ping or pong to its replica, a digest of its memory limit and policy ([`crate::spread`]); otherwise 0.
+    pub memory: u32,
     /// In a primary's ping or pong to its replica, its offset report ([`crate::crash`]). It is sent plus one, and 0 is none.
     pub reported_offset: Option<u64>,
     /// In a primary's ping or pong to its replica, a digest of its ACL users ([`crate::spread`]); otherwise 0.
@@ -93,6 +95,7 @@ impl Header {
         let ip = text(cursor.take(IP_LENGTH)?);
         let extensions = cursor.u16()?;
         cursor.take(RESERVED)?;
+        let memory = cursor.u32()?;
         let reported_offset = cursor.u64()?.checked_sub(1);
         let users = cursor.u16()?;
         let route = cursor.u32()?;
@@ -117,6 +120,7 @@ impl Header {
             message_flags,
             placement,
             durability,
+            memory,
             reported_offset,
             users,
             route,
@@ -142,6 +146,7 @@ impl Header {
         put_text(&mut out, &self.ip, IP_LENGTH);
         out.extend_from_slice(&small(extensions).to_be_bytes());
         out.extend_from_slice(&[0; RESERVED]);
+        out.extend_from_slice(&self.memory.to_be_bytes());
         out.extend_from_slice(&self.reported_offset.map_or(0, |offset| offset.saturating_add(1)).to_be_bytes());
         out.extend_from_slice(&self.users.to_be_bytes());
         out.extend_from_slice(&self.route.to_be_bytes());

@@ -15,8 +15,8 @@ mod server;
 
 use cluster::Now;
 use cluster::{
-    Action, Announced, Asker, Cluster, Config, Event, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink, Replication,
-    Saved, Slot, SlotSet,
+    Action, Announced, Asker, Cluster, Config, Event, Fitness, Keys, LinkId, Loaded, NodeId, Outbox, PrimaryLink,
+    Replication, Saved, Slot, SlotSet,
 };
 use newtypes::UnixMillis;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -65,6 +65,7 @@ pub struct Sim {
     pub is_shutting_down: bool,
     /// The digest of its ACL users.
     pub users: u16,
+    pub fitness: Fitness,
     /// Its headers lack what only this release sends.
     pub is_foreign: bool,
     /// As a replica, it stays so many bytes behind.
@@ -176,6 +177,7 @@ impl Net {
             hollow: false,
             is_shutting_down: false,
             users: 0,
+            fitness: Fitness::default(),
             is_foreign: false,
             lag: 0,
             stuck_link: None,
@@ -480,10 +482,18 @@ impl Net {
             if self.nodes[at].reports && self.is_primary(at) {
                 self.ask(at, |cluster, now, out| cluster.report_offset(now, offset, out));
             }
-            let Sim { hollow, is_shutting_down, users, .. } = self.nodes[at];
+            let Sim { hollow, is_shutting_down, users, fitness, .. } = self.nodes[at];
             self.tell(
                 at,
-                Event::Replication(Replication { offset, data_offset: offset, link, hollow, is_shutting_down, users }),
+                Event::Replication(Replication {
+                    offset,
+                    data_offset: offset,
+                    link,
+                    hollow,
+                    is_shutting_down,
+                    users,
+                    fitness,
+                }),
             );
         }
     }

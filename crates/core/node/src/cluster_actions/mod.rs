@@ -5,7 +5,7 @@ mod handle;
 
 use std::sync::Arc;
 
-use ::cluster::{Action, Due, Event, Hold, Loaded, Report, SlotSet, Task, View};
+use ::cluster::{Action, Due, Event, Fitness, Hold, Loaded, Report, SlotSet, Task, View};
 use command::registry::Lookup;
 use command::row::Flags;
 use journal::History;
@@ -20,6 +20,7 @@ use crate::control::{Control, Pause, PauseReason, Role, UnsavedSlots};
 use crate::replication::role::change_role;
 use crate::run::Executor;
 use crate::run::subscriptions::deliver_shard;
+use crate::server::counted_memory::counted;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
 
@@ -234,7 +235,21 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
     };
     let is_shutting_down = server.life.shutdown.is_under_way();
     let users = control.users.digest();
-    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow, is_shutting_down, users }
+    let fitness = fitness(server, &control);
+    Replication { offset: if loads { 0 } else { end }, data_offset, link, hollow, is_shutting_down, users, fitness }
+}
+
+fn fitness(server: &Server, control: &Control) -> Fitness {
+    let (memory, replication) = (&control.config.memory, &control.config.replication);
+    // This runs for every packet, and only a replica that spreads primaries reads the figure.
+    let is_measured = control.config.cluster.spread_primaries && control.is_replica() && memory.maxmemory != 0;
+    Fitness {
+        memory_limit: memory.maxmemory,
+        memory_policy: memory.maxmemory_policy as u8,
+        memory_used: if is_measured { counted(server) } else { 0 },
+        min_replicas: if replication.min_replicas_max_lag > 0 { replication.min_replicas_to_write as usize } else { 0 },
+        has_disk_error: control.refuses_unsaved() || control.aof_fault().is_some(),
+    }
 }
 
 /// Reports that to the state machine. It must precede the machine's other events.
