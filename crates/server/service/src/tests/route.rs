@@ -42,6 +42,16 @@ fn a_primary_acknowledges_no_write_after_its_lease() {
 }
 
 #[test]
+fn a_script_whose_lease_ends_before_its_first_write_gets_clusterdown() {
+    let mut node = restarted("");
+    let client = node.connect();
+    node.looks_take(5);
+    let script = "for i = 1, 300 do redis.call('EXISTS', KEYS[1]) end return redis.call('INCR', KEYS[1])";
+    let reply = node.say(client, &format!(r#"EVAL "{script}" 1 k"#));
+    assert!(reply.starts_with("-CLUSTERDOWN ") && reply.contains("script"), "{reply}");
+}
+
+#[test]
 fn a_script_that_has_written_is_not_cut_off_by_the_end_of_the_lease() {
     let mut node = restarted("");
     let client = node.connect();

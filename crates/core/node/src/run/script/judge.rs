@@ -76,6 +76,8 @@ impl Calls<'_, '_> {
         });
         match here {
             Ok(()) => {}
+            // The lease has ended since admission. The script has not written, so clients may retry it as on any CLUSTERDOWN.
+            Err(e) if e == error::cluster::DOWN && view.is_ok() => return Some(e),
             Err(e) if e == error::cluster::DOWN_READONLY => return Some(text::call_write_down_readonly(row.fullname)),
             Err(e) if e == error::cluster::DOWN => return Some(text::call_down(row.fullname)),
             Err(_) => return Some(text::CALL_NON_LOCAL),
