@@ -272,6 +272,17 @@ impl Cluster {
 
     /// Asks in a new epoch, which is at least `least`. `is_forced`: voters need not know of the primary's failure yet.
     fn ask_for_votes(&mut self, t: &mut Turn<'_>, least: Epoch, is_forced: bool) {
+        debug_assert!(
+            self.manual.can_start() || !self.replication.hollow,
+            "invariant 6: a flushed replica asks for votes"
+        );
+        debug_assert!(
+            self.manual.can_start()
+                || self.is_primary_behind()
+                || self.my_primary().is_some_and(|key| self.nodes[key].has_failed())
+                || self.may_replace_early(),
+            "invariant 14: an election without a reason"
+        );
         self.epochs.current = self.epochs.current.next().max(least);
         let election = &mut self.election;
         (election.epoch, election.asked, election.reminded) = (self.epochs.current, true, t.now);

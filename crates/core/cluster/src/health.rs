@@ -121,6 +121,11 @@ impl Cluster {
                 t.warning(|| line.to_owned());
             }
         }
+        if self.health.ok {
+            debug_assert!(self.health.lease_until >= t.now, "invariants 7 and 9: serving without a lease");
+            debug_assert!(self.recovery.offset().is_none(), "invariant 11: serving before the replicas are compared");
+            debug_assert!(!self.may_have_successor(t.now), "invariant 12: serving beside a possible successor");
+        }
     }
 
     /// Computes when [`Cluster::is_in_minority`] becomes true unless more answers arrive.

@@ -251,6 +251,7 @@ impl Cluster {
 
     pub(crate) fn send(&mut self, t: &mut Turn<'_>, id: LinkId, kind: Kind, bytes: Bytes) {
         let Some(link) = self.links.get_mut(id).filter(|link| link.up) else { return };
+        debug_assert!(kind != Kind::AuthAck || self.todo.fsync, "invariant 3: a vote is sent without an fsync");
         let length = bytes.len() as u64;
         link.queued += length;
         self.stats.sent(kind, length);

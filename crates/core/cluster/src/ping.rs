@@ -70,6 +70,10 @@ impl Cluster {
     pub(crate) fn send_gossip(&mut self, t: &mut Turn<'_>, id: LinkId, kind: Kind, is_brief: bool) {
         let Some(link) = self.links.get(id) else { return };
         let to = link.node;
+        debug_assert!(
+            kind != Kind::Meet || link.has_answered || to.is_some_and(|key| self.nodes[key].is_handshake()),
+            "invariant 10: MEET to a node that has not answered"
+        );
         let understands = link.extensions || to.is_some_and(|key| self.nodes[key].is(Flags::EXTENSIONS));
         if let Some(key) = to
             && !id.is_inbound()

@@ -319,6 +319,10 @@ impl Cluster {
     ) {
         let me = self.nodes.me;
         if !claim.handed_over.is_empty() {
+            debug_assert!(
+                claim.handed_over.iter().all(|slot| self.slots.owner(slot) == Some(claimant)),
+                "invariant 8, and 2 of migration: keys are deleted before the target owns their slot"
+            );
             t.out.push(Action::DropSlotKeys { slots: claim.handed_over });
         }
         let same_shard = self.nodes.same_shard(claimant, me);

@@ -311,6 +311,8 @@ impl Cluster {
         self.spread.stage = Stage::Idle;
         let Some(reason) = self.reason_to_take_over() else { return };
         t.notice(|| format!("Starting a failover from {} to spread the primaries: {reason}.", self.called(primary)));
+        debug_assert!(self.defect(primary).is_none(), "spread invariant 1: an unfit replica takes over");
+        debug_assert!(self.is_settled(t.now), "spread invariant 3: a failover in a quiet period");
         (self.spread.stage, self.spread.logged) = (Stage::FailingOver, None);
         if self.begin_failover(t, FailoverMode::Plain, None).is_err() {
             self.back_off(t);

@@ -142,10 +142,11 @@ impl Failover {
 
 impl Sentinel {
     pub(crate) fn enter(&mut self, id: GroupId, state: State) {
+        if cfg!(debug_assertions) {
+            self.check_transition(id, state);
+        }
         let now = self.now;
         let failover = &mut self.group_mut(id).failover;
-        let may_come_again = matches!(state, State::SelectReplica | State::SendOrder);
-        debug_assert!(state > failover.state || may_come_again, "{:?} to {state:?}", failover.state);
         failover.state = state;
         failover.state_since = now;
         self.hurry();
@@ -194,7 +195,8 @@ impl Sentinel {
 
     pub(crate) fn start_failover(&mut self, id: GroupId, mode: Mode, out: &mut Outbox) {
         let (begun, started_at) = (self.now, self.now + self.chance(DESYNC) as Ms);
-        self.current_epoch += 1;
+        // A hello or an edited file can have a configuration epoch above the current one.
+        self.current_epoch = self.current_epoch.max(self.group(id).config_epoch) + 1;
         let epoch = self.current_epoch;
         self.saving.dirty = true;
         let primary = self.primary_of(id);
@@ -527,7 +529,7 @@ impl Sentinel {
     pub(crate) fn abort_failover(&mut self, id: GroupId, event: &str, out: &mut Outbox) {
         let primary = self.group(id).primary;
         self.notify(LogLevel::Warning, event, primary, "", out);
-        debug_assert!(self.group(id).failover.state <= State::WaitPromotion);
+        debug_assert!(!self.group(id).failover.is_promoted(), "invariant 2: aborted after the promotion");
         self.stop_failover(id, out);
     }
 

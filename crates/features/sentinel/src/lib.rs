@@ -64,6 +64,7 @@ mod hand_over;
 mod hello;
 mod info;
 mod instance;
+mod invariants;
 mod link;
 mod lookup;
 mod monitor;

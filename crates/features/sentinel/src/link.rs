@@ -514,6 +514,9 @@ impl Sentinel {
     }
 
     fn transmit(&mut self, id: InstanceId, kind: ConnKind, args: Vec<Vec<u8>>, what: Asked, out: &mut Outbox) {
+        if cfg!(debug_assertions) {
+            self.check_command(id, &args, what);
+        }
         let sent = self.now;
         let wire = self.link_mut(id).wire(kind);
         if let Some(conn) = wire.conn {

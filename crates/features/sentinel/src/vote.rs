@@ -48,6 +48,7 @@ impl Sentinel {
             && (!candidate.eq_ignore_ascii_case(&self.myid) || group.failover.mode == Mode::Elected);
         if group.leader_epoch.max(group.config_epoch) < epoch && group.first_epoch <= epoch && !vouched {
             let generation = self.next_save();
+            debug_assert!(generation > self.saving.durable, "invariant 1: a vote would count before it is saved");
             let delay = self.chance(DESYNC) as i64;
             let (now, mine) = (self.now, candidate.eq_ignore_ascii_case(&self.myid));
             let group = self.group_mut(id);

@@ -62,3 +62,12 @@ fn a_minority_repeats_its_election_only_when_it_reaches_a_majority() {
         assert_eq!(it.any_heard("+promoted-slave", 0), !primary_is_up, "{}", it.story());
     }
 }
+
+#[test]
+fn a_failover_has_a_later_epoch_than_the_configuration() {
+    let mut it = Universe::settled(FILE, 3);
+    it.hello(0, &format!("10.0.1.9,26379,{},0,mymaster,10.0.0.1,6379,50", "e".repeat(40)));
+    assert!(it.sentinel(0, "failover mymaster").is_ok());
+    it.run_until(10_000, |it| it.any_heard("+promoted-slave", 0));
+    assert_eq!(it.field(0, "mymaster", "config-epoch").as_deref(), Some("51"));
+}

@@ -179,6 +179,10 @@ impl Cluster {
             Report::ExportFailed { link, reason } if link == own.id => self.fail_export(t, job, export, reason),
             Report::Replicated { barrier } if job.pass(barrier) && job.state == JobState::FailoverPaused => {
                 export.deadline = export.deadline.max(t.now + CLAIM_MS);
+                debug_assert!(
+                    export.pause == Pause::Granting,
+                    "migration invariant 1: a grant that was not replicated"
+                );
                 export.send(t, "FAILOVER-GRANTED");
                 job.enter(t, JobState::FailoverGranted);
             }

@@ -201,6 +201,7 @@ impl Cluster {
                 self.await_replicas(t, job, true);
             }
             JobState::FailoverGranted if !self.debug.prevent_slot_failover && self.may_claim(t.now) => {
+                debug_assert!(import.is_complete, "migration invariant 2: an incomplete import is claimed");
                 return self.claim_import(t, job, import);
             }
             _ => {}
