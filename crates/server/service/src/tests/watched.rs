@@ -1,5 +1,10 @@
 //! Tests of `node::replication::watched`.
 
+use std::sync::atomic::Ordering;
+
+use engine::background::Sleeper;
+
+use crate::drive::control::ServerCron;
 use crate::testing::{Node, Peer};
 
 /// Three Sentinels name the primary at this port, in this epoch.
@@ -99,4 +104,22 @@ fn an_established_primary_ignores_a_claim() {
     node.say(client, "REPLCONF capa newer-data");
     node.pass(100);
     assert_eq!(node.say(client, "SET k v"), "+OK\r\n");
+}
+
+#[test]
+fn a_write_wakes_the_control_thread_which_reports_its_offset() {
+    let (mut node, sentinel, client) = started();
+    let [replica, listener] = [node.connect(), node.connect()];
+    hellos(&mut node, sentinel, 6379, 0);
+    node.say(replica, "PSYNC ? -1");
+    node.say(listener, "SUBSCRIBE __sentinel__:offset");
+    let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
+    cron.woken();
+    node.notes.control_woken.store(false, Ordering::Relaxed);
+    node.say(client, "SET k v");
+    assert!(node.notes.control_woken.load(Ordering::Relaxed));
+    cron.woken();
+    node.settle();
+    let (journal, heard) = (&node.server.journal, node.heard(listener));
+    assert!(heard.ends_with(&format!("{} {}\r\n", journal.history().id, journal.end())), "{heard}");
 }
