@@ -3,7 +3,7 @@
 //! ```text
 //!   the journal grows ──► report its end ──► … ──► the budget is spent ─┬─ with an AOF: report UNKNOWN once
 //!         ▲                                                             └─ without: report the end on each tick
-//!         └──────────────────────── a tick without a write ◄────────────────────────┘
+//!         └──────────────────────── a tick with few writes ◄────────────────────────┘
 //! ```
 //!
 //! Reports go to the Sentinels, or over the cluster bus to the replicas, so a replication link that is slow or broken does not delay
@@ -47,40 +47,46 @@ impl OffsetReport {
 #[derive(Debug)]
 pub struct Pacer {
     budget: u32,
-    /// The end of the journal at the last look.
-    end: u64,
-    /// The budget has run out, and writes have not paused since.
+    /// The end of the journal when the budget was last charged.
+    charged: u64,
+    /// The end of the journal at the last tick, or when the budget ran out since.
+    sampled: u64,
+    /// The budget has run out, and has done so on each tick since.
     is_busy: bool,
 }
 
 impl Default for Pacer {
     fn default() -> Pacer {
-        Pacer { budget: BURST, end: UNKNOWN, is_busy: false }
+        Pacer { budget: BURST, charged: UNKNOWN, sampled: UNKNOWN, is_busy: false }
     }
 }
 
 impl Pacer {
     /// Whether [`Pacer::offset`] has to be called as soon as the journal grows.
     pub fn follows_each_write(&self) -> bool {
-        !self.is_busy
+        self.budget > 0
     }
 
     /// Ten times a second, before [`Pacer::offset`].
     pub fn tick(&mut self, end: u64) {
+        self.is_busy = self.budget == 0;
         self.budget = (self.budget + PER_TICK).min(BURST);
-        self.is_busy &= end != self.end;
-        if self.is_busy {
-            self.end = end;
-        }
+        (self.charged, self.sampled) = (end, end);
     }
 
     /// The offset that a replica needs in order to replace this primary early.
     pub fn offset(&mut self, end: u64, has_aof: bool) -> u64 {
-        if !self.is_busy && end != self.end {
-            self.budget -= 1;
-            (self.end, self.is_busy) = (end, self.budget == 0);
+        if self.budget > 0 && end != self.charged {
+            (self.budget, self.charged) = (self.budget - 1, end);
+            if self.budget == 0 && !self.is_busy {
+                (self.is_busy, self.sampled) = (true, end);
+            }
         }
-        if self.is_busy && has_aof { UNKNOWN } else { self.end }
+        match self.is_busy {
+            false => end,
+            true if has_aof => UNKNOWN,
+            true => self.sampled,
+        }
     }
 }
 
@@ -105,8 +111,12 @@ mod tests {
             }
             assert!(reports <= BURST + 300 * PER_TICK, "{reports}");
             assert_eq!(reported == end, writes_per_tick <= PER_TICK, "{writes_per_tick}");
-            pacer.tick(end);
-            assert_eq!(pacer.offset(end, true), end, "writes have paused");
+            for _ in 0..2 {
+                end += 1;
+                pacer.offset(end, true);
+                pacer.tick(end);
+            }
+            assert_eq!(pacer.offset(end, true), end, "the writes have slowed down");
         }
     }
 

@@ -57,6 +57,8 @@ pub(crate) struct Process {
     /// The first and the last of an unbroken series of refusals.
     pub refused: Option<(i64, i64)>,
     pub exit: Option<Exit>,
+    /// When it last announced its own failure.
+    pub resigned_at: i64,
     reported_at: i64,
     /// This replica has acted on the confirmation of its crash.
     is_confirmed: bool,
@@ -127,7 +129,9 @@ impl Cluster {
         if let Some(link) = self.links.get(id)
             && let Some(key) = link.node.filter(|key| self.nodes.contains(*key) && self.nodes[*key].inbound == Some(id))
         {
-            let exit = Exit { linked_at: link.created, closed_at: t.now, offset: link.reported_offset };
+            // If it ends inside a packet, the socket was full, and later reports may have died in the sender's queue.
+            let offset = link.reported_offset.filter(|_| link.framer.is_empty());
+            let exit = Exit { linked_at: link.created, closed_at: t.now, offset };
             self.nodes[key].process.exit = Some(exit);
         }
         self.link_down(t, id);

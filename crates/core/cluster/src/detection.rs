@@ -154,6 +154,9 @@ impl Cluster {
 
     /// Another node says that the majority has agreed.
     pub(crate) fn hear_failure(&mut self, t: &mut Turn<'_>, by: Key, about: Key) {
+        if by == about {
+            self.nodes[about].process.resigned_at = t.now;
+        }
         if self.nodes[about].is(Flags::FAIL | Flags::MYSELF) {
             return;
         }

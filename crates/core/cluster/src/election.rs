@@ -18,7 +18,7 @@
 //! cost an election that was being won.
 //!
 //! **Missing votes.** A voter may have missed the request, or not have been ready. So the request is repeated every two seconds while
-//! the primary is silent and a majority can be reached. Redis waits for four node timeouts.
+//! the primary is silent or has resigned, and a majority can be reached. Redis waits for four node timeouts.
 //!
 //! **Who may stand**: a replica that has been in sync with a primary of this shard, and not too long ago: so the shard goes on
 //! when a successor fails before the other replicas have reached it. An old primary that comes back and finds its successor failing
@@ -339,10 +339,11 @@ impl Cluster {
     fn is_unanswered(&self, now: i64, primary: Key) -> bool {
         let is_reachable = |key: Key, node: &Node| node.votes() && node.is_normal() && self.is_linked(key);
         let (election, silent_ms) = (&self.election, now - self.nodes[primary].data_received);
+        let has_resigned = self.nodes[primary].process.resigned_at >= self.nodes[primary].failed_at.max(1);
         election.asked
             && election.won_in.is_none()
             && now - election.asked_at >= UNANSWERED_MS
-            && (silent_ms >= UNANSWERED_MS || self.is_primary_behind())
+            && (silent_ms >= UNANSWERED_MS || has_resigned || self.is_primary_behind())
             && self.nodes.iter().filter(|(key, node)| is_reachable(*key, node)).count() >= self.quorum()
             && !self.yields(false)
     }

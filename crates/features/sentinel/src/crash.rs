@@ -34,7 +34,7 @@ const EXIT_MS: Ms = 1_000;
 /// What the subscription to a server shows about its process.
 #[derive(Debug, Default)]
 pub(crate) struct Process {
-    /// The server has sent a report, on any connection.
+    /// The server has sent a report on any connection, or has refused the subscription to them.
     sends_reports: bool,
     /// The last report on the current connection.
     report: Option<OffsetReport>,
@@ -120,6 +120,12 @@ impl Sentinel {
         (grace > 0 && last - since >= grace && !is_followed).then_some(requirement)
     }
 
+    /// What a failover that starts now demands of the replica.
+    pub(crate) fn requirement(&self, id: GroupId) -> Requirement {
+        let primary = self.primary_of(id);
+        self.crash(primary.id).filter(|_| !primary.is_overdue).unwrap_or_default()
+    }
+
     /// Whether the primary has crashed and can be replaced early. Once agreed, that outlasts the promotion of the replica.
     pub(crate) fn sees_dead(&self, id: InstanceId) -> bool {
         let group = self.group_of(id);
@@ -134,7 +140,10 @@ impl Sentinel {
     pub(crate) fn check_dead(&mut self, id: GroupId, out: &mut Outbox) {
         let primary = self.group(id).primary;
         if !self.sees_dead(primary) {
-            self.group_mut(id).dead_agreed = false;
+            if std::mem::take(&mut self.group_mut(id).dead_agreed) {
+                // SDOWN must end before an election can start on it.
+                self.check_subjectively_down(primary, out);
+            }
             if self.crash(primary).is_some() && !std::mem::replace(&mut self.link_mut(primary).process.is_logged, true)
             {
                 let what = " has crashed, and is not replaced early: no replica is known to have all its writes";

@@ -175,7 +175,8 @@ impl Sentinel {
             && !group.succession.verdict.is_lost()
             && !self.cannot_lead(primary)
             && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping);
-        let has_successor = || self.candidate(id, false).is_some() || self.has_leading_replica(id);
+        let has_current = || self.reachable(id).any(|replica| self.requirement(id).is_met_by(replica));
+        let has_successor = || self.candidate(id, false).is_some() && has_current() || self.has_leading_replica(id);
         if has_found && !is_back && (has_successor() || self.is_stranded(primary)) {
             self.start_failover(id, Mode::Elected, out);
             return true;
@@ -199,9 +200,7 @@ impl Sentinel {
         self.current_epoch = self.current_epoch.max(self.group(id).config_epoch) + 1;
         let epoch = self.current_epoch;
         self.saving.dirty = true;
-        let primary = self.primary_of(id);
-        let is_early = mode == Mode::Elected && !primary.is_overdue;
-        let requirement = self.crash(primary.id).filter(|_| is_early).unwrap_or_default();
+        let requirement = if mode == Mode::Elected { self.requirement(id) } else { Requirement::None };
         let group = self.group_mut(id);
         let (after_death, delay_logged) = (group.dead_agreed, group.failover.delay_logged);
         let plan = Plan::begun_at(begun);

@@ -21,6 +21,10 @@ impl Sentinel {
         assert!(self.tilt.since.is_none() || !is_acting, "invariant 5: {state:?} in TILT");
         assert!(failover.epoch >= group.config_epoch, "invariant 2: a failover in an epoch before the configuration's");
         match (failover.state, state) {
+            (State::None, _) if failover.mode == Mode::Elected => {
+                let has_reason = self.primary_of(id).is_overdue || self.crash(group.primary).is_some();
+                assert!(has_reason, "invariant 10: an early election without a crash");
+            }
             (State::WaitStart, State::SelectReplica) if failover.mode != Mode::Forced => {
                 let is_for_us = |vote: &Option<Vec<u8>>, epoch| {
                     epoch == failover.epoch && vote.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(&self.myid))

@@ -560,6 +560,7 @@ impl Sentinel {
             // The connection is of no use; it is tried again later.
             (Asked::Subscribe, _) if value.as_error().is_some() => self.close(id, ConnKind::PubSub, out),
             (Asked::SubscribeOffsets, _) => {
+                self.link_mut(id).process.note_report(None);
                 let what = " refuses SUBSCRIBE __sentinel__:offset, which an early failover needs: ";
                 self.log(LogLevel::Warning, text!(self.described(id), what, value.as_error().unwrap_or_default()), out);
             }

@@ -71,3 +71,17 @@ fn an_early_failover_prefers_a_current_replica_to_a_better_priority() {
     assert_ne!(it.server(2).primary, None);
     it.run_until(5_000, |it| it.server(2).primary == Some(server_at(3)));
 }
+
+#[test]
+fn a_restart_during_the_election_never_promotes_a_lagging_replica() {
+    for restart_ms in (1_000..1_800).step_by(20) {
+        let mut it = Universe::settled(FILE, 4);
+        (it.server(2).priority, it.server(2).lags) = (1, true);
+        write_without(&mut it, &[]);
+        it.kill(1);
+        it.run(restart_ms);
+        it.restart(1);
+        it.run(3_000);
+        assert!(!it.server(2).orders.contains(&"no one".to_owned()), "{restart_ms}\n{}", it.story());
+    }
+}

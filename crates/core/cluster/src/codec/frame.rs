@@ -47,6 +47,11 @@ impl Framer {
         self.buffer.extend_from_slice(bytes);
     }
 
+    /// Whether it holds no part of a packet.
+    pub fn is_empty(&self) -> bool {
+        self.done == self.buffer.len()
+    }
+
     /// How much memory it holds.
     pub fn memory(&self) -> usize {
         self.buffer.capacity()
