@@ -23,6 +23,7 @@ fn hand_over(net: &mut Net, replica: usize) {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn simultaneous_handovers_in_distant_zones_all_succeed() {
     for seed in 0..5 {
         let mut net = cluster(9, seed);
@@ -48,6 +49,7 @@ fn an_automatic_election_does_not_wait_for_a_manual_one_that_has_failed() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn crashed_primaries_are_replaced_long_before_the_node_timeout() {
     for (shards, crashed, within) in [(3, 1, 1500), (9, 3, 2500)] {
         let mut net = cluster(shards, 2);
@@ -60,6 +62,7 @@ fn crashed_primaries_are_replaced_long_before_the_node_timeout() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_primary_gets_the_node_timeout_if_an_early_failover_could_lose_writes() {
     type Fault = fn(&mut Net);
     let faults: [(&str, Fault); 12] = [
