@@ -28,7 +28,9 @@ pub enum Event<'a> {
     LinkUp { link: LinkId, peer: IpAddr, local: Option<IpAddr> },
     /// A connection that the machine asked for was refused: the host is up, and nothing listens.
     Refused { link: LinkId },
-    /// A connection is gone, or never came to be. Not told for links that the machine closed itself.
+    /// The peer has closed a connection with a FIN, so everything that it sent has arrived.
+    Closed { link: LinkId },
+    /// A connection has failed, or was never established. Not reported for links that the machine closed itself.
     LinkDown { link: LinkId },
     /// Bytes arrived, cut anywhere: the machine finds the packets in them.
     Received { link: LinkId, bytes: &'a [u8] },
@@ -58,15 +60,31 @@ pub struct Replication {
     pub is_shutting_down: bool,
     /// A digest of the ACL users, which replication does not copy.
     pub users: u16,
+    pub fitness: Fitness,
+}
+
+/// Whether this node could serve as a primary without evicting keys or refusing writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Fitness {
+    /// `maxmemory`; 0 is no limit.
+    pub memory_limit: u64,
+    /// A number that stands for its `maxmemory-policy`.
+    pub memory_policy: u8,
+    /// The bytes that count against the limit.
+    pub memory_used: u64,
+    /// `min-replicas-to-write`.
+    pub min_replicas: usize,
+    /// Its last snapshot or its AOF has failed.
+    pub has_disk_error: bool,
 }
 
 /// A replica's link to its primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum PrimaryLink {
-    /// In sync; the primary was last heard at this time.
+    /// In sync. `heard` changes whenever data arrive.
     Up { heard: UnixMillis },
-    /// Not in sync since this time.
-    Down { since: UnixMillis },
+    /// Not in sync.
+    Down,
 }
 
 /// What is to be done.

@@ -64,7 +64,7 @@ impl Cluster {
             t.verbose(|| log_text::cluster::reported(&self.called(by), &self.called(about), true));
         }
         self.agree_on_failure(t, about);
-        self.fail_crashed_primary(t, about);
+        self.check_crashed_primary(t);
     }
 
     /// How many others say now that a node cannot be reached.
@@ -154,6 +154,9 @@ impl Cluster {
 
     /// Another node says that the majority has agreed.
     pub(crate) fn hear_failure(&mut self, t: &mut Turn<'_>, by: Key, about: Key) {
+        if by == about {
+            self.nodes[about].process.resigned_at = t.now;
+        }
         if self.nodes[about].is(Flags::FAIL | Flags::MYSELF) {
             return;
         }

@@ -54,6 +54,8 @@ impl Cluster {
             message_flags,
             placement: self.placement_bits(),
             durability: self.durability.own.to_byte() | if self.is_stopping { STOPPING } else { 0 },
+            memory: 0,
+            reported_offset: None,
             users: 0,
             route: 0,
         }
@@ -68,6 +70,10 @@ impl Cluster {
     pub(crate) fn send_gossip(&mut self, t: &mut Turn<'_>, id: LinkId, kind: Kind, is_brief: bool) {
         let Some(link) = self.links.get(id) else { return };
         let to = link.node;
+        debug_assert!(
+            kind != Kind::Meet || link.has_answered || to.is_some_and(|key| self.nodes[key].is_handshake()),
+            "invariant 10: MEET to a node that has not answered"
+        );
         let understands = link.extensions || to.is_some_and(|key| self.nodes[key].is(Flags::EXTENSIONS));
         if let Some(key) = to
             && !id.is_inbound()
@@ -93,6 +99,8 @@ impl Cluster {
         }
         if to.is_some_and(|key| self.nodes[key].replica_of == Some(self.nodes.me)) {
             header.users = self.users_digest();
+            header.memory = self.memory_digest();
+            header.reported_offset = self.reported_offset;
         }
         header.route = self.route_of(id);
         let extensions = understands.then(|| self.extensions(t.now));

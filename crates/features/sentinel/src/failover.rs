@@ -20,14 +20,18 @@
 //! An order whose connection broke before the replica has said what became of it is given again, as long as nobody else
 //! has begun a later failover; the original waits in vain until the failover's time is over.
 //!
-//! After an attempt the next one waits for twice the failover timeout, as does whoever voted for another. There are two
-//! exceptions. A leader that found no replica fit to be promoted begins again as soon as there is one, while the original leaves
-//! the group without a primary for minutes. And when votes are split such that nobody can win any more, although enough Sentinels are there, the candidates
-//! draw lots and begin again, where the original lets the whole wait pass. Lots are drawn as well before the first attempt
-//! after a [death](crate::down), which all Sentinels see in the same moment.
+//! After an attempt the next one waits for twice the failover timeout, on the candidate and on its voters. Redis always does; here
+//! there are three exceptions:
+//!
+//! - An election without a known winner is repeated after a random delay, once enough Sentinels can be reached.
+//! - A voter whose candidate has gone down without announcing a new primary waits only for the time of an election.
+//! - A leader that found no replica to promote begins again as soon as there is one.
+//!
+//! There is also a random delay before the first attempt after a [crash](crate::crash), which all Sentinels see at the same moment.
 
 use newtypes::LogLevel;
 
+use crate::crash::Requirement;
 use crate::event::{Action, ConnId, ConnKind, Outbox};
 use crate::hand_over::Plan;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, Reconf, Role};
@@ -85,8 +89,12 @@ pub(crate) struct Failover {
     pub started_at: Option<Ms>,
     /// The primary's process has died, as far as anybody could see.
     after_death: bool,
+    /// What an early failover demands of the replica.
+    pub requirement: Requirement,
     /// The last attempt found nobody to promote.
     lacked: bool,
+    /// The last election had no known winner.
+    repeats: bool,
     delay_logged: Option<Ms>,
     /// The lot: no attempt before.
     pub not_before: Option<Ms>,
@@ -134,10 +142,11 @@ impl Failover {
 
 impl Sentinel {
     pub(crate) fn enter(&mut self, id: GroupId, state: State) {
+        if cfg!(debug_assertions) {
+            self.check_transition(id, state);
+        }
         let now = self.now;
         let failover = &mut self.group_mut(id).failover;
-        let may_come_again = matches!(state, State::SelectReplica | State::SendOrder);
-        debug_assert!(state > failover.state || may_come_again, "{:?} to {state:?}", failover.state);
         failover.state = state;
         failover.state_since = now;
         self.hurry();
@@ -149,10 +158,16 @@ impl Sentinel {
         if !self.instance(group.primary).o_down || group.failover.in_progress() {
             return false;
         }
+        // A minority would only raise the epoch. When its partition ends, it needs time to see that the primary is up.
+        if group.failover.repeats && 1 + self.reachable_voters(id).count() < self.needed_votes(id) {
+            self.group_mut(id).failover.not_before = Some(self.now + 2 * self.periods.ping);
+            return false;
+        }
         if group.failover.not_before.is_some_and(|at| self.now < at) {
             return false;
         }
         let wait = group.failover_timeout.saturating_mul(2);
+        let wait = if self.has_lost_candidate(id) { wait.min(self.periods.election) } else { wait };
         let has_found = group.failover.lacked && self.now - group.failover.state_since > FIND_AGAIN;
         // A primary that has just returned makes its replicas fit again a moment before its SDOWN ends.
         let primary = self.instance(group.primary);
@@ -160,7 +175,8 @@ impl Sentinel {
             && !group.succession.verdict.is_lost()
             && !self.cannot_lead(primary)
             && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping);
-        let has_successor = || self.candidate(id, false).is_some() || self.has_leading_replica(id);
+        let has_current = || self.reachable(id).any(|replica| self.requirement(id).is_met_by(replica));
+        let has_successor = || self.candidate(id, false).is_some() && has_current() || self.has_leading_replica(id);
         if has_found && !is_back && (has_successor() || self.is_stranded(primary)) {
             self.start_failover(id, Mode::Elected, out);
             return true;
@@ -180,14 +196,17 @@ impl Sentinel {
 
     pub(crate) fn start_failover(&mut self, id: GroupId, mode: Mode, out: &mut Outbox) {
         let (begun, started_at) = (self.now, self.now + self.chance(DESYNC) as Ms);
-        self.current_epoch += 1;
+        // A hello or an edited file can have a configuration epoch above the current one.
+        self.current_epoch = self.current_epoch.max(self.group(id).config_epoch) + 1;
         let epoch = self.current_epoch;
         self.saving.dirty = true;
+        let requirement = if mode == Mode::Elected { self.requirement(id) } else { Requirement::None };
         let group = self.group_mut(id);
         let (after_death, delay_logged) = (group.dead_agreed, group.failover.delay_logged);
         let plan = Plan::begun_at(begun);
         let started_at = Some(started_at);
-        group.failover = Failover { mode, epoch, started_at, after_death, delay_logged, plan, ..Failover::default() };
+        group.failover =
+            Failover { mode, epoch, started_at, after_death, requirement, delay_logged, plan, ..Failover::default() };
         self.enter(id, State::WaitStart);
         let primary = self.group(id).primary;
         self.notify_text(LogLevel::Warning, "+new-epoch", primary, text!(epoch), out);
@@ -231,21 +250,21 @@ impl Sentinel {
             return;
         }
         let epoch = self.group(id).failover.epoch;
-        let elected = self.leader(id, epoch, out).is_some_and(|leader| leader.eq_ignore_ascii_case(&self.myid));
+        let winner = self.leader(id, epoch, out);
+        let elected = winner.as_ref().is_some_and(|leader| leader.eq_ignore_ascii_case(&self.myid));
         let group = self.group(id);
         let forced = group.failover.mode == Mode::Forced && self.vote_is_durable(id);
         if !elected && !forced {
             let timeout = self.periods.election.min(group.failover_timeout);
-            if self.is_split(id, epoch) {
+            if self.is_split(id, epoch) || self.now - group.failover.started_at.unwrap_or(self.now) > timeout {
                 self.abort_failover(id, "-failover-abort-not-elected", out);
                 let lot = self.now + self.chance(DESYNC) as Ms;
                 let group = self.group_mut(id);
                 // A candidate that has our vote in a later epoch is winning, and another attempt would only stop it.
-                if group.leader_epoch <= epoch {
-                    (group.failover.started_at, group.failover.not_before) = (None, Some(lot));
+                if winner.is_none() && group.leader_epoch <= epoch {
+                    let failover = &mut group.failover;
+                    (failover.started_at, failover.not_before, failover.repeats) = (None, Some(lot), true);
                 }
-            } else if self.now - group.failover.started_at.unwrap_or(self.now) > timeout {
-                self.abort_failover(id, "-failover-abort-not-elected", out);
             }
             return;
         }
@@ -509,7 +528,7 @@ impl Sentinel {
     pub(crate) fn abort_failover(&mut self, id: GroupId, event: &str, out: &mut Outbox) {
         let primary = self.group(id).primary;
         self.notify(LogLevel::Warning, event, primary, "", out);
-        debug_assert!(self.group(id).failover.state <= State::WaitPromotion);
+        debug_assert!(!self.group(id).failover.is_promoted(), "invariant 2: aborted after the promotion");
         self.stop_failover(id, out);
     }
 
