@@ -4,7 +4,7 @@
 //!   Sentinel hellos ─┐                            ┌─► admission
 //!   cluster bus ─────┼─ evidence ─► Authority ────┼─► INFO, and through it doctor
 //!   roster ──────────┤              Open, Hold(reason) or Refuse(reason), and a lease
-//!   operators ───────┘                            └─► /readyz
+//!   disk, operators ─┘                            └─► /readyz
 //! ```
 //!
 //! The protocols gather the evidence, and only [`Authority`] turns it into a [`Verdict`]. `docs/internals/authority.md` has the design.
@@ -13,6 +13,7 @@
 //! |---|---|
 //! | The reasons not to serve | `reason.rs` |
 //! | The state machine | `state.rs` |
+//! | A disk that has stopped | `disk.rs` |
 //! | A deadline that all threads check | `lease.rs` |
 //! | Reads while `durability-min-copies` stops commits | `witness_lease.rs` |
 //! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
@@ -25,6 +26,7 @@
 
 pub mod compare;
 pub mod dataset;
+pub mod disk;
 mod guesses;
 pub mod hello;
 mod lease;

@@ -22,6 +22,8 @@ pub enum Reason {
     AwaitingSentinels,
     /// A replica has reported that it has data which this primary lacks.
     StaleData,
+    /// A primary's writes wait for a disk call that does not return.
+    DiskStalled,
     /// A restarted cluster primary has yet to compare its data with those of its replicas.
     ClusterRecovering,
     /// Slots are not covered, or this node is in a minority. So is a node that has joined no cluster.
@@ -65,6 +67,7 @@ impl Reason {
             Reason::RestartGuard => "restart-guard",
             Reason::AwaitingSentinels => "awaiting-sentinels",
             Reason::StaleData => "stale-data",
+            Reason::DiskStalled => "disk-stalled",
             Reason::ClusterRecovering => "cluster-recovering",
             Reason::ClusterDown => "cluster-down",
             Reason::LeaseExpired => "lease-expired",
@@ -81,6 +84,7 @@ impl Reason {
             Reason::RestartGuard => "this primary has just started, and sentinel-guard-ms has not passed",
             Reason::AwaitingSentinels => "waiting for the Sentinels to confirm that this server is the primary",
             Reason::StaleData => "a replica has data that this primary lacks",
+            Reason::DiskStalled => "writes are waiting for a disk that does not respond",
             Reason::ClusterRecovering => "this primary has restarted, and a replica may have newer data",
             Reason::ClusterDown => "this node has not joined a cluster, or the cluster is down",
             Reason::LeaseExpired => "no majority of the primaries has answered within cluster-node-timeout",

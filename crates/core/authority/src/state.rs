@@ -13,13 +13,14 @@
 //! | Question | Asked for | Reasons |
 //! |---|---|---|
 //! | [`Authority::applies`], [`Authority::needs_lease`] | commands with keys, when they are routed | those of the cluster |
-//! | [`Authority::on_writes`] | writes, including a script's first | a restart, the Sentinels |
+//! | [`Authority::on_writes`] | writes, including a script's first | a restart, the Sentinels, the disk |
 //! | [`Authority::on_data`] | reads and writes, last of all | the roster |
 //!
 //! [`Authority::verdict`] is the summary for monitoring.
 
 use roster::Standing;
 
+use crate::disk::Disk;
 use crate::reason::{Reason, Verdict};
 
 /// For how long the clients of a deposed primary wait before they get errors. It is usually made a replica within that time.
@@ -36,6 +37,8 @@ pub enum Evidence {
     Sentinels(Sentinels),
     /// A primary's standing under `durability replicated`.
     Roster(Standing),
+    /// Whether a primary's writes wait for its disk.
+    Disk(Disk),
     /// Time has passed.
     Tick,
 }
@@ -99,6 +102,7 @@ pub struct Authority {
     situation: Situation,
     role: Role,
     roster: Roster,
+    disk: Disk,
     /// These follow from the fields above. They are stored because every command reads them.
     writes: Verdict,
     data: Verdict,
@@ -127,6 +131,7 @@ impl Authority {
             (Evidence::Sentinels(Sentinels::Unconfirmed), _) => self.role = Role::Awaited,
             (Evidence::Sentinels(Sentinels::Stale), _) => self.role = Role::Stale,
             (Evidence::Roster(standing), _) => self.roster = self.roster.next(now, standing),
+            (Evidence::Disk(disk), _) => self.disk = disk,
         }
         self.decide();
     }
@@ -135,7 +140,7 @@ impl Authority {
     pub fn follow(&mut self, situation: Situation) {
         self.situation = situation;
         if situation.is_replica {
-            self.role = Role::Confirmed;
+            (self.role, self.disk) = (Role::Confirmed, Disk::Works);
         }
         self.decide();
     }
@@ -151,6 +156,7 @@ impl Authority {
     fn decide(&mut self) {
         self.writes = match self.role {
             _ if self.is_recovering() => Verdict::Refuse(Reason::ClusterRecovering),
+            Role::Confirmed if self.disk == Disk::Yielding => Verdict::Hold(Reason::DiskStalled),
             Role::Confirmed => Verdict::Open,
             Role::Timed { .. } => Verdict::Refuse(Reason::RestartGuard),
             Role::Awaited => Verdict::Hold(Reason::AwaitingSentinels),
@@ -210,6 +216,8 @@ impl Authority {
         match refusals.into_iter().find(|(_, applies)| *applies) {
             Some((reason, _)) => Verdict::Refuse(reason),
             None if self.writes != Verdict::Open => self.writes,
+            // Such a write is admitted, and its reply waits.
+            None if self.data == Verdict::Open && self.disk == Disk::Stalled => Verdict::Hold(Reason::DiskStalled),
             None => self.data,
         }
     }

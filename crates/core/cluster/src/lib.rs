@@ -40,6 +40,7 @@ mod ping;
 mod publish;
 mod recovery;
 mod replica_migration;
+mod resign;
 mod role;
 mod seek;
 mod slot_commands;

@@ -6,4 +6,5 @@ mod life;
 mod migration;
 mod net;
 mod placement;
+mod resign;
 mod restart;

@@ -37,6 +37,7 @@ use resp::error;
 use session::Message;
 
 use self::failover::Outcome;
+pub(crate) use self::failover::candidates;
 
 /// Asks for the end. `waiter` is the client that does. While an end is under way another one changes nothing.
 pub fn request(server: &Server, mut wish: Wish, waiter: Option<Waiter>, described: Option<&str>) {

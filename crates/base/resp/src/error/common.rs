@@ -159,6 +159,9 @@ pub fn misconf_aof(reason: &str) -> Error {
     formatted(format_args!("MISCONF Errors writing to the AOF file: {reason}"))
 }
 
+/// Also the reply to a Sentinel's `PING`: Sentinels of every make count it as no answer.
+pub const DISK_STALLED: Error = Error::fixed("MISCONF Writes are waiting for a disk that does not respond");
+
 /// `command` is `DEBUG` or `MODULE`, `option` the directive that would allow it.
 pub fn protected_command(command: &str, option: &str) -> Error {
     formatted(format_args!(

@@ -171,10 +171,10 @@ pub fn judge(
         Err(refusal) => return Refuse(refusal.for_command()),
     }
     if row.is(Traits::TELLS_HEALTH)
-        && control.authority.applies(Reason::StaleData)
+        && let Some(error) = asks_for_failover(control)
         && watched::is_sentinel(&client.info)
     {
-        return Refuse(error::replication::STALE_PRIMARY);
+        return Refuse(error);
     }
     if client.is_subscribed() && client.out.proto == Proto::Resp2 && !row.is(Traits::WHILE_SUBSCRIBED) {
         return Refuse(error::common::not_in_pubsub(row.fullname));
@@ -226,6 +226,15 @@ pub fn judge(
             Admission::ReadCommitted(reason)
         }
         Verdict::Refuse(reason) => Refuse(error_for(reason)),
+    }
+}
+
+/// The error with which a primary that wants to be replaced answers the `PING` of its Sentinels.
+fn asks_for_failover(control: &Control) -> Option<Error> {
+    match control.authority.on_writes() {
+        Verdict::Hold(Reason::StaleData) => Some(error::replication::STALE_PRIMARY),
+        Verdict::Hold(Reason::DiskStalled) => Some(error::common::DISK_STALLED),
+        _ => None,
     }
 }
 

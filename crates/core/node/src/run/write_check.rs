@@ -57,6 +57,7 @@ pub(crate) fn error_for(reason: Reason) -> Error {
         Reason::Loading => error::common::loading(PRODUCT),
         Reason::SiteRefilling => error::site::REFILLING,
         Reason::RestartGuard | Reason::AwaitingSentinels | Reason::StaleData => error::replication::GUARDED,
+        Reason::DiskStalled => error::common::DISK_STALLED,
         Reason::ClusterRecovering | Reason::ClusterDown | Reason::LeaseExpired => error::cluster::DOWN,
         Reason::CannotCommit(_) => error::replication::cannot_commit(reason.text()),
         Reason::AwaitingWitnesses | Reason::CannotLead(_) => error::replication::cannot_lead(reason.text()),

@@ -77,6 +77,9 @@ impl Server {
                 Unready("this replica is not in the in-sync set yet")
             }
             Role::Replica { .. } => Ready,
+            Role::Primary if control.refuses_unsaved() || control.aof_fault().is_some() => {
+                Unready("writes are refused with MISCONF, because a snapshot or the AOF cannot be written")
+            }
             Role::Primary if control.authority.awaits_commits() => Ready,
             Role::Primary => {
                 match self.watched.with(|it| it.contact(self.sentinel_time(), || self.has_sentinel_client())) {

@@ -376,6 +376,11 @@ impl Aof {
             && self.orders.lock().is_empty()
     }
 
+    /// How far the journal is flushed, if replies wait for more of it. After a failure writes are refused instead.
+    pub fn backlog_start(&self, config: &Config) -> Option<u64> {
+        Some(self.flushed(config)).filter(|at| self.is_on() && !self.has_failed() && *at < self.journal.end().0)
+    }
+
     /// The watermark that a flush raises.
     fn flushed(&self, config: &Config) -> u64 {
         let always = config.aof.appendfsync == AppendFsync::Always;

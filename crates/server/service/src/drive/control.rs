@@ -23,6 +23,7 @@ use node::run::{Executor, OwnTask};
 use node::server::Server;
 use search_driver::{Builder, Search};
 
+use super::disk_stall::StallCron;
 use super::{cron, disk};
 use crate::defrag::Defragmenter;
 use crate::shutdown;
@@ -51,6 +52,7 @@ pub struct ServerCron<'s> {
     replicas: ReplicationCron,
     next_tick: u64,
     disk: disk::DiskCron,
+    stall: StallCron,
 }
 
 impl<'s> ServerCron<'s> {
@@ -69,6 +71,7 @@ impl<'s> ServerCron<'s> {
             replicas: ReplicationCron::default(),
             next_tick: 0,
             disk: disk::DiskCron::default(),
+            stall: StallCron::default(),
         };
         cron.next_tick = cron.millis() + TICK_MS;
         cron
@@ -110,6 +113,7 @@ impl<'s> ServerCron<'s> {
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
+        self.stall.tick(&mut self.executor);
         self.defragmenter.tick();
         self.builder.run_slice();
         let expiry = expired - expiring;

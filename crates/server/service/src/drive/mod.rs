@@ -5,6 +5,7 @@ pub mod assemble;
 pub mod control;
 pub mod cron;
 pub mod disk;
+mod disk_stall;
 pub mod flush;
 mod pause;
 mod recover;

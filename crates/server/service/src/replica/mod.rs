@@ -189,7 +189,10 @@ impl Local for Applier<'_> {
     }
 
     fn is_stopping(&self) -> bool {
-        self.server.life.shutdown.is_under_way()
+        // Sentinels never promote a replica of priority 0, so its primary must not count on it either.
+        let is_excluded = self.server.cluster.is_none() && self.config().replication.replica_priority == 0;
+        let has_stalled_disk = self.server.files.monitor.stalled(self.server.engine.clock().nanos()).is_some();
+        self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk
     }
 
     fn is_empty(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use authority::disk::Disk;
 use authority::{Evidence, Reason, Sentinels};
 use keyspace::{DbIndex, UnixMillis};
 use node::control::{Change, Control, Pause, PauseReason, Role};
@@ -58,6 +59,7 @@ fn check(name: &str, config: &str, expected: Expected, enter: impl Fn(&mut Node<
                 Held => {
                     assert!(!reply.contains("\n-") && !reply.starts_with('-'), "{context}");
                     observe(&node, Evidence::RoleConfirmed);
+                    observe(&node, Evidence::Disk(Disk::Works));
                     observe(&node, Evidence::Roster(Standing::Off));
                     enter_state(node.server, "", |control| control.end_pause(PauseReason::Client));
                     if node.server.features.shadows.is_some() {
@@ -125,6 +127,7 @@ fn bring_about(node: &mut Node<'_>, reason: Reason) {
         }
         Reason::AwaitingSentinels => observe(node, Evidence::Sentinels(Sentinels::Unconfirmed)),
         Reason::StaleData => observe(node, Evidence::Sentinels(Sentinels::Stale)),
+        Reason::DiskStalled => observe(node, Evidence::Disk(Disk::Yielding)),
         Reason::ClusterRecovering => {
             let (replica, me) = ("c".repeat(40), "a".repeat(40));
             node.restart_in_cluster(&format!("{replica} 10.0.0.3:7000@17000 slave {me} 0 0 1 connected\n"));
@@ -158,6 +161,7 @@ fn every_reason_of_the_authority_stops_every_way_to_write_and_is_reported() {
         (Reason::RestartGuard, "", Refused(&["sentinel-guard-ms"])),
         (Reason::AwaitingSentinels, "", Held),
         (Reason::StaleData, "", Held),
+        (Reason::DiskStalled, "", Held),
         (Reason::SiteRefilling, "site-name eu", Held),
         (Reason::ClusterRecovering, CLUSTER, DOWN),
         (Reason::ClusterDown, CLUSTER, DOWN),

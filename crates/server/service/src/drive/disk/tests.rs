@@ -76,6 +76,7 @@ fn writes_are_refused_from_a_failed_fsync_to_a_good_one() {
         server.aof_sync.set_failure(failure.map(Into::into));
         cron.woken();
         assert_eq!(node.say(client, "SET k 1"), reply);
+        assert_eq!(node.say(client, "INFO replication").contains("ready:no"), failure.is_some());
     }
     assert!(node.say(client, "INFO persistence").contains("aof_last_write_status:err"));
     assert_eq!(node.say(client, "CONFIG SET appendonly no\r\nSET k 1"), "+OK\r\n+OK\r\n");
