@@ -1,4 +1,5 @@
-//! Planning for `redis-cli --cluster` and the operator: create, fix, reshard, rebalance, and the [`order`] of restarts.
+//! Planning for `redis-cli --cluster` and the operator: create, fix, reshard, rebalance, the [`order`] of restarts,
+//! and a planned [`failover`].
 //!
 //! ```text
 //!   CLUSTER NODES of every node ─► Picture ─► create │ fix │ reshard │ rebalance ─► Plan ─► printed, confirmed
@@ -29,6 +30,7 @@ pub mod check;
 pub mod command;
 pub mod create;
 pub mod execute;
+pub mod failover;
 pub mod fix;
 pub mod load;
 pub mod order;

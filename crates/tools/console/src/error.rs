@@ -70,6 +70,8 @@ pub enum Error {
     ScanInterrupted(String),
     #[error("A failover needs Cluster or Sentinel, so that clients find the new primary.")]
     NoFailover,
+    #[error("The failover was requested, but has not completed. {0}.")]
+    FailoverIncomplete(&'static str),
     #[error("Finding hot keys needs the HOTKEYS command or an LFU maxmemory-policy, and this server has neither.")]
     NoHotKeys,
 

@@ -1,6 +1,7 @@
 //! The steps that take a pod or its role away: rollouts, scaling in, and planned failovers.
 
 use cluster_admin::Slot;
+use cluster_admin::failover::Failover;
 use cluster_admin::order::{self, Keeps, Members, Part, Way};
 use discovery::sentinel::Instance;
 
@@ -31,12 +32,13 @@ pub fn restart_outdated(desired: &Desired<'_>, observed: &Observed) -> Option<Ne
     restart(&observed.members.iter().find(|it| is_outdated(desired, it) && !it.pod.is_terminating)?.pod)
 }
 
-/// Both forms abort unless the replica has caught up. Sentinels choose the replica themselves.
+/// It aborts unless the replica has caught up. Sentinels choose the replica themselves.
 pub fn hand_over(observed: &Observed, from: &Member, to: &Member) -> Option<Next> {
-    let action = match observed.of(Group::Sentinels).next() {
-        Some(sentinel) => send(sentinel, &["SENTINEL", "FAILOVER", &observed.names.resource, "COORDINATED"]),
-        None => send(to, &["CLUSTER", "FAILOVER"]),
+    let (recipient, failover) = match observed.of(Group::Sentinels).next() {
+        Some(sentinel) => (sentinel, Failover::Coordinated { group: observed.names.resource.clone(), replica: None }),
+        None => (to, Failover::Cluster),
     };
+    let action = Action::Send { pod: recipient.pod.name.clone(), command: failover.command() };
     step("FailingOver", format!("moving the primary role away from {}", from.pod.name), [action])
 }
 

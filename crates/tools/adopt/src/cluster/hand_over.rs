@@ -5,13 +5,13 @@
 
 use std::time::{Duration, Instant};
 
+use cluster_admin::failover::{self, Failover, Requests};
+use discovery::Fields;
+
 use super::members::{self, Member, Side, open_slots, uncovered};
 use crate::error::{Error, Result};
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
-
-/// A failover that has not come about after this time is asked for again. The nodes themselves give it up after five seconds.
-const ASK_AGAIN: Duration = Duration::from_secs(7);
 
 pub struct HandOver;
 
@@ -101,27 +101,27 @@ fn next(members: &[Member], side: Side) -> Next<'_> {
 
 fn take_over(work: &mut Work, from: &Member, to: &Member) -> Result<()> {
     let begun = Instant::now();
-    let mut asked = None;
-    work.wait("waiting for the failover", |work| urge(&mut work.connect(&to.address)?, &mut asked))?;
+    let mut requests = Requests::default();
+    work.wait("waiting for the failover", |work| {
+        urge(&mut work.connect(&to.address)?, &mut requests, begun.elapsed())
+    })?;
     let (slots, took) = (from.node.slots.len(), begun.elapsed().as_millis());
     work.screen.tell(&format!("{} has taken over {slots} slots from {} within {took} ms", to.address, from.address));
     Ok(())
 }
 
-/// Looks whether a replica leads now. If not it is asked to take over, and asked again when that has not come about. `asked` is
-/// when it was asked last.
-fn urge(replica: &mut Link, asked: &mut Option<Instant>) -> Result<Seen<()>> {
-    let own = members::own(&members::nodes(replica)?);
-    if own.is_some_and(|own| !own.is_replica() && !own.slots.is_empty()) {
+/// Checks whether a replica has taken over, and otherwise sends the request that is due.
+fn urge(replica: &mut Link, requests: &mut Requests, now: Duration) -> Result<Seen<()>> {
+    if Failover::Cluster.is_complete(&Fields::default(), members::own(&members::nodes(replica)?).as_ref()) {
         return Ok(Seen::Is(()));
     }
-    if asked.is_none_or(|asked| asked.elapsed() > ASK_AGAIN) {
+    if requests.next(&Failover::Cluster, now) == failover::Next::Request {
         // It refuses while it has no link to its primary, which may pass.
-        let reply = replica.try_ask(&["CLUSTER", "FAILOVER"])?;
+        let reply = replica.try_ask(&Failover::Cluster.command())?;
         if let Some(refusal) = reply.as_error() {
             return Ok(Seen::NotYet(format!("{}: {}", replica.address, String::from_utf8_lossy(refusal))));
         }
-        *asked = Some(Instant::now());
+        requests.accepted(now);
     }
     Ok(Seen::NotYet(format!("waiting for {} to be promoted", replica.address)))
 }

@@ -39,10 +39,10 @@ pub enum Error {
     WrongRelease { server: String, found: Box<Release>, expected: Box<Release> },
     #[error("no replica can take over, and the plan does not include: {0}")]
     Unplanned(String),
-    #[error("{0} aborted the failover {1} times, and accepts writes again")]
-    FailoverAborted(String, usize),
-    #[error("{0} does not report its replica-priority")]
-    NoPriority(String),
+    #[error("the failover from {primary} was aborted {tries} times. {advice}")]
+    FailoverAborted { primary: String, tries: usize, advice: &'static str },
+    #[error("a failover from {0} could lose writes: it lacks FAILOVER, or its Sentinels lack COORDINATED")]
+    LossyFailover(String),
     #[error("timed out {what} after {seconds} s: {state}")]
     TimedOut { what: &'static str, seconds: u64, state: String },
     #[error("{cause}\n\nCurrent state:\n{table}\nThe upgrade has stopped. Rerun the command to resume.")]

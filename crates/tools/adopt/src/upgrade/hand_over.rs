@@ -1,8 +1,8 @@
-//! How a primary gives its place to a replica: by itself, by its Sentinels, or by its cluster. Each holds writes back until the replica
-//! has all of them, so none is lost; and where that does not come about, the primary goes on.
+//! The planned failovers of an upgrade. Only the forms of [`Failover`] that lose no write are used; after an abort the primary continues.
 
 use std::time::{Duration, Instant};
 
+use cluster_admin::failover::{Failover, Next, Requests, TRIES, is_handing_over};
 use cluster_admin::order::{Members, Way};
 use discovery::{Fields, HostPort};
 use inspect::picture::{Server, order};
@@ -12,47 +12,19 @@ use super::run::{Upgrade, answer};
 use crate::error::Error as Common;
 use crate::work::Seen;
 
-/// How long a primary holds writes back for a replica that lags, in milliseconds.
-const PAUSE_MS: &str = "10000";
-
-/// How often a failover that has not come about is asked for.
-const TRIES: usize = 3;
-
-/// The priority of the replica that Sentinels choose before all others.
-const FIRST: &str = "1";
-
-/// After how long a failover is requested again, from a Sentinel and from a cluster replica.
-const SENTINEL_RETRY: Duration = Duration::from_secs(12);
-const CLUSTER_RETRY: Duration = Duration::from_secs(7);
-
 impl Upgrade {
     /// `chosen`: this replica and no other.
     pub fn hand_over(&mut self, members: &Members, from: usize, to: usize, chosen: bool) -> Result<()> {
-        let begun = match &members.0[from].way {
-            Way::Alone => self.by_itself(from, to)?,
-            Way::Cluster => {
-                let has_slots = |it: &Server| it.myself().is_some_and(|own| !own.is_replica() && !own.slots.is_empty());
-                self.request(to, &["CLUSTER", "FAILOVER"], CLUSTER_RETRY, to, has_slots)?
-            }
-            Way::Sentinels(name) => {
-                let sentinel = self.wait("waiting for a Sentinel", |fleet| {
-                    let picture = fleet.read_all();
-                    let monitors = |it: &Server| it.watched.iter().any(|group| group.is("name", name));
-                    let found = picture.servers.iter().position(monitors);
-                    Ok(found.map_or_else(|| Seen::NotYet(format!("no Sentinel monitors {name}")), Seen::Is))
-                })?;
-                let priority = if chosen { Some(self.prefer(sentinel, to)?) } else { None };
-                let result =
-                    self.request(sentinel, &["SENTINEL", "FAILOVER", name], SENTINEL_RETRY, from, Server::is_replica);
-                if let Some(priority) = priority {
-                    self.send(to, &["CONFIG", "SET", "replica-priority", &priority])?;
-                }
-                result?
-            }
+        let (recipient, failover) = match &members.0[from].way {
+            Way::Alone => (from, self.direct(from, to)?),
+            Way::Cluster => (to, Failover::Cluster),
+            Way::Sentinels(group) => self.by_sentinel(group, from, chosen.then_some(to))?,
         };
-        if let Some(begun) = begun {
-            let took = begun.elapsed().as_millis();
-            self.screen.tell(&format!("the failover from {} took {took} ms", members.0[from].name));
+        if failover.can_lose_writes() {
+            return Err(Error::LossyFailover(members.0[from].name.clone()));
+        }
+        if let Some(took) = self.request(recipient, &failover, from, to)? {
+            self.screen.tell(&format!("the failover from {} took {} ms", members.0[from].name, took.as_millis()));
         }
         // A restarted server reads its role from its configuration file.
         let has_file = |at: &usize| members.0[*at].way != Way::Cluster && members.0[*at].remembers;
@@ -68,60 +40,71 @@ impl Upgrade {
         })
     }
 
-    /// Requests a failover until a server shows that it is done. Returns the time of the last request, if there was one.
-    fn request(
-        &mut self,
-        at: usize,
-        words: &[&str],
-        retry: Duration,
-        observed: usize,
-        is_done: fn(&Server) -> bool,
-    ) -> Result<Option<Instant>> {
-        let mut asked: Option<Instant> = None;
+    /// Requests a failover until it is complete. Returns the time since the last request, if there was one.
+    fn request(&mut self, recipient: usize, failover: &Failover, from: usize, to: usize) -> Result<Option<Duration>> {
+        let (begun, mut requests, command) = (Instant::now(), Requests::default(), failover.command());
+        let words: Vec<&str> = command.iter().map(String::as_str).collect();
+        let is_cluster = *failover == Failover::Cluster;
         self.wait("waiting for the failover", |fleet| {
-            match answer(fleet, observed) {
-                Seen::Is(server) if is_done(&server) => return Ok(Seen::Is(asked)),
-                Seen::Is(_) => {}
+            let server = match answer(fleet, if is_cluster { to } else { from }) {
+                Seen::Is(server) => server,
                 Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
+            };
+            if failover.is_complete(&server.info, server.myself()) {
+                return Ok(Seen::Is(requests.since_last(begun.elapsed())));
             }
-            if asked.is_none_or(|asked| asked.elapsed() > retry) {
-                // It may not know yet that a replica is back, or be busy with the previous failover.
-                if let Err(error) = fleet.ask(at, words) {
-                    return Ok(Seen::NotYet(error.to_string()));
+            if is_handing_over(&server.info) {
+                return Ok(Seen::NotYet("the replica is catching up".to_owned()));
+            }
+            match requests.next(failover, begun.elapsed()) {
+                Next::Wait => {}
+                Next::GiveUp => {
+                    let primary = fleet.names[from].clone();
+                    return Err(Error::FailoverAborted { primary, tries: TRIES, advice: failover.advice() });
                 }
-                asked = Some(Instant::now());
+                Next::Request => match fleet.ask(recipient, &words) {
+                    Ok(_) => requests.accepted(begun.elapsed()),
+                    Err(refusal @ Common::Refused { .. }) if recipient == from => return Err(refusal.into()),
+                    // It may not know yet that a replica is back, or be busy with the previous failover.
+                    Err(error) => return Ok(Seen::NotYet(error.to_string())),
+                },
             }
             Ok(Seen::NotYet("the failover is in progress".to_owned()))
         })
     }
 
-    /// Uses `FAILOVER`. Returns the time of the last request, if there was one.
-    fn by_itself(&mut self, from: usize, to: usize) -> Result<Option<Instant>> {
+    /// `FAILOVER`, once the primary lists the replica as online.
+    fn direct(&mut self, from: usize, to: usize) -> Result<Failover> {
         let (hosts, port) = self.listed_as(to)?;
-        let (mut tries, mut asked) = (0, None);
-        self.wait("waiting for the failover", |fleet| {
-            let info = match answer(fleet, from) {
-                Seen::Is(server) if server.is_replica() => return Ok(Seen::Is(asked)),
-                Seen::Is(server) => server.info,
-                Seen::NotYet(state) => return Ok(Seen::NotYet(state)),
+        self.wait("waiting for the replica", |fleet| {
+            let replica = find_replica(&fleet.read(from).info, &hosts, port.into());
+            Ok(match replica.filter(|it| it.is("state", "online")) {
+                Some(replica) => Seen::Is(Failover::Direct { host: replica.text("ip").to_owned(), port }),
+                None => Seen::NotYet(format!("{} is not yet an online replica", fleet.names[to])),
+            })
+        })
+    }
+
+    /// A Sentinel of the group that knows the `replica`, if one is named, and the command for it.
+    fn by_sentinel(&mut self, group: &str, from: usize, replica: Option<usize>) -> Result<(usize, Failover)> {
+        let primary = self.read(from)?.info;
+        let run_id = replica.map(|at| self.read(at)).transpose()?.map(|it| it.info.text("run_id").to_owned());
+        self.wait("waiting for a Sentinel", |fleet| {
+            let through = |(at, sentinel): (usize, &Server)| {
+                let mut known = sentinel.instances.iter().filter(|(name, _)| name == group).map(|(_, it)| it);
+                let found = known.find(|it| run_id.as_ref().is_none_or(|id| it.fields.is("runid", id)))?;
+                let address = run_id.is_some().then(|| found.address.clone());
+                Some((at, Failover::by_sentinel(group, &sentinel.info, &primary, address)))
             };
-            if !info.is("master_failover_state", "no-failover") {
-                return Ok(Seen::NotYet("the replica is catching up".to_owned()));
-            }
-            let Some(replica) = find_replica(&info, &hosts, port).filter(|it| it.is("state", "online")) else {
-                return Ok(Seen::NotYet(format!("{} is not yet an online replica", fleet.names[to])));
-            };
-            if tries == TRIES {
-                return Err(Error::FailoverAborted(fleet.names[from].clone(), TRIES));
-            }
-            (tries, asked) = (tries + 1, Some(Instant::now()));
-            fleet.ask(from, &["FAILOVER", "TO", replica.text("ip"), &port.to_string(), "TIMEOUT", PAUSE_MS])?;
-            Ok(Seen::NotYet("writes are paused".to_owned()))
+            let picture = fleet.read_all();
+            let choices = picture.servers.iter().enumerate().filter_map(through);
+            let best = choices.min_by_key(|(_, failover)| failover.can_lose_writes());
+            Ok(best.map_or_else(|| Seen::NotYet(format!("no Sentinel knows the servers of {group}")), Seen::Is))
         })
     }
 
     /// The hosts under which its primary may list a replica, the likeliest first, and the port.
-    fn listed_as(&mut self, replica: usize) -> Result<(Vec<String>, i64)> {
+    fn listed_as(&mut self, replica: usize) -> Result<(Vec<String>, u16)> {
         let Server { address, config, .. } = self.read(replica)?;
         let (host, port) = order(&address);
         let announced = config.get("replica-announce-ip").filter(|host| !host.is_empty()).map(str::to_owned);
@@ -129,21 +112,8 @@ impl Upgrade {
         let client = Fields::of_words(client.as_ref().and_then(|list| list.as_str()).unwrap_or_default().trim(), ' ');
         let source = HostPort::parse(client.text("laddr")).map(|local| local.host.to_owned());
         let hosts = announced.into_iter().chain(source).chain([host]).collect();
-        Ok((hosts, config.int("replica-announce-port").filter(|port| *port != 0).unwrap_or(i64::from(port))))
-    }
-
-    /// Makes a Sentinel prefer this replica to the others. Returns its previous priority.
-    fn prefer(&mut self, sentinel: usize, replica: usize) -> Result<String> {
-        let server = self.read(replica)?;
-        let before = server.config.get("replica-priority");
-        let before = before.ok_or_else(|| Error::NoPriority(self.fleet.names[replica].clone()))?;
-        self.send(replica, &["CONFIG", "SET", "replica-priority", FIRST])?;
-        let is_preferred = |it: &Fields| it.is("runid", server.info.text("run_id")) && it.is("slave-priority", FIRST);
-        self.wait("waiting for the Sentinels to see the new replica-priority", |fleet| {
-            let is_known = fleet.read(sentinel).instances.iter().any(|(_, it)| is_preferred(&it.fields));
-            Ok(if is_known { Seen::Is(()) } else { Seen::NotYet("the Sentinels poll every ten seconds".to_owned()) })
-        })?;
-        Ok(before.to_owned())
+        let announced = config.int("replica-announce-port").and_then(|port| u16::try_from(port).ok());
+        Ok((hosts, announced.filter(|port| *port != 0).unwrap_or(port)))
     }
 }
 

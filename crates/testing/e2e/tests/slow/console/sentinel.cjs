@@ -22,7 +22,7 @@ run(async ({ page, servers: [sentinel, primary], ports, click, sees, view, start
   await sees('.server.replica .tag', 'up to date')
   await click(`Fail over: ${ports[1]}`)
   await sees('dialog h2', `Fail over 127.0.0.1:${ports[1]}?`)
-  await sees('dialog', (await sentinel.info()).includes('rubellite_version') ? 'so no write is lost' : 'can be lost')
+  await sees('dialog', 'so no write is lost')
   await click('Fail over', page.locator('dialog'))
   await sees('#timeline', `Failover: ${ports[2]} replaced ${ports[1]}`)
   await screenshots(page, 'sentinel')
