@@ -180,6 +180,20 @@ impl Client {
         matches!(replies.as_deref(), Ok([Ok(Reply::Integer(1..))]))
     }
 
+    /// Whether the server that has answered last is still a primary. If not, the client turns away from it. A proxy may not say.
+    pub(super) fn is_at_primary(&mut self) -> bool {
+        let Some(address) = self.answered else { return false };
+        let is_primary = match self.exchange(address, false, &["ROLE".to_owned()]).as_deref() {
+            Ok([Ok(Reply::Array(role))]) => role.first().is_some_and(|name| name.text() != "slave"),
+            Ok([Err(Failure::Unexpected(_))]) => true,
+            _ => false,
+        };
+        if !is_primary {
+            self.forget(address);
+        }
+        is_primary
+    }
+
     fn learn_owner(&mut self, slot: u16, owner: SocketAddr) {
         self.owners.insert(slot, owner);
         if !self.learned.contains(&owner) {

@@ -21,12 +21,26 @@ pub struct Ledger {
     entries: Vec<(Outcome, Option<i64>)>,
     /// The ID of the last request that was excused, which had not finished then.
     last_excused: Option<usize>,
+    reads: Vec<Read>,
+}
+
+/// The length of a list, as a primary has reported it to another client.
+#[derive(Clone, Copy)]
+pub(super) struct Read {
+    /// How many requests had finished before it was sent.
+    pub finished: usize,
+    pub list: usize,
+    pub length: i64,
 }
 
 impl Ledger {
     pub(super) fn record(&mut self, outcome: Outcome, length: Option<i64>) {
         let is_at_risk = outcome == Outcome::Acknowledged && self.last_excused == Some(self.finished());
         self.entries.push((if is_at_risk { Outcome::AtRisk } else { outcome }, length));
+    }
+
+    pub(super) fn record_read(&mut self, read: Read) {
+        self.reads.push(read);
     }
 
     pub fn finished(&self) -> usize {
@@ -58,7 +72,8 @@ impl Ledger {
 
     /// The ledger as it was when this many requests had finished.
     pub fn until(&self, finished: usize) -> Ledger {
-        Ledger { entries: self.entries[..finished].to_vec(), ..*self }
+        let reads = self.reads.iter().filter(|read| read.finished <= finished).copied().collect();
+        Ledger { entries: self.entries[..finished].to_vec(), reads, ..*self }
     }
 
     /// Checks lists that were read after this ledger was cloned, and so may include later requests.
@@ -97,6 +112,23 @@ impl Ledger {
         }
         Ok(())
     }
+
+    /// Checks that each read counted the writes that had been acknowledged before it was sent.
+    pub fn verify_reads(&self, lists: usize) -> Result<(), String> {
+        let (mut least, mut counted) = (vec![0; lists], 0);
+        for &Read { finished, list, length } in &self.reads {
+            for id in std::mem::replace(&mut counted, finished)..finished {
+                least[id % lists] += i64::from(self.entries[id].0 == Outcome::Acknowledged);
+            }
+            if length < least[list] {
+                let least = least[list];
+                return Err(format!(
+                    "a stale read after {finished} writes found a length of {length} instead of {least}"
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -128,15 +160,25 @@ mod tests {
     #[test]
     fn a_list_that_refuses_every_write_is_not_covered() {
         let entries = [Acknowledged, Acknowledged, Acknowledged, Refused, Acknowledged, Refused].map(|it| (it, None));
-        let ledger = Ledger { entries: entries.to_vec(), last_excused: None };
+        let ledger = Ledger { entries: entries.to_vec(), ..Ledger::default() };
         assert_eq!([0, 2].map(|first| ledger.covers(first, 2)), [true, false]);
+    }
+
+    #[test]
+    fn a_read_must_count_the_writes_that_were_acknowledged_before_it() {
+        let entries = [Acknowledged, Acknowledged, Unknown, Acknowledged, Acknowledged].map(|it| (it, None)).to_vec();
+        for (finished, length, is_allowed) in [(4, 0, false), (4, 1, true), (5, 1, false), (5, 2, true)] {
+            let reads = vec![Read { finished: 1, list: 1, length: 0 }, Read { finished, list: 0, length }];
+            let ledger = Ledger { entries: entries.clone(), reads, last_excused: None };
+            assert_eq!(ledger.verify_reads(2).is_ok(), is_allowed, "{finished} {length}");
+        }
     }
 
     #[test]
     fn a_reply_must_count_the_earlier_writes() {
         for (length, is_allowed) in [(1, false), (2, true), (3, true), (4, false)] {
             let entries = vec![(Acknowledged, Some(1)), (Refused, None), (Unknown, None), (Acknowledged, Some(length))];
-            assert_eq!(Ledger { entries, last_excused: None }.verify_lengths(1).is_ok(), is_allowed, "{length}");
+            assert_eq!(Ledger { entries, ..Ledger::default() }.verify_lengths(1).is_ok(), is_allowed, "{length}");
         }
     }
 }

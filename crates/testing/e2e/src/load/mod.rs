@@ -3,13 +3,15 @@
 //! ```text
 //!   let load = Load::start(Endpoint::sentinels(&group), [Job::append(keys("key", 100))]);
 //!   group.kill_primary();
-//!   load.finish();    // panics if a write is lost, doubled, reordered or torn, or was applied although it was refused
+//!   load.finish();    // panics if a write is lost, doubled, reordered or torn, or was applied although it was refused,
+//!                     // or if a primary has answered a read with stale data
 //! ```
 //!
 //! Each request appends its number to a list, so the lists are the history of what the servers have applied.
 
 mod client;
 mod ledger;
+mod reader;
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -49,6 +51,9 @@ pub struct Job {
     pub backoff: Duration,
     /// A write is at risk unless `WAIT` then confirms that a replica has it.
     pub needs_replica: bool,
+    /// A second client reads the lists, and a primary must show it every acknowledged write. It has to be off where a replaced primary
+    /// may go on answering, as in a partition without `durability replicated`.
+    pub checks_reads: bool,
 }
 
 /// `{name:0}`, `{name:1}` and so on, which are in different slots.
@@ -59,7 +64,17 @@ pub fn keys(name: &str, count: usize) -> Vec<String> {
 impl Job {
     pub fn new(keys: Vec<String>, trace: Trace, request: &'static str) -> Job {
         let (pause, backoff) = (Duration::from_millis(2), client::BACKOFF);
-        Job { keys, request, script: None, trace, pipeline: 1, pause, backoff, needs_replica: false }
+        Job {
+            keys,
+            request,
+            script: None,
+            trace,
+            pipeline: 1,
+            pause,
+            backoff,
+            needs_replica: false,
+            checks_reads: true,
+        }
     }
 
     pub fn append(keys: Vec<String>) -> Job {
@@ -114,7 +129,10 @@ impl Record {
             lists.push(ids);
         }
         let has_lengths = trace != Trace::Queue && !was_merged;
-        let lengths = || if has_lengths { self.ledger.verify_lengths(lists.len()) } else { Ok(()) };
+        let lengths = || match has_lengths {
+            true => self.ledger.verify_lengths(lists.len()).and_then(|()| self.ledger.verify_reads(lists.len())),
+            false => Ok(()),
+        };
         self.ledger.verify(&lists).and_then(|()| lengths()).map_err(|fault| format!("{}: {fault}", self.job.keys[0]))
     }
 }
@@ -139,11 +157,19 @@ impl Load {
 
     /// Starts one more client, and returns at once.
     pub fn add(&mut self, endpoint: Endpoint, job: Job) {
+        let has_reader = job.checks_reads && matches!(job.trace, Trace::Log | Trace::CountedLog);
         let (ledger, failures, longest_gap) = Default::default();
         let record = Arc::new(Mutex::new(Record { job, endpoint, ledger, failures, longest_gap }));
-        let (running, stopped) = channel();
-        self.records.push(Arc::clone(&record));
-        self.threads.push((running, std::thread::spawn(move || send_requests(&record, &stopped))));
+        self.spawn(&record, send_requests);
+        if has_reader {
+            self.spawn(&record, reader::send_reads);
+        }
+        self.records.push(record);
+    }
+
+    fn spawn(&mut self, record: &Arc<Mutex<Record>>, client: fn(&Mutex<Record>, &Receiver<()>)) {
+        let (record, (running, stopped)) = (Arc::clone(record), channel());
+        self.threads.push((running, std::thread::spawn(move || client(&record, &stopped))));
     }
 
     /// The records in the order of their jobs. A client waits while its record is held.

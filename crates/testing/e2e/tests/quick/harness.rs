@@ -52,6 +52,22 @@ fn the_load_notices_one_write_that_is_missing_doubled_or_torn() {
 }
 
 #[test]
+#[should_panic(expected = "a stale read")]
+fn the_load_notices_a_stale_read_on_a_replaced_primary() {
+    let old = Server::start(&[]);
+    let new = Builder::ours().replica_of(&old);
+    let mut load = Load::start(Endpoint::servers([&old, &new]), [Job::append(keys("key", 3))]);
+    // The writer is refused and moves on. The reader has no reason to.
+    old.connect().expect("CONFIG SET min-replicas-to-write 2", "OK");
+    let end: u64 = old.info("master_repl_offset").parse().unwrap();
+    e2e::wait::until("the replica to catch up", || new.info("master_repl_offset").parse::<u64>().unwrap() >= end);
+    new.connect().expect("REPLICAOF NO ONE", "OK");
+    e2e::wait::until("a read after the move", || load.records().any(|it| it.ledger.verify_reads(3).is_err()));
+    load.stop();
+    load.verify_at(&Endpoint::fixed(&new));
+}
+
+#[test]
 fn the_options_of_the_builder_combine() {
     let cluster = Builder::ours().tls().password("secret").config_file().cluster(3, 0);
     Load::start(Endpoint::servers(&cluster.nodes[..1]), [Job::transaction(keys("key", 20))]).finish();
