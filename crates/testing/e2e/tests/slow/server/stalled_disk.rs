@@ -1,6 +1,8 @@
 //! A disk on which every write and fsync hangs, including those of the log file.
 
+use e2e::load::{Endpoint, Job, Load, keys};
 use e2e::{Builder, Connection, Output, Program, Server, require, wait};
+use tempfile::TempDir;
 
 /// While the file `stall` exists, a call on a regular file creates `stalled` and does not return.
 const SOURCE: &str = r#"
@@ -18,16 +20,27 @@ int fsync(int fd) { return syscall(SYS_fsync, stall(fd)); }
 int fdatasync(int fd) { return syscall(SYS_fdatasync, stall(fd)); }
 "#;
 
-fn boot(mut server: Server) -> Option<Server> {
+/// The directory that has the compiled `stall.so`.
+fn compile() -> Option<TempDir> {
     if !Program::ours().is_rubellite() {
         println!("skipped: Redis and Valkey wait for the disk");
         return None;
     }
-    std::fs::write(server.file("stall.c"), SOURCE).unwrap();
+    let directory = TempDir::new().unwrap();
+    std::fs::write(directory.path().join("stall.c"), SOURCE).unwrap();
     let mut compiler = require::tool("cc");
-    compiler.args(["-shared", "-fPIC", "stall.c", "-o", "stall.so"]).current_dir(server.folder());
+    compiler.args(["-shared", "-fPIC", "stall.c", "-o", "stall.so"]).current_dir(directory.path());
     assert!(Output::of(compiler).status.success());
-    server.set_variable("LD_PRELOAD", server.file("stall.so").to_str().unwrap());
+    Some(directory)
+}
+
+fn preload(library: &TempDir) -> String {
+    library.path().join("stall.so").to_str().unwrap().to_owned()
+}
+
+fn boot(mut server: Server) -> Option<Server> {
+    let library = compile()?;
+    server.set_variable("LD_PRELOAD", &preload(&library));
     server.spawn();
     let ping = || Connection::open(server.port())?.call(&["PING"]);
     wait::until("the server is ready", || ping().is_ok_and(|reply| reply.to_string() == "PONG"));
@@ -83,4 +96,57 @@ fn a_sentinel_keeps_monitoring_and_holds_its_vote() {
     std::fs::remove_file(sentinel.file("stall")).unwrap();
     assert!(voter.receive().unwrap().to_string().contains(&candidate));
     assert!(std::fs::read_to_string(sentinel.file("sentinel.conf")).unwrap().contains("leader-epoch myprimary 7"));
+}
+
+/// Hangs a primary's disk under load until its replica has taken over, and sees it rejoin with all acknowledged writes.
+fn replace(primary: &Server, replica: &Server, endpoint: Endpoint, is_durable: bool) {
+    let job = Job { needs_replica: !is_durable, checks_reads: is_durable, ..Job::append(keys("key", 20)) };
+    let mut load = Load::start(endpoint, [job]);
+    std::fs::write(primary.file("stall"), "").unwrap();
+    primary.wait_for_info("ready", "no");
+    replica.wait_for_info("role", "master");
+    load.wait_for_every_key();
+    std::fs::remove_file(primary.file("stall")).unwrap();
+    primary.wait_for_info("master_link_status", "up");
+    primary.wait_for_info("ready", "yes");
+    load.finish();
+}
+
+fn builder(library: &TempDir, is_durable: bool) -> Builder {
+    let builder = Builder::ours().variable("LD_PRELOAD", &preload(library)).config("appendonly yes");
+    if is_durable { builder.durable() } else { builder }.failure_timeout_ms(3000)
+}
+
+#[test]
+fn sentinels_replace_a_primary_whose_disk_hangs() {
+    let Some(library) = compile() else { return };
+    for (sentinel, is_durable) in [(Program::ours(), false), (Program::ours(), true), (Program::valkey(), false)] {
+        let group = builder(&library, is_durable).sentinel_programs(&[sentinel]).group(1, 3);
+        replace(&group.servers[0], &group.servers[1], Endpoint::sentinels(&group), is_durable);
+    }
+}
+
+#[test]
+fn a_cluster_replaces_a_primary_whose_disk_hangs() {
+    let Some(library) = compile() else { return };
+    for is_durable in [false, true] {
+        let cluster = builder(&library, is_durable).cluster(3, 1);
+        let primary = &cluster.nodes[0];
+        replace(primary, &cluster.nodes[cluster.replica_of(primary)], Endpoint::servers(&cluster.nodes), is_durable);
+    }
+}
+
+#[test]
+fn a_primary_whose_only_replica_has_priority_0_stays_up_for_its_sentinels() {
+    let Some(library) = compile() else { return };
+    let group = builder(&library, false).config("replica-priority 0").group(1, 1);
+    let primary = &group.servers[0];
+    let mut sentinel = primary.connect();
+    sentinel.expect("CLIENT SETNAME sentinel-01234567-cmd", "OK");
+    std::fs::write(primary.file("stall"), "").unwrap();
+    let mut writer = send(primary, "SET k v");
+    primary.wait_for_info("serving_reason", "disk-stalled");
+    sentinel.expect("PING", "PONG");
+    std::fs::remove_file(primary.file("stall")).unwrap();
+    assert_eq!(writer.receive().unwrap().to_string(), "OK");
 }

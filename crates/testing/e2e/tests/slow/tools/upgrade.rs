@@ -91,6 +91,24 @@ fn upgrade_sentinel_group(words: &str) {
 }
 
 #[test]
+fn the_upgrade_stops_without_loss_if_the_sentinels_may_not_run_failover() {
+    let Some(mut programs) = Programs::find() else { return };
+    let port = programs.up(5, "sentinel --replicas 1");
+    let mut primary = programs.topology.connect(0);
+    primary.expect("ACL SETUSER default -failover", "OK");
+    let mut load =
+        Load::start(Endpoint::ports(Discovery::Sentinels, port + 2..port + 5), [Job::append(keys("key", 100))]);
+    let stopped = programs.topology.run(&["upgrade", "--apply"]);
+    assert!(stopped.status.code() == Some(1) && stopped.stderr.contains("needs +failover"), "{stopped:?}");
+    assert!(primary.run("INFO replication").text().contains("role:master"));
+    load.finish();
+
+    primary.expect("ACL SETUSER default +failover", "OK");
+    programs.topology.run(&["upgrade", "--apply", "--same-primaries"]).success();
+    assert!(programs.topology.connect(0).run("INFO replication").text().contains("role:master"));
+}
+
+#[test]
 fn a_cluster_is_upgraded_under_load() {
     let Some(mut programs) = Programs::find() else { return };
     let port = programs.up(6, "cluster");
