@@ -104,11 +104,7 @@ impl Node {
         ]);
         lines.extend(self.metrics_port.map(|port| format!("metrics-port {port}")));
         if self.program == Program::Server {
-            lines.extend([
-                "appendonly yes".to_owned(),
-                "# Start a full sync immediately instead of waiting for more replicas.".to_owned(),
-                "repl-diskless-sync-delay 0".to_owned(),
-            ]);
+            lines.push("appendonly yes".to_owned());
         }
         lines.extend(self.directives.iter().cloned());
         lines.join("\n") + "\n"

@@ -1,6 +1,7 @@
 //! The topologies and features that runs combine.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use Feature::*;
 use Topology::*;
@@ -61,7 +62,7 @@ const fn define(
 }
 
 pub const FEATURES: &[Definition] = &[
-    define(Durability, WITH_FAILOVER, &[(Scope::LocalServers, "durability replicated; durability-timeout 2500")]),
+    define(Durability, WITH_FAILOVER, &[(Scope::LocalServers, "durability replicated")]),
     define(Aof, ANY, &[(Scope::Servers, "appendonly yes")]),
     define(Archive, ANY, &[(Scope::LocalServers, "archive-url $ARCHIVE")]),
     define(Proxy, &[Standalone, Sentinel, Cluster], &[(Scope::Proxies, "upstream $SEEDS")]),
@@ -106,13 +107,28 @@ pub const FEATURES: &[Definition] = &[
 pub struct Setup {
     pub topology: Topology,
     pub features: BTreeSet<Feature>,
+    /// Its nodes get no directive but their addresses and those that turn the features on.
+    pub has_defaults: bool,
 }
 
 impl Setup {
     /// The topology with every feature that it supports.
     pub fn full(topology: Topology) -> Setup {
         let supported = FEATURES.iter().filter(|definition| definition.topologies.contains(&topology));
-        Setup { topology, features: supported.map(|definition| definition.feature).collect() }
+        Setup { topology, features: supported.map(|definition| definition.feature).collect(), has_defaults: false }
+    }
+
+    pub fn with_defaults(topology: Topology, features: &[Feature]) -> Setup {
+        Setup { topology, features: features.iter().copied().collect(), has_defaults: true }
+    }
+
+    /// How long a node may be silent before it is replaced. Where it is set, it is short, but longer than the stalls of a loaded machine.
+    pub fn failure_timeout(&self) -> Duration {
+        Duration::from_secs(match self.topology {
+            _ if !self.has_defaults => 4,
+            Cluster => 15,
+            _ => 30,
+        })
     }
 
     pub fn has(&self, feature: Feature) -> bool {

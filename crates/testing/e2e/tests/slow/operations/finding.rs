@@ -1,9 +1,12 @@
 //! A violated expectation, and waiting for an expectation to hold.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-/// How long a deployment may take to reach a state: many times its longest failure timeout, to allow for a loaded machine.
-const DEADLINE: Duration = Duration::from_secs(60);
+thread_local! {
+    /// How long the deployment of this thread's run may take to reach a state: several failure timeouts, to allow for a loaded machine.
+    pub static DEADLINE: Cell<Duration> = const { Cell::new(Duration::from_secs(60)) };
+}
 
 /// The kind of expectation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +63,7 @@ pub(super) use ensure;
 pub fn eventually<T>(mut attempt: impl FnMut() -> Checked<T>) -> Checked<T> {
     let start = Instant::now();
     loop {
-        let is_last = start.elapsed() > DEADLINE;
+        let is_last = start.elapsed() > DEADLINE.get();
         let result = attempt();
         if result.is_ok() || is_last {
             return result;

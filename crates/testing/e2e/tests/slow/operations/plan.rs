@@ -9,7 +9,18 @@ use rand::{Rng, SeedableRng};
 use super::features::{ANY, FEATURES, Feature, Setup, Topology};
 use super::steps::{FAILURES, OPERATIONS, Step};
 
-pub const RUNS: usize = 16;
+/// The runs that combine the features, with short timeouts.
+const TUNED_RUNS: usize = 16;
+/// The runs after them have the settings that a user starts with.
+const DEFAULT_RUNS: [(Topology, &[Feature]); 6] = [
+    (Topology::Standalone, &[]),
+    (Topology::Replication, &[]),
+    (Topology::Sentinel, &[]),
+    (Topology::Cluster, &[]),
+    (Topology::Sentinel, &[Feature::Durability, Feature::Aof]),
+    (Topology::Cluster, &[Feature::Durability, Feature::Aof]),
+];
+pub const RUNS: usize = TUNED_RUNS + DEFAULT_RUNS.len();
 const OPERATIONS_PER_RUN: usize = 5;
 
 pub struct Plan {
@@ -21,7 +32,13 @@ pub struct Plan {
 
 pub fn campaign(seed: u64) -> Vec<Plan> {
     let random = &mut SmallRng::seed_from_u64(seed);
-    let setups = setups(random);
+    let mut all = plans(setups(random), random);
+    let defaults = DEFAULT_RUNS.map(|(topology, features)| Setup::with_defaults(topology, features));
+    all.extend(plans(defaults.into(), random));
+    all
+}
+
+fn plans(setups: Vec<Setup>, random: &mut SmallRng) -> Vec<Plan> {
     let operations = deal(OPERATIONS, OPERATIONS_PER_RUN, &setups, random);
     let failures = deal(FAILURES, 1, &setups, random);
     let runs = setups.into_iter().zip(operations).zip(failures);
@@ -66,7 +83,7 @@ fn requirements() -> Vec<Requirement> {
 
 /// The first run of each topology has all features. The others start with random ones, and are changed until no pair is missing.
 fn setups(random: &mut SmallRng) -> Vec<Setup> {
-    let mut setups: Vec<Setup> = ANY.iter().copied().cycle().take(RUNS).map(Setup::full).collect();
+    let mut setups: Vec<Setup> = ANY.iter().copied().cycle().take(TUNED_RUNS).map(Setup::full).collect();
     setups[ANY.len()..].iter_mut().for_each(|setup| setup.features.retain(|_| random.random()));
     let requirements = requirements();
     for _ in 0..10_000 {
@@ -75,12 +92,12 @@ fn setups(random: &mut SmallRng) -> Vec<Setup> {
             return setups;
         };
         let candidates: Vec<_> =
-            (ANY.len()..RUNS).filter(|run| missing.topologies.contains(&setups[*run].topology)).collect();
+            (ANY.len()..TUNED_RUNS).filter(|run| missing.topologies.contains(&setups[*run].topology)).collect();
         let features = &mut setups[*candidates.choose(random).expect("any two features share a topology")].features;
         features.retain(|feature| !missing.states.contains(&(*feature, false)));
         features.extend(missing.states.iter().filter(|(_, on)| *on).map(|(feature, _)| *feature));
     }
-    panic!("{RUNS} runs are too few to cover every pair of features");
+    panic!("{TUNED_RUNS} runs are too few to cover every pair of features");
 }
 
 /// Gives each run `count` different steps in random order. The steps are dealt in rounds, those that fit the fewest runs first.
@@ -104,7 +121,7 @@ fn deal(table: &'static [Step], count: usize, setups: &[Setup], random: &mut Sma
 #[test]
 fn every_campaign_covers_every_pair() {
     for seed in 0..100 {
-        let setups: Vec<Setup> = campaign(seed).into_iter().map(|plan| plan.setup).collect();
+        let setups: Vec<Setup> = campaign(seed).into_iter().take(TUNED_RUNS).map(|plan| plan.setup).collect();
         assert!(ANY.iter().all(|topology| setups.contains(&Setup::full(*topology))));
         for one in FEATURES {
             let seen: BTreeSet<_> = setups.iter().map(|setup| (setup.topology, setup.has(one.feature))).collect();
@@ -130,7 +147,8 @@ fn every_campaign_has_every_step() {
             assert_eq!(plan.steps.len(), OPERATIONS_PER_RUN + 2, "seed {seed}");
             assert!(plan.steps.iter().all(|step| step.applies_to(&plan.setup)), "seed {seed}");
         }
-        let names: BTreeSet<_> = plans.iter().flat_map(|plan| &plan.steps).map(|step| step.name).collect();
+        let names: BTreeSet<_> =
+            plans[..TUNED_RUNS].iter().flat_map(|plan| &plan.steps).map(|step| step.name).collect();
         assert_eq!(names.len(), OPERATIONS.len() + FAILURES.len(), "seed {seed}");
     }
 }

@@ -12,7 +12,7 @@ use super::checks::resources::{self, Usage};
 use super::checks::{archive, health, index, status};
 use super::deployment::Deployment;
 use super::features::Feature;
-use super::finding::{Check, Checked, eventually};
+use super::finding::{Check, Checked, DEADLINE, eventually};
 use super::plan::{self, Plan};
 use super::scene::Scene;
 use super::steps::Step;
@@ -34,7 +34,9 @@ pub fn run(index: usize) {
         steps = names.split(',').map(Step::named).collect();
         steps.iter().for_each(|step| assert!(step.applies_to(&setup), "{} does not apply to {setup:?}", step.name));
     }
-    let title = format!("seed {seed}, run {index:02}: {:?} with {:?}", setup.topology, setup.features);
+    DEADLINE.set(DEADLINE.get().max(4 * setup.failure_timeout()));
+    let settings = if setup.has_defaults { " and the default settings" } else { "" };
+    let title = format!("seed {seed}, run {index:02}: {:?} with {:?}{settings}", setup.topology, setup.features);
     let names = steps.iter().map(|step| step.name).collect::<Vec<_>>().join(",");
     let repeat = format!(
         "RUBELLITE_SEED={seed} RUBELLITE_STEPS={names} cargo test -p e2e --test slow operations::run_{index:02}"

@@ -6,12 +6,17 @@ use super::hosts::LOCAL;
 use super::{Deployment, Kind, NodeId};
 use crate::operations::features::{FEATURES, Feature, Scope, Topology};
 
-/// The failure timeouts are short, but longer than the stalls of a loaded machine.
-const BASE: &[(Scope, &str)] = &[
-    (Scope::All, "bind 127.0.0.1; port $PORT; metrics-port $METRICS_PORT"),
-    (Scope::Servers, "threads 2; repl-diskless-sync-delay 0; repl-backlog-size 1mb; cluster-node-timeout 4000"),
-    (Scope::Servers, "busy-reply-threshold 30000"),
-    (Scope::Sentinels, "$MONITOR"),
+const ADDRESSES: &[(Scope, &str)] =
+    &[(Scope::All, "bind 127.0.0.1; port $PORT; metrics-port $METRICS_PORT"), (Scope::Sentinels, "$MONITOR")];
+
+/// What makes a run short, and independent of the machine. Runs with the default settings omit it.
+const TUNING: &[(Scope, &str)] = &[
+    (Scope::Servers, "threads 2; repl-diskless-sync-delay 0; repl-backlog-size 1mb; cluster-node-timeout $TIMEOUT"),
+    (Scope::Servers, "busy-reply-threshold 30000; durability-timeout 2500"),
+    (
+        Scope::Sentinels,
+        "sentinel down-after-milliseconds myprimary $TIMEOUT; sentinel failover-timeout myprimary 10000",
+    ),
     (Scope::Proxies, "threads 2"),
 ];
 
@@ -38,7 +43,8 @@ impl Deployment {
     pub fn configure(&mut self, id: NodeId, primary: NodeId) {
         let kind = self[id].kind;
         let features = FEATURES.iter().filter(|definition| self.setup.has(definition.feature));
-        let all = BASE.iter().chain(features.flat_map(|definition| definition.directives));
+        let tuning = if self.setup.has_defaults { &[] } else { TUNING };
+        let all = ADDRESSES.iter().chain(tuning).chain(features.flat_map(|definition| definition.directives));
         let mut lines: Vec<&str> = all.filter(|(scope, _)| is_in_scope(kind, *scope)).map(|(_, line)| *line).collect();
         if self[id].host != LOCAL {
             // The clients of the test begin with 127.0.0.1.
@@ -51,7 +57,8 @@ impl Deployment {
         }
         let primary_address = self[primary].address().parse().unwrap();
         let variables = [
-            ("$MONITOR", Builder::ours().failure_timeout_ms(4000).monitor(primary_address, 2)),
+            ("$MONITOR", Builder::ours().monitor(primary_address, 2)),
+            ("$TIMEOUT", self.setup.failure_timeout().as_millis().to_string()),
             ("$PORT", self[id].port().to_string()),
             ("$METRICS_PORT", self[id].metrics_port.to_string()),
             ("$PRIMARY", format!("{} {}", self[primary].host.address, self[primary].port())),

@@ -11,8 +11,8 @@ use crate::operations::deployment::{Domain, Kind, Level, Node};
 use crate::operations::finding::{Check, Checked, ensure, eventually};
 use crate::operations::scene::Scene;
 
-/// How long the clients must stay without service to confirm an outage: four times the failure timeouts.
-const OUTAGE: Duration = Duration::from_secs(16);
+/// How long beyond the failure timeout the clients must stay without service to confirm an outage.
+const OUTAGE: Duration = Duration::from_secs(12);
 
 /// Makes one domain a single point of failure and loses it. Then repairs that as `doctor` says, and loses a domain with a primary.
 pub fn lose(scene: &mut Scene, level: Level) -> Checked {
@@ -75,7 +75,7 @@ fn expect_outage(scene: &mut Scene, domain: Domain) -> Checked {
     failures::fail(scene, Kind::Server, &victims, Node::freeze)?;
     let (since, start) = (scene.workload.position(), Instant::now());
     eventually(|| {
-        let is_over = start.elapsed() > OUTAGE;
+        let is_over = start.elapsed() > scene.nodes.setup.failure_timeout() + OUTAGE;
         if is_over { Ok(()) } else { Err(Check::Status.failed("the outage is not confirmed yet")) }
     })?;
     let is_served = scene.workload.has_progressed(Kind::Server, &since).is_ok();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use e2e::load::{Discovery, Endpoint, Failure, Job, Load, Outcome, Record};
 
 use super::deployment::{Deployment, Kind, Node};
-use super::features::Feature;
+use super::features::{Feature, Topology};
 use super::finding::{Check, Checked, Finding, ensure, eventually};
 use jobs::{JOBS, TAGS};
 
@@ -36,12 +36,16 @@ impl Workload {
         let scale: u32 =
             std::env::var("RUBELLITE_SCALE").map_or(1, |text| text.parse().expect("RUBELLITE_SCALE is a number"));
         let remote = deployment.setup.has(Feature::Sites).then_some((Kind::Remote, &TAGS[0]));
+        // Otherwise a primary that was replaced may answer reads.
+        let checks_reads =
+            deployment.setup.has(Feature::Durability) || deployment.setup.topology == Topology::Standalone;
         for (site, tag) in TAGS.iter().map(|tag| (Kind::Server, tag)).chain(remote) {
             let is_main = site == Kind::Server && *tag == TAGS[0];
             for row in if is_main { JOBS } else { &JOBS[..1] } {
                 let job = Job::new(vec![prefix(tag, site) + row.name], row.trace, row.request);
                 let pause = Duration::from_millis(row.pause_ms) / scale;
-                self.0.add(endpoint(deployment, site), Job { script: row.script, pause, backoff: BACKOFF, ..job });
+                let job = Job { script: row.script, pause, backoff: BACKOFF, checks_reads, ..job };
+                self.0.add(endpoint(deployment, site), job);
             }
         }
     }
