@@ -19,6 +19,8 @@ pub struct Watched {
     heartbeat: AtomicI64,
     /// The pass of the disk thread that writes the file.
     pub(crate) save_pass: AtomicU64,
+    /// [`Watched::reported`] plus one, so that the default holds no reply.
+    unreported_from: AtomicU64,
 }
 
 impl Watched {
@@ -36,6 +38,17 @@ impl Watched {
     /// Moves the heartbeat from `last` to `now`, unless another thread has changed it. `last` is 0 to start it.
     pub fn beat(&self, last: i64, now: i64) {
         let _ = self.heartbeat.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    /// The offset that the last offset report covers. Under an AOF, replies that reveal a later one wait for the next report.
+    #[inline]
+    pub(crate) fn reported(&self) -> u64 {
+        self.unreported_from.load(Ordering::SeqCst).wrapping_sub(1)
+    }
+
+    /// Sets that offset. With `u64::MAX` no reply waits.
+    pub(crate) fn set_reported(&self, offset: u64) {
+        self.unreported_from.store(offset.wrapping_add(1), Ordering::SeqCst);
     }
 
     /// Stops watching for stalls.

@@ -42,8 +42,10 @@ impl Executor<'_> {
         let journal = &self.server.journal;
         // A sole copy commits everything, but not what other threads append after it has begun to wait for a replica.
         let limit = journal.end().0 + 1;
+        let reported = if self.server.is_over() { u64::MAX } else { self.server.watched.reported() };
         Progress::new(|level| match levels.contains(level) {
             true if level == Level::Committed => journal.committed.get().0.min(limit),
+            true if level == Level::Written => journal.written.get().0.min(reported),
             true => journal.watermark(level).get().0,
             false => u64::MAX,
         })
@@ -137,7 +139,9 @@ impl Executor<'_> {
             if levels.iter().any(|level| journal.watermark(level).get().0 < offset) {
                 client.replies.hold(start, offset, levels);
             }
-        } else if levels.iter().any(|level| journal.watermark(level).get().0 < offset) {
+        } else if levels.iter().any(|level| journal.watermark(level).get().0 < offset)
+            || levels.contains(Level::Written) && self.server.watched.reported() < offset
+        {
             // After a full sync a shard can have an offset from the old history, beyond the end.
             client.replies.hold(start, offset.min(journal.end().0), levels);
         }

@@ -189,7 +189,9 @@ impl<'s> Worker<'s> {
         let wait = server.journal.watermark(level).wait(ReplOffset(offset), mailbox.clone(), 0);
         let is_outdated =
             (server.journal.epoch(), server.journal.committed.resets()) != (self.held.epoch, self.held.resets);
-        if wait.is_none() || is_outdated {
+        // The control thread wakes every thread when it has sent an offset report. One may have been sent since the last check.
+        let awaits_report = level == Level::Written && server.watched.reported() < offset && !server.is_over();
+        if wait.is_none() && !awaits_report || is_outdated {
             mailbox.post(Message::Progress);
         }
     }

@@ -107,19 +107,23 @@ fn an_established_primary_ignores_a_claim() {
 }
 
 #[test]
-fn a_write_wakes_the_control_thread_which_reports_its_offset() {
-    let (mut node, sentinel, client) = started();
-    let [replica, listener] = [node.connect(), node.connect()];
+fn under_an_aof_a_write_is_acknowledged_after_its_offset_report() {
+    let mut node = Node::start("appendonly yes");
+    node.open_aof(false);
+    let [sentinel, client, replica, listener] = [(); 4].map(|()| node.connect());
     hellos(&mut node, sentinel, 6379, 0);
     node.say(replica, "PSYNC ? -1");
     node.say(listener, "SUBSCRIBE __sentinel__:offset");
     let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
     cron.woken();
     node.notes.control_woken.store(false, Ordering::Relaxed);
-    node.say(client, "SET k v");
+    assert_eq!(node.say(client, "SET k v"), "");
     assert!(node.notes.control_woken.load(Ordering::Relaxed));
     cron.woken();
     node.settle();
     let (journal, heard) = (&node.server.journal, node.heard(listener));
     assert!(heard.ends_with(&format!("{} {}\r\n", journal.history().id, journal.end())), "{heard}");
+    cron.woken();
+    node.settle();
+    assert_eq!(node.heard(client), "+OK\r\n");
 }
