@@ -30,6 +30,9 @@ use roster::{
 use self::member_file::MemberFile;
 pub use self::witness_file::WitnessFile;
 
+/// How often the roster is repeated for a replica that does not acknowledge its reign.
+const ANNOUNCE_MS: u64 = 1_000;
+
 /// A server's part in `durability replicated`.
 pub struct Durability {
     platform: Platform,
@@ -89,6 +92,8 @@ struct Connection {
     /// The copy ID under which it follows, as far as that is known.
     copy: Option<CopyId>,
     ack: Option<Ack>,
+    /// When the roster was last repeated for it.
+    announced_at: Option<u64>,
 }
 
 /// How the file relates to the member.
@@ -505,14 +510,13 @@ impl State {
         });
         let answer = self.member.greeted(at, greeting, is_duplicate);
         let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
-        self.replicas
-            .insert(client, Connection { anonymous: claim.is_none().then_some(address), claim, copy, ack: None });
+        let anonymous = claim.is_none().then_some(address);
+        self.replicas.insert(client, Connection { anonymous, claim, copy, ..Connection::default() });
         answer
     }
 
-    /// A client begins to sync. Returns false if it can never be a member of this server's roster.
-    pub fn attach(&mut self, client: u64) -> bool {
-        self.member.replica_attached();
+    /// False if a client that syncs from this server can never be a member of its roster.
+    pub fn may_join(&self, client: u64) -> bool {
         self.replicas.contains_key(&client) || !self.is_primary
     }
 
@@ -539,13 +543,26 @@ impl State {
         }
     }
 
-    /// A replica has acknowledged.
-    pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Ack) {
+    /// A replica has sent `REPLCONF ACK`, with an acknowledgement for the roster or without one.
+    pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Option<Ack>) {
+        self.repeat_roster(at.now, client, ack);
+        let Some(ack) = ack else { return };
         let connection = self.replicas.entry(client).or_default();
         (connection.copy, connection.ack) = (Some(ack.copy), Some(ack));
         let is_member = || self.member.roster().is_some_and(|roster| roster.members.contains(&ack.copy));
         if self.witness_lease.admits_newcomers(at.now) || is_member() {
             self.member.acknowledged(at, ack, connection.claim.is_some());
+        }
+    }
+
+    /// A replica's stream starts wherever its snapshot was cut, which may be after the last announcement. Its first `REPLCONF ACK`
+    /// is later than that. A cluster node also ignores the roster until it knows its shard, so the announcement is repeated.
+    fn repeat_roster(&mut self, now: u64, client: u64, ack: Option<Ack>) {
+        let Some(connection) = self.replicas.get_mut(&client) else { return };
+        let lacks_roster = self.member.roster().is_some_and(|roster| ack.is_none_or(|ack| ack.reign != roster.reign));
+        if connection.announced_at.is_none_or(|at| lacks_roster && now.saturating_sub(at) >= ANNOUNCE_MS) {
+            connection.announced_at = Some(now);
+            self.member.announce_roster();
         }
     }
 

@@ -225,6 +225,11 @@ impl Member {
         matches!(self.state, State::Leading(_))
     }
 
+    /// Whether this copy has decided the version that switches the mode off.
+    fn has_closed(&self) -> bool {
+        self.stored.roster.as_ref().is_some_and(|it| !it.is_active && it.primary == self.stored.copy)
+    }
+
     /// False for a primary that does not lead. Its stream still grows, by the hellos of Sentinels.
     fn can_receive_data(&self) -> bool {
         !self.is_primary || !self.is_on() || self.leads()

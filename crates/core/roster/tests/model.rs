@@ -309,7 +309,7 @@ impl Model {
             }
             return Ok(());
         }
-        self.call(primary, |member, _| member.replica_attached())?;
+        self.call(primary, |member, _| member.announce_roster())?;
         let theirs = self.servers[primary].stream.clone();
         if !theirs.starts_with(&self.servers[n].stream) {
             if let Some(write) = self.missing(&theirs).filter(|_| self.complete_copy() == Some(n)) {

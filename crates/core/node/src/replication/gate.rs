@@ -79,7 +79,7 @@ pub fn announced(args: &Args<'_>) -> Option<Announcement> {
 
 /// A client begins to sync.
 pub fn replica_attached(server: &Server, client: u64, name: &str) {
-    if server.durability.is_on() && server.durability.with(|state, _| state.attach(client)) == Some(false) {
+    if server.durability.is_on() && server.durability.with(|state, _| state.may_join(client)) == Some(false) {
         let text = format!(
             "Durability: replica {name} follows asynchronously and must not be promoted. It is not a Rubellite server with \
              durability replicated"

@@ -144,8 +144,7 @@ impl Member {
                 self.advance(at);
             }
         }
-        let has_closed = self.stored.roster.as_ref().is_some_and(|it| !it.is_active && it.primary == self.stored.copy);
-        let responsible = self.is_primary && (has_closed || !matches!(self.state, State::Idle));
+        let responsible = self.is_primary && (self.has_closed() || !matches!(self.state, State::Idle));
         self.peers.probe(at.now, self.stored.roster.as_ref(), responsible, self.settings.is_replicated);
     }
 }

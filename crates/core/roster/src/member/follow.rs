@@ -65,9 +65,9 @@ impl Member {
         Greeting { role, roster: self.stored.roster.clone(), detail: Detail::None }
     }
 
-    /// A replica begins to sync. It may have been greeted before the current roster was decided.
-    pub fn replica_attached(&mut self) {
-        self.wants_announcement |= matches!(self.state, State::Leading(_));
+    /// Repeats the roster in the stream, for a replica that may have missed it.
+    pub fn announce_roster(&mut self) {
+        self.wants_announcement |= self.leads() || self.is_primary && self.has_closed();
     }
 
     /// Judges the server at the other end of a new link. `greeting` is `None` if it does not know the handshake. A primary that

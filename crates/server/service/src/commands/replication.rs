@@ -110,9 +110,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                     state.replica(client).is_some_and(|it| !it.is_ending())
                 });
                 if let (true, Some(offset)) = (counts, number) {
-                    if args.at(args.len() - 2).eq_ignore_ascii_case(b"durability")
-                        && let Ok(ack) = super::durability::parse(args.at(args.len() - 1))
-                    {
+                    let has_ack = args.at(args.len() - 2).eq_ignore_ascii_case(b"durability");
+                    if has_ack || server.durability.is_on() {
+                        let ack = has_ack.then(|| super::durability::parse(args.at(args.len() - 1)).ok()).flatten();
                         server.durability.with(|state, at| state.acknowledged(at, client, ack));
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);

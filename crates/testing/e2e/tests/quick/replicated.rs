@@ -165,6 +165,18 @@ fn without_witnesses_nothing_is_acknowledged_until_forced() {
 }
 
 #[test]
+fn a_replica_joins_a_roster_that_was_announced_before_its_snapshot() {
+    let primary = Server::start(&[MODE, PATIENT, &["--repl-diskless-sync-delay", "600"]].concat());
+    let replica = Server::start(&[MODE, PATIENT, &["--replicaof", "127.0.0.1", &primary.port().to_string()]].concat());
+    primary.wait_for_info("connected_slaves", "1");
+    let mut client = primary.connect();
+    client.expect("DURABILITY FORCE", "OK");
+    client.expect("SET key value", "OK");
+    client.expect("CONFIG SET repl-diskless-sync-delay 0", "OK");
+    replica.wait_for_info("durability_member", "1");
+}
+
+#[test]
 fn a_planned_failover_keeps_both_members() {
     let (primary, replica) = pair(&[]);
     primary.connect().expect("SET key value", "OK");
