@@ -9,6 +9,7 @@
 //! later, under the global lock. It only spares clients a command whose reply could never be sent.
 
 mod member_file;
+mod reports;
 mod witness_file;
 
 use std::collections::BTreeMap;
@@ -18,13 +19,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use authority::{Lease, WitnessLease};
 use config::Config;
 use config::directives::aof::AppendFsync;
-use config::directives::replication::Durability as Mode;
+use config::directives::replication::{Durability as Mode, DurabilityRecovery};
 use journal::{Journal, ReplOffset};
 use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 use roster::{
-    Ack, Claim, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status, Stored,
-    Upstream,
+    Ack, Claim, Contents, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status,
+    Stored, Upstream,
 };
 
 use self::member_file::MemberFile;
@@ -94,6 +95,8 @@ struct Connection {
     ack: Option<Ack>,
     /// When the roster was last repeated for it.
     announced_at: Option<u64>,
+    /// It has sent a report, which 0.5.0 does not.
+    has_reported: bool,
 }
 
 /// How the file relates to the member.
@@ -126,7 +129,17 @@ fn place_of(config: &Config) -> (Vec<u8>, u16) {
 fn settings_of(config: &Config, may_found: bool) -> Settings {
     let it = &config.replication;
     let (min_copies, timeout_ms) = (it.durability_min_copies as usize, it.durability_timeout);
-    Settings { is_replicated: it.durability == Mode::Replicated, min_copies, timeout_ms, may_found }
+    let recovers = it.durability_recovery == DurabilityRecovery::Automatic;
+    let is_electable =
+        if config.cluster.enabled { !config.cluster.replica_no_failover } else { it.replica_priority != 0 };
+    Settings {
+        is_replicated: it.durability == Mode::Replicated,
+        min_copies,
+        timeout_ms,
+        may_found,
+        recovers,
+        is_electable,
+    }
 }
 
 impl Durability {
@@ -169,7 +182,7 @@ impl Durability {
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);
-        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, end };
+        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, id: &id, end };
         let settings = settings_of(config, false);
         let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
         let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
@@ -360,6 +373,16 @@ impl Durability {
         });
     }
 
+    /// Describes the data to the member, for its reports.
+    pub fn describe_data(&self, has_keys: bool) {
+        self.with(|state, _| {
+            // Under the lock, so that an ID from before a full sync is not taken for a later one.
+            let history = self.journal.history();
+            let former_id = history.second.map(|(id, offset)| (id.to_string(), offset.0));
+            state.member.set_contents(Contents { has_keys, id: history.id.to_string(), former_id });
+        });
+    }
+
     /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on, and its last write succeeded.
     /// It waits for the disk if the file is behind.
     pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
@@ -487,7 +510,8 @@ impl State {
     }
 
     /// A snapshot of the primary has replaced the data, and the AOF has begun anew.
-    pub fn snapshot_installed(&mut self) {
+    pub fn snapshot_installed(&mut self, at: Moment) {
+        self.member.snapshot_installed(at);
         self.has_diverged = self.may_diverge;
         self.member.limit_proof(&Proof::None);
     }
@@ -508,6 +532,9 @@ impl State {
             let mut holders = self.replicas.values().filter(|other| other.copy == Some(claim.copy));
             holders.any(|other| other.claim.is_none_or(|other| other.process != claim.process))
         });
+        if let Some(claim) = claim.filter(|_| self.replicas.get(&client).is_none_or(|it| !it.has_reported)) {
+            self.member.claimed(at.now, &address, greeting.roster(), claim);
+        }
         let answer = self.member.greeted(at, greeting, is_duplicate);
         let copy = claim.map(|claim| claim.copy).filter(|_| !answer.rejects_claim());
         let anonymous = claim.is_none().then_some(address);
@@ -583,6 +610,13 @@ impl State {
         self.ack_of(client)
             .map(|ack| ack.copy)
             .filter(|copy| self.member.roster().is_some_and(|it| it.members.contains(copy)))
+    }
+
+    /// The client to which this primary returns its role after a recovery without witnesses, once that client is a member.
+    pub fn predecessor(&self) -> Option<u64> {
+        let process = self.member.predecessor()?;
+        let mut clients = self.replicas.iter().filter(|(_, it)| it.claim.is_some_and(|claim| claim.process == process));
+        clients.find(|(client, _)| self.member_copy(**client).is_some()).map(|(client, _)| *client)
     }
 
     /// For `INFO` and `DURABILITY STATUS`.

@@ -66,6 +66,10 @@ impl Greeting {
         if let Detail::Claim(claim) = self.detail { Some(claim) } else { None }
     }
 
+    pub fn roster(&self) -> Option<&Roster> {
+        self.roster.as_ref()
+    }
+
     /// Whether this answer tells the replica to give up its copy ID.
     pub fn rejects_claim(&self) -> bool {
         matches!(self.detail, Detail::Answer { is_rejected: true, .. })

@@ -264,12 +264,27 @@ impl Leader {
         if least > self.committed || self.committed >= at.end {
             self.progress_at = at.now;
         }
+        if least > self.committed {
+            self.assert_commit(least, terms);
+        }
         self.committed = self.committed.max(least);
         while let Some(mark) = self.marks.pop_front_if(|mark| mark.end < self.committed) {
             self.lease_from = Some(mark.now);
         }
         // Reads that found the lease expired wait for the next byte.
         self.wants_heartbeat |= had_expired && self.lease_until(terms) > at.now;
+    }
+
+    fn assert_commit(&self, offset: u64, terms: Terms<'_>) {
+        let hold_it = |roster: &Roster| {
+            let mut others = roster.members.iter().filter(|copy| **copy != terms.roster.primary);
+            is_weak(Rule::Commit) || others.all(|copy| self.offset_of(*copy) >= Some(offset))
+        };
+        debug_assert!(hold_it(terms.roster) || is_weak(Rule::Drop), "rules 2 and 3: a commit waits for every member");
+        debug_assert!(
+            terms.proposal.is_none_or(hold_it) || is_weak(Rule::Add),
+            "rule 4: a commit waits for every proposed member"
+        );
     }
 
     /// The periodic work.

@@ -18,18 +18,21 @@
 //! | Rule 7: restarts | `stored.rs` |
 //! | Rules 9, 10 and 13 to 18: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
+//! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
 
 #![forbid(unsafe_code)]
 
 mod greeting;
+mod history;
 mod id;
 mod leader;
 mod member;
 mod peers;
 mod placement;
 mod proposer;
+mod rank;
 mod roster;
 mod stored;
 mod text;
@@ -37,12 +40,14 @@ pub mod weaken;
 mod witness;
 
 pub use greeting::{Claim, Greeting};
+pub use history::History;
 pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
 pub use leader::Ack;
 pub use member::follow::{Refusal, Upstream};
 pub use member::status::{MinimalReign, Reason, Standing, Status};
 pub use member::{Member, Moment, Promotion, Settings};
 pub use placement::Place;
+pub use rank::{Contents, CopyInfo, LeaderEpoch, Report, best_copy};
 pub use roster::{Announcement, Roster, Seat};
 pub use stored::{Found, Marks, Proof, Stored};
 pub use text::{Malformed, is_name};

@@ -23,15 +23,17 @@
 mod advance;
 mod compare;
 pub(crate) mod follow;
+mod recover;
 mod reseat;
 pub(crate) mod status;
 
 use newtypes::LogLevel;
 use structures::random::Random;
 
+use crate::history::History;
 use crate::id::{CopyId, GroupId, ProcessId, Reign};
 use crate::leader::{Ack, Leader, Leases, Terms};
-use crate::peers::{Peers, UP_MS};
+use crate::peers::Peers;
 use crate::placement::Place;
 use crate::proposer::{Outcome, Proposer};
 use crate::roster::{Announcement, Roster};
@@ -59,6 +61,24 @@ pub struct Settings {
     pub timeout_ms: u32,
     /// False while a restarted primary has yet to show that no replica has newer data. A first roster would declare it complete.
     pub may_found: bool,
+    /// `durability-recovery automatic`.
+    pub recovers: bool,
+    /// As a replica it may be promoted without a command.
+    pub is_electable: bool,
+}
+
+/// `durability replicated`, with the defaults of the other directives.
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            is_replicated: true,
+            min_copies: 1,
+            timeout_ms: 1000,
+            may_found: true,
+            recovers: false,
+            is_electable: true,
+        }
+    }
 }
 
 /// The answer to a request to become the primary.
@@ -78,6 +98,8 @@ struct Candidacy {
     replaces: Option<CopyId>,
     /// That primary is alive, and is given a timeout to follow.
     is_planned: bool,
+    /// No member is left, and this copy is to be the only one (rule 20).
+    is_recovery: bool,
 }
 
 #[derive(Debug)]
@@ -106,8 +128,7 @@ pub struct Member {
     premise: Option<Premise>,
     /// When a replica last made the handshake with this server.
     greeted_at: Option<u64>,
-    /// The same for a member of the replica's own roster that has data.
-    member_greeted_at: Option<u64>,
+    recovery: recover::Recovery,
     is_unsaved: bool,
     /// A stronger proof, and the offset up to which the disk has to satisfy it first.
     next_proof: Option<(Proof, u64)>,
@@ -149,7 +170,8 @@ impl Member {
         started: u64,
     ) -> Member {
         let mut random = Random::new(seed);
-        let fresh = Stored { copy: CopyId(random.draw()), roster: None, proof: Proof::None, marks: Marks::default() };
+        let (copy, history) = (CopyId(random.draw()), History::default());
+        let fresh = Stored { copy, roster: None, proof: Proof::None, marks: Marks::default(), history };
         let mut member = Member {
             settings,
             process: ProcessId(random.draw()),
@@ -158,7 +180,7 @@ impl Member {
             provisional: None,
             premise: None,
             greeted_at: None,
-            member_greeted_at: None,
+            recovery: recover::Recovery::default(),
             is_unsaved: false,
             stored: stored.unwrap_or(fresh),
             next_proof: None,
@@ -180,6 +202,7 @@ impl Member {
             drops: 0,
             log: Vec::new(),
         };
+        member.load_history(found);
         if let Some(roster) = member.roster() {
             member.premise = (is_primary && roster.witnesses.is_empty()).then_some(Premise::LastRoster(roster.rank()));
             member.unverified = Some(Unverified::default());
@@ -193,6 +216,7 @@ impl Member {
             }
             member.discard_copy(started);
         }
+        debug_assert!(!member.is_member() || member.stored.survives(found), "rule 7: a member restarts with a proof");
         if member.roster().is_some() && !settings.is_replicated {
             member.warn(
                 "the configuration says async, but this server's group is in the mode, and stays in it. To switch it off, run \
@@ -293,6 +317,10 @@ impl Member {
     }
 
     pub fn saved(&mut self) {
+        let marks = &self.stored.marks;
+        debug_assert!(!self.leads() || !self.is_unverified(), "rule 9: a leader is verified");
+        debug_assert!(!self.leads() || marks.inherited.is_none(), "rule 15: a leader is compared by its whole stream");
+        debug_assert!(marks.former != Some(self.stored.copy), "rule 13: a former copy ID is not in use");
         self.is_unsaved = false;
     }
 
@@ -356,6 +384,7 @@ impl Member {
             self.enter(at.now, State::Idle);
         }
         self.reseat(at);
+        self.recover(at);
         self.advance(at);
         self.review(at);
     }
@@ -462,6 +491,7 @@ impl Member {
         }
         (self.is_primary, self.is_deposed) = (is_primary, false);
         self.premise = None;
+        self.recovery.role_changed(is_primary);
         if is_primary {
             self.last_committed = 0;
             if self.is_unverified() {
@@ -506,11 +536,6 @@ impl Member {
         }
     }
 
-    /// Whether a complete copy is running, and waits for this primary to lead. A replica repeats its handshake every second.
-    pub fn is_awaited_by_member(&self, now: u64) -> bool {
-        !self.leads() && self.member_greeted_at.is_some_and(|at| now.saturating_sub(at) <= UP_MS)
-    }
-
     /// `DURABILITY FORCE`: this copy becomes the only member, in a generation that outranks all known ones. The wall clock orders
     /// it after those that this server has never heard of. Witnesses are added as they answer.
     pub fn force(&mut self, at: Moment, unix_ms: u64) {
@@ -531,12 +556,12 @@ impl Member {
 
     /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
     pub fn discard_copy(&mut self, now: u64) {
-        let Marks { former, inherited, .. } = self.stored.marks;
+        let Marks { former, inherited, proposed, .. } = self.stored.marks;
         // An ID that has acknowledged may have been added without knowing it.
         let is_likelier =
             |roster: &Roster, former: &CopyId| roster.members.contains(former) || self.link.acked.is_none();
         let former = self.roster().map(|it| former.filter(|copy| is_likelier(it, copy)).unwrap_or(self.stored.copy));
-        self.stored.marks = Marks { former, inherited, ..Marks::default() };
+        self.stored.marks = Marks { former, inherited, proposed, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
         (self.link.acked, self.unverified, self.provisional, self.premise) = (None, None, None, None);
@@ -549,6 +574,7 @@ impl Member {
         let may = !self.is_member() || is_current && matches!(self.state, State::Idle) || is_weak(Rule::Follow);
         if may {
             self.discard_copy(now);
+            self.forget_history();
         }
         may
     }
@@ -581,6 +607,7 @@ impl Member {
         self.enter(at.now, State::Idle);
         if let Some(proof) = proof.filter(|_| self.roster().is_some()) {
             self.set_proof(proof);
+            self.omit_history();
         }
     }
 
@@ -608,6 +635,11 @@ impl Member {
         if let State::Leading(leader) = &self.state {
             self.last_committed = leader.committed.min(leader.end);
         }
+        if let State::Leading(leader) = &state {
+            let is_decided = self.roster().is_some_and(|roster| roster.reign == leader.reign);
+            debug_assert!(self.is_primary && is_decided, "rule 5: a reign begins on a primary, after its decision");
+            debug_assert!(matches!(self.state, State::Comparing(_)), "rule 13: a comparison precedes each reign");
+        }
         (self.state, self.state_since, self.proposer, self.wants_announcement) = (state, now, None, false);
         self.wants_off = false;
     }
@@ -617,12 +649,13 @@ impl Member {
         self.discard_copy(now);
         (self.stored.roster, self.foreign, self.is_deposed, self.last_committed) = (None, None, false, 0);
         (self.link.reign, self.stored.marks) = (None, Marks::default());
+        self.forget_history();
         self.peers.forget_answers();
     }
 
     fn stand(&mut self, now: u64, is_planned: bool) {
         let (reign, replaces) = (Reign(self.random.draw()), self.roster().map(|roster| roster.primary));
-        self.enter(now, State::Candidate(Candidacy { reign, replaces, is_planned }));
+        self.enter(now, State::Candidate(Candidacy { reign, replaces, is_planned, is_recovery: false }));
     }
 
     fn first_roster(&self, group: GroupId, reign: Reign) -> Roster {
@@ -700,12 +733,16 @@ impl Member {
                 self.is_deposed |= is_replaced;
                 self.premise = None;
                 self.enter(at.now, State::Idle);
+                if !self.is_primary {
+                    self.succeed_if_chosen(at, before.as_ref(), roster);
+                }
             }
         }
         if !roster.is_active {
             (self.last_committed, self.unverified, self.premise) = (0, None, None);
             self.stored.marks = Marks::default();
             self.set_proof(Proof::None);
+            self.forget_history();
         }
     }
 

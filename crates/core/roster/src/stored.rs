@@ -9,6 +9,7 @@ use std::fmt;
 
 use statefile::Envelope;
 
+use crate::history::History;
 use crate::id::CopyId;
 use crate::roster::Roster;
 use crate::text::{Fields, Malformed, Optional};
@@ -38,6 +39,8 @@ pub struct Found<'a> {
     pub aof: bool,
     /// The replication ID and offset of the snapshot that was loaded instead.
     pub snapshot: Option<(&'a str, u64)>,
+    /// The replication ID of the loaded data.
+    pub id: &'a str,
     /// The replication offset of the loaded data; 0 if the files give none.
     pub end: u64,
 }
@@ -69,8 +72,7 @@ impl Proof {
     }
 }
 
-/// What the next process needs to detect a rollback. The members of a group that is in sync have none, so earlier releases can read
-/// their files.
+/// What the next process needs to detect a rollback. The members of a group that is in sync have none.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Marks {
     /// A copy ID that this server has given up, and for which a restarted primary may be waiting (rule 13).
@@ -81,6 +83,8 @@ pub struct Marks {
     pub inherited: Option<u64>,
     /// The AOF had reached this offset when the last other member was dropped (rule 16).
     pub floor: Option<u64>,
+    /// The copy ID that this server has proposed in a recovery, which the witnesses may decide after a restart (rule 20).
+    pub proposed: Option<CopyId>,
 }
 
 impl fmt::Display for Marks {
@@ -88,6 +92,7 @@ impl fmt::Display for Marks {
         self.former.iter().try_for_each(|copy| write!(f, " former {copy}"))?;
         self.dropping.iter().try_for_each(|copy| write!(f, " dropping {copy}"))?;
         self.inherited.iter().try_for_each(|offset| write!(f, " inherited {offset}"))?;
+        self.proposed.iter().try_for_each(|copy| write!(f, " proposed {copy}"))?;
         self.floor.iter().try_for_each(|offset| write!(f, " floor {offset}"))
     }
 }
@@ -99,6 +104,8 @@ pub struct Stored {
     pub roster: Option<Roster>,
     pub proof: Proof,
     pub marks: Marks,
+    /// A member that shuts down in sync leaves it out, so that earlier releases can read its file.
+    pub history: History,
 }
 
 impl Stored {
@@ -117,7 +124,8 @@ impl Stored {
             Proof::Synced => "synced".to_owned(),
             Proof::Saved { history, offset } => format!("saved {history} {offset}"),
         };
-        ENVELOPE.seal(&format!("{} {} {proof}{}\n", self.copy, Optional(self.roster.as_ref()), self.marks)).into_bytes()
+        let Stored { copy, roster, marks, history, .. } = self;
+        ENVELOPE.seal(&format!("{copy} {} {proof}{marks}{history}\n", Optional(roster.as_ref()))).into_bytes()
     }
 
     pub fn from_file(file: &[u8]) -> Result<Stored, Malformed> {
@@ -130,16 +138,19 @@ impl Stored {
             "saved" => Proof::Saved { history: fields.value()?, offset: fields.value()? },
             _ => return Err(Malformed),
         };
-        let mut marks = Marks::default();
+        let (mut marks, mut history) = (Marks::default(), History::default());
         while let Ok(name) = fields.word() {
             match name {
                 "former" => marks.former = Some(fields.value()?),
                 "dropping" => _ = marks.dropping.insert(fields.value()?),
                 "inherited" => marks.inherited = Some(fields.value()?),
                 "floor" => marks.floor = Some(fields.value()?),
+                "proposed" => marks.proposed = Some(fields.value()?),
+                "replid" => history.ids.push(fields.value()?),
+                "reign" => _ = history.enter(fields.value()?, fields.value()?),
                 _ => return Err(Malformed),
             }
         }
-        Ok(Stored { copy, roster, proof, marks })
+        Ok(Stored { copy, roster, proof, marks, history })
     }
 }

@@ -39,12 +39,16 @@ pub enum Rule {
     Premise,
     /// Rule 18: a leader verifies a replica even if it has been replaced.
     Confirm,
+    /// Rule 19: copies are ranked by their offsets alone.
+    Rank,
+    /// Rule 20: a copy resumes although a member has not returned.
+    Recover,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 17] = [
+    pub const NUMBERED: [(u8, Rule); 19] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -62,6 +66,8 @@ impl Rule {
         (16, Rule::Floor),
         (17, Rule::Premise),
         (18, Rule::Confirm),
+        (19, Rule::Rank),
+        (20, Rule::Recover),
     ];
 }
 

@@ -129,6 +129,12 @@ impl Witnesses {
         if let Some(request) = request {
             let before = record.clone();
             record.apply(request);
+            let is_same_instance = record.newest == before.newest;
+            debug_assert!(!is_same_instance || record.promised >= before.promised, "rule 1: a promise is kept");
+            debug_assert!(
+                is_same_instance || record.newest.as_ref().is_some_and(|it| it.supersedes(before.newest.as_ref())),
+                "rule 1: a decided roster is replaced only by a later one"
+            );
             self.is_unsaved |= *record != before;
         }
         record

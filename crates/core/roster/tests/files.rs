@@ -1,13 +1,13 @@
 //! The files of witnesses and servers.
 
-use roster::{Found, Marks, Member, Proof, Roster, Settings, Stored, Witnesses};
+use roster::{Found, History, Marks, Member, Moment, Proof, Roster, Settings, Stored, Witnesses};
 
 const ROSTER: &str = "000000000000000a/1/7/000000000000000b/000000000000000c/1000/000000000000000c,000000000000000d/\
                       w0=0000000000000001,w1=0000000000000002,w2=0000000000000003/on";
 
 fn stored(proof: Proof) -> Stored {
     let roster: Roster = ROSTER.parse().unwrap();
-    Stored { copy: roster.primary, roster: Some(roster), proof, marks: Marks::default() }
+    Stored { copy: roster.primary, roster: Some(roster), proof, marks: Marks::default(), history: History::default() }
 }
 
 /// Every truncation of a file, and every change of one bit.
@@ -61,7 +61,7 @@ fn a_copy_id_survives_a_restart_only_with_proof() {
         (saved.clone(), snapshot("h", 8), false),
         (saved.clone(), snapshot("other", 9), false),
     ] {
-        let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+        let settings = Settings::default();
         let member = Member::new(Some(stored(proof.clone())), &found, settings, true, 1, 0);
         assert_eq!(member.is_member(), survives, "{proof:?} {found:?}");
         if proof == saved {
@@ -73,9 +73,31 @@ fn a_copy_id_survives_a_restart_only_with_proof() {
 #[test]
 fn marks_follow_the_proof() {
     let copy = "000000000000000d".parse().unwrap();
-    let marks = Marks { former: Some(copy), dropping: [copy].into(), inherited: Some(7), floor: Some(5) };
+    let marks =
+        Marks { former: Some(copy), dropping: [copy].into(), inherited: Some(7), floor: Some(5), proposed: None };
     let stored = Stored { marks, ..stored(Proof::Synced) };
     let file = String::from_utf8(stored.to_file()).unwrap();
     assert!(file.contains(&format!("/on synced former {copy} dropping {copy} inherited 7 floor 5\n")), "{file}");
     assert_eq!(Stored::from_file(file.as_bytes()), Ok(stored));
+}
+
+#[test]
+fn a_member_that_shuts_down_in_sync_leaves_a_file_without_its_history() {
+    let (found, at) = (Found { boot: "now", aof: true, end: 9, ..Found::default() }, Moment { now: 0, end: 9 });
+    let mut member = Member::new(Some(stored(Proof::Synced)), &found, Settings::default(), false, 1, 0);
+    let file = String::from_utf8(member.stored().to_file()).unwrap();
+    assert!(file.contains("/on synced reign 000000000000000a/1/7/000000000000000b 9 replid "), "{file}");
+    assert_eq!(Stored::from_file(file.as_bytes()).as_ref(), Ok(member.stored()));
+    member.shut_down(at, Some(Proof::Synced));
+    assert_eq!(member.unsaved(), Some(&stored(Proof::Synced)));
+}
+
+#[test]
+fn data_of_another_replication_id_have_no_history() {
+    let found = Found { boot: "now", aof: true, id: "synced", end: 9, ..Found::default() };
+    let before = Member::new(Some(stored(Proof::Synced)), &found, Settings::default(), false, 1, 0).stored().clone();
+    for (id, end, is_known) in [("synced", 9, true), ("synced", 8, false), ("earlier", 500, false)] {
+        let member = Member::new(Some(before.clone()), &Found { id, end, ..found }, Settings::default(), false, 2, 0);
+        assert_eq!(member.copy_info(Moment { now: 0, end }).epoch.is_some(), is_known, "{id} {end}");
+    }
 }

@@ -1,6 +1,7 @@
 mod files;
 mod maintenance;
 mod model;
+mod recovery;
 mod rollback;
 mod safety;
 mod scenes;

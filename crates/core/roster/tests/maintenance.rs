@@ -156,7 +156,7 @@ fn witnesses_that_fail_one_after_the_other_lose_their_seats() -> Verdict {
 }
 
 fn primary() -> Member {
-    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    let settings = Settings::default();
     Member::new(None, &Found::default(), settings, true, 1, 0)
 }
 

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use roster::{
-    Ack, Announcement, Found, Member, Moment, Place, Promotion, Proof, Roster, Settings, Standing, Stored, Witnesses,
+    Ack, Announcement, Contents, Found, Member, Moment, Place, Promotion, Proof, Roster, Settings, Standing, Stored,
+    Witnesses,
 };
 
 pub const TIMEOUT: u64 = 1000;
@@ -55,6 +56,10 @@ pub struct Model {
     places: Vec<Place>,
     /// How many acknowledgements of each replica [`Model::run`] leaves on their way.
     pub acks_in_flight: usize,
+    /// Servers that reach each other exchange their reports, each under its number as the address.
+    pub exchanges_reports: bool,
+    /// How often a copy that was no member has been made the primary.
+    pub recoveries: usize,
     packets: Vec<Packet>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
@@ -88,6 +93,8 @@ impl Model {
             witnesses: Vec::new(),
             places: (0..witnesses).map(|n| Place { host: format!("host{n}"), ..Place::default() }).collect(),
             acks_in_flight: 0,
+            exchanges_reports: false,
+            recoveries: 0,
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
@@ -95,7 +102,7 @@ impl Model {
             decided: BTreeMap::new(),
         };
         model.witnesses = (0..witnesses).map(|_| Witnesses::new(model.draw())).collect();
-        let settings = Settings { is_replicated: true, min_copies, timeout_ms: TIMEOUT as u32, may_found: true };
+        let settings = Settings { min_copies, timeout_ms: TIMEOUT as u32, ..Settings::default() };
         for n in 0..servers {
             let server = Server {
                 member: model.start(n, None, settings, n == 0),
@@ -160,6 +167,7 @@ impl Model {
                 self.disconnect_replicas(n);
             }
         }
+        self.check_recovery(n)?;
         let server = &mut self.servers[n];
         server.member.stores(at, &if server.has_aof { Proof::Synced } else { Proof::None }, at.end);
         if let Some(stored) = server.member.unsaved() {
@@ -189,6 +197,43 @@ impl Model {
             self.packets.push(Packet::Request { from: n, to, text: request.to_string() });
         }
         Ok(result)
+    }
+
+    /// If this server has just learned of a recovery: it loses only the writes that no member has kept.
+    fn check_recovery(&mut self, n: usize) -> Verdict {
+        let (Some(before), Some(roster)) = (self.decided.values().next_back(), self.servers[n].member.roster()) else {
+            return Ok(());
+        };
+        let follows = roster.rank() == (before.generation, before.version + 1) && before.is_active;
+        let primary = self.servers.iter().find(|it| it.is_up && it.member.stored().copy == roster.primary);
+        let Some(primary) = primary.filter(|_| follows && !before.members.contains(&roster.primary)) else {
+            return Ok(());
+        };
+        let has = |server: &Server, write: u64| server.stream.contains(&Entry::Write(write));
+        let (kept, lost): (Vec<u64>, Vec<u64>) = self.acknowledged.iter().partition(|write| has(primary, **write));
+        for server in &self.servers {
+            let stored = server.member.stored();
+            let was_member = stored.marks.former.iter().chain([&stored.copy]).any(|it| before.members.contains(it));
+            if let Some(write) = lost.iter().find(|write| was_member && has(server, **write)) {
+                return Err(format!("a copy resumes without write {write}, which a member has"));
+            }
+        }
+        (self.acknowledged, self.recoveries) = (kept, self.recoveries + 1);
+        Ok(())
+    }
+
+    fn exchange_reports(&mut self) {
+        for n in 0..self.servers.len() {
+            let server = &mut self.servers[n];
+            server.member.set_contents(Contents { has_keys: !server.stream.is_empty(), ..Contents::default() });
+            let report = server.member.report(Moment { now: self.now, end: server.stream.len() as u64 });
+            let report = report.map(|it| (n.to_string(), it.to_string().parse().expect("a report can be parsed")));
+            for other in 0..self.servers.len() {
+                if self.reaches(n, other) {
+                    self.servers[other].member.reported(self.now, &n.to_string(), report.clone());
+                }
+            }
+        }
     }
 
     /// The first acknowledged write that a stream lacks.
@@ -319,6 +364,7 @@ impl Model {
                 return Ok(());
             }
             self.servers[n].stream = theirs;
+            self.call(n, Member::snapshot_installed)?;
             self.disconnect_replicas(n);
         }
         self.servers[n].is_linked = true;
@@ -436,6 +482,9 @@ impl Model {
     pub fn pass(&mut self, ms: u64) -> Verdict {
         for _ in 0..ms / 100 {
             self.now += 100;
+            if self.exchanges_reports {
+                self.exchange_reports();
+            }
             for n in 0..self.servers.len() {
                 self.tick(n)?;
             }

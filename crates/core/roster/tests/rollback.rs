@@ -220,7 +220,7 @@ fn without_witnesses_a_replica_exposes_a_disk_from_before_it_joined() {
 fn a_primary_that_was_wiped_with_its_sentinels_stops_when_a_replica_shows_the_earlier_group() -> Verdict {
     for (is_redirected, weakened) in [(false, None), (true, None), (false, Some(Rule::Premise))] {
         weaken::set(weakened);
-        let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+        let settings = Settings::default();
         let mut primary = Member::new(None, &Found::default(), settings, true, 1, 0);
         let (mut records, at) = (Witnesses::new(1), Moment { now: 0, end: 0 });
         for name in ["a", "b", "c"].repeat(10) {

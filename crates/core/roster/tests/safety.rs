@@ -160,7 +160,7 @@ fn rollbacks_lose_nothing_while_one_member_keeps_its_disk() {
     assert!(acknowledged as u64 > 5 * count, "only {acknowledged} writes were acknowledged");
 }
 
-fn number(name: &str, default: u64) -> u64 {
+pub fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 

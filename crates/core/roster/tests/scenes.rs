@@ -125,7 +125,7 @@ fn a_replica_that_does_not_know_its_shard_yet_waits_instead_of_following_unverif
     let model = settled(1, 3, 1)?;
     let greeting = model.servers[0].member.greeting();
     let group = model.servers[0].member.shard().expect("the model is a cluster");
-    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    let settings = Settings::default();
     let mut replica = Member::new(None, &Found::default(), settings, false, 7, 0);
     let at = Moment { now: 0, end: 0 };
     replica.set_cluster(0, GroupId::named(b"its own"), String::new(), Vec::new());

@@ -12,10 +12,12 @@ use node::cluster_actions::BusHandle;
 use parking_lot::Mutex;
 use platform::LogLevel;
 use replication::durability::WitnessFile;
-use roster::{GroupId, Promotion, Record, Request, Witnesses};
+use roster::{GroupId, Promotion, Record, Report, Request, Witnesses};
 
 /// The protocol repeats requests that are dropped.
 const MOST_WAITING: usize = 4096;
+/// How often this node reports its copy to the others of its shard.
+const REPORT_MS: u64 = 1_000;
 
 /// See the head of this file.
 #[derive(Default)]
@@ -28,6 +30,7 @@ pub(super) struct Witness {
     view: Option<Arc<View>>,
     /// Added to the time in a poll, so that the answer to a poll of an earlier process is not taken for a recent one.
     salt: Option<u64>,
+    next_report_at: u64,
 }
 
 #[derive(Default)]
@@ -55,6 +58,7 @@ impl Witness {
                 Some((of, Message::Polled(stamp, record))) if of == group => {
                     self.polled(server, sender, stamp, &record)
                 }
+                Some((of, Message::Report(report))) if of == group => receive_report(server, &view, sender, report),
                 _ => {}
             }
         }
@@ -91,6 +95,7 @@ impl Witness {
             }
         }
         self.poll(server, &view, polls, &mut outgoing);
+        self.report(server, &view, group, &mut outgoing);
         let is_deposed = server.control.load().authority.is_deposed();
         let part = server.durability.with(|state, at| {
             match candidacy.map(|candidacy| state.member.take_over(at, candidacy.is_planned)) {
@@ -143,6 +148,18 @@ impl Witness {
                 None => {}
             }
         }
+    }
+
+    /// Reports this node's copy to the others of its shard, if that is due.
+    fn report(&mut self, server: &BusHandle<'_>, view: &View, group: GroupId, outgoing: &mut Vec<(NodeId, String)>) {
+        let now = server.monotonic_ms();
+        if now < self.next_report_at {
+            return;
+        }
+        self.next_report_at = now + REPORT_MS;
+        let Some(report) = server.durability.with(|state, at| state.member.report(at)).flatten() else { return };
+        let others = view.nodes().iter().filter(|node| node.shard == view.me().shard && node.id != view.me().id);
+        outgoing.extend(others.map(|node| (node.id, format!("{group} copy {report}"))));
     }
 
     /// A witness has answered a poll.
@@ -208,12 +225,20 @@ impl Witness {
     }
 }
 
+fn receive_report(server: &BusHandle<'_>, view: &View, sender: NodeId, report: Report) {
+    let Some(node) = view.find(&sender).map(|at| view.node(at)) else { return };
+    let address = format!("{}:{}", node.ip.escape_ascii(), node.port_for(node.port == 0));
+    server.durability.with(|state, at| state.member.reported(at.now, sender.as_str(), [(address, report)]));
+}
+
 enum Message {
     Request(Request),
     Record(Record),
     /// Asks for the record, with a stamp that the answer repeats. Earlier releases ignore it.
     Poll(u64),
     Polled(u64, Record),
+    /// Earlier releases ignore it.
+    Report(Report),
 }
 
 fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
@@ -221,6 +246,7 @@ fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
     let message = match rest.split_once(' ')? {
         ("request", text) => Message::Request(text.parse().ok()?),
         ("record", text) => Message::Record(text.parse().ok()?),
+        ("copy", text) => Message::Report(text.parse().ok()?),
         ("poll", stamp) => Message::Poll(stamp.parse().ok()?),
         ("polled", text) => {
             let (stamp, record) = text.split_once(' ')?;

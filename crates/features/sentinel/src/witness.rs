@@ -11,11 +11,13 @@
 //! Sentinels dial the servers, so requests travel in replies. The published word only makes the call come sooner, and carries
 //! nothing that has to be trusted.
 //!
+//! The calls also carry each server's report on its copy to the other servers, which have no link to it if both are primaries.
+//!
 //! A record outlives `SENTINEL RESET` and `SENTINEL REMOVE`, which tools run on all Sentinels at once.
 
 use newtypes::LogLevel;
 use resp::Value;
-use roster::{Record, Request, Witnesses};
+use roster::{Record, Report, Request, Witnesses};
 
 use crate::event::{Action, ConnId, Outbox};
 use crate::info::fields;
@@ -39,6 +41,8 @@ pub(crate) struct Part {
     /// Its last roster has switched the mode off.
     is_closed: bool,
     pub is_member: bool,
+    /// Its release exchanges reports.
+    has_reports: bool,
 }
 
 impl Part {
@@ -50,6 +54,7 @@ impl Part {
                 b"durability_version" => part.has_roster = value != b"0",
                 b"durability_copies" => part.is_closed = value == b"0",
                 b"durability_member" => part.is_member = value == b"1",
+                b"durability_history" => part.has_reports = true,
                 _ => {}
             }
         }
@@ -91,6 +96,8 @@ pub(crate) struct Calls {
     is_wanted: bool,
     /// A refusal has been logged.
     is_refused: bool,
+    /// The report in the last reply, and its time.
+    report: Option<(Vec<u8>, Ms)>,
 }
 
 /// The records, and whether their file can be written.
@@ -227,10 +234,23 @@ impl Sentinel {
         }
         let sentinels = self.group(group).sentinels.len() + 1;
         let me = text!(self.myid, "-", name[..8]);
-        let args = vec![self.renamed(id, "DURABILITY"), b"WITNESS".to_vec(), me, text!(sentinels), record.into_bytes()];
+        let mut args =
+            vec![self.renamed(id, "DURABILITY"), b"WITNESS".to_vec(), me, text!(sentinels), record.into_bytes()];
+        args.extend(self.instance(id).calls.part.has_reports.then(|| self.reports_for(id)));
         self.send(id, args, Asked::Witness, out);
         let calls = &mut self.instance_mut(id).calls;
         (calls.last, calls.is_pending, calls.is_wanted) = (Some((conn, now)), true, false);
+    }
+
+    /// The reports of the other servers that answer, one per line after its address.
+    fn reports_for(&self, id: InstanceId) -> Vec<u8> {
+        let others =
+            self.servers(self.instance(id).group).filter(|it| it.id != id && self.link(it.id).commands.is_ready());
+        let line = |server: &Instance| {
+            let (report, _) = server.calls.report.as_ref().filter(|(_, at)| self.now - at <= 2 * CALL_MS)?;
+            Some([&server.addr.host[..], format!(":{} ", server.addr.port).as_bytes(), report, b"\n"].concat())
+        };
+        others.filter_map(line).flatten().collect()
     }
 
     /// Asks for the file to be written if it has to be. True while a record is not durable, and so must not be shown.
@@ -268,9 +288,10 @@ impl Sentinel {
     }
 
     pub(crate) fn witness_answered(&mut self, id: InstanceId, value: &Value, out: &mut Outbox) {
+        let now = self.now;
         let calls = &mut self.instance_mut(id).calls;
         calls.is_pending = false;
-        let Some([state, Value::Integer(member), request]) = value.as_array() else {
+        let Some([state, Value::Integer(member), request, rest @ ..]) = value.as_array() else {
             if !std::mem::replace(&mut calls.is_refused, true) {
                 let what = " refuses DURABILITY WITNESS, so this Sentinel cannot be its witness: ";
                 self.log(LogLevel::Warning, text!(self.described(id), what, value.as_error().unwrap_or_default()), out);
@@ -278,6 +299,8 @@ impl Sentinel {
             return;
         };
         calls.is_refused = false;
+        let report = rest.first().and_then(Value::as_str).and_then(|text| text.parse::<Report>().ok());
+        calls.report = report.map(|report| (report.to_string().into_bytes(), now));
         let has_changed = state.as_bytes() != Some(&calls.part.state) || (*member == 1) != calls.part.is_member;
         if let Some(request) = request.as_str().and_then(|text| text.parse::<Request>().ok()) {
             calls.is_wanted = true;

@@ -9,10 +9,11 @@ use engine::lease::{Attempt, Taken};
 use node::cluster_actions::carry_out;
 use node::control::Role;
 use node::persistence::config_file;
-use node::replication::gate;
 use node::replication::role::change_role;
+use node::replication::{failover, gate};
 use node::run::{Executor, OwnTask, hooks};
 use node::server::{LogLevel, Server};
+use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::Reply;
 use roster::{Promotion, Reason, Standing};
@@ -45,6 +46,9 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     if is_on && !control.is_replica() {
         excuse_unserved_replicas(server);
     }
+    if is_on {
+        describe_data(server);
+    }
     server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());
     if is_on {
         let is_overdue = server.durability.with(|state, at| state.member.is_overdue(at.now)) == Some(true);
@@ -58,6 +62,11 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
         server.clients.acknowledged();
     }
     work(executor, attempt);
+}
+
+/// Updates what this server reports about its data.
+pub(crate) fn describe_data(server: &Server) {
+    server.durability.describe_data(server.engine.counts().values().any(|count| count.keys > 0));
 }
 
 /// Whether this primary has started empty a moment ago. If it was wiped together with its Sentinels, only a replica knows the roster.
@@ -83,16 +92,17 @@ fn excuse_unserved_replicas(server: &Server) {
 pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let server = executor.server;
     let is_standalone = server.cluster.is_none();
-    let Some((has_won, standing, summons)) = server.durability.with(|state, at| {
+    let Some((changes_role, standing, summons)) = server.durability.with(|state, at| {
         let summons = is_standalone && (state.member.take_summons(at.now) | state.take_poll(at.now));
-        (state.member.has_won(), state.standing(at.now), summons)
+        let recovers = is_standalone && (state.member.successor().is_some() || state.predecessor().is_some());
+        (state.member.has_won() || recovers, state.standing(at.now), summons)
     }) else {
         return attempt.reset();
     };
     if summons {
         summon_sentinels(executor);
     }
-    let has_changed = has_won || executor.is_news(Evidence::Roster(standing));
+    let has_changed = changes_role || executor.is_news(Evidence::Roster(standing));
     if !has_changed && !gate::wants_heartbeat(executor) {
         return attempt.reset();
     }
@@ -120,7 +130,32 @@ pub(crate) fn apply(executor: &mut Executor<'_>) {
     if executor.server.durability.with(|state, _| state.member.has_won()) == Some(true) {
         promote(executor);
     }
+    if executor.server.cluster.is_none() {
+        recover_without_witnesses(executor);
+    }
     gate::update(executor);
+}
+
+/// A primary whose replica has the best copy syncs from it, and then gets its role back by `FAILOVER`. The configured roles and the
+/// address that clients use stay valid.
+fn recover_without_witnesses(executor: &mut Executor<'_>) {
+    let server = executor.server;
+    let Some((successor, predecessor)) = server.durability.with(|state, _| {
+        let predecessor = state.predecessor().inspect(|_| state.member.forget_predecessor());
+        (state.member.successor().filter(|_| !state.is_saving()).map(str::to_owned), predecessor)
+    }) else {
+        return;
+    };
+    if let Some((host, port)) = successor.as_ref().and_then(|address| address.rsplit_once(':')) {
+        change_role(executor, Role::Replica { host: host.to_owned(), port: port.parse().unwrap_or(0), online: false });
+    }
+    if let Some(replica) = server.replication.replicas().iter().find(|it| Some(it.id()) == predecessor) {
+        let words = ["FAILOVER".to_owned(), "TO".to_owned(), replica.ip(), replica.announced().port.to_string()];
+        if failover::begin(executor, &OwnedArgs::from_slices(&words).as_args()).is_err() {
+            let text = format!("Durability: cannot make {} the primary again. Use FAILOVER", replica.name());
+            server.host.log(LogLevel::Warning, &text);
+        }
+    }
 }
 
 fn promote(executor: &mut Executor<'_>) {

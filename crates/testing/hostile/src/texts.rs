@@ -66,8 +66,9 @@ impl Surroundings for Alone {
 pub fn roster(bytes: &[u8]) {
     use roster::{Found, Member, Moment, Settings, Stored, Witnesses};
     let _ = (Stored::from_file(bytes), Witnesses::load(bytes, 1));
-    let settings = Settings { is_replicated: true, min_copies: 1, timeout_ms: 1000, may_found: true };
+    let settings = Settings { recovers: true, ..Settings::default() };
     let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
+    member.set_contents(roster::Contents::default());
     let mut witness = Witnesses::new(1);
     for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
         let at = Moment { now: 100 * n, end: 100 * n };
@@ -83,6 +84,9 @@ pub fn roster(bytes: &[u8]) {
             member.acknowledged(at, ack, true);
         } else if let Ok(announcement) = line.parse() {
             member.announced(at, &announcement);
+        } else if let Ok(report) = line.parse() {
+            member.reported(at.now, "a", [("a:1".to_owned(), report)]);
+            member.better_copy(at);
         } else if line == "force" {
             member.force(at, 1);
         }

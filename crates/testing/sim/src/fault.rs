@@ -14,6 +14,8 @@ pub enum Name {
     Crash,
     /// A machine loses its power, and has it again later: nobody is told.
     Power,
+    /// A durable primary loses its power with an uncommitted write. At the end the rest of its group does, and all return.
+    PowerInTurn,
     /// A process stands still for a while.
     Pause,
     /// The network falls into two parts.
@@ -91,6 +93,7 @@ pub enum Name {
 const NAMES: &[(Name, &str)] = &[
     (Name::Crash, "crash"),
     (Name::Power, "power"),
+    (Name::PowerInTurn, "power-in-turn"),
     (Name::Pause, "pause"),
     (Name::Partition, "partition"),
     (Name::OneWay, "one-way"),

@@ -53,6 +53,15 @@ impl History {
         self.lists.get(&list).map_or(0, |list| list.positions.len())
     }
 
+    /// How many of the positions that clients have seen a copy of a list begins with.
+    pub fn common_prefix(&self, list: usize, values: &[Vec<u8>]) -> usize {
+        let positions = self.lists.get(&list).into_iter().flat_map(|list| &list.positions);
+        positions
+            .zip(values)
+            .take_while(|((_, known), value)| known.as_ref().is_none_or(|it| it.as_bytes() == *value))
+            .count()
+    }
+
     /// A read begins.
     pub fn begin(&self, list: usize) -> Call {
         Call { list, floor: self.length(list) }

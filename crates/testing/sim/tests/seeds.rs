@@ -46,12 +46,15 @@ scenarios! {
     replicated_cluster_disks: "replicated-cluster-disks.txt",
     replicated_cluster_members: "replicated-cluster-members.txt",
     replicated_cluster_min_copies: "replicated-cluster-min-copies.txt",
+    replicated_cluster_recovery: "replicated-cluster-recovery.txt",
     replicated_cluster_zones: "replicated-cluster-zones.txt",
     replicated_disks: "replicated-disks.txt",
     replicated_members: "replicated-members.txt",
     replicated_memory: "replicated-memory.txt",
     replicated_migration: "replicated-migration.txt",
     replicated_min_copies: "replicated-min-copies.txt",
+    replicated_power: "replicated-power.txt",
+    replicated_recovery: "replicated-recovery.txt",
     replicated_reshard: "replicated-reshard.txt",
     replicated_sentinel: "replicated-sentinel.txt",
     proxy_cluster: "proxy-cluster.txt",
@@ -142,6 +145,14 @@ fn a_weakened_durability_rule_is_caught() {
         let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();
         assert!((0..500).any(fails), "{rule:?}");
     }
+}
+
+#[test]
+fn ranking_copies_by_their_offsets_alone_is_caught() {
+    let scenario = Scenario { weakened: Some(Rule::Rank), ..scenario("replicated-power.txt") };
+    let template = Template::new(&scenario.server);
+    let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
+    assert!((0..100).filter_map(violation).any(|it| it.what.contains("ranks first")));
 }
 
 #[test]

@@ -73,7 +73,7 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         "no-witness-majority" => (
             format!("no witness majority ({})", witnesses_up(info)),
             "Restore the Sentinels or cluster nodes, or the network to them. Only if most of them are gone for good, run \
-             DURABILITY FORCE on the server with the highest durability_data_offset.",
+             DURABILITY FORCE on the server that rubellite doctor names.",
         ),
         "too-few-copies" => (
             format!("fewer than {} copies are in sync", info.number("durability_min_copies")),
@@ -81,7 +81,8 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         ),
         "awaiting-members" => (
             "this server has restarted, and waits to compare its data with another in-sync copy".to_owned(),
-            "Start the other servers of the in-sync set. Only if their data are gone, run DURABILITY FORCE on this server.",
+            "Start the other servers of the in-sync set. Only if their data are gone, run DURABILITY FORCE on the server \
+             that rubellite doctor names.",
         ),
         "behind" => (
             "a replica has data that this server lacks".to_owned(),
@@ -90,8 +91,8 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         ),
         "not-a-member" => (
             "this server may lack committed writes".to_owned(),
-            "Bring back a server of the in-sync set. Only if none is left, run DURABILITY FORCE on the server with \
-             the highest durability_data_offset; the writes that it lacks are lost.",
+            "Bring back a server of the in-sync set. Only if none is left, run DURABILITY FORCE on the server that \
+             rubellite doctor names; the writes that it lacks are lost.",
         ),
         "replaced" => (
             "another server has become the primary".to_owned(),

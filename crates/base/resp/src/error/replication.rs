@@ -85,9 +85,6 @@ pub const SYNC_WHILE_STALE: Error =
 
 // --- durability replicated
 pub const DURABILITY_OFF: Error = Error::fixed("ERR durability is not set to replicated");
-pub const FORCE_WOULD_EMPTY: Error = Error::fixed(
-    "ERR This server is empty, and a running replica has a complete copy. Promote that replica, or stop it first to discard its data",
-);
 pub const DURABILITY_MESSAGE: Error = Error::fixed("ERR Malformed durability message");
 pub const WITNESS_IN_CLUSTER: Error = Error::fixed("ERR DURABILITY WITNESS not allowed in cluster mode.");
 pub const FAILOVER_NOT_MEMBER: Error =
@@ -101,6 +98,13 @@ pub fn cannot_commit(reason: &str) -> Error {
 
 pub fn cannot_lead(reason: &str) -> Error {
     formatted(format_args!("MASTERDOWN This primary cannot lead its group: {reason}"))
+}
+
+pub fn better_copy(address: &str) -> Error {
+    formatted(format_args!(
+        "ERR The server at {address} has a better copy of the data. Run DURABILITY FORCE there, or discard its writes with \
+         DURABILITY FORCE ANYWAY"
+    ))
 }
 
 pub fn cannot_take_over(reason: &str) -> Error {

@@ -125,7 +125,7 @@ pub trait Local {
     fn is_loading(&self) -> bool;
     /// Whether the server is exiting.
     fn is_over(&self) -> bool;
-    /// Whether a shutdown has been requested, so that the primary must not hand over to this server.
+    /// Whether the primary must not hand over to this server: it is shutting down, or has priority 0.
     fn is_stopping(&self) -> bool;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;

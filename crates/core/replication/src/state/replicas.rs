@@ -44,7 +44,7 @@ pub struct Replica {
     heard_at: i64,
     /// It has acknowledged since it got its snapshot.
     has_acked: bool,
-    /// Its last acknowledgement said that it is shutting down.
+    /// Its last acknowledgement said that it must not be promoted: it is shutting down, or has priority 0.
     is_stopping: bool,
     /// It has been sent all of its snapshot.
     pub(super) has_snapshot: bool,
@@ -151,7 +151,7 @@ impl Replica {
         self.has_acked
     }
 
-    /// Whether it has announced its shutdown.
+    /// Whether it has said that it must not be promoted.
     pub fn is_stopping(&self) -> bool {
         self.is_stopping
     }
@@ -333,7 +333,7 @@ impl State {
         });
     }
 
-    /// An acknowledgement says whether the replica is shutting down.
+    /// An acknowledgement says whether the replica must not be promoted.
     pub fn set_stopping(&mut self, client: u64, is_stopping: bool) {
         self.change(client, |replica| replica.is_stopping = is_stopping);
     }

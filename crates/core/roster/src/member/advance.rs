@@ -15,6 +15,21 @@ const RETURN_TIMEOUTS: u64 = 5;
 impl Member {
     /// Proposes the next version. Without witnesses, the roster's primary decides it by writing its own file.
     fn propose(&mut self, at: Moment, next: Roster) {
+        if let Some(roster) = self.roster() {
+            let is_recovery = matches!(self.state, State::Candidate(it) if it.is_recovery);
+            let mut added = next.members.difference(&roster.members);
+            let mut dropped = roster.members.difference(&next.members);
+            debug_assert!(next.rank() == roster.next().rank(), "rule 1: a proposal is for the next version");
+            debug_assert!(self.leads() || is_recovery || added.next().is_none(), "rule 4: only a leader adds members");
+            debug_assert!(
+                self.leads() || is_recovery || roster.members.contains(&next.primary),
+                "rule 5: only a member takes over"
+            );
+            debug_assert!(
+                dropped.all(|copy| self.stored.marks.dropping.contains(copy)),
+                "rule 14: a drop is recorded first"
+            );
+        }
         match self.roster() {
             Some(roster) if roster.witnesses.is_empty() && roster.primary == self.stored.copy => self.learn(at, &next),
             _ => self.proposer = Some(Proposer::new(self.stored.roster.clone(), Some(next), &mut self.random)),
@@ -81,6 +96,9 @@ impl Member {
             (self.unverified, self.wants_announcement) = (None, true);
             let marks = Marks { floor: self.stored.marks.floor, ..Marks::default() };
             self.is_unsaved |= std::mem::replace(&mut self.stored.marks, marks) != self.stored.marks;
+            if let Some(roster) = self.roster().cloned() {
+                self.enter_epoch(&roster, at.end);
+            }
         }
     }
 
@@ -112,6 +130,9 @@ impl Member {
         if let Some(roster) = self.roster() {
             // The old primary stays until this one leads. Another proposer may complete this version after this copy is gone.
             let mut next = Roster { reign, primary: me, ..roster.next() };
+            if candidacy.is_recovery && !roster.members.contains(&me) {
+                next.members = [me].into();
+            }
             // Other primaries may have been replaced while this shard had no leader to move their seats.
             if self.peers.seats_primaries() && !roster.witnesses.is_empty() {
                 next.witnesses = self.peers.choose(now, roster, now);

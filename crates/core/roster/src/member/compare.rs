@@ -83,9 +83,9 @@ impl Member {
         self.stored.marks.inherited.map_or(at.end, |inherited| inherited.min(at.end))
     }
 
-    /// The offset by which an operator chooses the copy with the most data. Unlike `comparable_end`, it also stands still
-    /// on a primary that was replaced, or has lost its file.
-    pub fn data_offset(&self, at: Moment) -> u64 {
+    /// The offset by which copies of one reign are ranked. Unlike `comparable_end`, it also stands still on a primary that was
+    /// replaced, or has lost its file.
+    pub(super) fn data_offset(&self, at: Moment) -> u64 {
         let end = self.comparable_end(at);
         if self.can_receive_data() { end } else { end.min(self.data_end) }
     }
@@ -110,15 +110,11 @@ impl Member {
     pub fn greeted(&mut self, at: Moment, greeting: &Greeting, is_duplicate: bool) -> Greeting {
         self.greeted_at = Some(at.now);
         if let Some(roster) = &greeting.roster {
-            let is_complete =
-                |claim: Claim| roster.is_active && roster.members.contains(&claim.copy) && claim.data_end > 0;
-            if greeting.claim().is_some_and(is_complete) {
-                self.member_greeted_at = Some(at.now);
-            }
             self.check_premise(at.now, roster, greeting.claim());
             self.learn(at, roster);
             self.advance(at);
             if let Some(claim) = greeting.claim() {
+                self.recognize_predecessor(claim);
                 self.compare(at, claim);
                 self.advance(at);
             }
@@ -236,6 +232,7 @@ impl Member {
         if self.unverified.is_none() || roster.primary != me {
             marks.dropping.clear();
         }
+        marks.former = marks.proposed.take().filter(|copy| roster.members.contains(copy)).or(marks.former);
         marks.former.take_if(|_| roster.members.contains(&me));
         if roster.members.len() > 1 || roster.primary != me {
             marks.floor = None;

@@ -47,6 +47,8 @@ pub(super) struct Link {
     pub is_ordered: bool,
     /// The last handshake was refused.
     pub has_refused: bool,
+    /// The primary has no roster. Once its stream begins, the recorded history no longer describes the data.
+    pub has_no_reigns: bool,
 }
 
 impl Link {
@@ -137,6 +139,7 @@ impl Member {
         };
         self.link.reign = theirs.map(|theirs| theirs.reign).filter(|_| upstream == Upstream::Leader);
         self.link.is_ordered = false;
+        self.link.has_no_reigns = theirs.is_none();
         Ok(upstream)
     }
 
@@ -147,16 +150,26 @@ impl Member {
         if self.roster().is_some_and(|own| own.reign == roster.reign) {
             self.link.reign = Some(roster.reign);
         }
+        if roster.is_active && self.roster().is_some_and(|own| own.group == roster.group) {
+            self.enter_epoch(roster, at.end);
+        }
         self.resign_if_asked(at.now, announcement);
     }
 
     /// The acknowledgement for a copy that holds the stream up to `offset`, unless the stream's reign is over. That refusal is the
     /// fence: a deposed primary waits for its successor.
     pub fn acknowledge(&mut self, now: u64, offset: u64) -> Option<Ack> {
+        if std::mem::take(&mut self.link.has_no_reigns) {
+            self.forget_history();
+        }
         let (roster, reign) = (self.roster()?, self.link.reign?);
         if reign != roster.reign && !is_weak(Rule::Follow) {
             return None;
         }
+        debug_assert!(
+            self.link.resigned.is_none_or(|(_, copy)| copy != self.stored.copy),
+            "rule 11: a resigned ID is gone"
+        );
         let primary = roster.primary;
         if self.link.acked.is_none_or(|(before, acked)| before != reign || acked < offset) {
             self.link.acked = Some((reign, offset));

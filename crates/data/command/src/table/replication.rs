@@ -45,10 +45,11 @@ pub static ROWS: &[Row] = &[
     Row::new("durability", Group::Server, "9.1.0", -2)
         .summary("Inspect and repair the roster of in-sync copies")
         .complexity("Depends on the subcommand."),
-    Row::new("durability|force", Group::Server, "9.1.0", 2)
+    Row::new("durability|force", Group::Server, "9.1.0", -2)
         .summary("Declare this copy complete and make it the primary, which can lose writes")
         .complexity("O(1)")
-        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI]),
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI])
+        .args(&[word("anyway", "ANYWAY").optional()]),
     Row::new("durability|help", Group::Server, "9.1.0", 2)
         .summary("List the subcommands and their syntax")
         .complexity("O(1)")
@@ -58,11 +59,11 @@ pub static ROWS: &[Row] = &[
         .complexity("O(N), N = members and witnesses.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE])
         .tips(&["nondeterministic_output"]),
-    Row::new("durability|witness", Group::Server, "9.1.0", 5)
+    Row::new("durability|witness", Group::Server, "9.1.0", -5)
         .summary("Exchange a message between a Sentinel and this server (internal)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI, F::ALLOW_BUSY])
-        .args(&[string("name"), integer("sentinels"), string("record")]),
+        .args(&[string("name"), integer("sentinels"), string("record"), string("reports").optional()]),
     Row::new("failover", Group::Server, "6.2.0", -1)
         .summary("Fail over to a replica without losing writes")
         .complexity("O(1)")

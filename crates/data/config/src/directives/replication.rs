@@ -44,6 +44,16 @@ choice! {
     }
 }
 
+choice! {
+    /// Who chooses the primary of a durable group that has no complete copy left.
+    DurabilityRecovery {
+        /// An operator, with `DURABILITY FORCE`.
+        Manual = "manual",
+        /// The servers, once all members are back.
+        Automatic = "automatic",
+    }
+}
+
 section! {
     /// Replication.
     Replication in replication;
@@ -116,6 +126,10 @@ section! {
     durability: Durability = Durability::Async => "durability", choice();
     /// With `durability replicated`: how many in-sync copies, including the primary, a commit needs.
     durability_min_copies: u32 = 1 => "durability-min-copies", int(1, 32);
+    /// With `durability replicated`: what a group does when no copy can prove that it is complete, as after a power failure of all
+    /// members. With `manual` it waits for `DURABILITY FORCE`. With `automatic` the best copy resumes once all members are back, and
+    /// acknowledged writes that none of them had on disk are lost. Set it on every server.
+    durability_recovery: DurabilityRecovery = DurabilityRecovery::Manual => "durability-recovery", choice();
     /// With `durability replicated`: milliseconds after which a replica that owes an acknowledgement is no longer in sync.
     durability_timeout: u32 = 1000 => "durability-timeout", int(200, 600_000);
     /// What a replica does when a replicated command is unknown or fails: drop the link and request a full sync (`stop`),

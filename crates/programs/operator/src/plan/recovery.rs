@@ -4,6 +4,7 @@
 //! so nothing is promoted in its place. Each wait that only a person can end is reported with its remedy.
 
 use cluster_admin::Node;
+use roster::{CopyInfo, best_copy};
 
 use super::membership::{self, is_gone, is_unclaimed};
 use super::step::{Action, Next, send, step};
@@ -28,16 +29,16 @@ fn is_blank(observed: &Observed, group: Group, name: &str) -> bool {
     !has_marked_claim && observed.member(name).is_none_or(|it| it.pod.node.is_empty() || it.pod.is_initializing)
 }
 
-/// The server with the most data, if no pod of the shard could hide more.
-fn most_complete(observed: &Observed, group: Group) -> Option<&Member> {
+/// The servers of a shard that answer; none if another pod could hide data.
+fn copies(observed: &Observed, group: Group) -> impl Iterator<Item = &Member> {
     let has_loaded = |name: &str| observed.member(name).is_some_and(|it| it.report.info.is("loading", "0"));
     let mut pods = observed.expected().filter(|(of, _)| *of == group);
     let is_known = pods.all(|(_, name)| has_loaded(&name) || is_blank(observed, group, &name));
-    observed.of(group).filter(|member| is_known && member.answers()).max_by_key(|member| {
-        let info = &member.report.info;
-        let offset = info.int("durability_data_offset").or(info.int("master_repl_offset"));
-        (info.keys() > 0, info.is("durability_member", "1"), offset)
-    })
+    observed.of(group).filter(move |member| is_known && member.answers())
+}
+
+fn best<'a>(copies: impl Iterator<Item = &'a Member>) -> Option<&'a Member> {
+    best_copy(copies.map(|it| (it, CopyInfo::from_info(|name| it.report.info.get(name), it.report.info.keys()))))
 }
 
 fn uptime(member: &Member) -> u64 {
@@ -66,7 +67,7 @@ fn is_durable(member: &Member) -> bool {
 /// Promotes the best replica of each primary that is gone for good. That cannot leave two primaries.
 pub fn promote(observed: &Observed) -> Option<Next> {
     let action = |group| {
-        let replica = most_complete(observed, group).filter(|it| is_electable(it))?;
+        let replica = best(copies(observed, group)).filter(|it| is_electable(it))?;
         // With volumes, continuing without the data is a person's decision.
         let is_copy = observed.claim(replica).is_none_or(|claim| claim.origin.is_some());
         let is_overdue = orphaned_seconds(replica).filter(|_| is_copy)? >= ELECTION_SECONDS;
@@ -169,30 +170,40 @@ fn foreign_volume(observed: &Observed) -> Option<Problem> {
 }
 
 fn without_primary(observed: &Observed, group: Group) -> Option<Problem> {
-    let best = most_complete(observed, group)?;
-    let (name, info) = (&best.pod.name, &best.report.info);
-    let is_orphan = orphaned_seconds(best) >= Some(STALLED_SECONDS);
+    let is_orphan = |it: &Member| orphaned_seconds(it) >= Some(STALLED_SECONDS);
+    let is_stuck = |it: &Member| {
+        is_electable(it) && (is_orphan(it) || CANNOT_LEAD.contains(&it.report.info.text("durability_reason")))
+    };
+    let command = |it: &Member| match (is_durable(it), it.node()) {
+        (true, _) => "DURABILITY FORCE",
+        (false, Some(_)) => "CLUSTER FAILOVER TAKEOVER",
+        (false, None) => "REPLICAOF NO ONE",
+    };
     // A cluster node that has replaced the primary's pod is a primary too, without slots.
     let leads = |it: &&Member| it.is_primary() && it.is_serving() && (it.node().is_none() || it.slots() > 0);
-    let message = match observed.of(group).find(leads) {
-        Some(primary) if is_orphan && info.is("master_sync_refused", "1") && best.node().is_none() => format!(
-            "{name} has data that its primary {} lacks. To keep them, send SENTINEL FAILOVER {} FORCE to a Sentinel. To discard \
+    let shard = observed.names.set(group);
+    let message = if let Some(primary) = observed.of(group).find(leads) {
+        let refuses =
+            |it: &&Member| is_orphan(it) && it.report.info.is("master_sync_refused", "1") && it.node().is_none();
+        format!(
+            "{} has data that its primary {} lacks. To keep them, send SENTINEL FAILOVER {} FORCE to a Sentinel. To discard \
              them, delete that replica's pod and claim",
-            primary.pod.name, observed.names.resource
-        ),
-        None if is_electable(best) && (is_orphan || CANNOT_LEAD.contains(&info.text("durability_reason"))) => {
-            let command = match (is_durable(best), best.node()) {
-                (true, _) => "DURABILITY FORCE",
-                (false, Some(_)) => "CLUSTER FAILOVER TAKEOVER",
-                (false, None) => "REPLICAOF NO ONE",
-            };
-            format!(
-                "{} cannot elect a primary. Send {command} to {name}, which has the most data ({} keys). Any writes that it lacks are lost",
-                observed.names.set(group),
-                info.keys()
-            )
-        }
-        _ => return None,
+            copies(observed, group).find(refuses)?.pod.name,
+            primary.pod.name,
+            observed.names.resource
+        )
+    } else if let Some(best) = best(copies(observed, group)) {
+        format!(
+            "{shard} cannot elect a primary. Send {} to {}, which has the best copy ({} keys). Any writes that it lacks are lost",
+            command(Some(best).filter(|it| is_stuck(it))?),
+            best.pod.name,
+            best.report.info.keys()
+        )
+    } else {
+        format!(
+            "{shard} cannot elect a primary, and its pods have unrelated data. Send {} to the one whose data you want to keep",
+            command(copies(observed, group).find(|it| is_stuck(it))?)
+        )
     };
     Some(Cause::RecoveryNeeded.with(message))
 }

@@ -310,6 +310,26 @@ fn the_advice_ignores_what_a_primary_appends_while_it_cannot_lead() {
 }
 
 #[test]
+fn the_advice_ranks_by_history_before_offset() {
+    let mut model = stored("sentinel");
+    for member in model.observed.members.iter_mut().filter(|member| member.answers()) {
+        member.report.info.set("uptime_in_seconds", 100);
+    }
+    for (successor, advice) in [("a/1/5/2", "DURABILITY FORCE to db-shard-0-1"), ("none", "unrelated data")] {
+        for (pod, history, offset) in [("db-shard-0-0", "a/1/2/1", 9000), ("db-shard-0-1", successor, 500)] {
+            let info = &mut model.member(pod).report.info;
+            let fields = [("db0", "keys=1"), ("durability_state", "outside"), ("durability_reason", "not-a-member")];
+            fields.into_iter().for_each(|(name, value)| info.set(name, value));
+            info.set("serving_state", "refused");
+            info.set("master_replid", pod);
+            info.set("durability_history", history);
+            info.set("durability_data_offset", offset);
+        }
+        reported(&model, Cause::RecoveryNeeded, advice);
+    }
+}
+
+#[test]
 fn a_cluster_that_has_lost_most_primaries_recovers() {
     for mut model in [Model::settled(json!({"topology": "cluster"})), stored("cluster")] {
         ["db-shard-0-0", "db-shard-1-0"].into_iter().for_each(|pod| model.lose_volume(pod));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use discovery::Fields;
 use discovery::sentinel::Instance;
 use resp::Value;
+use roster::CopyInfo;
 
 use super::error::Error;
 use super::settings::Settings;
@@ -51,7 +52,10 @@ pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String
     let newest = opinions.last().filter(|_| opinions.len() > settings.sentinels.len() / 2);
     let primary = newest.ok_or(Error::NoSentinelMajority)?.text("ip").to_owned();
     let may_have_data = |host: &&String| match info(host, ask) {
-        Ok(info) => info.is("loading", "1") || info.keys() > 0,
+        Ok(info) => {
+            let copy = CopyInfo::from_info(|name| info.get(name), info.keys());
+            info.is("loading", "1") || copy.outranks(&CopyInfo::default())
+        }
         Err(silence) => silence == Silence::Unknown || settings.has_volumes_in_use,
     };
     if primary == own {

@@ -1,4 +1,4 @@
-//! DURABILITY, and the handshake `REPLCONF durability`.
+//! DURABILITY, and the handshake `REPLCONF durability` and `REPLCONF durability-copy`.
 
 use std::str::FromStr;
 
@@ -23,11 +23,25 @@ fn loading() -> Error {
     error::common::loading(node::control::PRODUCT)
 }
 
+/// The address at which a client that is about to sync listens.
+fn replica_address(call: &Call<'_, '_>) -> String {
+    let announced = call.executor.server.replication.with(|state| state.announced(call.client.id()));
+    let ip = announced.ip.filter(|ip| ip.bytes().all(|byte| byte.is_ascii_graphic()));
+    let ip = ip.or_else(|| Some(call.client.info.addr?.ip().to_canonical().to_string()));
+    format!("{}:{}", ip.unwrap_or_default(), announced.port)
+}
+
+pub(super) fn report(call: &mut Call<'_, '_>) -> Done {
+    let (report, client, address) = (parse(call.args.at(2))?, call.client.id(), replica_address(call));
+    let answer = call.executor.server.durability.with(|state, at| state.replica_reported(at, client, &address, report));
+    call.client.out.bulk(answer.ok_or_else(loading)?.as_bytes());
+    Ok(())
+}
+
 pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
     let (server, client) = (call.executor.server, call.client.id());
     let greeting: Greeting = parse(call.args.at(2))?;
-    let port = server.replication.with(|state| state.announced(client).port);
-    let address = call.client.info.addr.map(|addr| format!("{}:{port}", addr.ip())).unwrap_or_default();
+    let address = replica_address(call);
     let answer = server.durability.with(|state, at| {
         server.enter_shard(state, at);
         state.greet(at, client, address, &greeting)
@@ -42,15 +56,20 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
 
 fn force(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
+    let insists = call.args.len() == 3 && call.args.at(2).eq_ignore_ascii_case(b"anyway");
+    if call.args.len() > 2 && !insists {
+        return Err(error::common::SYNTAX);
+    }
     if !server.durability.is_on() {
         return Err(error::replication::DURABILITY_OFF);
     }
     if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::FAILOVER_RUNNING);
     }
-    let is_empty = server.engine.counts().values().all(|count| count.keys == 0);
-    if is_empty && server.durability.with(|state, at| state.member.is_awaited_by_member(at.now)) == Some(true) {
-        return Err(error::replication::FORCE_WOULD_EMPTY);
+    takeover::describe_data(server);
+    let better = server.durability.with(|state, at| state.member.better_copy(at).map(str::to_owned)).flatten();
+    if let Some(address) = better.filter(|_| !insists) {
+        return Err(error::replication::better_copy(&address));
     }
     let unix_ms = u64::try_from(server.engine.now().0).unwrap_or(0);
     server.durability.with(|state, at| {
@@ -110,7 +129,8 @@ fn status(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-/// A Sentinel shows its record, and is given this server's state and the next request for it.
+/// A Sentinel shows its record, and is given this server's state and the next request for it. One that passes on the reports of the
+/// other servers gets this server's too.
 fn witness(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     if server.cluster.is_some() {
@@ -118,24 +138,30 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
     }
     let (name, sentinels, record): (String, u16, Record) =
         (parse(call.args.at(2))?, parse(call.args.at(3))?, parse(call.args.at(4))?);
-    if !roster::is_name(&name) {
+    if !roster::is_name(&name) || call.args.len() > 6 {
         return Err(error::replication::DURABILITY_MESSAGE);
     }
+    let reports = call.args.get(5);
     let answer = server.durability.with(|state, at| {
+        state.reports_received(at.now, &name, reports.unwrap_or_default());
         state.sentinel_called(at, call.client.id(), &name, sentinels.into(), &record);
-        (state.member.standing(at.now).name(), state.member.is_member(), state.member.take_request(&name))
+        let member = &mut state.member;
+        (member.standing(at.now).name(), member.is_member(), member.take_request(&name), member.report(at))
     });
-    let (state, is_member, request) = answer.unwrap_or(("loading", false, None));
+    let (state, is_member, request, report) = answer.unwrap_or(("loading", false, None, None));
     if request.is_some() && server.durability.with(|state, _| state.is_saving()) == Some(true) {
         call.executor.await_files(server.files.thread.request());
     }
     let out = &mut call.client.out;
-    out.array(3);
+    out.array(3 + usize::from(reports.is_some()));
     out.bulk(state.as_bytes());
     out.integer(is_member.into());
     match request {
         Some(request) => out.bulk(request.to_string().as_bytes()),
         None => out.null(),
+    }
+    if reports.is_some() {
+        out.bulk(report.map(|report| report.to_string()).unwrap_or_default().as_bytes());
     }
     Ok(())
 }

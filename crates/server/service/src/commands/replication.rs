@@ -43,6 +43,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability") {
         return super::durability::greet(call);
     }
+    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
+        return super::durability::report(call);
+    }
     let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {
         let (option, value) = (args.at(i).to_ascii_lowercase(), args.at(i + 1));

@@ -10,9 +10,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     let is_replicated = config.replication.durability == Durability::Replicated;
     page.field("durability_mode", if is_replicated { "replicated" } else { "async" });
     let replicas = server.replication.replicas();
-    let Some((status, data_offset, acks)) = server.durability.with(|state, at| {
+    let Some((status, copy, acks)) = server.durability.with(|state, at| {
         let acks: Vec<_> = replicas.iter().filter_map(|it| Some((it, state.ack_of(it.id())?))).collect();
-        (state.status(at), state.member.data_offset(at), acks)
+        (state.status(at), state.member.copy_info(at), acks)
     }) else {
         // The data are not loaded yet.
         page.field("durability_state", if is_replicated { "outside" } else { "off" });
@@ -35,7 +35,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     let committed =
         if page.control.is_replica() { 0 } else { server.journal.committed.get().min(server.journal.end()).0 };
     page.field("durability_committed_offset", committed);
-    page.field("durability_data_offset", data_offset);
+    page.field("durability_group", roster.map_or("none".to_owned(), |roster| roster.group.to_string()));
+    page.field("durability_history", copy.epoch.map_or("none".to_owned(), |epoch| epoch.to_string()));
+    page.field("durability_data_offset", copy.offset);
     page.field("durability_held_clients", server.clients.held());
     page.field("durability_drops", status.drops);
     page.field("durability_closed_clients", server.durability.closed_clients());

@@ -120,7 +120,7 @@ impl Applier<'_> {
         server.replication.set_keepalive_bytes(0);
         inherit_origin(&mut self.executor, told.writer);
         let base = if server.persistence.aof.is_on() { self.restart_log(base) } else { None };
-        server.durability.with(|state, _| state.snapshot_installed());
+        server.durability.with(|state, at| state.snapshot_installed(at));
         self.go_online();
         if let Some(node) = &server.cluster {
             let open = node::cluster::parse_open_slots(told.open_slots.as_deref().unwrap_or_default());

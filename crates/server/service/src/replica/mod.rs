@@ -227,7 +227,9 @@ impl Local for Applier<'_> {
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();
-        let probes = self.check.probes(greeting.as_ref());
+        durability.describe_data(!self.is_empty());
+        let report = durability.with(|it, at| it.member.report(at)).flatten();
+        let probes = self.check.probes(greeting.as_ref(), report.as_ref());
         Introduction { node_id, probes, needs_full_sync: needs_full_sync == Some(true) }
     }
 

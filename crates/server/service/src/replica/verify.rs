@@ -9,9 +9,10 @@
 use authority::dataset::Dataset;
 use authority::monitored::{Own, Refusal};
 use journal::{ReplId, ReplOffset};
+use node::control::Role;
 use node::server::Server;
 use replication::follower::LinkError;
-use roster::{Greeting, Upstream};
+use roster::{Greeting, Report, Upstream};
 
 use crate::sync_checks;
 
@@ -41,21 +42,26 @@ impl Check {
     }
 
     /// The commands to send before PSYNC.
-    pub fn probes(&self, greeting: Option<&Greeting>) -> Vec<Vec<String>> {
+    pub fn probes(&self, greeting: Option<&Greeting>, report: Option<&Report>) -> Vec<Vec<String>> {
         let own: &[&[&str]] = match self {
             Check::None => &[],
             Check::Sentinel => &[&["INFO"]],
             Check::Cluster => &sync_checks::PROBES,
         };
-        let forms = greeting.into_iter().flat_map(Greeting::forms);
-        let handshake = forms.map(|it| vec!["REPLCONF".to_owned(), "durability".to_owned(), it]);
+        let report = greeting.map(|_| ("durability-copy", report.map(Report::to_string).unwrap_or_default()));
+        let forms = greeting.into_iter().flat_map(Greeting::forms).map(|form| ("durability", form));
+        let handshake =
+            report.into_iter().chain(forms).map(|(name, it)| vec!["REPLCONF".to_owned(), name.to_owned(), it]);
         own.iter().map(|words| words.iter().map(|word| (*word).to_owned()).collect()).chain(handshake).collect()
     }
 
     /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
     /// whatever else this replica has is of no value.
     pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let (others, [full, plain, short]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        let (others, [reports, full, plain, short]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        if let (Role::Replica { host, port, .. }, Some(list)) = (&server.control.load().role, reports) {
+            server.durability.with(|state, at| state.reports_received(at.now, &format!("{host}:{port}"), list));
+        }
         let greeting: Option<Greeting> = full
             .as_ref()
             .or(short.as_ref())

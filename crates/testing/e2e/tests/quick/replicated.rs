@@ -219,7 +219,7 @@ fn a_primary_that_returns_empty_does_not_lead_or_wipe_its_replica() {
     replica.wait_for_log("does not lead");
     replica.wait_for_info("durability_reason", "no-leader");
     assert!(refusal(&primary, "GET key").contains("MASTERDOWN"));
-    assert!(refusal(&primary, "DURABILITY FORCE").contains("a running replica has a complete copy"));
+    assert!(refusal(&primary, "DURABILITY FORCE").contains(&format!(":{} has a better copy", replica.port())));
 
     replica.connect().expect("DURABILITY FORCE", "OK");
     primary.run(&format!("REPLICAOF 127.0.0.1 {}", replica.port()));
@@ -251,6 +251,40 @@ fn the_data_offset_shows_which_server_has_more_after_a_crash() {
         assert!(offsets("master_repl_offset")[0] > offsets("master_repl_offset")[1]);
         assert!(offsets("durability_data_offset")[0] < offsets("durability_data_offset")[1], "{has_snapshot}");
     }
+}
+
+/// Both servers have crashed without an AOF, and only the replica's snapshot has the key `late`.
+fn pair_with_a_better_replica(arguments: &[&str]) -> (Server, Server) {
+    let (mut primary, mut replica) = pair(arguments);
+    for (key, server) in [("early", &primary), ("late", &replica)] {
+        primary.connect().expect(&format!("SET {key} write"), "OK");
+        wait::until("the write to arrive", || server.run(&format!("EXISTS {key}")).integer() == 1);
+        server.connect().expect("SAVE", "OK");
+    }
+    replica.signal("STOP");
+    primary.kill();
+    replica.kill();
+    primary.boot();
+    replica.boot();
+    (primary, replica)
+}
+
+#[test]
+fn force_names_a_better_copy_unless_it_insists() {
+    let (primary, replica) = pair_with_a_better_replica(PATIENT);
+    replica.wait_for_log("does not lead");
+    assert!(refusal(&primary, "DURABILITY FORCE").contains(&format!("127.0.0.1:{} has a better copy", replica.port())));
+    primary.connect().expect("DURABILITY FORCE ANYWAY", "OK");
+    primary.connect().expect("EXISTS early late", "(integer) 1");
+}
+
+#[test]
+fn a_primary_recovers_the_data_of_a_better_replica_and_stays_the_primary() {
+    let (primary, replica) = pair_with_a_better_replica(&["--durability-recovery", "automatic"]);
+    replica.wait_for_log("no member had on disk are lost");
+    primary.wait_for_info("durability_state", "leading");
+    wait::until("a read", || primary.run("EXISTS early late").to_string() == "(integer) 2");
+    replica.wait_for_info("durability_member", "1");
 }
 
 #[test]
@@ -520,6 +554,8 @@ fn bad_input() {
     let server = Server::start(&[]);
     for (line, reason) in [
         ("DURABILITY FORCE", "not set to replicated"),
+        ("DURABILITY FORCE NOW", "syntax error"),
+        ("REPLCONF durability-copy nonsense", "Malformed"),
         ("DURABILITY WITNESS name 3 nonsense", "Malformed"),
         ("REPLCONF durability nonsense", "Malformed"),
         ("CLIENT DURABILITY SOMETIMES", "syntax error"),

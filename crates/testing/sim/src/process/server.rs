@@ -574,6 +574,12 @@ impl<'s> ServerProgram<'s> {
         self.threads.length(key).unwrap_or(0)
     }
 
+    /// The elements of a list, in the same way.
+    pub fn elements(&mut self, key: &[u8]) -> Vec<Vec<u8>> {
+        let all = |list: &value::List| (0..list.len()).filter_map(|at| list.get(at, |item| item.to_vec())).collect();
+        self.threads.read_list(key, all).unwrap_or_default()
+    }
+
     /// Whether it leads under a durability roster.
     pub fn leads(&self) -> bool {
         self.server.control.load().authority.leads()

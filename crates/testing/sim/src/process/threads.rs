@@ -128,6 +128,11 @@ impl<'s> Threads<'s> {
 
     /// The length of a key's value, if it exists, without a trace in the server and whatever is locked.
     pub fn length(&mut self, key: &[u8]) -> Option<usize> {
+        self.read_list(key, value::List::len)
+    }
+
+    /// Reads a list in the same way. A value of another type gives the default.
+    pub fn read_list<R: Default>(&mut self, key: &[u8], read: impl FnOnce(&value::List) -> R) -> Option<R> {
         let engine = &self.server.engine;
         let id = engine.map.of_key(key);
         let mut free = engine::shard::Held::new(&engine.shards);
@@ -137,6 +142,6 @@ impl<'s> Threads<'s> {
         };
         let shards = [(id, shard.expect("only the slow command holds shards between events"))].into_iter().collect();
         let space = Space::new(engine.map, shards, DbIndex(0), engine.now());
-        space.glance(&engine.map.key(key)).map(|view| view.collection::<value::List>().map_or(0, value::List::len))
+        space.glance(&engine.map.key(key)).map(|view| view.collection::<value::List>().map(read).unwrap_or_default())
     }
 }

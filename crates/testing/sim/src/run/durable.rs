@@ -6,9 +6,9 @@
 //! | when a roster is decided or a server starts | each member has every acknowledged write |
 //! | at the end | each primary leads, all its replicas are members under copy IDs of their own, and its lists complete the history |
 //!
-//! A group may stop for want of a member. If a fault has taken its last complete copy, the universe ends there. Otherwise some server
-//! must still have every write, and the operator runs `DURABILITY FORCE` on it. So it does when restarted members wait for one whose
-//! disk is gone.
+//! A group may stop for want of a member, or because restarted members wait for one whose disk is gone. The operator then ranks the
+//! copies by their `INFO`, and no other copy may have kept a write that the best one lacks. If a fault has taken the last complete copy,
+//! the universe ends there. Otherwise the best copy must have every write, and gets `DURABILITY FORCE`.
 //!
 //! A run also stops at its first violation if a server has failed just after a majority of the witnesses was replaced. So that most
 //! runs reach the final checks, only one in [`RECKLESS`] has the faults that would exceed the guarantee in either way.
@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use ::cluster::Slot;
+use config::directives::replication::DurabilityRecovery;
 use resp::value::{Decoder, Limits};
 use roster::{CopyId, GroupId, Roster, Standing};
 
@@ -34,13 +35,15 @@ const RECKLESS: u64 = 5;
 /// See the head of this file.
 pub(super) struct Watch {
     pub record: Rc<RefCell<Record>>,
-    tags: Vec<String>,
+    pub tags: Vec<String>,
     /// The newest roster of each group that any server has known.
     rosters: BTreeMap<GroupId, Roster>,
     /// For each server: its life, its copy ID and its group, when it last ran.
     copies: BTreeMap<Pid, (u32, CopyId, GroupId)>,
     /// Groups in which a server has lost data in a restart while no other member was running.
     doomed: BTreeSet<GroupId>,
+    /// Servers whose disk has kept everything in a power failure, until they start.
+    pub intact: BTreeSet<Pid>,
     /// Servers that have started from an earlier disk, and have not caught up since.
     pub outdated: BTreeSet<Pid>,
     /// The faults have exceeded what the guarantee assumes.
@@ -57,10 +60,20 @@ impl Watch {
             rosters: BTreeMap::new(),
             copies: BTreeMap::new(),
             doomed: BTreeSet::new(),
+            intact: BTreeSet::new(),
             outdated: BTreeSet::new(),
             is_unprotected: false,
             is_reckless: seed.is_multiple_of(RECKLESS),
         }
+    }
+
+    /// The servers of the group in which this one last ran.
+    pub fn group_of(&self, pid: Pid) -> Vec<Pid> {
+        self.copies.get(&pid).map(|(.., group)| self.servers_of(*group)).unwrap_or_default()
+    }
+
+    fn servers_of(&self, group: GroupId) -> Vec<Pid> {
+        self.copies.iter().filter(|(_, (.., of))| *of == group).map(|(pid, _)| *pid).collect()
     }
 
     /// A cluster node may found a roster of its own before it becomes a replica, and then abandons it.
@@ -112,7 +125,9 @@ impl World<'_> {
         let has_restarted = before.is_some_and(|(life, ..)| life != process.life);
         let has_changed = roster.is_some() || has_restarted;
         watch.rosters.extend(roster.map(|roster| (group, roster)));
-        if has_restarted && before.is_some_and(|(_, old, _)| old != copy) && self.members(group).is_empty() {
+        let has_lost_data =
+            has_restarted && !watch.intact.remove(&pid) && before.is_some_and(|(_, old, _)| old != copy);
+        if has_lost_data && self.members(group).is_empty() {
             self.durable.iter_mut().for_each(|watch| _ = watch.doomed.insert(group));
         }
         if self.is_outdated(pid)
@@ -225,17 +240,23 @@ impl World<'_> {
 
     /// Helps groups that have no member left that can lead. Returns true if one of them cannot be helped.
     pub(super) fn has_stopped(&mut self) -> Result<bool, String> {
+        let is_manual = self.template.config.replication.durability_recovery == DurabilityRecovery::Manual;
         let Some(watch) = &self.durable else { return Ok(false) };
         let groups: BTreeSet<GroupId> = watch.copies.values().map(|(.., group)| *group).collect();
-        let (copies, doomed) = (watch.copies.clone(), watch.doomed.clone());
-        for group in groups.into_iter().filter(|group| self.awaits_lost_copy(*group)).collect::<Vec<_>>() {
-            if doomed.contains(&group) && self.members(group).is_empty() {
+        let stopped = groups.into_iter().filter(|group| self.awaits_lost_copy(*group));
+        let stopped: Vec<_> =
+            stopped.map(|group| (group, watch.servers_of(group), watch.doomed.contains(&group))).collect();
+        for (group, servers, is_doomed) in stopped {
+            let best = self.choose_for_recovery(&servers)?;
+            if is_doomed && self.members(group).is_empty() {
                 return Ok(true);
+            } else if !is_manual || servers.iter().any(|pid| self.processes[pid.index()].server().is_none()) {
+                continue;
             }
-            let mut servers = copies.iter().filter(|(_, (.., of))| *of == group).map(|(pid, _)| *pid);
-            let Some(pid) = servers.find(|pid| self.lacks(*pid).is_none()) else {
+            let pid = best.ok_or("the copies cannot be ranked")?;
+            if self.lacks(pid).is_some() {
                 return Err("the servers have destroyed the last complete copy".to_owned());
-            };
+            }
             self.u.trace.say(self.u.now, || format!("the operator forces server {}", pid.0));
             self.order(pid, &["DURABILITY", "FORCE"]);
             self.watch_durability(pid)?;

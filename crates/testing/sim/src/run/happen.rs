@@ -18,6 +18,7 @@ impl World<'_> {
                 true,
                 _,
                 Name::CrashPrimary
+                | Name::PowerInTurn
                 | Name::PausePrimary
                 | Name::HangPrimaries
                 | Name::IsolatePrimary
@@ -49,6 +50,8 @@ impl World<'_> {
             Name::Crash | Name::CrashPrimary if begins => self.processes[who.index()].stop(true, &mut self.u),
             Name::Power if begins => self.processes[who.index()].stop(false, &mut self.u),
             Name::Crash | Name::CrashPrimary | Name::Power => self.revive(who),
+            Name::PowerInTurn if begins => self.active[number] = self.begin_power_in_turn(who).then_some(who),
+            Name::PowerInTurn => self.end_power_in_turn(who),
             Name::RestartEmpty if begins => {
                 self.processes[who.index()].stop(true, &mut self.u);
                 self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf", "nodes.conf.previous"]);
@@ -164,7 +167,7 @@ impl World<'_> {
         }
     }
 
-    fn reset(&mut self, who: Pid) {
+    pub(super) fn reset(&mut self, who: Pid) {
         for (conn, end) in self.u.net.reset(who) {
             let pid = self.u.net.pid(conn, end);
             self.processes[pid.index()].closed(conn, true, &mut self.u);

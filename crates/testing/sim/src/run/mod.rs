@@ -15,6 +15,7 @@ mod maintenance;
 mod neighbor;
 mod operator;
 mod proxy;
+mod recovery;
 mod site_values;
 mod site_watch;
 mod sites;

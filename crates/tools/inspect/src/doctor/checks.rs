@@ -10,6 +10,7 @@ mod machine;
 mod memory;
 mod persistence;
 mod proxy;
+mod recovery;
 mod replication;
 mod sentinel;
 mod serving;
@@ -122,6 +123,7 @@ const CHECKS: &[&[Check]] = &[
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,
+    recovery::CHECKS,
     serving::CHECKS,
     replication::CHECKS,
     cluster::CHECKS,

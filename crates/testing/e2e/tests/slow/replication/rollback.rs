@@ -134,3 +134,32 @@ fn a_primary_that_is_wiped_with_its_sentinels_stops_for_its_replica() {
     primary.wait_for_info("durability_member", "1");
     assert_eq!(primary.run("GET key").text(), "value");
 }
+
+#[test]
+fn a_replaced_primary_with_a_higher_offset_refuses_force() {
+    let (mut old, mut new, _sentinels) = group();
+    let mut client = old.connect();
+    // The replica cannot return for the uncommitted write, and is not dropped for that.
+    client.expect("CONFIG SET durability-min-copies 2", "OK");
+    new.connect().expect("CONFIG SET masterauth wrong", "OK");
+    client.expect("CLIENT DURABILITY ASYNC", "OK");
+    client.run("CLIENT KILL TYPE replica");
+    client.expect(&format!("SET uncommitted {}", "x".repeat(500_000)), "OK");
+    client.expect("SAVE", "OK");
+    old.kill();
+    new.connect().expect("CONFIG SET masterauth secret", "OK");
+    new.wait_for_info("durability_state", "leading");
+    new.connect().expect("SET key value", "OK");
+    new.connect().expect("SAVE", "OK");
+    new.kill_and_restart();
+    new.wait_for_info("durability_witnesses_up", "3");
+
+    // The call of a Sentinel that brings the roster also brings the other server's report.
+    old.boot();
+    old.wait_for_info("durability_copies", "1");
+    let refusal = old.run("DURABILITY FORCE").to_string();
+    assert!(refusal.contains(&format!(":{} has a better copy", new.port())), "{refusal}");
+    new.connect().expect("DURABILITY FORCE", "OK");
+    old.wait_for_info("durability_member", "1");
+    leads_with_key(&new);
+}

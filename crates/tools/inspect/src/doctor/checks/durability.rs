@@ -66,7 +66,7 @@ fn stalled(picture: &Picture, server: &Server) -> Option<Case> {
     {
         stall.cause += &format!(", although {running} Sentinels are running");
         stall.remedy = "A Sentinel that has lost its files is a new one, and cannot act for the former witness. If that \
-                        happened, run DURABILITY FORCE on the server with the highest durability_data_offset. Otherwise check \
+                        happened, run DURABILITY FORCE on the server that recovery-needed names. Otherwise check \
                         that the Sentinels reach this server, and that their ACL user has +durability|witness.";
     }
     Some(case(stall).tell(server, "DURABILITY STATUS"))

@@ -19,9 +19,9 @@ const MANUAL: &str =
 const NO_MEMBER: &str = "Primary down, and no reachable replica is in the in-sync set. Restart the primary. DURABILITY \
                          FORCE on a replica would lose the writes that it lacks.";
 const NO_WITNESSES: &str = "Primary down, and the group has no witnesses. Restart it, or make sure that it stays down \
-                            and run DURABILITY FORCE on a replica with durability_member:1.";
+                            and run DURABILITY FORCE on the replica that recovery-needed names.";
 const NO_LEADER: &str = "Its primary does not lead the group, so it refuses to sync and keeps its data. If that lasts, \
-                         promote a replica with durability_member:1.";
+                         promote a replica of the in-sync set, or see recovery-needed.";
 
 /// The outlook for a replica whose link is down; `None` if its primary appears to be up.
 pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {

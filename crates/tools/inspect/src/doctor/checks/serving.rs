@@ -30,6 +30,7 @@ fn not_serving(server: &Server) -> Option<Case> {
              CLUSTER BUMPEPOCH here to discard them."
         }
         "cluster-down" => "Add it to a cluster, or restore the primaries that are missing.",
+        "disk-stalled" => "Repair its disk. If a replica can take over, it does so after the failure timeout.",
         "lease-expired" => "Restore the network to the other primaries.",
         _ => "Run doctor again in a few seconds.",
     };

@@ -25,6 +25,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     persistence::EXAMPLES,
     memory::EXAMPLES,
     durability::EXAMPLES,
+    recovery::EXAMPLES,
     serving::EXAMPLES,
     replication::EXAMPLES,
     cluster::EXAMPLES,
@@ -134,6 +135,31 @@ fn a_healthy_durable_group_has_no_durability_findings() {
     for example in durability::HEALTHY {
         let found = found(example);
         assert!(durability::CHECKS.iter().all(|check| !found.contains(&check.name)), "{example}: {found:?}");
+    }
+}
+
+#[test]
+fn recovery_advice_names_one_server_by_its_history() {
+    let stopped = "durability_state:outside; durability_reason:not-a-member; durability_version:5; durability_group:a";
+    let advice = |history: &str| {
+        let example = format!(
+            "{stopped}; durability_history:a/1/2/1; durability_data_offset:505372; \
+             another; {stopped}; durability_history:{history}; durability_data_offset:37797"
+        );
+        let findings = examine(&picture(&example));
+        format!("{:?}", findings.iter().find(|finding| finding.check.name == "recovery-needed").unwrap().cases)
+    };
+    for (history, named) in [("a/1/5/2", "-p 7001 DURABILITY FORCE"), ("a/1/3/1", "-p 7000 DURABILITY FORCE")] {
+        assert!(advice(history).contains(named) && advice(history).matches("Run(").count() == 1, "{}", advice(history));
+    }
+    assert!(advice("none").contains("cannot be ranked") && !advice("none").contains("Run("));
+}
+
+#[test]
+fn a_group_that_recovers_without_a_command_has_no_recovery_findings() {
+    for example in recovery::HEALTHY {
+        let found = found(example);
+        assert!(recovery::CHECKS.iter().all(|check| !found.contains(&check.name)), "{example}: {found:?}");
     }
 }
 
