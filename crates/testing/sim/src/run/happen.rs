@@ -19,6 +19,7 @@ impl World<'_> {
                 true,
                 _,
                 Name::CrashPrimary
+                | Name::PowerInTurn
                 | Name::PausePrimary
                 | Name::HangPrimaries
                 | Name::IsolatePrimary
@@ -55,6 +56,8 @@ impl World<'_> {
             Name::Crash | Name::CrashPrimary if begins => self.processes[who.index()].stop(true, &mut self.u),
             Name::Power if begins => self.processes[who.index()].stop(false, &mut self.u),
             Name::Crash | Name::CrashPrimary | Name::Power => self.revive(who),
+            Name::PowerInTurn if begins => self.active[number] = self.begin_power_in_turn(who).then_some(who),
+            Name::PowerInTurn => self.end_power_in_turn(who),
             Name::RestartEmpty if begins => {
                 self.processes[who.index()].stop(true, &mut self.u);
                 self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf", "nodes.conf.previous"]);

@@ -16,6 +16,7 @@ mod neighbor;
 mod operator;
 mod outages;
 mod proxy;
+mod recovery;
 mod site_values;
 mod site_watch;
 mod sites;
