@@ -68,10 +68,12 @@ impl StallCron {
 fn sample(server: &Server, control: &Control) -> DiskSample {
     let files = &server.files.thread;
     let saves_roster = server.durability.is_on() && server.durability.with(|it, _| it.is_saving()) == Some(true);
+    // Otherwise writes are acknowledged while a fence keeps them from the replicas, and a failover would lose them.
+    let is_fenced = files.fence().is_some() && (server.persistence.aof.is_on() || server.durability.is_on());
     let call = server.files.monitor.stalled(server.engine.clock().nanos());
     DiskSample {
         aof: server.persistence.aof.backlog_start(&control.config),
-        state_files: (files.fence().is_some() || saves_roster).then(|| files.done()),
+        state_files: (is_fenced || saves_roster).then(|| files.done()),
         successors: if call.is_some() { successors(server) } else { 0 },
         call_ms: call.map_or(0, |call| call.nanos / 1_000_000),
     }
