@@ -163,7 +163,8 @@ impl Sentinel {
         let has_other_history = primary.data.origin == Origin::Loaded && primary.data.history.len() > 1;
         let is_other =
             is_outside && !self.lists_us(primary) && (primary.identity.predates || has_other_history && in_window);
-        if is_other || (is_outside || it.chain.is_empty()) && self.lists_only_others(primary) {
+        let looks_foreign = is_other || (is_outside || it.chain.is_empty()) && self.lists_only_others(primary);
+        if looks_foreign && !self.leads_our_replica(id) {
             let reason = "is not the primary: another server, with another replication history, answers at its address. It \
                           counts as down. If this is intended, run SENTINEL RESET";
             return (Verdict::Stranger, reason.into());
@@ -225,6 +226,18 @@ impl Sentinel {
             true => (Verdict::Provisional, Vec::new()),
             false => (Verdict::Verified, Vec::new()),
         }
+    }
+
+    /// Whether a replica of this group is in the roster and has the newest history of the server at the primary's address. It syncs
+    /// only from its own leader, so that server is the primary, even if restarts have pushed the known IDs out of its INFO.
+    fn leads_our_replica(&self, id: GroupId) -> bool {
+        let primary = self.primary_of(id);
+        let is_led = |replica: &Instance| {
+            replica.calls.part.is_member
+                && self.is_member(replica)
+                && replica.data.history.first() == primary.data.history.first()
+        };
+        primary.calls.part.leads() && self.group(id).replicas.values().any(|id| is_led(self.instance(*id)))
     }
 
     /// What a full sync from the primary would cost this replica, if its data are the group's.

@@ -72,6 +72,24 @@ fn a_running_server_at_the_primarys_address_is_down_and_left_alone() {
     assert!(logged(&it, "another server, with another replication history"));
 }
 
+/// Its INFO has none of the known replication IDs, and a new Sentinel has not yet sent the hello by which it would be listed.
+#[test]
+fn a_primary_that_has_restarted_twice_is_recognised_by_a_member_of_its_roster() {
+    for is_member in [true, false] {
+        let mut it = with_data(&patient(), 6);
+        let durability = |state: &str, is_member: bool| {
+            format!("durability_state:{state}\r\ndurability_version:1\r\ndurability_member:{}\r\n", u8::from(is_member))
+        };
+        it.stop(1);
+        (0..2).for_each(|_| it.server(1).restart());
+        it.server(1).watchers.clear();
+        it.server(1).extra_info = format!("master_repl_origin:loaded\r\n{}", durability("leading", true));
+        (it.server(2).keeps_data, it.server(2).extra_info) = (false, durability("following", is_member));
+        it.run(5_000);
+        assert_eq!(it.server(1).witness_calls > 0, is_member, "{}", it.story());
+    }
+}
+
 #[test]
 fn a_server_that_rejects_sentinels_and_replicas_is_down() {
     let mut it = with_data(FILE, 5);
