@@ -60,6 +60,25 @@ impl DiskMonitor {
         monitor
     }
 
+    /// A call begins. Returns its ID for [`DiskMonitor::end`].
+    pub fn begin(&self, name: &'static str, path: Arc<Path>, now_nanos: u64) -> u64 {
+        let mut state = self.0.lock();
+        let id = state.next_id;
+        state.next_id += 1;
+        state.running.push(Running { id, name, path, began: now_nanos });
+        id
+    }
+
+    /// It has returned.
+    pub fn end(&self, id: u64, now_nanos: u64) {
+        let mut state = self.0.lock();
+        let index = state.running.iter().position(|call| call.id == id);
+        if let Some(slow) = index.and_then(|index| state.running.remove(index).slow(now_nanos)) {
+            state.slow_calls += 1;
+            state.ended = state.ended.take().filter(|other| other.nanos > slow.nanos).or(Some(slow));
+        }
+    }
+
     /// The oldest running call, if it is slow.
     pub fn stalled(&self, now_nanos: u64) -> Option<SlowCall> {
         self.0.lock().running.first()?.slow(now_nanos)
@@ -92,20 +111,9 @@ struct Watch {
 impl Watch {
     fn call<T>(&self, name: &'static str, path: &Arc<Path>, call: impl FnOnce() -> T) -> T {
         event_loop::assert_may_block((name, path));
-        let began = self.clock.nanos();
-        let mut state = self.monitor.0.lock();
-        let id = state.next_id;
-        state.next_id += 1;
-        state.running.push(Running { id, name, path: path.clone(), began });
-        drop(state);
+        let id = self.monitor.begin(name, path.clone(), self.clock.nanos());
         let result = call();
-        let now = self.clock.nanos();
-        let mut state = self.monitor.0.lock();
-        let index = state.running.iter().position(|call| call.id == id);
-        if let Some(slow) = index.and_then(|index| state.running.remove(index).slow(now)) {
-            state.slow_calls += 1;
-            state.ended = state.ended.take().filter(|other| other.nanos > slow.nanos).or(Some(slow));
-        }
+        self.monitor.end(id, self.clock.nanos());
         result
     }
 }

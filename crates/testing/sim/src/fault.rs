@@ -44,6 +44,8 @@ pub enum Name {
     Lie,
     /// The background work of a server waits longer for its disk.
     SlowDisk,
+    /// The background work of a primary waits for one disk call, for up to 16 seconds.
+    HangDisk,
     /// At the end of the fault, a server restarts with the disk that it had at the beginning.
     RollBack,
     /// The same, but another replica of its group gets that disk.
@@ -122,6 +124,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Full, "full"),
     (Name::Lie, "lie"),
     (Name::SlowDisk, "slow-disk"),
+    (Name::HangDisk, "hang-disk"),
     (Name::RollBack, "roll-back"),
     (Name::Clone, "clone"),
     (Name::RollBackAlone, "roll-back-alone"),
@@ -166,7 +169,9 @@ impl Name {
     fn silences(self) -> bool {
         use Name::*;
         let stops = matches!(self, Crash | CrashPrimary | Power | RestartEmpty | Pause | PausePrimary | HangPrimaries);
-        stops || matches!(self, Partition | OneWay | Isolate | IsolatePrimary | Firewall | SwapAddresses | ReuseAddress)
+        stops
+            || matches!(self, HangDisk | PowerInTurn)
+            || matches!(self, Partition | OneWay | Isolate | IsolatePrimary | Firewall | SwapAddresses | ReuseAddress)
     }
 }
 
@@ -299,6 +304,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
             // Short ones and long ones are found by different time-outs.
             let length = match random.below(4) {
                 _ if *name == Name::Outage => random.between(8_000_000, 16_000_000),
+                _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),
                 0 => random.between(1_000, 200_000),
                 1 => random.between(200_000, 1_500_000),
                 _ => random.between(1_500_000, 6_000_000),

@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -105,6 +106,8 @@ pub struct ServerProgram<'s> {
     /// The same for the state files, and for the periodic fsync.
     files_at: Option<Micros>,
     sync_at: Option<Micros>,
+    /// The disk call that hangs. No background work is done meanwhile.
+    hung_call: Option<u64>,
     touched: Vec<usize>,
     /// The snapshot that the primary sends.
     file: Vec<u8>,
@@ -187,6 +190,7 @@ impl<'s> ServerProgram<'s> {
             flush_at: None,
             files_at: None,
             sync_at: None,
+            hung_call: None,
             touched: Vec::new(),
             file: Vec::new(),
             disk: disk.clone(),
@@ -334,6 +338,7 @@ impl<'s> ServerProgram<'s> {
         };
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
         let job = [self.flush_at, self.files_at, self.sync_at].into_iter().flatten().fold(job, Micros::min);
+        let job = if self.hung_call.is_some() { Micros::MAX } else { job };
         let bus = self.bus.as_ref().and_then(BusSide::deadline).map_or(Micros::MAX, |at| self.clock.at_wall(at));
         let node = self.server.cluster.as_ref().map_or(Micros::MAX, |node| node.deadline() * 1000).min(bus);
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
@@ -350,6 +355,24 @@ impl<'s> ServerProgram<'s> {
                 worker.executor.lease.release();
             }
         }
+        if self.hung_call.is_none() {
+            self.work_on_disk(u);
+        }
+        if self.cron.is_due() {
+            self.cron.tick();
+        }
+        if let Some(watcher) = &mut self.watcher {
+            watcher.look(u);
+        }
+        if let Some(bus) = &self.bus {
+            bus.look();
+        }
+        self.migrator.look(u);
+        self.settle(u);
+    }
+
+    /// Does the work of the background threads that is due.
+    fn work_on_disk(&mut self, u: &Universe) {
         if self.job.as_ref().is_some_and(|(at, _)| *at <= u.now)
             && let Some((_, job)) = self.job.take()
         {
@@ -364,17 +387,16 @@ impl<'s> ServerProgram<'s> {
         if self.flush_at.take_if(|at| *at <= u.now).is_some() {
             flush::step(self.server);
         }
-        if self.cron.is_due() {
-            self.cron.tick();
+    }
+
+    /// A disk call begins to hang, or returns.
+    pub fn hang_disk(&mut self, begins: bool) {
+        let (monitor, now) = (&self.server.files.monitor, self.clock.micros() * 1000);
+        if begins {
+            self.hung_call.get_or_insert_with(|| monitor.begin("fsync", Path::new(".").into(), now));
+        } else if let Some(call) = self.hung_call.take() {
+            monitor.end(call, now);
         }
-        if let Some(watcher) = &mut self.watcher {
-            watcher.look(u);
-        }
-        if let Some(bus) = &self.bus {
-            bus.look();
-        }
-        self.migrator.look(u);
-        self.settle(u);
     }
 
     /// Lets something happen to it that it may not survive.

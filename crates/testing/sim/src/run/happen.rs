@@ -24,6 +24,7 @@ impl World<'_> {
                 | Name::HangPrimaries
                 | Name::IsolatePrimary
                 | Name::RestartEmpty
+                | Name::HangDisk
                 | Name::Firewall
                 | Name::UnlinkReplicas
                 | Name::CutReplicas
@@ -125,6 +126,7 @@ impl World<'_> {
             Name::Failover | Name::ForceFailover if begins => self.hand_over()?,
             Name::Fuse if begins => self.processes[who.index()].disk.light(1 + fault.side % 40),
             Name::Full => self.processes[who.index()].disk.fill(begins),
+            Name::HangDisk => self.hang_disk(&fault, who, begins)?,
             Name::Lie => self.processes[who.index()].disk.lie(begins),
             Name::SlowDisk => self.processes[who.index()].disk.set_delay(if begins { fault.amount as u64 } else { 0 }),
             Name::RollBack | Name::RollBackAlone | Name::RollBackLast | Name::Clone if begins => {
@@ -206,7 +208,7 @@ impl World<'_> {
     }
 
     /// Whom faults of the primary hit.
-    fn some_primary(&self, draw: u64) -> Pid {
+    pub(super) fn some_primary(&self, draw: u64) -> Pid {
         let owner = self.cluster.as_ref().and_then(|watch| watch.some_owner(draw));
         owner.unwrap_or(self.chosen.0)
     }

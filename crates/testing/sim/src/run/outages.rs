@@ -3,6 +3,8 @@
 //! If a scenario has no other faults, waiting for the timeout means that no failover happens. The primary keeps running behind its
 //! firewall, or restarts with its AOF, so waiting keeps every acknowledged write. A write that is missing at the end was therefore
 //! lost by an early failover, and nothing excuses it (`history complete`).
+//!
+//! Neither may the replacement of a primary whose disk hangs lose a write: under `appendfsync always` it acknowledges none meanwhile.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +13,9 @@ use crate::fault::{Fault, Name};
 use crate::net::Rejection;
 use crate::process::server::PORT;
 use crate::world::{Micros, Pid};
+
+/// How long beyond the failure timeout it may take to notice a hung disk, and to elect a successor.
+const REPLACEMENT: Micros = 7_000_000;
 
 /// See the head of this file.
 #[derive(Default)]
@@ -61,6 +66,19 @@ impl World<'_> {
         let all = (0..self.servers + self.sentinels).map(|n| Pid(n as u16));
         let peers = all.filter(|pid| *pid != primary && !fault.spares(*pid));
         peers.filter(|pid| fault.name == Name::Firewall || is_replica(*pid)).collect()
+    }
+
+    /// Begins or ends a `hang-disk`. Without other faults, a primary must be replaced during a long one.
+    pub(super) fn hang_disk(&mut self, fault: &Fault, primary: Pid, begins: bool) -> Result<(), String> {
+        let process = &mut self.processes[primary.index()];
+        process.server_mut().into_iter().for_each(|server| server.hang_disk(begins));
+        process.nudge(&mut self.u);
+        let limit = (self.settings.stated_failure_ms + self.settings.extra.failure_ms) * 1000 + REPLACEMENT;
+        let is_overdue = self.faults.len() == 1 && self.u.now - fault.at > limit;
+        if is_overdue && self.some_primary(fault.side) == primary {
+            return Err(format!("a primary with a hung disk is not replaced: server {}", primary.0));
+        }
+        Ok(())
     }
 
     /// Notes a write, whichever server has acknowledged it.
