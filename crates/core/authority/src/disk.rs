@@ -44,7 +44,9 @@ pub struct DiskSample {
     pub state_files: Option<u64>,
     /// The age of the oldest disk call that is running.
     pub call_ms: u64,
-    /// The connected replicas that Sentinels or the cluster could promote.
+    /// The connected replicas.
+    pub replicas: usize,
+    /// Those of them that Sentinels or the cluster could promote.
     pub successors: usize,
 }
 
@@ -54,7 +56,7 @@ pub struct DiskFinding {
     pub disk: Disk,
     /// For how long writes have been stalled; 0 if they are not.
     pub stall_ms: u64,
-    /// A replica has left during the stall. It may be the new primary, which lacks the writes that wait.
+    /// A replica has disconnected during a stall that had a successor. It may be the new primary, which lacks the writes that wait.
     pub has_lost_successor: bool,
     /// The primary has stopped yielding, and its Sentinels may have replaced it.
     pub needs_confirmation: bool,
@@ -81,8 +83,9 @@ pub struct DiskWatch {
     sampled_at: u64,
     aof: Wait,
     state_files: Wait,
-    /// The successors in the previous sample of this stall, and until when they count.
-    successors: usize,
+    /// The replicas in the previous sample, from the first one in which this stall had a successor.
+    replicas: Option<usize>,
+    /// Until when the last successor counts.
     replaceable_until: u64,
     yielding_since: Option<u64>,
     /// Until when an election may follow from this primary's announcement.
@@ -95,7 +98,9 @@ impl DiskWatch {
         let waited_ms = self.aof.follow(sample.aof, step_ms).max(self.state_files.follow(sample.state_files, step_ms));
         let stall_ms = Some(waited_ms.min(sample.call_ms)).filter(|ms| *ms >= STALL_MS);
         let successors = stall_ms.map_or(0, |_| sample.successors);
-        let has_fewer = successors < std::mem::replace(&mut self.successors, successors);
+        // A promotion closes the replica's link. One that only declines is no reason to disconnect the waiting clients.
+        let before = self.replicas.filter(|_| stall_ms.is_some());
+        self.replicas = (successors > 0 || before.is_some()).then_some(sample.replicas);
         if successors > 0 {
             self.replaceable_until = now + RECONNECT_MS;
         }
@@ -110,7 +115,7 @@ impl DiskWatch {
         DiskFinding {
             disk,
             stall_ms: stall_ms.unwrap_or(0),
-            has_lost_successor: has_fewer && stall_ms.is_some(),
+            has_lost_successor: before.is_some_and(|before| sample.replicas < before),
             needs_confirmation: disk != Disk::Yielding && since.is_some_and(|since| now - since >= UNNOTICED_MS),
         }
     }
@@ -147,7 +152,16 @@ mod tests {
     }
 
     fn hung(successors: usize) -> impl Fn(u64) -> DiskSample {
-        move |_| DiskSample { aof: Some(7), state_files: None, call_ms: u64::MAX, successors }
+        move |_| DiskSample { aof: Some(7), state_files: None, call_ms: u64::MAX, replicas: successors, successors }
+    }
+
+    #[test]
+    fn a_successor_that_declines_is_lost_only_when_it_disconnects() {
+        let mut rig = Rig::default();
+        rig.run(3_000, hung(1));
+        let declined = rig.run(5_000, |ms| DiskSample { replicas: 1, ..hung(0)(ms) });
+        assert!(!declined.iter().any(|it| it.has_lost_successor));
+        assert!(rig.run(100, hung(0))[0].has_lost_successor);
     }
 
     fn idle(_: u64) -> DiskSample {

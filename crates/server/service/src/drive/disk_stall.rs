@@ -74,6 +74,7 @@ fn sample(server: &Server, control: &Control) -> DiskSample {
     DiskSample {
         aof: server.persistence.aof.backlog_start(&control.config),
         state_files: (is_fenced || saves_roster).then(|| files.done()),
+        replicas: server.replication.replica_count(),
         successors: if call.is_some() { successors(server) } else { 0 },
         call_ms: call.map_or(0, |call| call.nanos / 1_000_000),
     }
