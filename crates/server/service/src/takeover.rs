@@ -47,7 +47,7 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
         excuse_unserved_replicas(server);
     }
     if is_on {
-        describe_data(server);
+        server.describe_data();
     }
     server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());
     if is_on {
@@ -62,11 +62,6 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
         server.clients.acknowledged();
     }
     work(executor, attempt);
-}
-
-/// Updates what this server reports about its data.
-pub(crate) fn describe_data(server: &Server) {
-    server.durability.describe_data(server.engine.counts().values().any(|count| count.keys > 0));
 }
 
 /// Whether this primary has started empty a moment ago. If it was wiped together with its Sentinels, only a replica knows the roster.

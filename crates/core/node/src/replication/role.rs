@@ -36,6 +36,10 @@ pub fn change_role(executor: &mut Executor<'_>, role: Role) {
         let old = server.journal.history().id;
         let id = replication_id(&*server.host);
         server.journal.change_id(id);
+        if server.durability.is_on() {
+            // The state file has to know the ID before the AOF does, or a power failure leaves data without a history.
+            server.describe_data();
+        }
         server.replication.set_keepalive_bytes(0);
         let at = server.journal.end().next_byte();
         server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));

@@ -77,6 +77,11 @@ impl Server {
         self.replication.with(|state| state.is_hollow()) && self.engine.counts().is_empty()
     }
 
+    /// Updates what this server reports about its data under `durability replicated`.
+    pub fn describe_data(&self) {
+        self.durability.describe_data(self.engine.counts().values().any(|count| count.keys > 0));
+    }
+
     /// Tells the roster's machine in which shard this cluster node is, and which nodes there are.
     pub fn enter_shard(&self, state: &mut replication::durability::State, at: roster::Moment) {
         let Some(view) = self.cluster.as_ref().map(|node| node.view()) else { return };

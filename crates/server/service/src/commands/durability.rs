@@ -66,7 +66,7 @@ fn force(call: &mut Call<'_, '_>) -> Done {
     if server.replication.with(|state| state.is_failing_over()) {
         return Err(error::replication::FAILOVER_RUNNING);
     }
-    takeover::describe_data(server);
+    server.describe_data();
     let better = server.durability.with(|state, at| state.member.better_copy(at).map(str::to_owned)).flatten();
     if let Some(address) = better.filter(|_| !insists) {
         return Err(error::replication::better_copy(&address));
