@@ -67,7 +67,8 @@ pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
     Some(if entry.get("usable").is_some_and(|verdict| verdict != "yes") {
         NO_QUORUM
     } else if replicas(picture, &primary).all(|replica| replica.info.is("slave_priority", "0")) {
-        NO_CANDIDATE
+        let is_durable = replicas(picture, &primary).any(|replica| durability::is_on(&replica.info));
+        if is_durable && !is_unreachable(picture, &primary) { NO_LEADER } else { NO_CANDIDATE }
     } else {
         PENDING
     })

@@ -6,6 +6,7 @@ use roster::{CopyInfo, best_copy};
 use super::Gravity::{Danger, Warning};
 use super::durability::group;
 use super::{Case, Check, Look};
+use crate::doctor::survival::takeover::by_priority;
 use crate::durability;
 use crate::picture::{Picture, Server};
 use crate::text::{listed, shown};
@@ -106,7 +107,7 @@ fn would_wait(picture: &Picture, primary: &Server) -> Option<Case> {
     let is_synced = |it: &Server| it.config.is("appendonly", "yes") && it.config.is("appendfsync", "always");
     let manual: Vec<&Server> = servers().filter(|it| !it.config.is("durability-recovery", "automatic")).collect();
     let is_opted_out =
-        |it: &Server| it.info.is("slave_priority", "0") || it.myself().is_some_and(|node| node.has_flag("nofailover"));
+        |it: &Server| by_priority(it).is_some() || it.myself().is_some_and(|node| node.has_flag("nofailover"));
     let fact = match servers().find(|it| is_opted_out(it)) {
         _ if servers().all(is_synced) => return None,
         _ if !manual.is_empty() => "durability-recovery is not automatic on every server.".to_owned(),
@@ -118,7 +119,9 @@ fn would_wait(picture: &Picture, primary: &Server) -> Option<Case> {
     let mut case = Case::new(fact).say("To lose nothing, set appendonly yes and appendfsync always on every server.");
     if !manual.is_empty() && manual.iter().all(|it| it.config.get("durability-recovery").is_some()) {
         case = case.say("Or let the best copy resume, without the writes that were on no disk:");
-        case = manual.into_iter().fold(case, |case, it| case.tell(it, "CONFIG SET durability-recovery automatic"));
+        case = manual.into_iter().fold(case, |case, it| {
+            case.tell(it, "CONFIG SET durability-recovery automatic").tell(it, "CONFIG REWRITE")
+        });
     }
     Some(case)
 }
@@ -140,6 +143,9 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 pub const HEALTHY: &[&str] = &[
     "durability_state:leading; durability_reason:none; durability_version:3; appendfsync=always",
     "durability_state:leading; durability_reason:none; durability_version:3; durability-recovery=automatic",
+    "master_replid:5a; durability_state:leading; durability_reason:none; durability_witnesses:3; durability-recovery=automatic; \
+     another; role:slave; master_replid:5a; durability_reason:none; durability-recovery=automatic; slave_priority:0; \
+     durability_member:0",
     "role:slave; durability_reason:none; durability_version:3; durability_member:1; durability_witnesses:3; \
      durability_witnesses_up:2",
 ];
