@@ -29,9 +29,10 @@ fn only_the_shortcut_replaces_a_primary_in_a_short_outage() {
     }
 }
 
-/// An explicit `dead-grace-ms` replaces a primary on refusals alone.
+/// A timeout of one second replaces a primary without any safeguard. The outages keep their length, because the simulator reads only
+/// the directive in lower case, whereas the Sentinels take the last one in either case.
 #[test]
 fn a_shortcut_without_safeguards_is_caught() {
-    let text = format!("{}subject sentinel dead-grace-ms 1000\n", SCENARIOS[0].0);
+    let text = format!("{}subject sentinel DOWN-AFTER-MILLISECONDS myprimary 1000\n", SCENARIOS[0].0);
     assert!((0..50).filter_map(|seed| outcome(&text, seed).violation).any(|it| it.what.contains("waiting would")));
 }

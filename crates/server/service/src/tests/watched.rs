@@ -111,6 +111,7 @@ fn under_an_aof_a_write_is_acknowledged_after_its_offset_report() {
     let mut node = Node::start("appendonly yes");
     node.open_aof(false);
     let [sentinel, client, replica, listener] = [(); 4].map(|()| node.connect());
+    node.say(sentinel, "CLIENT SETNAME sentinel-00000000-cmd");
     hellos(&mut node, sentinel, 6379, 0);
     node.say(replica, "PSYNC ? -1");
     node.say(listener, "SUBSCRIBE __sentinel__:offset");

@@ -39,9 +39,9 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Waits until the operator has created a cluster. A longer node timeout slows the gossip down.
+    /// Waits until the operator has created a cluster. Its gossip can take two pings, which are half a node timeout apart.
     pub(super) fn await_creation(&mut self, bench: &RefCell<Bench>, stated_ms: u64) -> Result<(), String> {
-        let limit = self.u.now + (stated_ms + self.settings.extra.failure_ms) * 1000;
+        let limit = self.u.now + (stated_ms + self.settings.stated_failure_ms + self.settings.extra.failure_ms) * 1000;
         while !bench.borrow().formed {
             if self.u.now >= limit {
                 return Err("the cluster could not be made in time".to_owned());
