@@ -187,6 +187,7 @@ fn a_step_of_the_wall_clock_does_not_age_a_replica() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_ages_from_the_last_data_of_its_primary() {
     let mut net = Net::form(6, 3, 8);
     net.nodes[0].frozen = true;

@@ -178,6 +178,7 @@ fn a_replica_does_not_take_over_while_its_users_differ() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_replica_does_not_take_over_if_it_would_evict_keys_or_refuse_writes() {
     let memory = |memory_limit, memory_used| Fitness { memory_limit, memory_used, ..Fitness::default() };
     let cache = memory(1000, 1005);

@@ -188,6 +188,7 @@ fn history(seed: u64) -> Result<usize, String> {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_recovery_makes_one_leader_and_keeps_what_any_member_has() {
     let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 40 * number("RUBELLITE_SCALE", 1));
     let run = |seed| history(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));

@@ -73,6 +73,7 @@ fn an_early_failover_prefers_a_current_replica_to_a_better_priority() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_restart_during_the_election_never_promotes_a_lagging_replica() {
     for restart_ms in (1_000..1_800).step_by(20) {
         let mut it = Universe::settled(FILE, 4);

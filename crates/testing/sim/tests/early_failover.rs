@@ -22,6 +22,7 @@ fn failovers(text: &str, seed: u64) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn only_the_shortcut_replaces_a_primary_in_a_short_outage() {
     for (text, switch_off) in SCENARIOS {
         let seed = (0..50).find(|seed| failovers(text, *seed) > 0).expect("some crashed primary is replaced early");
@@ -32,6 +33,7 @@ fn only_the_shortcut_replaces_a_primary_in_a_short_outage() {
 /// A timeout of one second replaces a primary without any safeguard. The outages keep their length, because the simulator reads only
 /// the directive in lower case, whereas the Sentinels take the last one in either case.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_shortcut_without_safeguards_is_caught() {
     let text = format!("{}subject sentinel DOWN-AFTER-MILLISECONDS myprimary 1000\n", SCENARIOS[0].0);
     assert!((0..50).filter_map(|seed| outcome(&text, seed).violation).any(|it| it.what.contains("waiting would")));

@@ -39,7 +39,7 @@ fn a_replica_syncs_reconnects_and_takes_over() {
     assert_swapped(&primary, &replica);
 }
 
-/// The two differ when `RUBELLITE_BIN` is set, as `.ci/cross` does for a server of another architecture.
+/// The two differ when `RUBELLITE_BIN` names another build, such as one for another architecture.
 #[test]
 fn the_server_under_test_replicates_to_and_from_the_built_one() {
     for [from, to] in [[Program::ours(), Program::built()], [Program::built(), Program::ours()]] {
