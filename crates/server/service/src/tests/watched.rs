@@ -113,11 +113,14 @@ fn under_an_aof_a_write_is_acknowledged_after_its_offset_report() {
     let [sentinel, client, replica, listener] = [(); 4].map(|()| node.connect());
     node.say(sentinel, "CLIENT SETNAME sentinel-00000000-cmd");
     hellos(&mut node, sentinel, 6379, 0);
-    node.say(replica, "PSYNC ? -1");
+    let next = node.server.journal.end().next_byte();
+    node.say(replica, &format!("PSYNC {} {next}", "a".repeat(40)));
     node.say(listener, "SUBSCRIBE __sentinel__:offset");
     let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
     cron.woken();
-    node.notes.control_woken.store(false, Ordering::Relaxed);
+    while node.notes.control_woken.swap(false, Ordering::Relaxed) {
+        cron.woken();
+    }
     assert_eq!(node.say(client, "SET k v"), "");
     assert!(node.notes.control_woken.load(Ordering::Relaxed));
     cron.woken();
