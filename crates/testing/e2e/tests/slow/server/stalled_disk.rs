@@ -105,10 +105,14 @@ fn replace(primary: &Server, replica: &Server, endpoint: Endpoint, is_durable: b
     std::fs::write(primary.file("stall"), "").unwrap();
     primary.wait_for_info("ready", "no");
     replica.wait_for_info("role", "master");
-    load.wait_for_every_key();
+    // An asynchronous write counts only once a replica has it, and the only one is the server that hangs.
+    if is_durable {
+        load.wait_for_every_key();
+    }
     std::fs::remove_file(primary.file("stall")).unwrap();
     primary.wait_for_info("master_link_status", "up");
     primary.wait_for_info("ready", "yes");
+    load.wait_for_every_key();
     load.finish();
 }
 
