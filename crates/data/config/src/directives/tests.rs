@@ -144,6 +144,7 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
         "optional",
         "URI",
         "replicated",
+        "automatic",
         "replica",
         "split",
         "close",
