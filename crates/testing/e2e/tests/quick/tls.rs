@@ -137,6 +137,7 @@ fn clients_with_unread_records_may_end_each_other() {
 
 /// Some libraries connect, and shake hands with their first command.
 #[test]
+#[cfg_attr(not(long_tests), ignore = "needs a hard limit above 1,024 open files")]
 fn who_has_not_begun_his_handshake_is_not_pushed_out_by_a_crowd() {
     let (server, port) = server(&[]);
     let limit = getrlimit(Resource::Nofile);
