@@ -19,7 +19,6 @@
 //! One background thread returns pages that have been free for a while.
 
 mod defrag;
-mod huge_pages;
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
@@ -34,7 +33,6 @@ use structures::packed::size_class;
 use tikv_jemalloc_sys as je;
 
 pub use self::defrag::DefragHeap;
-pub use self::huge_pages::use_huge_pages_if_large;
 
 /// Options that jemalloc reads when the process begins.
 ///
@@ -45,15 +43,19 @@ pub use self::huge_pages::use_huge_pages_if_large;
 /// background, by one thread however many cores there are: a page that comes back from the system costs as much as several commands.
 /// That holds for blocks of any size: by default those of 8 MB and more would go back at once, and each
 /// big value that is made anew (BITOP, COPY, a long SORT) would pay for every page of it again.
+///
+/// A free extent of any size may be split. Neighbouring free blocks merge, and by default jemalloc takes new pages rather than split an
+/// extent of more than 64 times the request. The process would then grow by all the reply blocks that it frees within the decay time.
 #[used]
 // SAFETY: jemalloc looks for an option string under this name, with this type.
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static OPTIONS: Option<&'static c_char> = Some({
     // On macOS jemalloc has no background thread, and asking for one aborts its initialization.
     const TEXT: &CStr = if cfg!(target_os = "linux") {
-        c"narenas:1,background_thread:true,max_background_threads:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
+        c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0,lg_extent_max_active_fit:64,\
+          background_thread:true,max_background_threads:1"
     } else {
-        c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0"
+        c"narenas:1,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0,lg_extent_max_active_fit:64"
     };
     // SAFETY: a C string has at least its zero byte.
     unsafe { &*TEXT.as_ptr() }
@@ -78,6 +80,18 @@ pub fn begin() {
     // SAFETY: it sets a number in that allocator; there is no other thread that could use it.
     unsafe {
         libc::mallopt(libc::M_ARENA_MAX, 1);
+    }
+}
+
+/// `disable-thp yes`: the kernel gives the process no transparent huge pages, whatever the system's setting.
+///
+/// jemalloc releases memory page by page, and a huge page stays allocated while any part of it is in use.
+pub fn disable_huge_pages() {
+    #[cfg(target_os = "linux")]
+    {
+        let (yes, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
+        // SAFETY: takes no pointers. If a sandbox refuses the call, the system's setting applies.
+        unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, yes, unused, unused, unused) };
     }
 }
 

@@ -15,6 +15,7 @@
 //! [`arm_thread`]; on others, whose second stack is the small one of the standard library, the report is the addresses only.
 
 use std::backtrace::Backtrace;
+use std::cell::OnceCell;
 use std::fmt;
 use std::io;
 use std::sync::OnceLock;
@@ -68,19 +69,51 @@ pub fn enable(on: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives the calling thread a second stack for reports. The memory is never given back; it is touched only by a report.
+/// Gives the calling thread a second stack for reports, until the thread ends. Only a report touches its memory.
 pub fn arm_thread() -> io::Result<()> {
-    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
-    // SAFETY: a new mapping at an address of the system's choice touches nothing that exists.
-    let memory =
-        unsafe { libc::mmap(std::ptr::null_mut(), ALTERNATE_STACK, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) };
-    if memory == libc::MAP_FAILED {
-        return Err(io::Error::last_os_error());
+    thread_local! {
+        static STACK: OnceCell<AlternateStack> = const { OnceCell::new() };
     }
-    let stack = libc::stack_t { ss_sp: memory, ss_flags: 0, ss_size: ALTERNATE_STACK };
-    // SAFETY: the memory is ours for ever.
-    errno::check(unsafe { libc::sigaltstack(&raw const stack, std::ptr::null_mut()) })?;
-    Ok(())
+    STACK.with(|stack| {
+        if stack.get().is_none() {
+            let _ = stack.set(AlternateStack::install()?);
+        }
+        Ok(())
+    })
+}
+
+/// The mapping on which one thread runs its signal handlers.
+struct AlternateStack(*mut libc::c_void);
+
+impl AlternateStack {
+    fn install() -> io::Result<Self> {
+        let (access, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+        // SAFETY: a new mapping at an address of the system's choice touches nothing that exists.
+        let memory = unsafe { libc::mmap(std::ptr::null_mut(), ALTERNATE_STACK, access, flags, -1, 0) };
+        if memory == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        let stack = AlternateStack(memory);
+        stack.register(0)?;
+        Ok(stack)
+    }
+
+    fn register(&self, ss_flags: libc::c_int) -> io::Result<()> {
+        let stack = libc::stack_t { ss_sp: self.0, ss_flags, ss_size: ALTERNATE_STACK };
+        // SAFETY: the memory stays mapped until `drop` has disabled the stack.
+        errno::check(unsafe { libc::sigaltstack(&raw const stack, std::ptr::null_mut()) })?;
+        Ok(())
+    }
+}
+
+impl Drop for AlternateStack {
+    fn drop(&mut self) {
+        // This fails while a handler runs on the stack.
+        if self.register(libc::SS_DISABLE).is_ok() {
+            // SAFETY: the mapping is ours, and no handler can use it any more.
+            unsafe { libc::munmap(self.0, ALTERNATE_STACK) };
+        }
+    }
 }
 
 /// What DEBUG SEGFAULT does.

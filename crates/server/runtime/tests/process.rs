@@ -129,6 +129,20 @@ fn crash_in_the_report() {
     assert_eq!(log.matches("BUG REPORT START").count(), 1);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_thread_releases_its_alternate_stack() {
+    if is_child("a_thread_releases_its_alternate_stack") {
+        let mapped_pages_after = |threads: usize| -> usize {
+            (0..threads).for_each(|_| std::thread::spawn(crash::arm_thread).join().unwrap().unwrap());
+            std::fs::read_to_string("/proc/self/statm").unwrap().split(' ').next().unwrap().parse().unwrap()
+        };
+        let (before, after) = (mapped_pages_after(10), mapped_pages_after(200));
+        std::process::exit(if after < before + 200 { 7 } else { 8 });
+    }
+    assert_eq!(play("a_thread_releases_its_alternate_stack").0.code(), Some(7));
+}
+
 #[test]
 fn silence() {
     if is_child("silence") {

@@ -493,10 +493,10 @@ mod tests {
 
     #[test]
     fn defaults_cause_no_warning_and_no_replica_limit() {
-        let with = |thp: &str, replica: &str| {
+        let with = |thread: &str, replica: &str| {
             let limits = format!("normal 0 0 0 slave {replica} 67108864 60 pubsub 1024 0 0");
-            let file = "disable-thp yes\nclient-output-buffer-limit replica 256mb 64mb 60";
-            translate(&told(&[("disable-thp", thp), (BUFFER_LIMITS, &limits)], &[], file))
+            let file = "jemalloc-bg-thread yes\nclient-output-buffer-limit replica 256mb 64mb 60";
+            translate(&told(&[("jemalloc-bg-thread", thread), (BUFFER_LIMITS, &limits)], &[], file))
         };
         let sample = with("yes", "268435456");
         assert!(sample.text.contains("pubsub 1kb") && !sample.text.contains("replica") && sample.findings.is_empty());

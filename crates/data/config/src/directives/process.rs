@@ -64,9 +64,8 @@ section! {
     /// File for requests and replies.
     req_res_logfile: Option<Vec<u8>> = None => "req-res-logfile", optional_text(anything), [immutable, hidden],
         accepted "Requests and replies are not recorded.";
-    /// Disable transparent huge pages.
-    disable_thp: bool = true => "disable-thp", YES_NO, [immutable],
-        accepted "The server does not fork, so huge pages add no copy-on-write cost.";
+    /// Disable transparent huge pages for the process. With `no`, the system's setting applies.
+    disable_thp: bool = true => "disable-thp", YES_NO, [immutable];
     /// Startup warnings to ignore.
     ignore_warnings: Vec<u8> = Vec::new() => "ignore-warnings", text(anything),
         accepted "No warning prevents startup.";

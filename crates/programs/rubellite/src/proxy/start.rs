@@ -141,6 +141,9 @@ impl Process for Threads {
 
 fn run(title: Title, mut config: Config) -> Result<ExitCode, String> {
     log::set(settings::log_settings(&config));
+    if config.process.disable_thp {
+        alloc::disable_huge_pages();
+    }
     let supervisor = start::supervisor(&config);
     if config.process.daemonize && supervisor.is_none() {
         daemon::daemonize().map_err(during("cannot daemonize"))?;

@@ -181,7 +181,6 @@ impl Process for ProcessHost {
 
     fn note_memory(&self) {
         alloc::peak();
-        alloc::use_huge_pages_if_large();
     }
 
     fn allocator_report(&self) -> Vec<u8> {

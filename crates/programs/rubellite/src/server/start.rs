@@ -168,6 +168,9 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         log::set_role(log::Role::Replica);
     }
     log::set(settings::log_settings(&config));
+    if config.process.disable_thp {
+        alloc::disable_huge_pages();
+    }
     if machine.is_some()
         && let Err(why) = check_state_file(file.as_deref())
     {

@@ -56,7 +56,7 @@ impl Query {
         let (mut result, mut len, mut address) = (T::default(), size_of::<T>(), allocation.address());
         let (output, input) = ((&raw mut result).cast::<c_void>(), (&raw mut address).cast::<c_void>());
         // SAFETY: both buffers have the lengths given. jemalloc can look up any page of a slab and the first page of a large
-        // allocation, which starts on a cache line; an `Allocation` lies in one of these.
+        // allocation, which starts on a page; an `Allocation` lies in one of these.
         let status =
             unsafe { je::mallctlbymib(self.mib.as_ptr(), self.len, output, &raw mut len, input, size_of::<usize>()) };
         (status == 0).then_some(result)
@@ -86,7 +86,7 @@ impl DefragHeap {
 }
 
 impl Heap for DefragHeap {
-    /// Counts slabs only: the padding of large allocations cannot be released.
+    /// Counts slabs only: a large allocation fills its pages.
     fn fragmented_bytes(&self) -> u64 {
         // Reading the statistics also refreshes them.
         super::stats();

@@ -1,5 +1,8 @@
 //! The process stays near `maxmemory`, as the kernel measures it, also when all its threads share one busy CPU.
 
+use std::io::Read;
+use std::iter::repeat;
+
 use e2e::{Connection, Program, Server};
 
 use crate::memory_owners::{SHAPES, fill, number, succeeds};
@@ -8,9 +11,13 @@ const MAXMEMORY: usize = 24 << 20;
 /// The empty process, the growth that lazy freeing allows, a value on its way, and fragmentation.
 const ALLOWANCE: usize = 40 << 20;
 
-fn cache(has_one_cpu: bool) -> Server {
+const THREADS: [&str; 2] = ["1", "2"];
+/// From a slab's block to pages of their own, with both sides of the 16 KB at which that changes.
+const VALUE_SIZES: [usize; 6] = [1_000, 3_000, 10_000, 16_000, 30_000, 100_000];
+
+fn cache(threads: &str, has_one_cpu: bool) -> Server {
     let limit = MAXMEMORY.to_string();
-    let options = ["--threads", "2", "--maxmemory", &limit, "--maxmemory-policy", "volatile-lru"];
+    let options = ["--threads", threads, "--maxmemory", &limit, "--maxmemory-policy", "volatile-lru"];
     let mut server = Server::prepare(&Program::ours(), &options);
     if has_one_cpu {
         server.pin_to_one_cpu();
@@ -33,21 +40,88 @@ fn run_all(client: &mut Connection, lines: impl Iterator<Item = String>) {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn values_of_each_type_that_are_overwritten_or_evicted_do_not_pile_up() {
     // The shapes take turns on one CPU and on all.
-    for (at, shape) in SHAPES.iter().enumerate() {
-        let server = cache(at % 2 == 0);
+    for (threads, (at, shape)) in THREADS.into_iter().flat_map(|threads| repeat(threads).zip(SHAPES.iter().enumerate()))
+    {
+        let server = cache(threads, at % 2 == 0);
         fill(&server, shape.add, shape.count / 4);
         let copies = (0..60).flat_map(|n| [format!("COPY {{a}} {} REPLACE", n / 2), format!("EXPIRE {} 900", n / 2)]);
         run_all(&mut server.connect(), copies);
-        assert_near_maxmemory(&server, shape.add);
+        assert_near_maxmemory(&server, &format!("{} with {threads} threads", shape.add));
     }
 }
 
 #[test]
 fn a_set_that_is_overwritten_again_and_again_does_not_pile_up() {
-    let server = cache(true);
-    fill(&server, "'SADD', k, text(400)", 5000);
-    run_all(&mut server.connect(), (0..100).map(|_| "SUNIONSTORE t {a} none".into()));
-    assert_near_maxmemory(&server, "SUNIONSTORE");
+    for threads in THREADS {
+        let server = cache(threads, true);
+        fill(&server, "'SADD', k, text(400)", 5000);
+        run_all(&mut server.connect(), (0..100).map(|_| "SUNIONSTORE t {a} none".into()));
+        assert_near_maxmemory(&server, &format!("SUNIONSTORE with {threads} threads"));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn strings_of_each_size_that_are_evicted_do_not_pile_up() {
+    for threads in THREADS {
+        let server = cache(threads, false);
+        let mut client = server.connect();
+        // Each size replaces the one before it.
+        for size in VALUE_SIZES {
+            let value = "v".repeat(size);
+            let set = |n: usize| format!("SET {size}:{n} {value} EX 900");
+            for first in (0..MAXMEMORY / size).step_by(50) {
+                run_all(&mut client, (first..first + 50).map(set));
+            }
+            assert_near_maxmemory(&server, &format!("values of {size} bytes with {threads} threads"));
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_memory_of_replies_is_reused() {
+    const CLIENTS: usize = 100;
+    for (threads, size) in THREADS.into_iter().flat_map(|threads| repeat(threads).zip(VALUE_SIZES)) {
+        let server = Server::start(&["--threads", threads]);
+        server.run(&format!("SET key {}", "v".repeat(size)));
+        let (mut clients, before) = ([(); CLIENTS].map(|()| server.connect()), server.peak_resident_bytes());
+        let count = 50_000_usize.div_ceil(size);
+        let (requests, mut replies) =
+            ("GET key\r\n".repeat(count), vec![0; count * (format!("${size}").len() + size + 4)]);
+        for _ in 0..30 {
+            // The requests arrive together, so that all replies are allocated before the first is freed.
+            server.signal("STOP");
+            clients.iter_mut().for_each(|client| client.send_bytes(requests.as_bytes()).expect("it is sent"));
+            server.signal("CONT");
+            clients.iter_mut().for_each(|client| client.reader().read_exact(&mut replies).expect("the replies"));
+        }
+        let grown = server.peak_resident_bytes().saturating_sub(before);
+        assert!(grown < 3 * CLIENTS * replies.len(), "{} MB for {size} bytes with {threads} threads", grown >> 20);
+    }
+}
+
+#[test]
+fn large_values_take_no_pages_beyond_their_size_class() {
+    let server = Server::start(&["--threads", "1"]);
+    let fill = "for i = 1, 2000 do redis.call('SET', i, ARGV[1]) end";
+    assert!(!server.connect().call(&["EVAL", fill, "0", &"v".repeat(16_000)]).expect("a reply").is_error());
+    let allocated = e2e::wait::until_some("a new sample", || {
+        Some(number(&server, "allocator_allocated")).filter(|allocated| *allocated > 2000 * 16_000)
+    });
+    let active = number(&server, "allocator_active");
+    assert!(active < allocated + allocated / 10, "{allocated} bytes take {active}");
+}
+
+#[test]
+fn disable_thp_decides_whether_the_process_may_have_huge_pages() {
+    let setting = |process: &str| {
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("the status");
+        status.lines().find_map(|line| line.strip_prefix("THP_enabled:")).expect("Linux 5.0").trim().to_owned()
+    };
+    let with = |arguments: &[&str]| setting(&Server::start(arguments).process_id().to_string());
+    assert_eq!(with(&[]), "0");
+    assert_eq!(with(&["--disable-thp", "no"]), setting("self"));
 }
 
 #[test]
@@ -96,7 +170,11 @@ fn idle_clients_keep_few_buffers() {
 
 #[test]
 fn a_count_cannot_ask_for_a_reply_beyond_maxmemory() {
-    let server = cache(false);
+    THREADS.into_iter().for_each(ask_for_large_replies);
+}
+
+fn ask_for_large_replies(threads: &str) {
+    let server = cache(threads, false);
     let (mut client, text) = (server.connect(), "x".repeat(1000));
     let fills = ["SADD s #", "HSET h # v", "ZADD z 1 #", "VADD v VALUES 2 1 1 #"];
     run_all(&mut client, fills.iter().map(|line| line.replace('#', &text)));
