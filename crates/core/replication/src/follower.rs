@@ -151,6 +151,7 @@ impl<'s, L: Local> Follower<'s, L> {
             node_id,
             take_over,
             dual_channel: options.dual_channel_replication_enabled && may_use_channel,
+            skips_ping: self.backoff.is_primary_full,
             resume,
             probes,
         };
@@ -293,6 +294,10 @@ impl<'s, L: Local> Follower<'s, L> {
                 Action::NotTaken => self.local.end_failover(false),
                 Action::Stream(bytes) => self.stream(&bytes, line)?,
                 Action::Fail(why) => return Err(LinkError::Protocol(why)),
+                Action::Crowded(why) => {
+                    self.backoff.is_primary_full = true;
+                    return Err(LinkError::Protocol(why));
+                }
             }
         }
         Ok(())

@@ -16,6 +16,7 @@
 
 use journal::{ReplId, ReplOffset};
 use resp::encode;
+use resp::error::proxy::is_connection_limit;
 
 /// The longest line of a primary.
 const MAX_LINE: usize = 64 * 1024;
@@ -43,6 +44,8 @@ pub struct Settings {
     pub take_over: bool,
     /// It offers a dual-channel sync.
     pub dual_channel: bool,
+    /// The handshake omits PING, because a primary at `maxclients` takes that for an application's command.
+    pub skips_ping: bool,
     /// The history that is here already, and up to where.
     pub resume: Option<(ReplId, ReplOffset)>,
     /// Commands to send before PSYNC. Each must reply with a bulk string or a single line.
@@ -78,6 +81,8 @@ pub enum Action {
     Stream(Vec<u8>),
     /// The connection is of no use; the reason is for the log.
     Fail(String),
+    /// The same, because the primary has too many clients. The next attempt should set [`Settings::skips_ping`].
+    Crowded(String),
 }
 
 #[derive(Debug)]
@@ -118,14 +123,23 @@ pub struct Link {
 impl Link {
     /// The connection stands.
     pub fn connected(settings: Settings, out: &mut Vec<Action>) -> Self {
-        send(out, &[b"PING"]);
-        Link { settings, is_channel: false, state: State::Ping, line: Vec::new(), replies: Vec::new() }
+        Link::begin(settings, false, out)
+    }
+
+    fn begin(settings: Settings, is_channel: bool, out: &mut Vec<Action>) -> Self {
+        let mut link = Link { settings, is_channel, state: State::Ping, line: Vec::new(), replies: Vec::new() };
+        if link.settings.skips_ping {
+            link.log_in(out);
+        } else {
+            send(out, &[b"PING"]);
+        }
+        link
     }
 
     /// The second connection of this link stands.
     pub fn channel(&self, out: &mut Vec<Action>) -> Self {
         let settings = Settings { probes: Vec::new(), ..self.settings.clone() };
-        Link { is_channel: true, ..Link::connected(settings, out) }
+        Link::begin(settings, true, out)
     }
 
     /// Asks for the stream that follows the snapshot of [`Action::EndOffset`].
@@ -233,18 +247,17 @@ impl Link {
         let text = String::from_utf8_lossy(line).into_owned();
         let refused = line.first() == Some(&b'-');
         match &mut self.state {
+            State::Ping | State::Auth | State::Conf(_) if refused && is_connection_limit(&line[1..]) => {
+                self.state = State::Over;
+                out.push(Action::Crowded(log_text::replica::ping_refused(&text)));
+            }
             State::Ping => {
                 let to_log_in = ["-NOAUTH", "-NOPERM", "-ERR operation not permitted"];
                 if refused && !to_log_in.iter().any(|start| text.starts_with(start)) {
                     return self.fail(log_text::replica::ping_refused(&text), out);
                 }
                 out.push(Action::Log(log_text::replica::PONG.to_owned()));
-                match (&self.settings.user, &self.settings.password) {
-                    (Some(user), Some(password)) => send(out, &[b"AUTH", user, password]),
-                    (None, Some(password)) => send(out, &[b"AUTH", password]),
-                    _ => return self.introduce(out),
-                }
-                self.state = State::Auth;
+                self.log_in(out);
             }
             State::Auth if refused => self.fail(log_text::replica::auth_refused(&text), out),
             State::Auth => self.introduce(out),
@@ -262,6 +275,15 @@ impl Link {
             State::Head => self.head(line, &text, out),
             State::ProbeBody(_) | State::Sized(_) | State::Marked(..) | State::Stream | State::Over => {}
         }
+    }
+
+    fn log_in(&mut self, out: &mut Vec<Action>) {
+        match (&self.settings.user, &self.settings.password) {
+            (Some(user), Some(password)) => send(out, &[b"AUTH", user, password]),
+            (None, Some(password)) => send(out, &[b"AUTH", password]),
+            _ => return self.introduce(out),
+        }
+        self.state = State::Auth;
     }
 
     fn introduce(&mut self, out: &mut Vec<Action>) {

@@ -69,12 +69,14 @@ pub enum Flag {
     NoLoop = 1 << 20,
     /// What its blocked command reads when it is served is to be remembered.
     Remembers = 1 << 21,
-    /// Connected beyond `maxclients`, to administer the server.
+    /// Connected beyond `maxclients`, so only some commands may run.
     Surplus = 1 << 22,
     /// `i`: the source of an atomic slot migration, on its target.
     SlotImport = 1 << 23,
     /// `E`: the connection to the target of an atomic slot migration.
     SlotExport = 1 << 24,
+    /// Its peer has closed, and only held replies keep the connection open. `INFO` and `CLIENT LIST` omit it.
+    Disconnected = 1 << 25,
 }
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never

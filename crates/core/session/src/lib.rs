@@ -26,6 +26,6 @@ pub use client::{Client, Fieldsets, FileInput, FileRead, ReplyMode, Rerun, Throt
 pub use info::{ClientInfo, ClientKind, Flag};
 pub use mailbox::{Mailbox, Message, Notify};
 pub use multi::{Multi, Queued, WatchSet};
-pub use registry::ClientRegistry;
+pub use registry::{ClientRegistry, Place};
 pub use replies::{ReplyQueue, SaveFailure};
 pub use tracks::{Choice, Tracks};

@@ -54,6 +54,11 @@ pub enum Message {
         /// The client.
         client: u64,
     },
+    /// A newer connection has taken the client's place beyond `maxclients`.
+    Displaced {
+        /// The client.
+        client: u64,
+    },
     /// A shard channel is served by another node from now on: the subscription to it has ended.
     ShardLost {
         /// The subscriber.
@@ -90,6 +95,7 @@ impl Message {
             | Message::Unblock { client, .. }
             | Message::Postponed { client }
             | Message::Kill { client }
+            | Message::Displaced { client }
             | Message::Output { client, .. }
             | Message::ShardLost { client, .. } => Some(*client),
             Message::Progress | Message::Acknowledged | Message::Stream | Message::SignOfLife | Message::Recheck => {

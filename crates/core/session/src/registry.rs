@@ -1,6 +1,6 @@
-//! All connected clients, and how many of them come from one address or are one user.
+//! All connected clients, and how many of them have each kind of place, come from one address or are one user.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,6 +9,23 @@ use parking_lot::Mutex;
 use structures::trim::Trim;
 
 use crate::ClientInfo;
+
+/// Which limit a client counts against. The rules are in `node::run::reserve`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Place {
+    /// Within `maxclients`.
+    Regular,
+    /// Beyond it, and not identified yet.
+    Pending,
+    /// Beyond it, and local.
+    Admin,
+    /// Beyond it, and a replica or Sentinel.
+    Peer,
+    /// About to be refused, because a newer connection has taken its place.
+    Displaced,
+    /// Its peer has closed. It no longer counts for its address and its user.
+    Disconnected,
+}
 
 /// The info of all connected clients.
 #[derive(Default)]
@@ -21,38 +38,107 @@ struct Connected {
     infos: HashMap<u64, Arc<ClientInfo>>,
     addresses: HashMap<IpAddr, usize>,
     users: HashMap<Vec<u8>, usize>,
+    /// The ids of the clients in each place but the regular one.
+    places: HashMap<Place, BTreeSet<u64>>,
+}
+
+impl Connected {
+    fn place(&self, id: u64) -> Option<Place> {
+        let other = self.places.iter().find_map(|(place, ids)| ids.contains(&id).then_some(*place));
+        other.or_else(|| self.infos.contains_key(&id).then_some(Place::Regular))
+    }
+
+    fn count(&self, place: Place) -> usize {
+        match place {
+            Place::Regular => self.infos.len() - self.places.values().map(BTreeSet::len).sum::<usize>(),
+            _ => self.places.get(&place).map_or(0, BTreeSet::len),
+        }
+    }
+
+    fn insert(&mut self, info: Arc<ClientInfo>, place: Place) {
+        if place != Place::Regular {
+            self.places.entry(place).or_default().insert(info.id);
+        }
+        if place != Place::Disconnected {
+            if let Some(address) = address(&info) {
+                *self.addresses.entry(address).or_default() += 1;
+            }
+            *self.users.entry(info.texts.lock().user.clone()).or_default() += 1;
+        }
+        self.infos.insert(info.id, info);
+    }
+
+    fn remove(&mut self, id: u64) -> Option<Arc<ClientInfo>> {
+        let (place, info) = (self.place(id)?, self.infos.remove(&id)?);
+        self.infos.trim();
+        if let Some(ids) = self.places.get_mut(&place) {
+            ids.remove(&id);
+        }
+        if place != Place::Disconnected {
+            if let Some(address) = address(&info) {
+                one_less(&mut self.addresses, &address);
+            }
+            one_less(&mut self.users, &info.texts.lock().user);
+        }
+        Some(info)
+    }
 }
 
 impl ClientRegistry {
-    /// Adds a client.
+    /// Adds a client in a regular place, whatever the limit.
     pub fn add(&self, info: Arc<ClientInfo>) {
+        self.connected.lock().insert(info, Place::Regular);
+    }
+
+    /// Adds a client if fewer than `most` have that place.
+    pub fn add_within(&self, info: &Arc<ClientInfo>, place: Place, most: usize) -> bool {
         let mut connected = self.connected.lock();
-        if let Some(address) = address(&info) {
-            *connected.addresses.entry(address).or_default() += 1;
+        let fits = connected.count(place) < most;
+        if fits {
+            connected.insert(info.clone(), place);
         }
-        *connected.users.entry(info.texts.lock().user.clone()).or_default() += 1;
-        connected.infos.insert(info.id, info);
+        fits
+    }
+
+    /// Moves a client if it still has the place `from`, and fewer than `most` have the place `to`.
+    pub fn move_within(&self, id: u64, from: Place, to: Place, most: usize) -> bool {
+        let mut connected = self.connected.lock();
+        let fits = connected.place(id) == Some(from) && connected.count(to) < most;
+        if fits && let Some(info) = connected.remove(id) {
+            connected.insert(info, to);
+        }
+        fits
     }
 
     /// Removes a client.
     pub fn remove(&self, id: u64) {
-        let mut connected = self.connected.lock();
-        let Some(info) = connected.infos.remove(&id) else { return };
-        connected.infos.trim();
-        if let Some(address) = address(&info) {
-            one_less(&mut connected.addresses, &address);
-        }
-        one_less(&mut connected.users, &info.texts.lock().user);
+        self.connected.lock().remove(id);
     }
 
     /// A client, which may have been removed already, is another user from now on.
     pub fn become_user(&self, info: &ClientInfo, user: &[u8]) {
         let mut connected = self.connected.lock();
         let former = std::mem::replace(&mut info.texts.lock().user, user.to_vec());
-        if former != user && connected.infos.contains_key(&info.id) {
+        if former != user && connected.place(info.id).is_some_and(|place| place != Place::Disconnected) {
             one_less(&mut connected.users, &former);
             *connected.users.entry(user.to_vec()).or_default() += 1;
         }
+    }
+
+    /// The place of a client, unless it has been removed.
+    pub fn place(&self, id: u64) -> Option<Place> {
+        self.connected.lock().place(id)
+    }
+
+    /// How many clients have a place.
+    pub fn count(&self, place: Place) -> usize {
+        self.connected.lock().count(place)
+    }
+
+    /// The clients that have a place other than the regular one, oldest first.
+    pub fn holders(&self, place: Place) -> Vec<Arc<ClientInfo>> {
+        let connected = self.connected.lock();
+        connected.places.get(&place).into_iter().flatten().filter_map(|id| connected.infos.get(id).cloned()).collect()
     }
 
     /// How many clients come from an address.

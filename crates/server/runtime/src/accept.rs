@@ -153,11 +153,14 @@ impl Acceptor {
     }
 
     /// From now on, refuses connections that would leave too few descriptors for the files and for so many links.
-    pub fn reserve_descriptors(&self, links: usize) {
+    /// Returns how many connections fit.
+    pub fn reserve_descriptors(&self, links: usize) -> usize {
         let limit = usize::try_from(rlimit::open_files()).unwrap_or(usize::MAX);
         let own = (self.shared.own_descriptors + OPENED_LATER).max(rlimit::RESERVED as usize);
-        self.shared.capacity.store(limit.saturating_sub(own + links).max(LEAST_CAPACITY), Ordering::Relaxed);
+        let capacity = limit.saturating_sub(own + links).max(LEAST_CAPACITY);
+        self.shared.capacity.store(capacity, Ordering::Relaxed);
         self.keep_free(FOR_STATE_FILES);
+        capacity
     }
 
     /// From now on, refuses a connection that has got one of the highest `count` descriptors.

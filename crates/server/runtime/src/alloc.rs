@@ -44,8 +44,9 @@ pub use self::defrag::DefragHeap;
 /// That holds for blocks of any size: by default those of 8 MB and more would go back at once, and each
 /// big value that is made anew (BITOP, COPY, a long SORT) would pay for every page of it again.
 ///
-/// A free extent of any size may be split. Neighbouring free blocks merge, and by default jemalloc takes new pages rather than split an
-/// extent of more than 64 times the request. The process would then grow by all the reply blocks that it frees within the decay time.
+/// A free extent of any size may be split. Neighbouring free blocks merge, and by default jemalloc takes new pages
+/// rather than split an extent of more than 64 times the request. The process would then grow by all the reply blocks
+/// that it frees within the decay time.
 #[used]
 // SAFETY: jemalloc looks for an option string under this name, with this type.
 #[unsafe(export_name = "_rjem_malloc_conf")]

@@ -98,6 +98,10 @@ pub trait Connections {
     fn broken(&mut self, _token: usize, _why: io::ErrorKind) {}
     /// The peer has closed its sending side, and all of its bytes have been read. This may be reported more than once.
     fn input_ended(&mut self, _token: usize) {}
+    /// The peer has closed its sending side or reset the connection. Unlike `input_ended`, this is also reported while
+    /// `wants_input` is false and bytes remain in the socket; otherwise all of them have been read. It may be reported
+    /// more than once.
+    fn peer_closed(&mut self, _token: usize) {}
     /// The buffer to which bytes are appended as they are read. Bytes that the handler has consumed it removes before it
     /// returns from `received`; when none are left the reactor may take the memory.
     fn input(&mut self, token: usize) -> &mut Vec<u8>;
@@ -105,9 +109,9 @@ pub trait Connections {
     fn want(&self, _token: usize) -> usize {
         0
     }
-    /// Whether input may be read and looked at. While false, the peer's bytes stay in the socket, and so does the news that
-    /// it has closed: a client that waits for long should go on wanting input and only not look at it.
-    /// When it becomes true again the handler reports the token as touched, and `received` is called. (A handler that wants
+    /// Whether input may be read and looked at. While false, the peer's bytes stay in the socket, and its close does
+    /// not end the connection: a client that waits for long should go on wanting input and only not look at it. When it
+    /// becomes true again the handler reports the token as touched, and `received` is called. (A handler that wants
     /// input without looking at it looks again by itself.)
     fn wants_input(&self, token: usize) -> bool;
     /// Whether input that has arrived is still delivered after an error has ended the connection. Output is discarded meanwhile.
@@ -489,7 +493,11 @@ impl Core {
             if conn.eof {
                 handler.input_ended(token);
             }
-            if conn.eof || conn.broken.is_some() {
+            let has_ended = conn.eof || conn.broken.is_some();
+            if has_ended || conn.hung_up && conn.paused {
+                handler.peer_closed(token);
+            }
+            if has_ended {
                 self.flush.push(token);
             }
             if is_lent {

@@ -368,6 +368,13 @@ impl<'s> Node<'s> {
         self.settle();
     }
 
+    /// Reports that a client has closed, as the reactor does while the connection still has commands or replies.
+    #[cfg(test)]
+    pub(crate) fn hang_up(&mut self, who: Peer) {
+        self.worker(who.thread).peer_closed(who.token);
+        self.settle();
+    }
+
     /// The client as its worker sees it; `None` when the server has closed it.
     pub fn client(&mut self, who: Peer) -> Option<&mut Client> {
         self.worker(who.thread).client(who.token)

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use arguments::{Login, Server, bytes};
 use client::{Address, Client, Error, Options};
+use resp::error::proxy::is_connection_limit;
 use resp::value::Limits;
 
 use crate::text::shell_word;
@@ -50,6 +51,11 @@ impl Failure {
     /// Whether the server did not answer, as opposed to answering with an error.
     pub fn is_down(&self) -> bool {
         !matches!(self, Failure::Login(_) | Failure::Info(_) | Failure::PasswordWithheld)
+    }
+
+    /// Whether the server has refused the connection because it has too many clients.
+    pub(crate) fn is_connection_limit(&self) -> bool {
+        matches!(self, Failure::Login(text) | Failure::Info(text) if is_connection_limit(text.as_bytes()))
     }
 
     /// Whether the server has rejected the user, and noted that in its `ACL LOG`.

@@ -39,6 +39,8 @@ pub struct Clients {
     denied: Mutex<AclLog>,
     /// How many have held replies. Each worker adds its own.
     held: AtomicUsize,
+    /// How many descriptors the limit of open files leaves for them.
+    descriptors: AtomicUsize,
 }
 
 impl Clients {
@@ -56,7 +58,17 @@ impl Clients {
             last_id: AtomicU64::new(0),
             denied: Mutex::default(),
             held: AtomicUsize::new(0),
+            descriptors: AtomicUsize::new(usize::MAX),
         }
+    }
+
+    /// Sets how many descriptors the limit of open files leaves for clients.
+    pub fn set_descriptors(&self, count: usize) {
+        self.descriptors.store(count, Ordering::Relaxed);
+    }
+
+    pub(crate) fn descriptors(&self) -> usize {
+        self.descriptors.load(Ordering::Relaxed)
     }
 
     /// How many clients have replies that wait for the journal to become durable.

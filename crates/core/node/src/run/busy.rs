@@ -29,7 +29,7 @@ use command::binding::Class;
 use command::row::Flags;
 use resp::args::Args;
 use resp::error;
-use session::Client;
+use session::{Client, Flag};
 
 use crate::busy::{About, LongOperation};
 use crate::handlers::Bound;
@@ -228,6 +228,12 @@ pub fn answer(executor: &mut Executor<'_>, client: &mut Client, args: Args<'_>) 
     let row = server.registry.row(id);
     if !row.accepts(args.len()) {
         executor.refuse(client, Some(id), error::common::wrong_arity(row.fullname));
+        return;
+    }
+    if client.info.is(Flag::Surplus)
+        && let Err(e) = crate::run::reserve::check(executor, client, id, args)
+    {
+        executor.refuse(client, Some(id), e);
         return;
     }
     let control = executor.control();

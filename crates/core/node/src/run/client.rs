@@ -27,7 +27,7 @@ use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
 use crate::run::eviction;
-use crate::run::{denials, limits};
+use crate::run::{denials, reserve};
 use crate::server::LogLevel;
 use stats::add;
 
@@ -208,15 +208,16 @@ impl Executor<'_> {
             Err(e) => return Err(self.refuse(client, None, e)),
         };
         let row = self.server.registry.row(id);
+        if client.info.is(Flag::Surplus)
+            && let Err(e) = reserve::check(self, client, id, *args)
+        {
+            return Err(self.refuse(client, Some(id), e));
+        }
         if !row.has(Flags::NO_AUTH) && !may_enter(&self.present().users, client) {
             return Err(self.refuse(client, Some(id), error::common::NOAUTH));
         }
         if !row.accepts(args.len()) {
             return Err(self.refuse(client, Some(id), error::common::wrong_arity(row.fullname)));
-        }
-        if client.info.is(Flag::Surplus) && !limits::may_stay(self, &client.info, row) {
-            client.close_after_reply = true;
-            return Err(self.refuse(client, Some(id), error::client::MAX_CLIENTS));
         }
         show_command(client, id, args);
         Ok(id)

@@ -8,17 +8,16 @@
 //! | `client-output-buffer-limit` | after each command (hard limit), each turn, each message, and by the clock (soft limit) | closed at once |
 //! | `timeout` | by the clock | closed at once |
 //!
-//! A few clients of this machine are let in beyond `maxclients`, but only to administer the server: whoever is to find out who takes all
-//! places must get in. What an application would ask is refused, as it is to others when they connect.
+//! `reserve.rs` has the rules for the connections that are accepted beyond `maxclients`.
 //!
 //! Output counts until it has been sent, and as soon as it is more than [`STATIC_OUTPUT`], as in every Redis: what fits the
 //! buffer that a client has there is free. A client whose output has grown to [`ENOUGH_OUTPUT`] reads before its next request
 //! runs, so that a pipeline of large replies takes no more memory than one of them. One that has read nothing for a while is
 //! taken for somebody who sends all requests first, and is not waited for any more: both sides would wait for ever. Memory of an input buffer that was needed once is given back when the client has not needed it for a while.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use command::row::{Flags, Group, Row};
 use config::OutputBufferLimit;
 use keyspace::UnixMillis;
 use resp::error::{self, Error};
@@ -26,7 +25,7 @@ use session::{Client, ClientInfo, ClientKind, Flag, Waiting};
 
 use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
-use crate::run::Executor;
+use crate::run::{Executor, reserve};
 use crate::server::{LogLevel, Server};
 use stats::add;
 
@@ -49,40 +48,23 @@ const UNAUTHENTICATED_OUTPUT: usize = 1024;
 /// After so long without a request a client's input buffer is given back.
 const IDLE_INPUT_MS: i64 = 2000;
 
-/// So many clients of this machine may come beyond `maxclients`.
-const SURPLUS: usize = 4;
-
-/// Why a connection is refused as soon as it is made.
-pub fn refusal(executor: &Executor<'_>, control: &Control, info: &ClientInfo) -> Option<Error> {
-    let (connected, limits) = (&executor.server.clients.connected, &control.config.clients);
-    let (there, most) = (connected.len(), limits.maxclients as usize);
-    if there >= most {
-        if !info.is_local() || there >= most + SURPLUS {
-            return Some(error::client::MAX_CLIENTS);
-        }
-        info.set(Flag::Surplus, true);
+/// Registers a new client, or returns why it is refused.
+pub fn admit(server: &Server, control: &Control, info: &Arc<ClientInfo>) -> Result<(), Error> {
+    match refusal_of_address(server, control, info) {
+        None if reserve::enter(server, control, info) => Ok(()),
+        Some(error) if !reserve::is_full(server, control) => Err(error),
+        _ => Err(error::client::MAX_CLIENTS),
     }
-    if let Some(address) = info.addr.filter(|_| limits.per_address > 0 && !info.is_local())
-        && connected.from_address(address.ip()) >= limits.per_address as usize
-    {
-        return Some(error::client::MAX_CLIENTS_OF_ADDRESS);
-    }
-    let open = control.users.default_user().nopass;
-    if control.config.network.protected_mode && open && !info.is_local() {
-        return Some(error::client::PROTECTED_MODE);
-    }
-    None
 }
 
-/// Whether a client that has come beyond `maxclients` may run a command: it administers the server, or there is room by now.
-pub fn may_stay(executor: &mut Executor<'_>, info: &ClientInfo, row: &Row) -> bool {
-    if executor.server.clients.connected.len() <= executor.control().config.clients.maxclients as usize {
-        info.set(Flag::Surplus, false);
-        return true;
+fn refusal_of_address(server: &Server, control: &Control, info: &ClientInfo) -> Option<Error> {
+    let address = info.addr.filter(|_| !info.is_local())?;
+    let most = control.config.clients.per_address as usize;
+    if most > 0 && server.clients.connected.from_address(address.ip()) >= most {
+        return Some(error::client::MAX_CLIENTS_OF_ADDRESS);
     }
-    let administers = matches!(row.group, Group::Server | Group::Connection | Group::Cluster | Group::Sentinel);
-    // PING, SELECT and the like are what applications begin with.
-    row.has(Flags::NO_AUTH) || administers && !row.has(Flags::FAST)
+    (control.config.network.protected_mode && control.users.default_user().nopass)
+        .then_some(error::client::PROTECTED_MODE)
 }
 
 /// Whether there is room for one more client of a user. Whoever has not said who he is counts by his address alone.

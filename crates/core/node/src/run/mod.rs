@@ -13,6 +13,7 @@
 //! | the commands and key hashes of a pipeline | `plan.rs` |
 //! | requests that share their locks and their commit | `group.rs` |
 //! | whether a command may run | `admission.rs` |
+//! | what may run beyond `maxclients` | `reserve.rs` |
 //! | whether a write is accepted | `write_check.rs` |
 //! | which shards it needs, and how it comes by them | `locks.rs` |
 //! | the keys of the blocked clients that it may serve | `reach.rs` |
@@ -79,6 +80,7 @@ mod pending;
 pub(crate) mod plan;
 pub mod publication;
 mod reach;
+pub(crate) mod reserve;
 mod scan;
 pub mod script;
 pub mod slot_keys;

@@ -27,7 +27,7 @@ use self::release::{Held, awaits_acks};
 use crate::expiry::Sweep;
 use crate::run::call::ControlTable;
 use crate::run::{Executor, OwnTask};
-use crate::run::{limits, subscriptions};
+use crate::run::{limits, reserve, subscriptions};
 use crate::server::Server;
 use stats::add;
 
@@ -113,15 +113,13 @@ impl<'s> Worker<'s> {
     pub fn accepted(&mut self, token: usize, info: ClientInfo) {
         let control = self.executor.control();
         let info = Arc::new(info);
-        let refusal = limits::refusal(&self.executor, &control, &info);
         let mut client = Box::new(Client::new(info.clone(), control.users.open()));
-        match refusal {
-            None => {
-                self.executor.server.clients.connected.add(info);
+        match limits::admit(self.executor.server, &control, &info) {
+            Ok(()) => {
                 add(&self.executor.counters.connections, 1);
                 self.tokens.insert(client.id(), token);
             }
-            Some(error) => {
+            Err(error) => {
                 add(&self.executor.counters.rejected_connections, 1);
                 client.out.error(&error);
                 client.close_after_reply = true;
@@ -132,7 +130,7 @@ impl<'s> Worker<'s> {
             self.clients.resize_with(token + 1, || None);
         }
         self.clients[token] = Some(client);
-        if control.config.network.timeout > 0 {
+        if control.config.network.timeout > 0 || info.is(Flag::Surplus) {
             self.care_soon();
         }
     }
@@ -242,6 +240,18 @@ impl<'s> Worker<'s> {
                 client.waiting = Waiting::No;
                 self.resumed.push_back(token);
             }
+        }
+    }
+
+    /// The peer has closed at least its sending side. Input that the client is ready for has been delivered.
+    pub fn peer_closed(&mut self, token: usize) {
+        let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
+        let is_finished = client.is_ready() || client.waits_long() || client.close_after_reply;
+        // Without held replies a finished client is closed in this iteration.
+        if !is_finished || !client.replies.is_empty() {
+            waiting::cancel(&mut self.executor, client);
+            reserve::vacate(self.executor.server, client, is_finished);
+            self.touched.push(token);
         }
     }
 
@@ -440,6 +450,10 @@ impl<'s> Worker<'s> {
                 }
             }),
             Message::Kill { client } => self.with_id(client, |_, c| c.close_asap = true),
+            Message::Displaced { client } => self.with_id(client, |worker, c| {
+                reserve::refuse(&worker.executor, c);
+                worker.care_soon();
+            }),
             Message::ShardLost { client, channel } => {
                 self.with_id(client, |_, c| subscriptions::shard_lost(c, &channel));
             }
@@ -645,7 +659,8 @@ impl<'s> Worker<'s> {
             }
             self.executor.server.weigh(self.executor.counters, client);
             again |= client.owns_input || client.soft_limit_since.is_some();
-            if client.close_asap {
+            again |= reserve::check_pending(&self.executor, &control, client, now);
+            if client.close_asap || client.close_after_reply {
                 self.touched.push(token);
             }
         }

@@ -35,6 +35,18 @@ pub fn leave(client: &mut Client) {
     }
 }
 
+/// Ends the wait for keys of a client whose peer has closed, so that no element is popped for it. Earlier replies are
+/// still sent.
+pub(super) fn cancel(executor: &mut Executor<'_>, client: &mut Client) {
+    if let Waiting::Keys(entry) = &client.waiting
+        && entry.end(WaitState::Killed)
+    {
+        executor.pending.tombstones.push(entry.clone());
+        leave(client);
+        client.close_after_reply = true;
+    }
+}
+
 /// A command that waits to be carried out runs now, if there is one, and finds for itself what a change of role means for it: a
 /// manager that has taken the last slot from this node hears that it is a replica, and not that its connection has ended.
 pub fn begin_again(client: &mut Client) -> bool {

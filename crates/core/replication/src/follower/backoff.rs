@@ -21,6 +21,8 @@ pub(super) struct Backoff {
     last_failure: (String, u32),
     logged: u64,
     is_quiet: bool,
+    /// This primary has refused an attempt because of `maxclients`.
+    pub is_primary_full: bool,
 }
 
 impl Backoff {

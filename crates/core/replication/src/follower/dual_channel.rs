@@ -79,7 +79,9 @@ impl<L: Local> Follower<'_, L> {
                     self.channel()?.deferred.push(action);
                 }
                 Action::Loaded => return self.end_channel(line),
-                Action::Head(_) | Action::Payload(_) | Action::Fail(_) => self.act(vec![action], line)?,
+                Action::Head(_) | Action::Payload(_) | Action::Fail(_) | Action::Crowded(_) => {
+                    self.act(vec![action], line)?
+                }
                 _ => {}
             }
         }

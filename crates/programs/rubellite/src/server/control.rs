@@ -101,7 +101,7 @@ impl ControlThread<'_> {
     fn reserve_descriptors(&mut self) {
         let nodes = self.cron.executor.control().cluster.as_ref().map_or(0, |view| view.nodes().len());
         let monitored = self.server.features.get::<SentinelHost>().map_or(0, SentinelHost::link_count);
-        self.acceptor.reserve_descriptors(2 * (nodes + monitored));
+        self.server.clients.set_descriptors(self.acceptor.reserve_descriptors(2 * (nodes + monitored)));
         stats::add(&self.cron.executor.counters.rejected_connections, self.acceptor.take_refused());
     }
 }

@@ -135,6 +135,10 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
         true
     }
 
+    fn peer_closed(&mut self, token: usize) {
+        self.worker().peer_closed(token);
+    }
+
     fn input(&mut self, token: usize) -> &mut Vec<u8> {
         &mut self.worker().client(token).expect("the reactor names living connections").input
     }

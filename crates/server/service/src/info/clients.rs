@@ -10,7 +10,8 @@ use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
     let server = page.server;
-    let connected = server.clients.connected.all();
+    let mut connected = server.clients.connected.all();
+    connected.retain(|info| !info.is(Flag::Disconnected));
     let count = |flag: Flag| connected.iter().filter(|info| info.is(flag)).count();
     let max = |f: fn(&session::ClientInfo) -> u64| connected.iter().map(|info| f(info)).max().unwrap_or(0);
     let (mut awaited, mut awaited_if_gone) = (BTreeSet::new(), BTreeSet::new());

@@ -3,32 +3,6 @@
 use crate::testing::Node;
 
 #[test]
-fn who_administers_gets_in_when_all_places_are_taken() {
-    let mut node = Node::start("maxclients 2");
-    let (first, _second) = (node.connect(), node.connect());
-    let refused = "-ERR max number of clients reached\r\n";
-    let elsewhere = node.connect_to(0, "10.0.0.1:5000");
-    assert_eq!(node.heard(elsewhere), refused);
-    for application in ["PING", "GET k", "SELECT 1", "MULTI"] {
-        let client = node.connect();
-        assert_eq!(node.heard(client), "");
-        assert_eq!(node.say(client, application), refused, "{application}");
-        assert!(node.is_closing(client), "{application}");
-        node.close(client);
-    }
-    let many: Vec<_> = (0..5).map(|_| node.connect()).collect();
-    assert_eq!(many.iter().filter(|client| node.heard(**client) == refused).count(), 1);
-    assert!(node.say(many[0], "CLIENT LIST").contains("id=1 "));
-    assert!(node.say(many[0], "INFO clients").contains("connected_clients:6\r\n"));
-    // When there is room again it is one like all.
-    for client in &many[1..] {
-        node.close(*client);
-    }
-    node.close(first);
-    assert_eq!(node.say(many[0], "GET k"), "$-1\r\n");
-}
-
-#[test]
 fn one_address_and_one_user_take_no_more_than_their_share() {
     let mut node = Node::start("maxclients-per-address 2\nmaxclients-per-user 1\nprotected-mode no");
     let from = |node: &mut Node, address| {

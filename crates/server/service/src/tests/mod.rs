@@ -29,6 +29,7 @@ mod parking;
 mod pipeline;
 mod primary;
 mod release;
+mod reserve;
 mod role;
 mod route;
 mod saving;

@@ -24,6 +24,7 @@ mod disks;
 mod doctor;
 mod durability;
 mod files;
+mod full_server;
 mod harness;
 mod help;
 mod indexes;

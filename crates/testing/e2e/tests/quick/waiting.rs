@@ -3,7 +3,7 @@
 use e2e::{Program, Server, wait};
 
 /// Holds its key until a client subscribes to `done`.
-const HOLD: &str = "while redis.call('PUBSUB', 'NUMSUB', 'done')[2] == 0 do for i = 1, 100000 do end end";
+pub const HOLD: &str = "while redis.call('PUBSUB', 'NUMSUB', 'done')[2] == 0 do for i = 1, 100000 do end end";
 
 #[test]
 fn received_commands_run_although_their_client_has_closed() {

@@ -93,7 +93,8 @@ fn list(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     let (me, now) = (call.client.id(), server.engine.now().0);
     let mut text = String::with_capacity(1024);
-    for info in server.clients.connected.all().iter().filter(|info| filter.matches(info, me, now)) {
+    let connected = server.clients.connected.all();
+    for info in connected.iter().filter(|info| !info.is(Flag::Disconnected) && filter.matches(info, me, now)) {
         line::add_line(&mut text, &server.registry, now, info, false);
         text.push('\n');
     }

@@ -82,6 +82,7 @@ def full_server(db: Deployment) -> None:
     with contextlib.suppress(Refused, ConnectionError):
         for _ in range(100):
             clients.append(Connection(host, "default", password, None))
+            clients[-1]("PING")
     assert 50 < len(clients) < 100
     db.patch(config={"maxclients": None})
     db.settle()

@@ -166,6 +166,8 @@ pub const CHECKS: &[Check] = &[
             let away: Vec<String> = silent().map(reason).collect();
             let remedy = if silent().all(|server| server.away == Some(Failure::NotListening)) {
                 "Nothing listens on that port. Check the server's log and restart it."
+            } else if silent().all(|server| server.failure().is_some_and(|it| it.is_connection_limit())) {
+                "It has too many clients. Close some, or connect from its own host and raise maxclients."
             } else {
                 "Check that the server is running and reachable from this host."
             };

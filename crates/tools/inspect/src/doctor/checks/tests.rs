@@ -239,6 +239,7 @@ fn a_lost_link_is_explained_by_the_state_of_the_failover() {
     assert!(remedies("watched-down", DOWN, &format!("{sentinel} flags=master,s_down")).contains("failover pending"));
     assert!(remedies("out-of-reach", DOWN, "").contains("Nothing listens"));
     assert!(remedies("out-of-reach", "away timed out", "").contains("reachable from this host"));
+    assert!(remedies("out-of-reach", "away ERR max number of clients reached", "").contains("too many clients"));
 }
 
 #[test]
