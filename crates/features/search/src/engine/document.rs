@@ -184,7 +184,7 @@ impl Extractor<'_> {
     fn sort_key(&self, value: &[u8]) -> Datum {
         if !self.field.has_value_column() {
             Datum::Number((head(value) >> 16) as f64)
-        } else if self.field.is_normalized() {
+        } else if self.definition.is_normalized(self.field) {
             Datum::text(&fold_case(value.to_vec()))
         } else {
             Datum::text(value)

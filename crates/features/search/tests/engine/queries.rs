@@ -1,6 +1,6 @@
 //! The documented behaviour that a comparison with a scan does not cover: syntax, ranking, JSON and expressions.
 
-use search::engine::Command;
+use search::engine::{Command, Index, stored};
 
 use crate::store::{Store, hash};
 
@@ -89,6 +89,24 @@ fn json_fields_have_several_values() {
     assert_eq!(store.search("* SORTBY a RETURN 3 $.n[*] AS n"), "[2 2 [] 1 [n 1]]");
     assert_eq!(store.search("fox RETURN 3 $.n[*] AS n DIALECT 3"), "[1 1 [n [1,9]]]");
     assert_eq!(store.aggregate("fox LOAD 1 @t"), r#"[1 [t ["x","y"]]]"#);
+}
+
+#[test]
+fn sortable_values_are_lower_case_only_in_hashes() {
+    let hashes = Store::new("SCHEMA t TAG SORTABLE a TEXT SORTABLE", &["t Oslo a Zoo", "t lima a ant"]);
+    assert_eq!(hashes.aggregate("* GROUPBY 2 @t @a SORTBY 1 @t"), "[2 [t lima a ant] [t oslo a zoo]]");
+
+    let mut store = Store::new("ON JSON SCHEMA $.t AS t TAG SORTABLE $.a AS a TEXT SORTABLE", &[]);
+    // The nodes of a cluster compare these arguments, also with those of earlier releases.
+    assert!(!store.index.definition().arguments().contains(&b"UNF".to_vec()));
+    let record = stored::save(&[stored::Stored { definition: store.index.definition().clone(), aliases: Vec::new() }]);
+    store.index = Index::new(stored::load(record).0.remove(0).definition);
+    for (key, text) in [(1, r#"{"t":"Oslo","a":"Zoo"}"#), (2, r#"{"t":"lima","a":"ant"}"#)] {
+        store.set(key, json::read::document(text.as_bytes()).unwrap(), None);
+    }
+    assert_eq!(store.aggregate("* GROUPBY 2 @t @a SORTBY 1 @t"), "[2 [t Oslo a Zoo] [t lima a ant]]");
+    assert_eq!(store.aggregate("@t:{oslo} LOAD 1 @a FILTER @t=='Oslo'"), "[1 [a Zoo t Oslo]]");
+    assert_eq!(store.search("* NOCONTENT SORTBY a"), "[2 1 2]");
 }
 
 #[test]

@@ -157,6 +157,12 @@ impl Definition {
         self.find(name).map_or(name, |(_, field)| &field.path)
     }
 
+    /// Whether the column of a field holds lower-case text. On JSON, `SORTABLE` implies `UNF`. The flag is not added to
+    /// the field, because a cluster's nodes compare the checksums of their definitions, also across releases.
+    pub(crate) fn is_normalized(&self, field: &Field) -> bool {
+        !self.is_json && field.has(Flag::Sortable) && !field.has(Flag::Unnormalized)
+    }
+
     pub(crate) fn is_stop_word(&self, term: &[u8]) -> bool {
         match &self.stop_words {
             Some(words) => words.binary_search_by(|word| word[..].cmp(term)).is_ok(),
@@ -223,11 +229,6 @@ impl Filter {
 impl Field {
     pub fn has(&self, flag: Flag) -> bool {
         self.flags & flag as u64 != 0
-    }
-
-    /// Whether its column holds lower-case text.
-    pub fn is_normalized(&self) -> bool {
-        self.has(Flag::Sortable) && !self.has(Flag::Unnormalized)
     }
 
     /// Whether its column holds the value itself, so that sorting and grouping need not read the document.

@@ -146,7 +146,7 @@ impl Builder<'_> {
     fn load(&mut self, mut words: Arguments<'_>) -> Result<(), Error> {
         while let Some(name) = words.next().map(without_at) {
             let origin = match self.definition.find(name) {
-                Some((id, it)) if it.has_value_column() && !it.is_normalized() && !self.loads_arrays => {
+                Some((id, it)) if it.has_value_column() && !self.definition.is_normalized(it) && !self.loads_arrays => {
                     Origin::IndexedIfPlain(id)
                 }
                 None if name == b"__key" => Origin::Key,
@@ -164,7 +164,9 @@ impl Builder<'_> {
         }
         let loads_all = !self.definition.is_json && self.columns.0.iter().any(|it| it.origin == Origin::WholeDocument);
         let origin = match self.definition.find(name) {
-            Some((_, field)) if loads_all && field.is_normalized() => Some(Origin::Stored(field.path.clone())),
+            Some((_, field)) if loads_all && self.definition.is_normalized(field) => {
+                Some(Origin::Stored(field.path.clone()))
+            }
             Some((id, field)) => Some(Origin::of_field(id, field)),
             None if name == b"__key" => Some(Origin::Key),
             None => loads_all.then(|| Origin::Stored(name.to_vec())),
