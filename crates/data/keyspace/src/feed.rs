@@ -9,7 +9,8 @@
 //! site. A key may be reported although it is as it was, after a failed command or a rollback. A subscriber lives in its shard,
 //! and is called under the shard's lock.
 //!
-//! An [`Observer`] is shared by all shards instead. It gets all changes of an atomic operation to database 0 in one call.
+//! An [`Observer`] is shared by all shards instead. It gets all changes of an atomic operation to database 0 in one
+//! call, each with its [`ChangeKind`], so that a new TTL need not cost what a new value does.
 //!
 //! Costs: without a subscriber, one branch per change and per commit. With one, a copy of the key's name and one more lookup.
 
@@ -34,10 +35,31 @@ pub trait Subscriber: Any + Send + Sync {
     fn apply(&mut self, change: &Change<'_>);
 }
 
+/// How much of a key may have changed. Each kind includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ChangeKind {
+    /// The TTL of the key.
+    KeyTtl,
+    /// The TTLs of hash fields.
+    FieldTtls,
+    /// Anything.
+    Value,
+}
+
+/// What an observer receives.
+pub struct KeyChange<'a> {
+    /// The name.
+    pub key: &'a [u8],
+    /// The entry, if the key exists.
+    pub view: Option<View<'a>>,
+    /// What may differ from the last report.
+    pub kind: ChangeKind,
+}
+
 /// Derived data of database 0 that span the shards. It is called under the locks of the keys concerned.
 pub trait Observer: Send + Sync {
-    /// The keys that one atomic operation has changed, each with its entry if it exists. A key may occur twice.
-    fn committed(&self, changes: &[(&[u8], Option<View<'_>>)]);
+    /// The keys that one atomic operation has changed. A key may occur twice; then its greatest kind counts.
+    fn committed(&self, changes: &[KeyChange<'_>]);
     /// Any key may have changed. It is called for each shard, under the global lock.
     fn replaced(&self);
     /// The keys that a slot has in `content` have been added or removed all at once.
@@ -49,8 +71,8 @@ pub trait Observer: Send + Sync {
 pub(crate) struct Feed {
     subscribers: Vec<Box<dyn Subscriber>>,
     observer: Option<Arc<dyn Observer>>,
-    /// The database, the hash, and the end of the name in `names`.
-    keys: Vec<(DbIndex, u64, usize)>,
+    /// The database, the hash, the end of the name in `names`, and the kind.
+    keys: Vec<(DbIndex, u64, usize, ChangeKind)>,
     names: Vec<u8>,
 }
 
@@ -59,11 +81,14 @@ const KEPT: usize = 1024;
 
 impl Feed {
     #[inline(never)]
-    pub(crate) fn note(&mut self, db: DbIndex, key: &Key<'_>) {
+    pub(crate) fn note(&mut self, db: DbIndex, key: &Key<'_>, kind: ChangeKind) {
         let start = self.keys.len().checked_sub(2).map_or(0, |before| self.keys[before].2);
-        if self.keys.last().is_none_or(|last| last.0 != db || self.names[start..] != *key.bytes) {
-            self.names.extend_from_slice(key.bytes);
-            self.keys.push((db, key.hash, self.names.len()));
+        match self.keys.last_mut() {
+            Some(last) if last.0 == db && self.names[start..] == *key.bytes => last.3 = last.3.max(kind),
+            _ => {
+                self.names.extend_from_slice(key.bytes);
+                self.keys.push((db, key.hash, self.names.len(), kind));
+            }
         }
     }
 }
@@ -85,10 +110,10 @@ impl Space<'_> {
             let mut changes = smallvec::SmallVec::<[_; 4]>::new();
             for (_, shard) in &self.shards {
                 let (Some(feed), mut start) = (&shard.feed, 0) else { continue };
-                for &(db, hash, end) in &feed.keys {
+                for &(db, hash, end, kind) in &feed.keys {
                     let key = Key { bytes: &feed.names[std::mem::replace(&mut start, end)..end], hash };
                     if db.0 == 0 && (shard.kept.is_empty() || shard.kept.keeper(hash).is_none()) {
-                        changes.push((key.bytes, shard.db(db).get(&key)));
+                        changes.push(KeyChange { key: key.bytes, view: shard.db(db).get(&key), kind });
                     }
                 }
             }
@@ -124,10 +149,10 @@ impl Shard {
     fn publish_keys(&mut self) {
         let Some(feed) = self.feed.as_mut().filter(|feed| !feed.keys.is_empty()) else { return };
         let (mut start, mut held) = (0, Feed::default());
-        for (db, hash, end) in feed.keys.drain(..) {
+        for (db, hash, end, kind) in feed.keys.drain(..) {
             let key = Key { bytes: &feed.names[std::mem::replace(&mut start, end)..end], hash };
             if !self.kept.is_empty() && self.kept.keeper(hash).is_some() {
-                held.note(db, &key);
+                held.note(db, &key, kind);
             } else if db.index() < self.dbs.count() && !feed.subscribers.is_empty() {
                 let view = self.dbs[db.index()].tables.find(&key).map(View);
                 let change = view.as_ref().map_or(Change::Removed(db, key.bytes), |view| Change::Changed(db, view));

@@ -13,6 +13,7 @@ use structures::number;
 use structures::table::{FoundMut, Probe};
 use value::{RawString, Value};
 
+use crate::feed::ChangeKind;
 use crate::rdb_features::RdbFeatures;
 use crate::shadow;
 use crate::snapshot::Observers;
@@ -70,10 +71,7 @@ impl Removed {
 impl Space<'_> {
     /// Changes a collection in place; absent keys stay absent. One probe of the table, two where keys expire.
     pub fn edit<T: Typed>(&mut self, key: &Key<'_>) -> Result<Option<&mut T>, Error> {
-        if self.drop_expired(key).is_none() {
-            return Ok(None);
-        }
-        self.edit_alive(key)
+        self.edit_as(key, ChangeKind::Value)
     }
 
     /// Changes a collection in place, or a new empty one. The command must leave something in it, or call
@@ -118,9 +116,12 @@ impl Space<'_> {
         }
     }
 
-    fn edit_alive<T: Typed>(&mut self, key: &Key<'_>) -> Result<Option<&mut T>, Error> {
+    pub(crate) fn edit_as<T: Typed>(&mut self, key: &Key<'_>, kind: ChangeKind) -> Result<Option<&mut T>, Error> {
+        if self.drop_expired(key).is_none() {
+            return Ok(None);
+        }
         let access = self.access(key);
-        let (table, mut observers) = self.change(key);
+        let (table, mut observers) = self.change_as(key, kind);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return Ok(None) };
         access.note(&mut found);
         match found.into_payload_mut() {
@@ -264,7 +265,7 @@ impl Space<'_> {
         if self.drop_expired(key).is_none() {
             return false;
         }
-        let (table, mut observers) = self.change(key);
+        let (table, mut observers) = self.change_as(key, ChangeKind::KeyTtl);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return false };
         found.get_mut().set_expire(expire.map(|at| at.0));
         found.set_flag(expire.is_some());
@@ -547,13 +548,18 @@ impl Space<'_> {
     /// take the change back is noted.
     #[inline(always)]
     pub(crate) fn change(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
+        self.change_as(key, ChangeKind::Value)
+    }
+
+    #[inline(always)]
+    fn change_as(&mut self, key: &Key<'_>, kind: ChangeKind) -> (&mut KeyTable, Observers<'_>) {
         if self.undo.is_some() {
             self.remember(key, Extent::Part);
         }
         let db = self.db;
         let shard = self.shard(key);
         if let Some(feed) = &mut shard.feed {
-            feed.note(db, key);
+            feed.note(db, key, kind);
         }
         if shard.in_snapshot() {
             shard.before_change(db, key.hash, key.bytes);

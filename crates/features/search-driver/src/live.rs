@@ -9,11 +9,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
+use keyspace::feed::{ChangeKind, KeyChange};
 use keyspace::{Account, Db, Ledger, ShardId, ShardMap, View};
 use parking_lot::Mutex;
 use platform::Platform;
 use platform::background::map_in_parallel;
-use search::engine::{Definition, Index, Source};
+use search::engine::{Deadlines, Definition, Document, Index, Source};
 use structures::entry::Payload;
 
 use crate::scan::{STEP_DOCUMENTS, Scan};
@@ -27,8 +28,11 @@ const COUNTED_LEAD: usize = 4 * MAX_LEAD;
 const LINKS_PER_THREAD: usize = 4;
 const MAX_PARALLEL_LINKS: usize = 64;
 
-/// A key, with its entry if it exists.
-pub type Change<'v> = (&'v [u8], Option<View<'v>>);
+/// What an index gets of a changed key.
+enum Update {
+    Document(Option<Document>),
+    Deadlines(Deadlines),
+}
 
 /// What an index needs of its server.
 #[derive(Clone)]
@@ -98,6 +102,21 @@ pub fn source<'v>(view: &View<'v>) -> Option<Source<'v>> {
     if let Payload::Value(value) = view.payload() { Source::of(value) } else { None }
 }
 
+impl Update {
+    fn of(change: &KeyChange<'_>, definition: &Definition) -> Update {
+        let Some((view, source)) = change.view.as_ref().and_then(|view| Some((view, source(view)?))) else {
+            return Update::Document(None);
+        };
+        let expires_at_ms = view.expire().map(|at| at.0);
+        match change.kind {
+            ChangeKind::Value => Update::Document(definition.extract(change.key, source, expires_at_ms)),
+            ChangeKind::KeyTtl | ChangeKind::FieldTtls => {
+                Update::Deadlines(definition.deadlines(source, expires_at_ms))
+            }
+        }
+    }
+}
+
 impl Live {
     pub fn new(resources: Resources, definition: Arc<Definition>, scan: Option<Arc<Scan>>) -> Live {
         let index = Index::new(definition);
@@ -120,8 +139,9 @@ impl Live {
         let mut state = self.state.lock();
         let was_lagging = state.lead > MAX_LEAD;
         let result = change(&mut state);
-        state.lead = state.lead.min(state.index.backlog()).min(COUNTED_LEAD);
-        state.unlinked = state.unlinked.min(state.index.backlog());
+        let backlog = state.index.backlog();
+        state.lead = state.lead.min(backlog).min(COUNTED_LEAD);
+        state.unlinked = state.unlinked.min(backlog);
         if state.unlinked == 0 && state.scan().is_none() {
             state.built = 0;
         }
@@ -172,15 +192,23 @@ impl Live {
     pub fn apply<'c, 'v: 'c>(
         &self,
         definition: &Definition,
-        changes: impl Iterator<Item = &'c Change<'v>>,
+        changes: impl Iterator<Item = &'c KeyChange<'v>>,
         is_write: bool,
     ) {
-        let extract = |view: &View<'_>| definition.extract(view.key(), source(view)?, view.expire().map(|at| at.0));
-        let documents: Vec<_> = changes.map(|(key, view)| (*key, view.as_ref().and_then(extract))).collect();
+        let updates = Vec::from_iter(changes.map(|change| (change, Update::of(change, definition))));
         self.update(|state| {
             state.stamp += 1;
             let backlog = state.index.backlog();
-            documents.into_iter().for_each(|(key, document)| state.index.apply(key, document, state.stamp));
+            for (&KeyChange { key, kind, .. }, update) in updates {
+                match update {
+                    Update::Document(document) => state.index.apply(key, document, state.stamp),
+                    Update::Deadlines(deadlines) => {
+                        // The TTLs of fields decide what a query loads from the document. That of the key does not.
+                        let stamp = (kind == ChangeKind::FieldTtls).then_some(state.stamp);
+                        state.index.apply_deadlines(key, &deadlines, stamp);
+                    }
+                }
+            }
             let added = state.index.backlog().saturating_sub(backlog);
             if is_write {
                 state.lead += added;
@@ -221,7 +249,9 @@ impl Live {
         let definition = state.index.definition().clone();
         let keys: Vec<_> = state.moved[0].1.iter().rev().take(STEP_DOCUMENTS).cloned().collect();
         drop(state);
-        let changes = Vec::from_iter(keys.iter().map(|key| (&**key, db.get(&self.resources.map.key(key)))));
+        let view = |key: &[u8]| db.get(&self.resources.map.key(key));
+        let changes =
+            Vec::from_iter(keys.iter().map(|key| KeyChange { key, view: view(key), kind: ChangeKind::Value }));
         self.apply(&definition, changes.iter(), false);
         let moved = &mut self.state.lock().moved;
         match moved[0].1.len() - keys.len() {

@@ -1,6 +1,7 @@
 //! One pass over the keys, which all indexes share that needed one at the same time.
 
-use keyspace::{Db, ShardId, ShardMap, View};
+use keyspace::feed::{ChangeKind, KeyChange};
+use keyspace::{Db, ShardId, ShardMap};
 use parking_lot::Mutex;
 
 /// A step of a build ends after about so many documents, or so many buckets.
@@ -45,14 +46,14 @@ impl Scan {
         &self,
         db: &'d Db,
         is_wanted: impl Fn(&[u8]) -> bool,
-        apply: impl FnOnce(&[(&'d [u8], Option<View<'d>>)]) -> u64,
+        apply: impl FnOnce(&[KeyChange<'d>]) -> u64,
     ) -> usize {
         let (mut place, mut found, mut seen) = (*self.place.lock(), Vec::new(), 0);
         for _ in 0..STEP_BUCKETS {
             place.cursor = db.scan_all(place.cursor, |view| {
                 seen += 1;
                 if is_wanted(view.key()) {
-                    found.push((view.key(), Some(view)));
+                    found.push(KeyChange { key: view.key(), view: Some(view), kind: ChangeKind::Value });
                 }
             });
             if place.cursor == 0 || found.len() >= STEP_DOCUMENTS {

@@ -1,12 +1,13 @@
 //! The indexes of a server. The set changes only under the global lock, and follows the keys as the change feed's observer.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use cluster::{Slot, View as ClusterView};
 use engine::Engine;
-use keyspace::feed::Observer;
+use keyspace::feed::{KeyChange, Observer};
 use keyspace::{Account, Db, DbIndex, Shard, ShardId, Space};
 use node::feature::{CatalogOwner, Event, Feature, Features};
 use node::handle::Handle;
@@ -22,7 +23,7 @@ use crate::announcer::Announcer;
 use crate::catalog::{Catalog, Stamp};
 use crate::cursors::Cursors;
 use crate::linker::Linker;
-use crate::live::{Change, Live, Resources, Status};
+use crate::live::{Live, Resources, Status};
 use crate::routes::Routes;
 use crate::scan::Scan;
 
@@ -76,12 +77,12 @@ impl Installed {
         )
     }
 
-    /// Passes each of the wanted indexes all its keys at once.
-    fn apply(&self, changes: &[Change<'_>], is_write: bool, is_wanted: impl Fn(&Live) -> bool) {
-        let routed = changes.iter().flat_map(|change| self.routes.of(change.0).map(move |index| (index, change)));
+    /// Passes each of the wanted indexes all its keys at once, each with its greatest change.
+    fn apply(&self, changes: &[KeyChange<'_>], is_write: bool, is_wanted: impl Fn(&Live) -> bool) {
+        let routed = changes.iter().flat_map(|change| self.routes.of(change.key).map(move |index| (index, change)));
         let (mut routed, identity) = (Vec::from_iter(routed), |index: &Entry| Arc::as_ptr(&index.1));
-        routed.sort_unstable_by_key(|(index, change)| (identity(index), change.0));
-        routed.dedup_by_key(|(index, change)| (identity(index), change.0));
+        routed.sort_unstable_by_key(|(index, change)| (identity(index), change.key, Reverse(change.kind)));
+        routed.dedup_by_key(|(index, change)| (identity(index), change.key));
         for own in routed.chunk_by(|a, b| identity(a.0) == identity(b.0)) {
             let (definition, live) = own[0].0;
             if is_wanted(live) {
@@ -92,7 +93,7 @@ impl Installed {
 }
 
 impl Observer for Installed {
-    fn committed(&self, changes: &[Change<'_>]) {
+    fn committed(&self, changes: &[KeyChange<'_>]) {
         self.apply(changes, true, |_| true);
     }
 

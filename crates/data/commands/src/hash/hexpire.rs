@@ -10,9 +10,8 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
-use keyspace::UnixMillis;
+use keyspace::{FieldTtl, UnixMillis};
 use structures::number;
-use value::Hash;
 
 use super::fields::{self, Names, Times};
 use crate::keys::expire::Conditions;
@@ -42,12 +41,13 @@ fn set(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
     let named = fields::named(&args, place, 1)?;
     let at = Time { unit, amount: ctx.args.at(2) }.from(0, ctx)?;
     let (key, moment, ends) = (ctx.key(1), ctx.space.moment(), expired_already(ctx, at));
-    let Some(hash) = ctx.space.edit::<Hash>(&key)? else {
+    let ttl = if ends { FieldTtl::Past } else { FieldTtl::At(at) };
+    let Some(mut hash) = ctx.space.edit_field_ttls(&key, ttl)? else {
         ctx.reply.array(named.len());
         named.iter().for_each(|_| ctx.reply.integer(-2));
         return Ok(());
     };
-    let times = Times::of(hash);
+    let times = Times::of(&hash);
     let mut changed = Names::new();
     ctx.reply.array(named.len());
     for field in named {
@@ -56,13 +56,8 @@ fn set(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
             Some(present) if !conditions.hold(at, present) => 0,
             Some(_) => {
                 changed.push(field);
-                if ends {
-                    hash.remove(field);
-                    2
-                } else {
-                    hash.set_expire(field, Some(at.0));
-                    1
-                }
+                hash.apply(field);
+                if ends { 2 } else { 1 }
             }
         };
         ctx.reply.integer(answer);
@@ -87,12 +82,12 @@ fn set(ctx: &mut Context<'_, '_>, unit: TimeUnit) -> Done {
 pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
     let named = fields::plain(&ctx.args)?;
     let (key, moment) = (ctx.key(1), ctx.space.moment());
-    let Some(hash) = ctx.space.edit::<Hash>(&key)? else {
+    let Some(mut hash) = ctx.space.edit_field_ttls(&key, FieldTtl::None)? else {
         ctx.reply.array(named.len());
         named.iter().for_each(|_| ctx.reply.integer(-2));
         return Ok(());
     };
-    let times = Times::of(hash);
+    let times = Times::of(&hash);
     // A replica would find such a field alive.
     let has_expired = named.iter().any(|field| hash.contains(field) && !hash.alive(moment).contains(field));
     let mut changed = Names::new();
@@ -102,7 +97,7 @@ pub(super) fn hpersist(ctx: &mut Context<'_, '_>) -> Done {
             None => -2,
             Some(None) => -1,
             Some(Some(_)) => {
-                hash.set_expire(field, None);
+                hash.apply(field);
                 changed.push(field);
                 1
             }

@@ -5,6 +5,7 @@
 
 use command::context::{Context, Done};
 use command::effects::class;
+use keyspace::FieldTtl;
 use structures::number;
 use value::Hash;
 
@@ -32,8 +33,9 @@ pub(super) fn hgetex(ctx: &mut Context<'_, '_>) -> Done {
         named.iter().for_each(|field| answer_or_null(ctx.reply, hash.and_then(|hash| hash.get(field))));
         return Ok(());
     }
-    let Some(hash) = ctx.space.edit::<Hash>(&key)? else { return Ok(()) };
-    let times = Times::of(hash);
+    let ttl = if ends { FieldTtl::Past } else { until.map_or(FieldTtl::None, FieldTtl::At) };
+    let Some(mut hash) = ctx.space.edit_field_ttls(&key, ttl)? else { return Ok(()) };
+    let times = Times::of(&hash);
     let mut changed = Names::new();
     for field in named {
         let Some(view) = hash.alive(moment).view(field) else {
@@ -41,13 +43,8 @@ pub(super) fn hgetex(ctx: &mut Context<'_, '_>) -> Done {
             continue;
         };
         answer(ctx.reply, view.value);
-        let had = view.expire.is_some();
-        let changes = match until {
-            Some(_) if ends => hash.remove(field),
-            Some(at) => hash.set_expire(field, Some(at.0)),
-            None => had && hash.set_expire(field, None),
-        };
-        if changes {
+        if until.is_some() || view.expire.is_some() {
+            hash.apply(field);
             changed.push(field);
         }
     }

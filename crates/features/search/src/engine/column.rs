@@ -36,6 +36,23 @@ impl Column {
         }
     }
 
+    /// Leaves null.
+    pub fn take(&mut self, doc: DocId) -> Datum {
+        match self.get(doc) {
+            Cow::Borrowed(Datum::Null) => Datum::Null,
+            Cow::Borrowed(_) => std::mem::take(self.others.get_mut(doc)),
+            Cow::Owned(number) => {
+                *self.numbers.get_mut(doc) = None;
+                number
+            }
+        }
+    }
+
+    pub fn prefetch(&self, doc: DocId) {
+        self.numbers.prefetch(doc);
+        self.others.prefetch(doc);
+    }
+
     pub fn truncate(&mut self, end: DocId) {
         self.numbers.truncate(end);
         self.others.truncate(end);

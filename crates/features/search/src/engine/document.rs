@@ -30,7 +30,11 @@ const BAD_VECTOR: Reason = "Invalid vector: wrong size, or a component that is n
 #[derive(Clone)]
 pub struct Document(pub(crate) Result<Content, (FieldId, Reason)>);
 
-#[derive(Clone, Default)]
+/// When a document expires, as [`WHOLE_KEY`], and each indexed field that has a TTL.
+#[derive(Clone)]
+pub struct Deadlines(pub(crate) Vec<(FieldId, i64)>);
+
+#[derive(Clone)]
 pub struct Content {
     pub score: f32,
     pub language: Language,
@@ -39,7 +43,7 @@ pub struct Content {
     /// Of all text fields.
     pub text: Tokens,
     pub fields: Vec<FieldContent>,
-    pub deadlines: Vec<(FieldId, i64)>,
+    pub deadlines: Deadlines,
 }
 
 #[derive(Clone, Default)]
@@ -74,7 +78,8 @@ impl Definition {
             language: language.flatten().unwrap_or(self.language),
             has_unknown_language: language == Some(None),
             fields: Vec::with_capacity(self.fields.len()),
-            ..Content::default()
+            text: Tokens::default(),
+            deadlines: self.deadlines(source, expires_at_ms),
         };
         for (id, field) in (0..).zip(&self.fields) {
             let (out, items) = Default::default();
@@ -88,12 +93,22 @@ impl Definition {
                 Err(reason) => return Some(Document(Err((id, reason)))),
             }
         }
-        let last_field_deadline = match source {
-            Source::Hash(hash) if hash.expiring() == hash.len() => hash.iter().filter_map(|view| view.expire).max(),
-            _ => None,
-        };
-        content.deadlines.extend(expires_at_ms.into_iter().chain(last_field_deadline).min().map(|at| (WHOLE_KEY, at)));
         Some(Document(Ok(content)))
+    }
+
+    /// The part of [`Definition::extract`] that depends on TTLs. It reads no value.
+    pub fn deadlines(&self, source: Source<'_>, expires_at_ms: Option<i64>) -> Deadlines {
+        let (mut all, mut of_last_field) = (Vec::new(), None);
+        if let Source::Hash(hash) = source
+            && hash.expiring() > 0
+        {
+            all.extend((0..).zip(&self.fields).filter_map(|(id, field)| Some((id, hash.view(&field.path)?.expire?))));
+            if hash.expiring() == hash.len() {
+                of_last_field = hash.iter().filter_map(|view| view.expire).max();
+            }
+        }
+        all.extend(expires_at_ms.into_iter().chain(of_last_field).min().map(|at| (WHOLE_KEY, at)));
+        Deadlines(all)
     }
 
     fn passes(&self, filter: &Filter, key: &[u8], source: Source<'_>) -> bool {
@@ -125,7 +140,6 @@ struct Extractor<'a> {
 impl Extractor<'_> {
     fn hash(mut self, hash: &Hash) -> Result<FieldContent, Reason> {
         let Some(view) = hash.view(&self.field.path) else { return Ok(self.out) };
-        self.content.deadlines.extend(view.expire.map(|at| (self.id, at)));
         self.add(&view.value.text())?;
         Ok(self.finish(true))
     }

@@ -13,9 +13,10 @@ use structures::footprint::arc_size;
 use structures::{crc16, hash};
 
 use crate::engine::column::Column;
-use crate::engine::datum::{Datum, ordered_bits};
+use crate::engine::datum::Datum;
 use crate::engine::definition::{Definition, Field, FieldId, Flag, Kind};
-use crate::engine::document::{Content, Document, FieldContent, UNKNOWN_LANGUAGE, WHOLE_KEY};
+use crate::engine::document::{Content, Deadlines, Document, FieldContent, UNKNOWN_LANGUAGE, WHOLE_KEY};
+use crate::engine::ranges::Ranges;
 
 #[derive(Clone)]
 pub struct Index(pub(crate) Arc<Contents>);
@@ -28,7 +29,7 @@ pub struct Contents {
     pub by_key: Sorted<(u32, DocId)>,
     entries: Pages<Option<Entry>>,
     ranks: Pages<Rank>,
-    deadlines_by_doc: Pages<Option<Arc<Deadlines>>>,
+    deadlines_by_doc: Pages<Option<Arc<[Deadline]>>>,
     /// The earliest deadline of each document that has one.
     pub deadlines: Sorted<(i64, DocId)>,
     pub text: Terms,
@@ -55,8 +56,8 @@ pub struct Entry {
 /// A term, its group and a stamp.
 type LateSynonym = (Arc<[u8]>, Arc<[u8]>, u64);
 
-/// Of a key and its fields.
-type Deadlines = [(FieldId, i64)];
+/// Of a key or one of its fields.
+type Deadline = (FieldId, i64);
 
 /// What ranking reads of every match. It is apart from [`Entry`] to keep it dense.
 #[derive(Clone, Copy, Default)]
@@ -84,11 +85,7 @@ pub enum Lookup {
     /// A text field, whose terms are in [`Contents::text`], or one with `NOINDEX`.
     None,
     Tags(Arc<Terms>),
-    /// Every `stride`-th item of a cell: numbers, or the latitudes of points.
-    Range {
-        entries: Sorted<(u64, DocId)>,
-        stride: usize,
-    },
+    Range(Ranges),
     Vectors(Arc<Vectors>),
 }
 
@@ -150,7 +147,18 @@ impl Index {
         }
     }
 
-    /// What the latest [`Index::apply`] of an indexed key passed.
+    /// Replaces only the deadlines of a document, and its stamp if one is given. A key that is not indexed stays out.
+    pub fn apply_deadlines(&mut self, key: &[u8], deadlines: &Deadlines, stamp: Option<u64>) {
+        let Some(doc) = self.0.find(key) else { return };
+        let contents = Arc::make_mut(&mut self.0);
+        contents.set_deadlines(doc, &deadlines.0);
+        if let Some(stamp) = stamp {
+            contents.entries.get_mut(doc).as_mut().expect("the document exists").stamp = stamp;
+            contents.last_stamp = stamp;
+        }
+    }
+
+    /// The latest stamp that an indexed key was given.
     pub fn stamp(&self, key: &[u8]) -> Option<u64> {
         self.0.find(key).map(|doc| self.0.entry(doc).stamp)
     }
@@ -244,12 +252,16 @@ impl Contents {
         self.fields.get(usize::from(field)).map_or(Cow::Borrowed(&Datum::Null), |field| field.column.get(doc))
     }
 
-    pub fn deadlines_of(&self, doc: DocId) -> &Deadlines {
+    pub fn deadlines_of(&self, doc: DocId) -> &[Deadline] {
         self.deadlines_by_doc.get(doc).and_then(Option::as_deref).unwrap_or_default()
     }
 
     pub fn lookup(&self, field: FieldId) -> &Lookup {
         self.fields.get(usize::from(field)).map_or(&Lookup::None, |field| &field.lookup)
+    }
+
+    pub fn ranges(&self, field: FieldId) -> Option<&Ranges> {
+        if let Lookup::Range(ranges) = self.lookup(field) { Some(ranges) } else { None }
     }
 
     /// The lowest stamp of a document in which this term counts as a member of this group.
@@ -295,11 +307,32 @@ impl Contents {
         self.set_content(doc, content);
     }
 
+    /// Requests the rows and leaves of a document all at once. A removal would wait for one after the other.
+    fn prefetch(&self, doc: DocId) {
+        self.entries.prefetch(doc);
+        self.ranks.prefetch(doc);
+        self.deadlines_by_doc.prefetch(doc);
+        self.text.prefetch(doc);
+        for field in &self.fields {
+            field.column.prefetch(doc);
+            if let Lookup::Tags(terms) = &field.lookup {
+                terms.prefetch(doc);
+            }
+        }
+        Sorted::prefetch(self.fields.iter().filter_map(|field| match &field.lookup {
+            Lookup::Range(ranges) => ranges.search(doc, field.column.get(doc).items()),
+            _ => None,
+        }));
+    }
+
     fn remove(&mut self, doc: DocId, key: &[u8]) {
-        self.set_content(doc, Content::default());
+        self.prefetch(doc);
+        self.text.remove(doc);
+        self.fields.iter_mut().for_each(|field| field.remove(doc));
+        self.set_deadlines(doc, &[]);
         self.entry_bytes -= arc_size(key.len());
         *self.entries.get_mut(doc) = None;
-        *self.ranks.get_mut(doc) = Rank::default();
+        self.total_length -= u64::from(std::mem::take(self.ranks.get_mut(doc)).length);
         self.by_key.remove(&(hash::hash(key) as u32, doc));
         self.ids.release(doc);
         let end = self.ids.end();
@@ -312,11 +345,11 @@ impl Contents {
         }
     }
 
-    fn set_deadlines(&mut self, doc: DocId, new: &Deadlines) {
+    fn set_deadlines(&mut self, doc: DocId, new: &[Deadline]) {
         if self.deadlines_of(doc) == new {
             return;
         }
-        let earliest = |all: &Deadlines| all.iter().fold(i64::MAX, |earliest, it| earliest.min(it.1));
+        let earliest = |all: &[Deadline]| all.iter().fold(i64::MAX, |earliest, it| earliest.min(it.1));
         let place = self.deadlines_by_doc.get_mut(doc);
         if let Some(old) = place.take() {
             self.deadlines.remove(&(earliest(&old), doc));
@@ -330,7 +363,7 @@ impl Contents {
     }
 
     fn set_content(&mut self, doc: DocId, content: Content) {
-        self.set_deadlines(doc, &content.deadlines);
+        self.set_deadlines(doc, &content.deadlines.0);
         let rank = self.ranks.get_mut(doc);
         (rank.score, rank.language) = (content.score, content.language);
         if let Some(counts) = self.text.set(doc, &content.text) {
@@ -365,8 +398,8 @@ impl FieldIndex {
             _ if field.has(Flag::NoIndex) => Lookup::None,
             Kind::Text { .. } => Lookup::None,
             Kind::Tag { .. } => Lookup::Tags(Arc::default()),
-            Kind::Numeric => Lookup::Range { entries: Sorted::default(), stride: 1 },
-            Kind::Geo => Lookup::Range { entries: Sorted::default(), stride: 2 },
+            Kind::Numeric => Lookup::Range(Ranges::new(1)),
+            Kind::Geo => Lookup::Range(Ranges::new(2)),
             Kind::Vector { space, hnsw } => Lookup::Vectors(Vectors::new(space, hnsw).into()),
         };
         FieldIndex { column: Column::default(), cell_bytes: 0, lookup, failures: Failures::default() }
@@ -384,19 +417,25 @@ impl FieldIndex {
         match &mut self.lookup {
             Lookup::Tags(terms) => _ = Arc::make_mut(terms).set(doc, &tags),
             Lookup::Vectors(stored) => Arc::make_mut(stored).set(doc, vectors),
-            Lookup::Range { entries, stride } if *old != cell => {
-                for number in old.items().iter().step_by(*stride).filter_map(Datum::to_number) {
-                    entries.remove(&(ordered_bits(number), doc));
-                }
-                for number in cell.items().iter().step_by(*stride).filter_map(Datum::to_number) {
-                    entries.insert((ordered_bits(number), doc));
-                }
-            }
-            Lookup::Range { .. } | Lookup::None => {}
+            Lookup::Range(ranges) if *old != cell => ranges.replace(doc, old.items(), cell.items()),
+            Lookup::Range(_) | Lookup::None => {}
         }
         let shared = self.lookup.shared(doc, &cell);
         self.cell_bytes += if shared.is_some() { 0 } else { cell.heap_bytes() };
         self.column.set(doc, shared.unwrap_or(cell));
+    }
+
+    fn remove(&mut self, doc: DocId) {
+        let old = self.column.take(doc);
+        if self.lookup.shared(doc, &old).is_none() {
+            self.cell_bytes -= old.heap_bytes();
+        }
+        match &mut self.lookup {
+            Lookup::Tags(terms) => Arc::make_mut(terms).remove(doc),
+            Lookup::Vectors(stored) => Arc::make_mut(stored).set(doc, Vec::new()),
+            Lookup::Range(ranges) => ranges.replace(doc, old.items(), &[]),
+            Lookup::None => {}
+        }
     }
 
     fn truncate(&mut self, end: DocId) {
@@ -404,7 +443,7 @@ impl FieldIndex {
         match &mut self.lookup {
             Lookup::Tags(terms) => Arc::make_mut(terms).truncate(end),
             Lookup::Vectors(vectors) => Arc::make_mut(vectors).truncate(end),
-            Lookup::Range { .. } | Lookup::None => {}
+            Lookup::Range(_) | Lookup::None => {}
         }
     }
 }
@@ -421,7 +460,7 @@ impl Lookup {
         match self {
             Lookup::None => 0,
             Lookup::Tags(terms) => terms.memory(),
-            Lookup::Range { entries, .. } => entries.memory(),
+            Lookup::Range(ranges) => ranges.memory(),
             Lookup::Vectors(vectors) => vectors.memory(),
         }
     }

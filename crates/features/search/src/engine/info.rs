@@ -66,7 +66,7 @@ impl Index {
             let (bytes, lists, records) = match &field.lookup {
                 Lookup::None => (Counter::InvertedBytes, 0, 0),
                 Lookup::Tags(terms) => (Counter::InvertedBytes, terms.distinct(), terms.records()),
-                Lookup::Range { entries, .. } => (Counter::InvertedBytes, 1, entries.len()),
+                Lookup::Range(ranges) => (Counter::InvertedBytes, 1, ranges.records()),
                 Lookup::Vectors(_) => (Counter::VectorBytes, 0, 0),
             };
             add(bytes, field.lookup.memory());

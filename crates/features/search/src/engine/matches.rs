@@ -14,11 +14,10 @@ use crate::engine::context::{Context, Failure, Meter};
 use crate::engine::datum::{Datum, Row, row_bytes};
 use crate::engine::error;
 use crate::engine::index::Index;
-use crate::engine::matching::{self, Found, Hit, Scorer, View};
+use crate::engine::matching::{self, Countable, Found, Hit, Scorer, View};
 use crate::engine::output::{Output, has_filter};
 use crate::engine::part::Part;
 use crate::engine::pipeline::{Step, Table};
-use crate::engine::query::Node;
 use crate::engine::request::{Origin, Plan, Request};
 use crate::engine::selection::Order;
 use crate::engine::source::Source;
@@ -98,20 +97,30 @@ impl Plan {
     }
 
     fn select(&self, view: View<'_>, is_whole: bool, budget: &Budget<'_>) -> Result<Selected, Stopped> {
-        let (order, contents) = (Order::of(self, is_whole), view.contents);
-        let matches_all = matches!(self.query.root, Node::All) && self.is_divisible() && view.shows_all();
-        let mut later = Remaining { last_arrival: contents.arrivals, ..Remaining::default() };
-        let mut table = Table { total: contents.ids.count(), ..Table::default() };
-        if matches_all && order.is_by_number(view) {
-            later.positions = 0..contents.ids.end() as usize;
-            return Ok(Selected { found: Found::default(), hits: Vec::new(), later, table });
-        }
-        let mut found = self.find(view, if matches_all { order.shortlist(view, budget)? } else { None }, budget)?;
-        if !matches_all {
-            table.total = found.hits.len();
-        }
+        let (order, root) = (Order::of(self, is_whole), &self.query.root);
+        let mut later = Remaining { last_arrival: view.contents.arrivals, ..Remaining::default() };
+        let (mut found, total) = match Countable::of(view, root).filter(|_| self.is_divisible()) {
+            Some(query) if query.is_all() && order.is_by_number(view) => {
+                later.positions = 0..view.contents.ids.end() as usize;
+                (Found::default(), query.count(budget)?)
+            }
+            Some(query) => {
+                let total = query.count(budget)?;
+                let shortlist = order.shortlist(view, root, total, |doc| query.matches(doc), budget)?;
+                (self.find(view, shortlist, budget)?, total)
+            }
+            None => {
+                let mut found = self.find(view, None, budget)?;
+                let (hits, total) = (&found.hits, found.hits.len());
+                let position = |doc: DocId| hits.binary_search_by_key(&doc, |hit| hit.doc).ok();
+                if let Some(docs) = order.shortlist(view, root, total, |doc| position(doc).is_some(), budget)? {
+                    found.hits = docs.into_iter().filter_map(position).map(|at| hits[at]).collect();
+                }
+                (found, total)
+            }
+        };
         let (hits, skipped) = order.select(view, &mut found, budget)?;
-        Ok(Selected { found, hits, later, table: Table { skipped, ..table } })
+        Ok(Selected { found, hits, later, table: Table { total, skipped, ..Table::default() } })
     }
 
     fn local_steps(&self, is_page: bool) -> &[Step] {

@@ -5,9 +5,10 @@ use std::cmp::Ordering;
 
 use crate::engine::datum::{Datum, ordered_bits};
 use crate::engine::definition::{FieldId, Kind};
-use crate::engine::index::Lookup;
 use crate::engine::matching::{Found, Hit, View};
 use crate::engine::pipeline::Step;
+use crate::engine::query::Node;
+use crate::engine::ranges::UNBOUNDED;
 use crate::engine::request::{Origin, Plan};
 use crate::index::{Budget, DocId, Stopped};
 
@@ -61,6 +62,7 @@ impl Order {
             let is_computed = steps[..at].iter().any(|step| matches!(step, Step::Apply(_, it) if *it == first.column));
             let (key, is_complete) = match plan.inputs()[first.column].origin {
                 _ if is_computed => (Key::Arrival, false),
+                Origin::Score if scores_alike(plan) => (Key::Arrival, true),
                 Origin::Score if first.is_descending => (Key::Score, true),
                 Origin::Distance(clause) => (Key::Distance(clause), true),
                 Origin::Indexed(field) => (Key::Field(field), true),
@@ -84,34 +86,55 @@ impl Order {
         self.key == Key::Any || self.key == Key::Arrival && !self.keeps_ties && !view.contents.is_shuffled
     }
 
-    /// For a query that matches everything: a few documents among which the best are, if they can be found without reading all.
-    pub fn shortlist(&self, view: View<'_>, budget: &Budget<'_>) -> Result<Option<Vec<DocId>>, Stopped> {
-        let contents = view.contents;
+    /// A few of the `total` matches of a query, among which the best are. It walks the documents in the order of the
+    /// result, and gives up where sorting all matches is cheaper.
+    pub fn shortlist(
+        &self,
+        view: View<'_>,
+        query: &Node,
+        total: usize,
+        is_match: impl Fn(DocId) -> bool,
+        budget: &Budget<'_>,
+    ) -> Result<Option<Vec<DocId>>, Stopped> {
+        let (contents, max_steps) = (view.contents, total / 2);
+        // If the matches are spread evenly among so many documents.
+        let pays = |walked: usize| self.end.saturating_mul(walked) / total.max(1) < max_steps;
+        let walk = |candidates: &mut dyn Iterator<Item = (u64, DocId)>, accepts: &dyn Fn(u64, DocId) -> bool| {
+            let (mut docs, mut last) = (Vec::new(), 0);
+            for (key, doc) in candidates.take(max_steps) {
+                budget.spend(4)?;
+                if docs.len() >= self.end && key != last {
+                    return Ok(Some(docs));
+                }
+                if accepts(key, doc) {
+                    docs.push(doc);
+                    last = key;
+                }
+            }
+            Ok(None)
+        };
         let field = match self.key {
-            _ if self.end > contents.ids.count() / 2 => return Ok(None),
-            _ if self.end == 0 || self.follows_numbers(view) => {
-                return Ok(Some(contents.docs().take(self.end).collect()));
+            _ if self.end == 0 => return Ok(Some(Vec::new())),
+            _ if !pays(total) => return Ok(None),
+            _ if self.follows_numbers(view) && pays(contents.ids.count()) => {
+                return walk(&mut contents.docs().map(|doc| (u64::from(doc), doc)), &|_, doc| is_match(doc));
             }
             Key::Field(field) if contents.definition.field(field).kind == Kind::Numeric => field,
             _ => return Ok(None),
         };
-        let Lookup::Range { entries, .. } = contents.lookup(field) else { return Ok(None) };
-        let entries: &mut dyn Iterator<Item = _> =
-            if self.is_descending { &mut entries.iter_back() } else { &mut entries.iter() };
-        let (mut docs, mut last) = (Vec::new(), 0);
-        for &(bits, doc) in entries {
-            budget.spend(4)?;
-            if docs.len() >= self.end && bits != last {
-                return Ok(Some(docs));
-            }
-            // A document sorts by the first of its values.
-            if matches!(view.cell(doc, field).item(0), Datum::Number(first) if ordered_bits(*first) == bits) {
-                docs.push(doc);
-                last = bits;
-            }
+        let Some(ranges) = contents.ranges(field) else { return Ok(None) };
+        // A document sorts by the first of its values, and may match through another.
+        let bounds = if ranges.is_single_valued() { query.bounds(field) } else { UNBOUNDED };
+        let accepts = |bits: u64, doc: DocId| {
+            is_match(doc) && matches!(view.cell(doc, field).item(0), Datum::Number(it) if ordered_bits(*it) == bits)
+        };
+        if !pays(ranges.count(bounds)) {
+            Ok(None)
+        } else if self.is_descending {
+            walk(&mut ranges.descending(bounds).copied(), &accepts)
+        } else {
+            walk(&mut ranges.ascending(bounds).copied(), &accepts)
         }
-        // Documents without the field come next.
-        Ok(None)
     }
 
     /// The hits, in the order that later sorts keep for ties, and how many of the offset are already left out.
@@ -134,6 +157,12 @@ impl Order {
         hits.drain(..skipped);
         Ok((hits, skipped))
     }
+}
+
+/// Whether all matches have the same score.
+fn scores_alike(plan: &Plan) -> bool {
+    plan.definition.score_field.is_none()
+        && plan.query.root.all_required(&mut |node| matches!(node, Node::All | Node::Range(..)))
 }
 
 struct Selector<'a> {

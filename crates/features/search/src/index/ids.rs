@@ -26,15 +26,17 @@ impl Ids {
 
     pub fn release(&mut self, id: u32) {
         self.count -= 1;
-        let (mut start, mut end) = (id, id + 1);
-        while let Some(&gap) = self.gaps.leaf_from(|gap| gap.0 < start).first().filter(|gap| gap.1 <= end) {
-            (start, end) = (start.min(gap.1), end.max(gap.0));
-            self.gaps.remove(&gap);
-        }
+        let mut near = self.gaps.iter_from(|gap| gap.0 < id).copied().peekable();
+        let (before, after) = (near.next_if(|gap| gap.0 == id), near.next_if(|gap| gap.1 == id + 1));
+        let (start, end) = (before.map_or(id, |gap| gap.1), after.map_or(id + 1, |gap| gap.0));
         if end == self.end {
             self.end = start;
         } else {
             self.gaps.insert((end, start));
+        }
+        // Last, so that a single gap that grows keeps its allocation.
+        for gap in [before, after].iter().flatten() {
+            self.gaps.remove(gap);
         }
     }
 

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use structures::footprint::arc_size;
+use structures::vector::prefetch;
 
 const TABLE_PAGES: usize = 64;
 /// With its reference counts, a page fills a size class of the allocator.
@@ -51,6 +52,30 @@ impl<T: Clone + Default> Pages<T> {
 
     pub fn get_mut(&mut self, row: u32) -> &mut T {
         &mut self.row_mut(row)[0]
+    }
+
+    /// Prefetches what [`Pages::get_mut`] needs: the row, and the reference count at the start of its page.
+    #[inline]
+    pub fn prefetch(&self, row: u32) {
+        if let Some(page) = self.page(row as usize / Self::SINGLES_PER_PAGE) {
+            let at = row as usize % Self::SINGLES_PER_PAGE;
+            prefetch(&page[..1]);
+            // A row may span two cache lines.
+            prefetch(&page[at..page.len().min(at + 2)]);
+        }
+    }
+
+    /// Changes the row of each item, which was written before. For ascending rows it is faster than [`Pages::get_mut`].
+    pub fn update_each<I>(&mut self, items: &[I], row: impl Fn(&I) -> u32, mut change: impl FnMut(&mut T, &I)) {
+        let page = |item: &I| row(item) as usize / Self::SINGLES_PER_PAGE;
+        let tables = Arc::make_mut(&mut self.tables);
+        for items in items.chunk_by(|a, b| page(a) / TABLE_PAGES == page(b) / TABLE_PAGES) {
+            let table = Arc::make_mut(&mut tables[page(&items[0]) / TABLE_PAGES]);
+            for item in items {
+                let rows = table[page(item) % TABLE_PAGES].as_mut().expect("the row was written");
+                change(&mut Arc::make_mut(rows)[row(item) as usize % Self::SINGLES_PER_PAGE], item);
+            }
+        }
     }
 
     #[inline]

@@ -1,21 +1,25 @@
 //! An ordered set as a copy-on-write B+ tree. It serves as posting list, dictionary and range index.
 //!
 //! Invariants:
-//! 1. A branch stores the greatest item of each child, and no node is empty.
+//! 1. A branch stores the greatest item of each child, and the number of items below it. No node is empty.
 //! 2. A node that drops below a quarter of its room joins a neighbour, so memory stays proportional to the items.
 //!
 //! A node that overflows at its end stays full, so ascending insertions, as in a new posting list, waste no room.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use structures::footprint::arc_size;
+use structures::vector::prefetch;
 
 const NODE_BYTES: usize = 1024;
+
+/// The most searches of one [`Sorted::prefetch`]. Their leaves fit in the processor's first cache.
+pub const PREFETCHED_ITEMS: usize = 32;
 
 #[derive(Clone)]
 pub struct Sorted<T> {
     root: Option<Arc<Node<T>>>,
-    len: usize,
     bytes: usize,
 }
 
@@ -23,22 +27,22 @@ type Child<T> = (T, Arc<Node<T>>);
 
 enum Node<T> {
     Leaf(Vec<T>),
-    Branch(Vec<Child<T>>),
+    Branch(Vec<Child<T>>, usize),
 }
 
 impl<T> Default for Sorted<T> {
     fn default() -> Self {
-        Sorted { root: None, len: 0, bytes: 0 }
+        Sorted { root: None, bytes: 0 }
     }
 }
 
 impl<T: Clone + Ord> Sorted<T> {
     pub fn len(&self) -> usize {
-        self.len
+        self.root.as_ref().map_or(0, |root| root.count())
     }
 
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.root.is_none()
     }
 
     /// Excludes what the items point to.
@@ -50,14 +54,12 @@ impl<T: Clone + Ord> Sorted<T> {
     pub fn insert(&mut self, item: T) -> bool {
         let Some(root) = &mut self.root else {
             self.root = Some(Node::Leaf(vec![item]).into_child(&mut self.bytes).1);
-            self.len = 1;
             return true;
         };
         let (is_new, sibling) = Arc::make_mut(root).insert(item, &mut self.bytes);
         if let Some(sibling) = sibling {
-            *root = Node::Branch(vec![(root.last().clone(), root.clone()), sibling]).into_child(&mut self.bytes).1;
+            *root = Node::branch(vec![(root.last().clone(), root.clone()), sibling]).into_child(&mut self.bytes).1;
         }
-        self.len += usize::from(is_new);
         is_new
     }
 
@@ -65,17 +67,48 @@ impl<T: Clone + Ord> Sorted<T> {
     pub fn remove(&mut self, item: &T) -> bool {
         let Some(root) = &mut self.root else { return false };
         let was_there = Arc::make_mut(root).remove(item, &mut self.bytes);
-        while let Node::Branch(children) = &**root
+        while let Node::Branch(children, _) = &**root
             && let [(_, only)] = &children[..]
         {
             self.bytes -= root.memory();
             *root = only.clone();
         }
-        self.len -= usize::from(was_there);
-        if self.len == 0 {
+        if root.count() == 0 {
             *self = Sorted::default();
         }
         was_there
+    }
+
+    /// Prefetches the leaves of some items, each in its own set. The searches descend level by level together, so their
+    /// cache misses overlap; those of [`Sorted::remove`] would come one after the other.
+    pub fn prefetch<'a>(searches: impl IntoIterator<Item = (&'a Self, impl Borrow<T>)>)
+    where
+        T: 'a,
+    {
+        let mut paths = Vec::with_capacity(PREFETCHED_ITEMS);
+        for (set, item) in searches.into_iter().take(PREFETCHED_ITEMS) {
+            if let Some(root) = &set.root {
+                prefetch(std::slice::from_ref(&**root));
+                paths.push((root, item));
+            }
+        }
+        while !paths.is_empty() {
+            for &(node, _) in &paths {
+                // A write reads the reference count, which may be in the cache line before the node.
+                std::hint::black_box(Arc::strong_count(node));
+                match &**node {
+                    Node::Leaf(items) => prefetch(items),
+                    Node::Branch(children, _) => prefetch(children),
+                }
+            }
+            paths.retain_mut(|(node, item)| {
+                let (parent, item): (&'a Node<T>, &T) = (*node, (*item).borrow());
+                let Node::Branch(children, _) = parent else { return false };
+                *node = &children[position(children, item)].1;
+                prefetch(std::slice::from_ref(&***node));
+                true
+            });
+        }
     }
 
     /// The rest of a leaf, from the first item for which `is_before` is false. Empty only if there is no such item.
@@ -85,7 +118,7 @@ impl<T: Clone + Ord> Sorted<T> {
         while let Some(node) = next {
             match &**node {
                 Node::Leaf(items) => return &items[items.partition_point(&is_before)..],
-                Node::Branch(children) => {
+                Node::Branch(children, _) => {
                     next = children.get(children.partition_point(|child| is_before(&child.0))).map(|child| &child.1);
                 }
             }
@@ -98,11 +131,29 @@ impl<T: Clone + Ord> Sorted<T> {
         std::iter::successors(Some(self.leaf_from(is_before)), next).take_while(|leaf| !leaf.is_empty())
     }
 
-    /// From the greatest item down.
-    pub fn iter_back(&self) -> impl Iterator<Item = &T> {
-        let before = |end: Option<&T>| self.root.as_ref().map_or(&[][..], |root| root.leaf_before(end));
-        let leaves =
-            std::iter::successors(Some(before(None)), move |leaf| leaf.first().map(|first| before(Some(first))));
+    /// The number of items for which `is_before` holds, in O(log n).
+    pub fn count_before(&self, is_before: impl Fn(&T) -> bool) -> usize {
+        let (mut count, mut next) = (0, self.root.as_ref());
+        while let Some(node) = next {
+            match &**node {
+                Node::Leaf(items) => return count + items.partition_point(&is_before),
+                Node::Branch(children, _) => {
+                    let at = children.partition_point(|child| is_before(&child.0));
+                    count += count_items(&children[..at]);
+                    next = children.get(at).map(|child| &child.1);
+                }
+            }
+        }
+        count
+    }
+
+    /// The items for which `is_before` holds, from the greatest down.
+    pub fn iter_back_from(&self, is_before: impl Fn(&T) -> bool) -> impl Iterator<Item = &T> {
+        let root = self.root.as_deref();
+        let leaves = std::iter::successors(root.map(|root| root.leaf_before(&is_before)), move |leaf| {
+            let first = leaf.first()?;
+            Some(root?.leaf_before(&|item: &T| item < first))
+        });
         leaves.flat_map(|leaf| leaf.iter().rev())
     }
 
@@ -160,27 +211,38 @@ impl<T: Clone> Clone for Node<T> {
         }
         match self {
             Node::Leaf(items) => Node::Leaf(copy(items, items.capacity())),
-            Node::Branch(children) => Node::Branch(copy(children, children.capacity())),
+            Node::Branch(children, count) => Node::Branch(copy(children, children.capacity()), *count),
         }
     }
 }
 
 impl<T: Clone + Ord> Node<T> {
-    fn last(&self) -> &T {
+    fn branch(children: Vec<Child<T>>) -> Self {
+        let count = count_items(&children);
+        Node::Branch(children, count)
+    }
+
+    fn count(&self) -> usize {
         match self {
-            Node::Leaf(items) => &items[items.len() - 1],
-            Node::Branch(children) => &children[children.len() - 1].0,
+            Node::Leaf(items) => items.len(),
+            Node::Branch(_, count) => *count,
         }
     }
 
-    /// The last leaf that has items below `end`, up to that. `None` is above all items.
-    fn leaf_before(&self, end: Option<&T>) -> &[T] {
-        let is_before = |item: &T| end.is_none_or(|end| item < end);
+    fn last(&self) -> &T {
+        match self {
+            Node::Leaf(items) => &items[items.len() - 1],
+            Node::Branch(children, _) => &children[children.len() - 1].0,
+        }
+    }
+
+    /// The last leaf that has items for which `is_before` holds, without its other items.
+    fn leaf_before(&self, is_before: &impl Fn(&T) -> bool) -> &[T] {
         match self {
             Node::Leaf(items) => &items[..items.partition_point(is_before)],
-            Node::Branch(children) => {
+            Node::Branch(children, _) => {
                 let reached = children.partition_point(|child| is_before(&child.0)).min(children.len() - 1);
-                let mut leaves = children[..=reached].iter().rev().map(|child| child.1.leaf_before(end));
+                let mut leaves = children[..=reached].iter().rev().map(|child| child.1.leaf_before(is_before));
                 leaves.find(|leaf| !leaf.is_empty()).unwrap_or_default()
             }
         }
@@ -190,14 +252,14 @@ impl<T: Clone + Ord> Node<T> {
     fn fill(&self) -> (usize, usize) {
         match self {
             Node::Leaf(items) => (items.len(), room::<T>()),
-            Node::Branch(children) => (children.len(), room::<Child<T>>()),
+            Node::Branch(children, _) => (children.len(), room::<Child<T>>()),
         }
     }
 
     fn memory(&self) -> usize {
         let entries = match self {
             Node::Leaf(items) => items.capacity() * size_of::<T>(),
-            Node::Branch(children) => children.capacity() * size_of::<Child<T>>(),
+            Node::Branch(children, _) => children.capacity() * size_of::<Child<T>>(),
         };
         arc_size(size_of::<Self>()) + entries
     }
@@ -216,14 +278,16 @@ impl<T: Clone + Ord> Node<T> {
                 Ok(_) => (false, None),
                 Err(at) => (true, insert_or_split(items, at, item).map(Node::Leaf)),
             },
-            Node::Branch(children) => {
+            Node::Branch(children, count) => {
                 let at = if is_last { children.len() - 1 } else { children.partition_point(|child| child.0 < item) };
                 let (last, child) = &mut children[at];
                 let (is_new, sibling) = Arc::make_mut(child).insert(item, bytes);
                 if is_last || sibling.is_some() {
                     *last = child.last().clone();
                 }
-                (is_new, sibling.and_then(|sibling| insert_or_split(children, at + 1, sibling)).map(Node::Branch))
+                let sibling = sibling.and_then(|sibling| insert_or_split(children, at + 1, sibling)).map(Node::branch);
+                *count = *count + usize::from(is_new) - sibling.as_ref().map_or(0, Node::count);
+                (is_new, sibling)
             }
         };
         *bytes += self.memory();
@@ -234,10 +298,11 @@ impl<T: Clone + Ord> Node<T> {
         *bytes -= self.memory();
         let was_there = match self {
             Node::Leaf(items) => items.binary_search(item).map(|at| remove_and_shrink(items, at)).is_ok(),
-            Node::Branch(children) => {
-                let at = children.partition_point(|child| child.0 < *item).min(children.len() - 1);
+            Node::Branch(children, count) => {
+                let at = position(children, item);
                 let was_there = Arc::make_mut(&mut children[at].1).remove(item, bytes);
-                Self::rebalance(children, at, bytes);
+                *count -= usize::from(was_there);
+                Self::rebalance(children, at, item, bytes);
                 was_there
             }
         };
@@ -245,14 +310,16 @@ impl<T: Clone + Ord> Node<T> {
         was_there
     }
 
-    /// Restores the invariants after a removal from the child `at`.
-    fn rebalance(children: &mut Vec<Child<T>>, at: usize, bytes: &mut usize) {
+    /// Restores the invariants after the removal of an item from the child `at`.
+    fn rebalance(children: &mut Vec<Child<T>>, at: usize, item: &T, bytes: &mut usize) {
         let (len, room) = children[at].1.fill();
         if len == 0 {
             *bytes -= remove_and_shrink(children, at).1.memory();
             return;
         }
-        children[at].0 = children[at].1.last().clone();
+        if children[at].0 == *item {
+            children[at].0 = children[at].1.last().clone();
+        }
         if len >= room / 4 {
             return;
         }
@@ -263,12 +330,24 @@ impl<T: Clone + Ord> Node<T> {
         *bytes -= left.1.memory() + right.memory();
         match (Arc::make_mut(&mut left.1), Arc::unwrap_or_clone(right)) {
             (Node::Leaf(left), Node::Leaf(right)) => append(left, right),
-            (Node::Branch(left), Node::Branch(right)) => append(left, right),
+            (Node::Branch(left, count), Node::Branch(right, more)) => {
+                append(left, right);
+                *count += more;
+            }
             _ => unreachable!("all leaves have the same depth"),
         }
         left.0 = last;
         *bytes += left.1.memory();
     }
+}
+
+/// The only child that may have the item.
+fn position<T: Ord>(children: &[Child<T>], item: &T) -> usize {
+    children.partition_point(|child| child.0 < *item).min(children.len() - 1)
+}
+
+fn count_items<T: Clone + Ord>(children: &[Child<T>]) -> usize {
+    children.iter().map(|child| child.1.count()).sum()
 }
 
 fn room<U>() -> usize {
@@ -299,7 +378,10 @@ fn insert_or_split<U>(entries: &mut Vec<U>, at: usize, entry: U) -> Option<Vec<U
 fn remove_and_shrink<U>(entries: &mut Vec<U>, at: usize) -> U {
     let entry = entries.remove(at);
     if entries.len() * 5 / 3 + 2 < entries.capacity() {
-        entries.shrink_to(entries.len() * 5 / 4);
+        // `realloc` would first look up the old size, which is a cache miss.
+        let mut smaller = Vec::with_capacity(entries.len());
+        smaller.append(entries);
+        *entries = smaller;
     }
     entry
 }
@@ -323,7 +405,7 @@ mod tests {
     fn measure(node: &Node<Wide>) -> usize {
         match node {
             Node::Leaf(_) => node.memory(),
-            Node::Branch(children) => node.memory() + children.iter().map(|child| measure(&child.1)).sum::<usize>(),
+            Node::Branch(children, _) => node.memory() + children.iter().map(|child| measure(&child.1)).sum::<usize>(),
         }
     }
 
@@ -345,7 +427,9 @@ mod tests {
             }
             for (set, model, from) in versions {
                 prop_assert!(set.iter().eq(&model) && set.len() == model.len());
-                prop_assert!(set.iter_back().eq(model.iter().rev()));
+                prop_assert!(set.iter_back_from(|_| true).eq(model.iter().rev()));
+                prop_assert!(set.iter_back_from(|item| *item < from).eq(model.range(..from).rev()));
+                prop_assert_eq!(set.count_before(|item| *item < from), model.range(..from).count());
                 let mut rest = set.iter();
                 rest.seek(|item| *item < from);
                 prop_assert!(rest.eq(model.range(from..)));

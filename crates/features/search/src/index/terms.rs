@@ -11,12 +11,15 @@
 //! A word is stemmed once, when it enters the dictionary; a query finds the other forms of a word through `stems`.
 //! Words that sound alike are found in the same way.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use structures::footprint::arc_size;
+use structures::vector::prefetch;
 
 pub use crate::index::sequence::TermId;
 use crate::index::sequence::{Sequence, Token};
+use crate::index::sorted::PREFETCHED_ITEMS;
 use crate::index::{DocId, Ids, Language, Pages, Sorted, phonetic};
 
 /// The ways in which a term is entered in `stems`: a bit for each language, and [`SOUND`].
@@ -67,7 +70,7 @@ pub struct Frequency {
     pub count: u32,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(C, packed(2))]
 pub struct Posting {
     pub doc: DocId,
@@ -92,6 +95,22 @@ impl Posting {
     pub fn count(self) -> u16 {
         let code = self.detail & 63;
         if code < 16 { code } else { (8 + code % 8) << (code / 8 - 1) }
+    }
+}
+
+/// One comparison of integers, so that a binary search has no branch to mispredict.
+impl Ord for Posting {
+    #[inline]
+    fn cmp(&self, other: &Posting) -> Ordering {
+        let key = |it: &Posting| u64::from(it.doc) << 16 | u64::from(it.detail);
+        key(self).cmp(&key(other))
+    }
+}
+
+impl PartialOrd for Posting {
+    #[inline]
+    fn partial_cmp(&self, other: &Posting) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 
@@ -179,22 +198,57 @@ impl Terms {
         if self.is_unchanged(doc, tokens) {
             return None;
         }
-        let old_tokens = Vec::from_iter(self.sequence(doc).tokens());
         let new_tokens = Vec::from_iter(tokens.iter().map(|token| match token {
             Token::Start(field) => Token::Start(field),
             Token::Term((text, analyses)) => Token::Term(self.intern(text, analyses)),
         }));
-        let (old, new) = (frequencies(&old_tokens), frequencies(&new_tokens));
+        let (old, old_positions) = frequencies(self.sequence(doc).tokens(), self.sequence(doc).bytes().len());
+        let (new, _) = frequencies(new_tokens.iter().copied(), new_tokens.len());
         let (mut old_rest, mut new_rest) = (&old[..], &new[..]);
         while let Some(id) = old_rest.first().into_iter().chain(new_rest.first()).map(|entry| entry.term).min() {
             self.replace_postings(id, doc, take_term(&mut old_rest, id), take_term(&mut new_rest, id));
         }
         let sequence = Sequence::new(&new_tokens);
         self.sequence_bytes = self.sequence_bytes + sequence.heap_bytes() - self.sequence(doc).heap_bytes();
-        self.positions = self.positions + new_tokens.len() - old_tokens.len();
+        self.positions = self.positions + new_tokens.len() - old_positions;
         self.records = self.records + new.len() - old.len();
         *self.sequences.get_mut(doc) = sequence;
         Some(new)
+    }
+
+    /// Prefetches the start of [`Terms::remove`].
+    pub fn prefetch(&self, doc: DocId) {
+        self.sequences.prefetch(doc);
+    }
+
+    /// Removes the terms of a document. That mostly waits for memory, so the postings are prefetched in batches.
+    pub fn remove(&mut self, doc: DocId) {
+        if self.sequence(doc).bytes().is_empty() {
+            return;
+        }
+        let sequence = std::mem::take(self.sequences.get_mut(doc));
+        let (old, positions) = frequencies(sequence.tokens(), sequence.bytes().len());
+        self.sequence_bytes -= sequence.heap_bytes();
+        self.positions -= positions;
+        self.records -= old.len();
+        let (mut unused, mut previous) = (Vec::new(), None);
+        for batch in old.chunks(PREFETCHED_ITEMS) {
+            batch.iter().for_each(|it| self.terms.prefetch(it.term));
+            Sorted::prefetch(batch.iter().map(|it| (&self.term(it.term).postings, Posting::new(doc, it))));
+            let remove = |term: &mut Option<Term>, frequency: &Frequency| {
+                let term = term.as_mut().expect("the term is in use");
+                self.heap_bytes -= term.postings.memory();
+                term.postings.remove(&Posting::new(doc, frequency));
+                self.heap_bytes += term.postings.memory();
+                term.docs -= u32::from(previous.replace(frequency.term) != Some(frequency.term));
+                if term.postings.is_empty() {
+                    prefetch(&term.text[..]);
+                    unused.push(frequency.term);
+                }
+            };
+            self.terms.update_each(batch, |it| it.term, remove);
+        }
+        unused.into_iter().for_each(|id| self.forget(id));
     }
 
     /// Frees the room of documents from `end` on, which have no terms.
@@ -280,11 +334,14 @@ impl Terms {
 
     fn forget(&mut self, id: TermId) {
         let term = self.terms.get_mut(id).take().expect("the term is in use");
-        for stem in stem_entries(&term.text, id, term.analyses) {
+        let word = Word::new(term.text, id);
+        Sorted::prefetch([(&self.dictionary, &word)]);
+        for stem in stem_entries(&word.text, id, term.analyses) {
+            Sorted::prefetch([(&self.stems, &stem)]);
             self.heap_bytes -= if self.stems.remove(&stem) { arc_size(stem.text.len()) } else { 0 };
         }
-        self.heap_bytes -= arc_size(term.text.len());
-        self.dictionary.remove(&Word::new(term.text, id));
+        self.heap_bytes -= arc_size(word.text.len());
+        self.dictionary.remove(&word);
         self.ids.release(id);
         self.terms.truncate(self.ids.end());
     }
@@ -301,10 +358,12 @@ fn sound_key(sound: &str) -> Vec<u8> {
     [b"P", sound.as_bytes()].concat()
 }
 
-fn frequencies(tokens: &[Token<TermId>]) -> Vec<Frequency> {
-    let (mut field, mut occurrences) = (0, Vec::with_capacity(tokens.len()));
+/// By term and field, and the number of tokens, which is at most `max_tokens`.
+fn frequencies(tokens: impl Iterator<Item = Token<TermId>>, max_tokens: usize) -> (Vec<Frequency>, usize) {
+    let (mut field, mut count, mut occurrences) = (0, 0, Vec::with_capacity(max_tokens));
     for token in tokens {
-        match *token {
+        count += 1;
+        match token {
             Token::Start(next) => field = next,
             Token::Term(term) => occurrences.push(u64::from(term) << 16 | u64::from(field)),
         }
@@ -314,7 +373,7 @@ fn frequencies(tokens: &[Token<TermId>]) -> Vec<Frequency> {
     for run in occurrences.chunk_by(u64::eq) {
         frequencies.push(Frequency { term: (run[0] >> 16) as TermId, field: run[0] as u16, count: run.len() as u32 });
     }
-    frequencies
+    (frequencies, count)
 }
 
 fn take_term<'a>(frequencies: &mut &'a [Frequency], id: TermId) -> &'a [Frequency] {
@@ -325,6 +384,35 @@ fn take_term<'a>(frequencies: &mut &'a [Frequency], id: TermId) -> &'a [Frequenc
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Its words overlap with those of other documents, and occur in one field or both.
+    fn add(terms: &mut Terms, doc: DocId) {
+        let mut tokens = Tokens::default();
+        for field in 0..2 {
+            tokens.start_value(field, Language::default(), false);
+            let numbers = (0..70).map(|at| (doc * 40 + at % 60 + u32::from(field) * 15) * (at % 7).min(1));
+            numbers.for_each(|number| tokens.push(format!("w{number}ing").as_bytes()));
+        }
+        terms.set(doc, &tokens);
+    }
+
+    #[test]
+    fn a_removal_leaves_no_trace() {
+        let (mut all, mut odd) = (Terms::default(), Terms::default());
+        (0..12).for_each(|doc| add(&mut all, doc));
+        (1..12).step_by(2).for_each(|doc| add(&mut odd, doc));
+        let contents = |terms: &Terms| {
+            let term = |id: TermId| (terms.term(id).docs, Vec::from_iter(terms.term(id).postings.iter().copied()));
+            let words = Vec::from_iter(terms.starting_at(b"").map(|(text, id)| (text.to_vec(), term(id))));
+            (words, terms.stems.len(), terms.records(), terms.positions())
+        };
+        let (version, before) = (all.clone(), contents(&all));
+        (0..12).step_by(2).for_each(|doc| all.remove(doc));
+        assert!(contents(&all) == contents(&odd) && contents(&version) == before);
+        (0..12).for_each(|doc| all.remove(doc));
+        all.truncate(0);
+        assert_eq!(all.memory(), 0);
+    }
 
     #[test]
     fn a_posting_rounds_only_large_counts() {

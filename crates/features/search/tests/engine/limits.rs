@@ -63,7 +63,7 @@ fn nesting_is_limited_and_length_is_not_nesting() {
 fn expansions_rows_and_time_are_limited() {
     let mut store = numbered(3000);
     assert_eq!(store.search("word* LIMIT 0 0"), "[200]");
-    for query in ["*other*|*else*", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]`"] {
+    for query in ["*other*|*else*", "-x|-y|-z", "common|common|common", "`@n:[0 inf]|@n:[1 inf]|@n:[2 inf]`"] {
         let outcome = store.run(Command::Search, &format!("{query} LIMIT 0 0"), 1, &|| true);
         assert!(matches!(outcome, Err(Failure::Stopped)), "{query}");
     }
@@ -123,6 +123,31 @@ fn a_limit_ends_the_work() {
     );
     store.settings.max_bytes = 2_000_000;
     assert_eq!(store.aggregate("* LOAD * GROUPBY 0 REDUCE COUNT_DISTINCT 1 @g AS r"), "[1 [r 80]]");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_next_page_of_a_sorted_range_costs_what_the_first_does() {
+    let mut store = numbered(10_000);
+    // The keys below `expired` have expired, and are still in the index.
+    for expired in [0, 100] {
+        store.now_ms = expired;
+        for (query, page) in [
+            ("`@n:[-inf (9000]` SORTBY n DESC", format!("[{} 8999 8998]", 9000 - expired)),
+            ("`@n:[(1000 +inf]` SORTBY n", "[8999 1001 1002]".into()),
+            ("`@n>50 @n<=9500` SORTBY n DESC DIALECT 2", format!("[{} 9500 9499]", 9501 - expired.max(51))),
+            ("* FILTER n 200 9000 SORTBY n", "[8801 200 201]".into()),
+            ("`@n:[0 9000]`", format!("[{} {expired} {}]", 9001 - expired, expired + 1)),
+        ] {
+            let line = format!("{query} NOCONTENT LIMIT 0 2");
+            assert_eq!(store.run(Command::Search, &line, 1, &|| false).unwrap(), page);
+            assert_eq!(polls(&store, Command::Search, &line), 0, "{query}");
+        }
+        assert_eq!(polls(&store, Command::Aggregate, "`@n:[-inf (9000]` SORTBY 2 @n DESC LIMIT 0 10"), 0);
+    }
+    // Beside another clause, the matches have to be counted, but not sorted.
+    let work = |rest: &str| polls(&store, Command::Search, &format!("`common @n:[-inf (9000]` {rest}"));
+    assert!(work("SORTBY n DESC") <= work("LIMIT 0 0") + 1);
 }
 
 #[test]

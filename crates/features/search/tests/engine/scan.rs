@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use search::engine::Command;
 use structures::random::Random;
 
 use crate::store::{Store, hash};
@@ -207,6 +208,57 @@ fn check(random: &mut Random, store: &Store, model: &Model, is_json: bool) {
     }
 }
 
+/// A short page, which a walk of the sort field finds, is a part of the whole result, which is sorted.
+fn check_page(random: &mut Random, store: &Store) {
+    let range = |random: &mut Random| {
+        let (name, low) = (["n", "n", "id"][random.below(3)], random.below(30) as i64 - 22);
+        format!(
+            "@{name}:[{} {}]",
+            ["-inf".into(), low.to_string()][random.below(2)],
+            low + random.below(60) as i64 * 4 - 9
+        )
+    };
+    let query = match random.below(5) {
+        0 => "*".into(),
+        1 => range(random),
+        2 => format!("{} {}", range(random), range(random)),
+        3 => format!("{} @t:{{fox|run|red}}", range(random)),
+        _ => format!("{} | @t:{{fox}}", range(random)),
+    };
+    let order = ["", "SORTBY n", "SORTBY n DESC", "SORTBY id DESC"][random.below(4)];
+    let page = |offset: usize, count: usize| {
+        let line = format!("`{query}` NOCONTENT {order} LIMIT {offset} {count} DIALECT 2");
+        let reply = store.run(Command::Search, &line, 1, &|| false).unwrap();
+        Vec::from_iter(reply.trim_matches(['[', ']']).split(' ').map(|word| word.parse::<usize>().unwrap()))
+    };
+    // A union is never counted or bounded by its ranges.
+    let line = format!("`({query}) | @t:{{none}}` NOCONTENT LIMIT 0 0 DIALECT 2");
+    let (all, offset) = (page(0, KEYS), random.below(4));
+    assert_eq!(all[0], all.len() - 1, "{query}");
+    if query != "*" {
+        assert_eq!(store.search(&line), format!("[{}]", all[0]), "{query}");
+    }
+    let expected = Vec::from_iter(all[..1].iter().chain(all[1..].iter().skip(offset).take(3)).copied());
+    assert_eq!(page(offset, 3), expected, "{query} {order} from {offset}");
+}
+
+#[test]
+fn a_document_with_several_numbers_sorts_by_its_first() {
+    let mut store = Store::new(JSON_SCHEMA, &[]);
+    let mut random = Random::new(1);
+    let set = |store: &mut Store, key: usize, n: &str| {
+        let text = format!(r#"{{"id":{key},"t":"fox","n":{n}}}"#);
+        store.set(key, json::read::document(text.as_bytes()).unwrap(), None);
+    };
+    (0..200).for_each(|key| set(&mut store, key, &(key as i64 / 2 - 20).to_string()));
+    for numbers in ["[1000,5,6]", "[-1000,5,5]", "[5]", "[]"] {
+        set(&mut store, 7, numbers);
+        (0..40).for_each(|_| check_page(&mut random, &store));
+    }
+    set(&mut store, 7, "[1000,5,6]");
+    assert_eq!(store.search("`@n:[0 59]` NOCONTENT SORTBY n DESC LIMIT 0 1"), "[121 7]");
+}
+
 fn run(seed: u64, is_json: bool) {
     let mut store = Store::new(if is_json { JSON_SCHEMA } else { HASH_SCHEMA }, &[]);
     store.now_ms = NOW_MS;
@@ -221,6 +273,7 @@ fn run(seed: u64, is_json: bool) {
     }
     for (store, model) in &versions {
         (0..30).for_each(|_| check(&mut random, store, model, is_json));
+        (0..60).for_each(|_| check_page(&mut random, store));
     }
 }
 

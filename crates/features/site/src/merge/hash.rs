@@ -2,18 +2,19 @@
 
 use command::context::Context;
 use command::effects::class;
-use keyspace::{Key, UnixMillis};
+use keyspace::{FieldTtl, Key, UnixMillis};
 use structures::number;
 use value::Hash;
 
 /// Sets or removes the deadline of each field, unless it has that one.
 pub(crate) fn set_deadlines(ctx: &mut Context<'_, '_>, key: &Key<'_>, deadlines: &[(&[u8], Option<i64>)]) {
     for &(field, deadline) in deadlines {
-        let Ok(Some(hash)) = ctx.space.edit::<Hash>(key) else { return };
+        let ttl = deadline.map(UnixMillis).map_or(FieldTtl::None, FieldTtl::At);
+        let Ok(Some(mut hash)) = ctx.space.edit_field_ttls(key, ttl) else { return };
         if hash.view(field).is_none_or(|view| view.expire == deadline) {
             continue;
         }
-        hash.set_expire(field, deadline);
+        hash.apply(field);
         let db = ctx.space.db;
         if let Some(at) = deadline {
             ctx.space.timed(key, UnixMillis(at));

@@ -3,6 +3,7 @@
 //! Each clause yields a sorted list. An intersection starts with its most selective clause, and hands the result to the next as
 //! `among`, which then checks only those documents: by seeking in a posting list, or by reading a column.
 
+mod countable;
 mod hits;
 mod marks;
 mod proximity;
@@ -15,20 +16,19 @@ use structures::hash::Map;
 use crate::index::vectors::{Goal, Neighbour, Probe};
 use crate::index::{Budget, DocId, Stopped};
 
+pub use self::countable::Countable;
 pub use self::hits::Hit;
 use self::hits::{Union, join};
 pub use self::marks::{Mark, Marker};
 pub use self::scorer::Scorer;
 use self::terms::Form;
 pub use self::view::View;
-use crate::engine::datum::{Datum, ordered_bits};
+use crate::engine::datum::Datum;
 use crate::engine::definition::{FieldId, Kind};
 use crate::engine::geo::Point;
 use crate::engine::index::Lookup;
 use crate::engine::query::{Node, Proximity, Query};
-
-/// A range with more entries counts as unselective.
-const MAX_COUNTED_ENTRIES: usize = 8192;
+use crate::engine::ranges::Bounds;
 
 /// A filter is evaluated for all documents, unless it may match so many for each neighbour that is wanted.
 const BROAD_FILTER_RATIO: usize = 200;
@@ -172,8 +172,8 @@ impl Matcher<'_> {
                 patterns.iter().map(|it| Ok(self.frequency(tags, it)?.unwrap_or(all / 4))).sum::<Result<_, _>>()?
             }
             // The entries of a range must also be sorted by document.
-            &Node::Range(field, low, high) => 4 * self.count_entries(field, (low, high)).unwrap_or(all / 4),
-            &Node::Geo(field, circle) => 4 * self.count_entries(field, circle.latitudes()).unwrap_or(all / 4),
+            &Node::Range(field, low, high) => all.min(4 * self.count_entries(field, (low, high))),
+            &Node::Geo(field, circle) => all.min(4 * self.count_entries(field, circle.latitudes())),
             Node::And(nodes, _) => nodes.iter().try_fold(usize::MAX, |least, it| Ok(least.min(self.estimate(it)?)))?,
             Node::Or(nodes) => nodes.iter().map(|node| self.estimate(node)).sum::<Result<_, _>>()?,
             Node::Weighted(inner, _) => self.estimate(inner)?,
@@ -182,40 +182,24 @@ impl Matcher<'_> {
         })
     }
 
-    /// The entries of a range index between two inclusive bounds, leaf by leaf.
-    fn entries(&self, field: FieldId, bounds: (f64, f64)) -> Option<impl Iterator<Item = &[(u64, DocId)]>> {
-        let Lookup::Range { entries, .. } = self.view.contents.lookup(field) else { return None };
-        let (low, high) = (ordered_bits(bounds.0), ordered_bits(bounds.1));
-        let leaves = entries.leaves_from(move |entry| entry.0 < low);
-        Some(leaves.map(move |leaf| &leaf[..leaf.partition_point(|it| it.0 <= high)]).take_while(|it| !it.is_empty()))
-    }
-
-    fn count_entries(&self, field: FieldId, bounds: (f64, f64)) -> Option<usize> {
-        self.entries(field, bounds)?
-            .try_fold(0, |sum, leaf| Some(sum + leaf.len()).filter(|it| *it < MAX_COUNTED_ENTRIES))
+    fn count_entries(&self, field: FieldId, bounds: Bounds) -> usize {
+        self.view.contents.ranges(field).map_or(0, |ranges| ranges.count(bounds))
     }
 
     fn range(
         &self,
         field: FieldId,
-        bounds: (f64, f64),
+        bounds: Bounds,
         among: Among<'_>,
         test: impl Fn(&[Datum]) -> bool,
     ) -> Result<Vec<Hit>, Stopped> {
-        let Some(leaves) = self.entries(field, bounds) else { return Ok(Vec::new()) };
+        let Some(ranges) = self.view.contents.ranges(field) else { return Ok(Vec::new()) };
         let test = |doc| test(self.view.cell(doc, field).items());
-        if among.is_some() {
+        if among.is_some() || ranges.count(bounds) > self.view.contents.ids.count() / 3 {
             return self.filter(among, 0.0, test);
         }
-        let mut docs = Vec::new();
-        for leaf in leaves {
-            self.budget.spend(2 * leaf.len())?;
-            docs.extend(leaf.iter().map(|entry| entry.1));
-            if docs.len() > self.view.contents.ids.count() / 3 {
-                return self.filter(None, 0.0, test);
-            }
-        }
-        self.filter(Some(&sorted_hits(docs)), 0.0, test)
+        let docs = ranges.ascending(bounds).map(|entry| self.budget.spend(2).map(|()| entry.1));
+        self.filter(Some(&sorted_hits(docs.collect::<Result<_, _>>()?)), 0.0, test)
     }
 
     fn filter(&self, among: Among<'_>, score: f32, test: impl Fn(DocId) -> bool) -> Result<Vec<Hit>, Stopped> {

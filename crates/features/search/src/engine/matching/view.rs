@@ -26,7 +26,17 @@ impl<'a> View<'a> {
     }
 
     pub fn shows_all(&self) -> bool {
-        !self.has_overdue && self.context.visible.is_none()
+        !self.has_overdue && self.has_all_slots()
+    }
+
+    /// Whether it hides only what has expired.
+    pub fn has_all_slots(&self) -> bool {
+        self.context.visible.is_none()
+    }
+
+    /// The documents that have expired, or have a field that has.
+    pub fn overdue(&self) -> impl Iterator<Item = DocId> {
+        self.contents.deadlines.iter().take_while(|earliest| earliest.0 < self.context.now_ms).map(|it| it.1)
     }
 
     #[inline]

@@ -19,6 +19,7 @@ pub use self::fuzzy::{Fuzzy, Verdict};
 pub use self::pattern::Pattern;
 use crate::engine::definition::{Definition, FieldId, Kind};
 use crate::engine::geo::Circle;
+use crate::engine::ranges::{Bounds, UNBOUNDED};
 
 #[derive(Debug)]
 pub struct Query {
@@ -95,6 +96,29 @@ impl Query {
 }
 
 impl Node {
+    /// Whether `test` holds for each clause of an intersection, or else for the node itself.
+    pub fn all_required(&self, test: &mut impl FnMut(&Node) -> bool) -> bool {
+        match self {
+            Node::And(nodes, _) => nodes.iter().all(|node| node.all_required(test)),
+            Node::Weighted(inner, _) => inner.all_required(test),
+            _ => test(self),
+        }
+    }
+
+    /// The range of a numeric field outside which no document matches, unless it has several numbers.
+    pub fn bounds(&self, field: FieldId) -> Bounds {
+        let mut bounds = UNBOUNDED;
+        self.all_required(&mut |node| {
+            if let Node::Range(of, low, high) = *node
+                && of == field
+            {
+                bounds = (bounds.0.max(low), bounds.1.min(high));
+            }
+            true
+        });
+        bounds
+    }
+
     /// Whether it searches one of the fields from `first` on. Text without a field name is in every text field.
     pub fn uses_fields_from(&self, first: FieldId, definition: &Definition) -> bool {
         let uses = |node: &Node| node.uses_fields_from(first, definition);

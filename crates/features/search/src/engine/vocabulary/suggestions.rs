@@ -86,7 +86,7 @@ impl Suggestions {
 
     /// Adds or replaces the entry of a word, or removes it. O(log n).
     pub fn set(&mut self, word: Word, weight: Option<f32>) {
-        let own = self.block_of(&word).or_else(|| self.blocks.iter_back().next()).cloned();
+        let own = self.block_of(&word).or_else(|| self.blocks.iter_back_from(|_| true).next()).cloned();
         let mut entries = own.map_or(Vec::new(), |block| self.take(block));
         if entries.len() <= BLOCK_LEN / 4
             && let Some(next) = self.block_of(&word).cloned()

@@ -6,6 +6,7 @@ mod guarantees;
 mod model;
 mod suggestions;
 mod text;
+mod ttl;
 
 use std::thread;
 
