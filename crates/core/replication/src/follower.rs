@@ -69,8 +69,8 @@ struct Session {
     streams_since: Option<u64>,
     heard_ms: u64,
     acked_ms: u64,
-    /// The last acknowledgement said that this server is stopping.
-    acked_stopping: bool,
+    /// The last acknowledgement declined a promotion.
+    has_declined: bool,
     /// The operations that a client pause has postponed.
     paused: Option<Batch>,
     /// Bytes that are received and wait for the end of that pause.
@@ -166,7 +166,7 @@ impl<'s, L: Local> Follower<'s, L> {
             streams_since: None,
             heard_ms: self.now_ms(),
             acked_ms: 0,
-            acked_stopping: false,
+            has_declined: false,
             paused: None,
             held: 0,
         });
@@ -196,12 +196,12 @@ impl<'s, L: Local> Follower<'s, L> {
             return Err(LinkError::Lost);
         }
         let (now, timeout_ms) = (self.now_ms(), u64::from(self.local.config().replication.repl_timeout) * 1000);
-        let is_stopping = self.local.is_stopping();
+        let declines = self.local.declines_promotion();
         let session = self.session()?;
         if now.saturating_sub(session.heard_ms) > timeout_ms {
             return Err(LinkError::Timeout(self.replication.with(|state| state.link().stage)));
         }
-        let is_due = now.saturating_sub(session.acked_ms) >= ACK_MS || session.acked_stopping != is_stopping;
+        let is_due = now.saturating_sub(session.acked_ms) >= ACK_MS || session.has_declined != declines;
         if session.link.is_streaming() && session.channel.is_none() && is_due {
             self.acknowledge(line)?;
         }
@@ -344,15 +344,15 @@ impl<'s, L: Local> Follower<'s, L> {
     }
 
     fn acknowledge(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
-        let (now, is_stopping) = (self.now_ms(), self.local.is_stopping());
+        let (now, declines) = (self.now_ms(), self.local.declines_promotion());
         let session = self.session()?;
-        (session.acked_ms, session.acked_stopping) = (now, is_stopping);
+        (session.acked_ms, session.has_declined) = (now, declines);
         let end = self.journal.end().to_string();
         let fsynced = self.local.durable_offset().map(|offset| offset.to_string());
         let ack = self.local.roster_ack().map(|ack| ack.to_string());
         let mut args = vec![&b"REPLCONF"[..], b"ACK", end.as_bytes()];
         args.extend(fsynced.iter().flat_map(|offset| [&b"FACK"[..], offset.as_bytes()]));
-        if is_stopping {
+        if declines {
             args.extend([&b"STOPPING"[..], b"1"]);
         }
         args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));

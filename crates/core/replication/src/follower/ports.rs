@@ -125,8 +125,8 @@ pub trait Local {
     fn is_loading(&self) -> bool;
     /// Whether the server is exiting.
     fn is_over(&self) -> bool;
-    /// Whether the primary must not hand over to this server: it is shutting down, or has priority 0.
-    fn is_stopping(&self) -> bool;
+    /// Whether the primary must not hand over to this server: it is shutting down, has priority 0, or waits for its disk.
+    fn declines_promotion(&self) -> bool;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;
     /// The offset up to which the AOF is synced, if there is one.

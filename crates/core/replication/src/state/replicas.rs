@@ -44,8 +44,8 @@ pub struct Replica {
     heard_at: i64,
     /// It has acknowledged since it got its snapshot.
     has_acked: bool,
-    /// Its last acknowledgement said that it must not be promoted: it is shutting down, or has priority 0.
-    is_stopping: bool,
+    /// Its last acknowledgement said that it must not be promoted: it is shutting down, has priority 0, or waits for its disk.
+    declines_promotion: bool,
     /// It has been sent all of its snapshot.
     pub(super) has_snapshot: bool,
     /// It has been sent all of its snapshot that exists so far.
@@ -152,8 +152,8 @@ impl Replica {
     }
 
     /// Whether it has said that it must not be promoted.
-    pub fn is_stopping(&self) -> bool {
-        self.is_stopping
+    pub fn declines_promotion(&self) -> bool {
+        self.declines_promotion
     }
 
     /// The offset at which its stream ends; `u64::MAX` unless it is being disconnected.
@@ -263,7 +263,7 @@ impl State {
             fsynced: 0,
             heard_at: now,
             has_acked: false,
-            is_stopping: false,
+            declines_promotion: false,
             has_snapshot: false,
             is_starved: false,
             lag: Lag::default(),
@@ -334,8 +334,8 @@ impl State {
     }
 
     /// An acknowledgement says whether the replica must not be promoted.
-    pub fn set_stopping(&mut self, client: u64, is_stopping: bool) {
-        self.change(client, |replica| replica.is_stopping = is_stopping);
+    pub fn set_declines_promotion(&mut self, client: u64, declines: bool) {
+        self.change(client, |replica| replica.declines_promotion = declines);
     }
 
     /// The replica has been sent the stream up to `offset`.

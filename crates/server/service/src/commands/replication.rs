@@ -107,9 +107,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
-                let is_stopping = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
+                let declines = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
                 let counts = server.replication.with(|state| {
-                    state.set_stopping(client, is_stopping);
+                    state.set_declines_promotion(client, declines);
                     state.replica(client).is_some_and(|it| !it.is_ending())
                 });
                 if let (true, Some(offset)) = (counts, number) {

@@ -188,7 +188,7 @@ impl Local for Applier<'_> {
         self.server.is_over()
     }
 
-    fn is_stopping(&self) -> bool {
+    fn declines_promotion(&self) -> bool {
         // Sentinels never promote a replica of priority 0, so its primary must not count on it either.
         let is_excluded = self.server.cluster.is_none() && self.config().replication.replica_priority == 0;
         let has_stalled_disk = self.server.files.monitor.stalled(self.server.engine.clock().nanos()).is_some();

@@ -142,7 +142,7 @@ fn tell_successor(executor: &mut Executor<'_>, wanted: u64, attempt: &mut Option
 pub(crate) fn candidates(server: &Server) -> Vec<Replica> {
     let may_lead = |id| server.durability.with(|it, _| it.member.roster().is_none() || it.member_copy(id).is_some());
     let mut replicas = server.replication.replicas();
-    replicas.retain(|it| it.is_online() && !it.is_stopping() && may_lead(it.id()) != Some(false));
+    replicas.retain(|it| it.is_online() && !it.declines_promotion() && may_lead(it.id()) != Some(false));
     replicas
 }
 
