@@ -556,12 +556,12 @@ impl Member {
 
     /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
     pub fn discard_copy(&mut self, now: u64) {
-        let Marks { former, inherited, proposed, .. } = self.stored.marks;
+        let Marks { former, rejected, inherited, proposed, .. } = self.stored.marks;
         // An ID that has acknowledged may have been added without knowing it.
         let is_likelier =
             |roster: &Roster, former: &CopyId| roster.members.contains(former) || self.link.acked.is_none();
         let former = self.roster().map(|it| former.filter(|copy| is_likelier(it, copy)).unwrap_or(self.stored.copy));
-        self.stored.marks = Marks { former, inherited, proposed, ..Marks::default() };
+        self.stored.marks = Marks { former, rejected, inherited, proposed, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
         (self.link.acked, self.unverified, self.provisional, self.premise) = (None, None, None, None);

@@ -77,6 +77,8 @@ impl Proof {
 pub struct Marks {
     /// A copy ID that this server has given up, and for which a restarted primary may be waiting (rule 13).
     pub former: Option<CopyId>,
+    /// That ID, if a leader has rejected it. Another server may still have it, so it is not reported as a former ID (rule 20).
+    pub rejected: Option<CopyId>,
     /// The members that this primary has proposed to drop (rule 14).
     pub dropping: BTreeSet<CopyId>,
     /// The stream after this offset was appended by a primary that did not lead, and holds nothing committed (rule 15).
@@ -90,6 +92,7 @@ pub struct Marks {
 impl fmt::Display for Marks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.former.iter().try_for_each(|copy| write!(f, " former {copy}"))?;
+        self.rejected.iter().try_for_each(|copy| write!(f, " rejected {copy}"))?;
         self.dropping.iter().try_for_each(|copy| write!(f, " dropping {copy}"))?;
         self.inherited.iter().try_for_each(|offset| write!(f, " inherited {offset}"))?;
         self.proposed.iter().try_for_each(|copy| write!(f, " proposed {copy}"))?;
@@ -142,6 +145,7 @@ impl Stored {
         while let Ok(name) = fields.word() {
             match name {
                 "former" => marks.former = Some(fields.value()?),
+                "rejected" => marks.rejected = Some(fields.value()?),
                 "dropping" => _ = marks.dropping.insert(fields.value()?),
                 "inherited" => marks.inherited = Some(fields.value()?),
                 "floor" => marks.floor = Some(fields.value()?),

@@ -73,8 +73,8 @@ fn a_copy_id_survives_a_restart_only_with_proof() {
 #[test]
 fn marks_follow_the_proof() {
     let copy = "000000000000000d".parse().unwrap();
-    let marks =
-        Marks { former: Some(copy), dropping: [copy].into(), inherited: Some(7), floor: Some(5), proposed: None };
+    let (former, dropping) = (Some(copy), [copy].into());
+    let marks = Marks { former, dropping, inherited: Some(7), floor: Some(5), ..Marks::default() };
     let stored = Stored { marks, ..stored(Proof::Synced) };
     let file = String::from_utf8(stored.to_file()).unwrap();
     assert!(file.contains(&format!("/on synced former {copy} dropping {copy} inherited 7 floor 5\n")), "{file}");

@@ -99,6 +99,30 @@ fn the_group_waits_for_its_last_member() {
 }
 
 #[test]
+fn a_rejected_clone_does_not_answer_for_its_original() -> Verdict {
+    for (original, has_proof) in [(1, true), (0, true), (0, false)] {
+        let mut model = volatile(1, 3, 3, true)?;
+        model.crash(2);
+        model.servers[original].has_aof = has_proof;
+        model.run(2 * TIMEOUT)?;
+        model.start_from(2, model.image(original))?;
+        model.replicate(2, 0)?;
+        (model.servers[original].has_aof, model.sides[2]) = (false, 1);
+        let before = model.servers[1].stream.len();
+        assert!(commits(&mut model, 0, 200)?);
+        (0..3).for_each(|n| lose_power(&mut model, n, if n == original { usize::MAX } else { before }));
+        model.sides.fill(0);
+        [1 - original, 2].into_iter().try_for_each(|n| model.restart(n))?;
+        model.run(20 * TIMEOUT)?;
+        assert_eq!(model.recoveries, 0);
+        model.restart(original)?;
+        model.run(6 * TIMEOUT)?;
+        assert_eq!((model.standing(original), model.acknowledged.len()), (Standing::Leading, 1));
+    }
+    Ok(())
+}
+
+#[test]
 fn of_equal_copies_the_primary_resumes() -> Verdict {
     for witnesses in [3, 0] {
         let mut model = volatile(1, 2, witnesses, true)?;

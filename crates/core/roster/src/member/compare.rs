@@ -234,6 +234,7 @@ impl Member {
         }
         marks.former = marks.proposed.take().filter(|copy| roster.members.contains(copy)).or(marks.former);
         marks.former.take_if(|_| roster.members.contains(&me));
+        marks.rejected.take_if(|copy| marks.former != Some(*copy));
         if roster.members.len() > 1 || roster.primary != me {
             marks.floor = None;
             self.premise.take_if(|premise| *premise == Premise::NewGroup);

@@ -81,6 +81,7 @@ impl Member {
             if let Some(Detail::Answer { end, .. }) = greeting.map(|it| it.detail) { end } else { 0 };
         if verdict == Ok(Upstream::Leader) && greeting.is_some_and(Greeting::rejects_claim) {
             self.warn("this server's directory was cloned or rolled back, so it joins under a new copy ID");
+            self.stored.marks.rejected = Some(self.stored.copy);
             self.discard_copy(at.now);
         }
         verdict
@@ -111,7 +112,8 @@ impl Member {
         }
         if let Some(theirs) = theirs {
             self.learn(at, theirs);
-            if role == Some(Role::Leader) && theirs.primary == self.stored.copy {
+            let own_ids = [Some(self.stored.copy), self.stored.marks.former];
+            if role == Some(Role::Leader) && own_ids.contains(&Some(theirs.primary)) {
                 // This server was started from a copy of the primary's directory.
                 self.discard_copy(at.now);
                 self.stored.marks.former = None;

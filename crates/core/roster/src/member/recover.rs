@@ -78,7 +78,8 @@ impl Member {
 
     fn own_report(&self, at: Moment) -> Report {
         let may_resume = self.settings.recovers && (self.is_primary || self.settings.is_electable);
-        Report { copy: self.stored.copy, former: self.stored.marks.former, may_resume, info: self.copy_info(at) }
+        let former = self.stored.marks.former.filter(|copy| self.stored.marks.rejected != Some(*copy));
+        Report { copy: self.stored.copy, former, may_resume, info: self.copy_info(at) }
     }
 
     /// Replaces the reports that a Sentinel or server has sent. Each comes with the address of its server.
