@@ -226,6 +226,7 @@ impl Durability {
         state.has_diverged &= !state.member.leads();
         let State { member, file, witness_lease, .. } = state;
         if member.unsaved().is_some() {
+            member.record_id(&self.journal.history().id.to_string());
             member.limit_floor(self.level(&member.stored().proof));
             file.is_dirty = true;
             self.disk_thread.add_fence(self.disk_thread.request(), at.end);

@@ -14,7 +14,7 @@
 //! 1. Calls are serialised, and the [`Moment`] of each is read inside that lock, its time before its offset.
 //! 2. After each call, [`Member::unsaved`] is made durable (or the file removed) before anything else that the call has produced
 //!    takes effect. Then [`Member::committed`] and [`Member::lease_until`] are published, before the lock is released.
-//!    [`Member::limit_floor`] precedes the save.
+//!    [`Member::limit_floor`] and [`Member::record_id`] precede the save.
 //! 3. While [`Member::is_on`] and the server is a primary, a reply leaves only when the offset that it reveals is committed. If the
 //!    lease has expired, it reveals the next byte of the stream too.
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.

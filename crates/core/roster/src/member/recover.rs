@@ -56,8 +56,13 @@ impl Recovery {
 impl Member {
     /// Describes the data. Until the first call this server reports nothing.
     pub fn set_contents(&mut self, contents: Contents) {
-        self.is_unsaved |= self.stored.history.add_id(&contents.id);
+        self.record_id(&contents.id);
         self.recovery.contents = Some(contents);
+    }
+
+    /// The stream has this replication ID. A restart discards the history of data whose ID is not in the file.
+    pub fn record_id(&mut self, id: &str) {
+        self.is_unsaved |= self.stored.history.add_id(id);
     }
 
     /// What this copy is ranked by.

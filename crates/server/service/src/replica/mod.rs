@@ -311,6 +311,10 @@ impl Local for Applier<'_> {
                 history.shift(id, at);
             }
             server.journal.set_history(history);
+            if self.has_greeted {
+                // The state file has to know the ID before the AOF has writes under it.
+                server.describe_data();
+            }
             server.disconnect_replicas();
         }
         server.persistence.aof.record_position();
@@ -404,6 +408,31 @@ mod tests {
             drop(control);
             applier.detach(false);
         }
+    }
+
+    /// No tick runs here, as when the power fails first.
+    #[test]
+    fn the_state_file_gets_each_replication_id_of_the_stream_at_once() {
+        let [first, second] = [b'a', b'b'].map(|digit| ReplId::parse(&[digit; 40]).expect("an id"));
+        let mut node = Node::start("durability replicated");
+        crate::drive::assemble::recover(node.server, 1).expect("there are no files");
+        let (server, client) = (node.server, node.connect());
+        node.say(client, "REPLICAOF 127.0.0.1 7000");
+        server.journal.restart(History::new(first), ReplOffset(100), Some(DbIndex(0)));
+        let has_history = |id: ReplId| {
+            server.write_files();
+            let file = node.disk.get("durability-6379.state").expect("it has a roster");
+            let found = roster::Found { id: &id.to_string(), end: 100, ..Default::default() };
+            let stored = roster::Stored::from_file(&file).ok();
+            let next = roster::Member::new(stored, &found, Default::default(), false, 1, 0);
+            next.copy_info(roster::Moment { now: 0, end: 100 }).epoch.is_some()
+        };
+        let mut applier = attached(&node);
+        let roster = "a/1/1/b/c/1000/c//on".parse().expect("a roster");
+        server.durability.with(|state, at| state.member.announced(at, &roster));
+        let at_first_reign = [first, second].map(has_history);
+        assert!(applier.resume(first, Some(second)).is_ok());
+        assert_eq!((at_first_reign, has_history(second)), ([true, false], true));
     }
 
     #[test]
