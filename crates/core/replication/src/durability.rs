@@ -20,7 +20,7 @@ use authority::{Lease, WitnessLease};
 use config::Config;
 use config::directives::aof::AppendFsync;
 use config::directives::replication::{Durability as Mode, DurabilityRecovery};
-use journal::{Journal, ReplOffset};
+use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 use roster::{
@@ -174,15 +174,17 @@ impl Durability {
         MemberFile::follow_port_change(&self.platform, config, former_ports);
     }
 
-    /// The data are loaded. `has_aof`: from an existing AOF, and all of it.
-    pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool) {
+    /// The data are loaded. `has_aof`: from an existing AOF, and all of it. `cut`: see [`Found::cut`].
+    pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool, cut: Option<(ReplId, ReplOffset)>) {
         let (file, stored) = MemberFile::open(&self.platform, config);
         let history = self.journal.history();
         let (id, offset) = history.second.unwrap_or((history.id, self.journal.end()));
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);
-        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, id: &id, end };
+        let cut = cut.map(|(id, offset)| (id.to_string(), offset));
+        let cut = cut.as_ref().map(|(id, offset)| (id.as_str(), offset.0));
+        let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, id: &id, end, cut };
         let settings = settings_of(config, false);
         let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
         let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);

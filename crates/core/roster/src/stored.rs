@@ -43,6 +43,8 @@ pub struct Found<'a> {
     pub id: &'a str,
     /// The replication offset of the loaded data; 0 if the files give none.
     pub end: u64,
+    /// The replication ID and offset at which an AOF ends that has lost synced writes. The stream then starts anew, at 0.
+    pub cut: Option<(&'a str, u64)>,
 }
 
 impl Proof {

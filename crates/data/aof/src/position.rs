@@ -3,6 +3,7 @@
 //! ```text
 //!   replid 8f2c… 77e0… 2a00     the replication id, and the second id with its limit, if there is one
 //!   stream 17 2a00 3            from this byte of the increment on, its commands are the stream from this offset, in this database
+//!   before 6b02…                a digest of the files before that increment
 //!   at 17 9c1e… 2a00            a checkpoint: the increment's length, a digest of all files up to there, the offset there
 //!   at 3f 05ab… 2a28
 //!   local                       no other server has had these data: the position is kept for the archive
@@ -55,6 +56,8 @@ pub struct Position {
     /// The previous id, and the last offset that it shares with `id`.
     pub second: Option<(Id, u64)>,
     pub stream: Stream,
+    /// The digest of the files before the increment that `stream` is in. 0.5.0 does not write it.
+    pub before: Option<u64>,
     /// Only the first four are written.
     pub checkpoints: Vec<Checkpoint>,
     /// The AOF has never been replicated.
@@ -85,6 +88,9 @@ impl Position {
             write!(out, " {db:x}")?;
         }
         out.push(b'\n');
+        if let Some(digest) = self.before {
+            writeln!(out, "before {digest:x}")?;
+        }
         for Checkpoint { len, digest, offset } in self.checkpoints.iter().take(MAX_CHECKPOINTS) {
             writeln!(out, "at {len:x} {digest:x} {offset:x}")?;
         }
@@ -106,7 +112,7 @@ impl Position {
         if digest(sum)? != xxh3_64(lines.as_bytes()) {
             return None;
         }
-        let (mut ids, mut stream, mut checkpoints) = (None, None, Vec::new());
+        let (mut ids, mut stream, mut before, mut checkpoints) = (None, None, None, Vec::new());
         for line in lines.lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["replid", first] => ids = Some((id(first)?, None)),
@@ -115,6 +121,7 @@ impl Position {
                     let db = db.first().map(|db| u16::from_str_radix(db, 16)).transpose().ok()?;
                     stream = Some(Stream { start: number(start)?, offset: number(offset)?, db });
                 }
+                ["before", sum] => before = Some(digest(sum)?),
                 ["at", len, sum, offset] => {
                     checkpoints.push(Checkpoint { len: number(len)?, digest: digest(sum)?, offset: number(offset)? });
                 }
@@ -122,7 +129,8 @@ impl Position {
             }
         }
         let (id, second) = ids?;
-        Some(Position { id, second, stream: stream?, checkpoints, is_local: lines.lines().any(|line| line == "local") })
+        let is_local = lines.lines().any(|line| line == "local");
+        Some(Position { id, second, stream: stream?, before, checkpoints, is_local })
     }
 }
 
@@ -136,6 +144,7 @@ mod tests {
             id: [b'a'; 40],
             second: Some(([b'b'; 40], most)),
             stream: Stream { start: most, offset: most, db: Some(u16::MAX) },
+            before: Some(u64::MAX),
             checkpoints: vec![Checkpoint { len: most, digest: u64::MAX, offset: most }; MAX_CHECKPOINTS],
             is_local: true,
         }
@@ -147,6 +156,7 @@ mod tests {
             id: [b'0'; 40],
             second: None,
             stream: Stream::default(),
+            before: None,
             checkpoints: Vec::new(),
             is_local: false,
         };

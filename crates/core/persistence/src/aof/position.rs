@@ -193,9 +193,9 @@ impl Recorder {
         // Read after the bytes that the checkpoints are about: a newer id also names everything before it.
         let history = journal.history();
         let second = history.second.map(|(id, limit)| (id.digits(), limit.0));
+        let (id, before) = (history.id.digits(), self.is_exact.then_some(self.digest.before));
         let bytes =
-            Position { id: history.id.digits(), second, stream: self.stream, checkpoints, is_local: !self.is_wanted }
-                .to_bytes();
+            Position { id, second, stream: self.stream, before, checkpoints, is_local: !self.is_wanted }.to_bytes();
         let result = self.open().and_then(|file| file.overwrite(&bytes));
         self.recorded = Some((history, self.digest.before));
         self.check(result);

@@ -42,12 +42,15 @@ pub struct Found {
     pub has_file: bool,
     /// The position, if a checkpoint matches.
     pub recovered: Option<Recovered>,
+    /// The replication ID and offset at which the last increment ends, if it was cut before all checkpoints. No digest covers that
+    /// increment, so this serves to rank the copy, and never to continue the stream.
+    pub cut: Option<(ReplId, ReplOffset)>,
 }
 
 /// A position in the replication stream, and the bytes before it.
 pub struct Recovered {
     history: History,
-    /// The offset of the checkpoint.
+    /// The offset of the checkpoint, or of the end of an increment that is shorter.
     verified: ReplOffset,
     backlog: Backlog,
 }
@@ -91,13 +94,17 @@ pub fn find<E: From<DiskError>>(
         newest = matching.map(|checkpoint| (index, checkpoint)).or(newest);
     }
     let has_file = file.is_some() && !position.as_ref().is_some_and(|position| position.is_local);
-    let recovered = match position.zip(newest) {
-        Some((position, (index, checkpoint))) => {
-            recover(disk, &increments[index..], &position, checkpoint, backlog_size, pause)?
-        }
-        None => None,
-    };
-    Ok(Found { digest, has_file, recovered })
+    let (mut recovered, mut cut) = (None, None);
+    if let Some((position, (index, checkpoint))) = position.as_ref().zip(newest) {
+        recovered = recover(disk, &increments[index..], position, checkpoint, backlog_size, pause)?;
+        recovered.take_if(|it| it.verified.0 != checkpoint.offset);
+    } else if let Some(position) = position.filter(|position| position.before == Some(digest.before))
+        && let Some((last, first)) = increments.last().zip(checkpoints.first())
+        && disk.len(last).is_some_and(|len| (position.stream.start..first.len).contains(&len))
+    {
+        cut = recover(disk, std::slice::from_ref(last), &position, *first, 0, pause)?.map(|it| it.position());
+    }
+    Ok(Found { digest, has_file, recovered, cut })
 }
 
 /// Gives `each` a file piece by piece.
@@ -216,7 +223,7 @@ fn recover<E: From<DiskError>>(
         })?;
     }
     backlog.seal();
-    let history = history_of(position, checkpoint.offset).filter(|_| is_sound && verified == checkpoint.offset);
+    let history = history_of(position, verified).filter(|_| is_sound);
     Ok(history.map(|history| Recovered { history, verified: ReplOffset(verified), backlog }))
 }
 

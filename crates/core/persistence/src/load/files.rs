@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use ::aof::{Item, Manifest, Names, Place, Role, Scanner, Tail, begins_with_snapshot};
 use config::Config;
 use config::directives::replication::PropagationErrorBehavior;
+use journal::{ReplId, ReplOffset};
 use platform::Platform;
 use platform::disk::{self, DiskError};
 use resp::args::{Args, OwnedArgs};
@@ -27,6 +28,7 @@ pub struct Reader<'a> {
     pub(super) is_incomplete: bool,
     /// Startup has found an AOF manifest, and has cut no damage off its files.
     pub(super) found_aof: bool,
+    pub(super) cut: Option<(ReplId, ReplOffset)>,
 }
 
 impl<'a> Reader<'a> {
@@ -41,6 +43,7 @@ impl<'a> Reader<'a> {
             piece: READ,
             is_incomplete: false,
             found_aof: false,
+            cut: None,
         }
     }
 

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use ::aof::{Manifest, Names};
 use config::Config;
+use journal::{ReplId, ReplOffset};
 use platform::disk::{self, DiskError};
 use platform::{Platform, replication_id};
 use rdb::Version;
@@ -47,6 +48,11 @@ impl Reader<'_> {
     /// Whether [`Reader::recover`] has loaded an existing AOF and left nothing out.
     pub fn found_whole_aof(&self) -> bool {
         self.found_aof && !self.is_incomplete
+    }
+
+    /// Where the AOF that it has loaded ends, if that was cut: see [`Found::cut`].
+    pub fn found_cut(&self) -> Option<(ReplId, ReplOffset)> {
+        self.cut
     }
 }
 
@@ -96,12 +102,19 @@ fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<R
 }
 
 /// Starts the journal where the loaded files end, and goes on writing them.
-fn continue_log(reader: &Reader<'_>, manifest: Manifest, found: Found, config: &Config) -> Result<Recovery, LoadError> {
+fn continue_log(
+    reader: &mut Reader<'_>,
+    manifest: Manifest,
+    found: Found,
+    config: &Config,
+) -> Result<Recovery, LoadError> {
     let (journal, platform) = (&reader.persistence.journal, reader.platform);
-    let Found { digest, has_file, recovered } = found;
+    let Found { digest, has_file, recovered, cut } = found;
+    let is_as_written = !reader.is_incomplete && !reader.importer.was_flushed();
+    reader.cut = cut.filter(|_| is_as_written);
     let new_id = replication_id(&*platform.host);
     let mut recovery = Recovery::Clean;
-    match recovered.filter(|_| !reader.is_incomplete && !reader.importer.was_flushed()) {
+    match recovered.filter(|_| is_as_written) {
         Some(recovered) => {
             let (id, offset) = recovered.position();
             platform.notice(log_text::aof::position_recovered(&id.to_string(), offset.0, recovered.surplus()));

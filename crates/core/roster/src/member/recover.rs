@@ -27,6 +27,8 @@ const SETTLE_MS: u64 = 2_000;
 #[derive(Default, Debug)]
 pub(super) struct Recovery {
     contents: Option<Contents>,
+    /// The reign and offset at which the data of a cut AOF end, until they are replaced or a reign begins with them.
+    cut: Option<(LeaderEpoch, u64)>,
     /// By sender: when it last sent reports, and those with the addresses of their servers.
     reports: BTreeMap<String, (u64, Vec<(String, Report)>)>,
     /// Since when all members are back.
@@ -67,9 +69,10 @@ impl Member {
 
     /// What this copy is ranked by.
     pub fn copy_info(&self, at: Moment) -> CopyInfo {
+        let (epoch, offset) = self.recovery.cut.unzip();
         CopyInfo {
-            epoch: self.stored.history.epoch(),
-            offset: self.data_offset(at),
+            epoch: epoch.or(self.stored.history.epoch()),
+            offset: offset.unwrap_or(self.data_offset(at)),
             contents: self.recovery.contents.clone().unwrap_or_default(),
             roster: self.roster().map(Roster::rank).unwrap_or_default(),
             is_member: self.is_member(),
@@ -146,7 +149,13 @@ impl Member {
             self.enter_epoch(&roster, found.end);
             self.stored.history.add_id(found.id);
         }
-        self.is_unsaved |= self.stored.history.truncate(found.id, found.end.min(inherited.unwrap_or(u64::MAX)));
+        let limit = inherited.unwrap_or(u64::MAX);
+        self.recovery.cut = found.cut.and_then(|(id, end)| {
+            let (mut history, end) = (self.stored.history.clone(), end.min(limit));
+            history.truncate(id, end);
+            Some((history.epoch()?, end))
+        });
+        self.is_unsaved |= self.stored.history.truncate(found.id, found.end.min(limit));
     }
 
     /// Leaves the history out of the last file of this process, if [`Member::load_history`] will restore it.
@@ -159,11 +168,13 @@ impl Member {
 
     /// The stream belongs to the reign of this roster from `offset` on.
     pub(super) fn enter_epoch(&mut self, roster: &Roster, offset: u64) {
+        self.recovery.cut = None;
         self.is_unsaved |= self.stored.history.enter(LeaderEpoch::of(roster), offset);
     }
 
     /// The data are no longer those of the recorded reigns.
     pub(super) fn forget_history(&mut self) {
+        self.recovery.cut = None;
         self.is_unsaved |= std::mem::take(&mut self.stored.history).epoch().is_some() && self.stored.roster.is_some();
     }
 
@@ -261,7 +272,7 @@ impl Member {
             "all members are back, and this copy is the best, so it resumes at offset {} (durability-recovery). Acknowledged \
              writes that no member had on disk are lost: with appendfsync everysec about the last two seconds, and without an \
              AOF all since the last snapshot",
-            self.data_offset(at)
+            self.copy_info(at).offset
         ));
     }
 

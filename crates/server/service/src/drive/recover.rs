@@ -21,10 +21,10 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         let former_ports = node.ask(|machine| machine.former_ports().to_vec());
         server.durability.follow_port_change(&server.control.load().config, &former_ports);
     }
-    let (recovery, has_whole_aof) = {
+    let (recovery, has_whole_aof, cut) = {
         let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
         let mut reader = Reader::new(&loading, &mut files);
-        (reader.recover(), reader.found_whole_aof())
+        (reader.recover(), reader.found_whole_aof(), reader.found_cut())
     };
     let recovery = recovery.inspect_err(|error| {
         use LoadError::{Base, Corrupt, OpenAof, Truncated};
@@ -55,7 +55,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     }
     let has_sentinels = server.recall_sentinels(&executor.control());
     let (control, is_hollow) = (executor.control(), server.replication.with(|state| state.is_hollow()));
-    server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow);
+    server.durability.start(&control.config, !control.is_replica(), has_whole_aof && !is_hollow, cut);
     server.durability.with(|state, at| server.enter_shard(state, at));
     server.write_files();
     let (now, guard_ms) = (server.monotonic_ms(), executor.control().config.replication.sentinel_guard_ms);

@@ -10,6 +10,7 @@ mod change_feed;
 mod client_memory;
 mod cluster_actions;
 mod cluster_bus;
+mod cut_aof;
 mod eviction;
 mod expiry;
 mod failover;

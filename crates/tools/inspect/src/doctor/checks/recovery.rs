@@ -78,7 +78,8 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
     let (down, mut up): (Vec<&Server>, Vec<&Server>) = servers.iter().partition(|it| it.info.is_empty());
     // Of equal copies, a primary spares the clients a failover.
     up.sort_by_key(|it| !it.is_replica());
-    let best = best_copy(up.iter().map(|it| (*it, CopyInfo::from_info(|name| it.info.get(name), it.info.keys()))));
+    let copies = || up.iter().map(|it| (*it, CopyInfo::from_info(|name| it.info.get(name), it.info.keys())));
+    let best = best_copy(copies());
     let names =
         |servers: &[&Server]| listed(&servers.iter().map(|it| shown(&it.address.to_string())).collect::<Vec<_>>());
     let mut case = Case::new(match best {
@@ -87,6 +88,11 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
             format!("The copies of {} cannot be ranked, because their histories are unrelated or unknown.", names(&up))
         }
     });
+    if best.is_none()
+        && let Some(known) = best_copy(copies().filter(|(_, copy)| copy.epoch.is_some()))
+    {
+        case = case.say(format!("Of those whose history is known, {} has the best copy.", names(&[known])));
+    }
     if !down.is_empty() {
         case = case.say(format!("First start {}, which may have more, and run doctor again.", names(&down)));
     }

@@ -153,6 +153,7 @@ fn recovery_advice_names_one_server_by_its_history() {
         assert!(advice(history).contains(named) && advice(history).matches("Run(").count() == 1, "{}", advice(history));
     }
     assert!(advice("none").contains("cannot be ranked") && !advice("none").contains("Run("));
+    assert!(advice("none").contains(":7000 has the best copy"), "{}", advice("none"));
 }
 
 #[test]
