@@ -136,6 +136,20 @@ impl Sentinel {
         })
     }
 
+    /// Whether the primary has crashed, and every replica has shown since then that it lacks writes. One that has not answered may
+    /// have them, and one that has changed its role may have been promoted by another Sentinel.
+    fn lacks_successor(&self, id: GroupId) -> bool {
+        let primary = self.primary_of(id);
+        self.crash(primary.id).zip(self.link(primary.id).refused).is_some_and(|(requirement, (since, _))| {
+            let is_behind = |replica: &Instance| {
+                replica.info_refresh > Some(since)
+                    && replica.role_reported_since <= since
+                    && !requirement.is_met_by(replica)
+            };
+            !primary.s_down && self.alive(id).all(is_behind)
+        })
+    }
+
     /// Agrees with the other Sentinels that the primary has crashed, or revokes that.
     pub(crate) fn check_dead(&mut self, id: GroupId, out: &mut Outbox) {
         let primary = self.group(id).primary;
@@ -144,9 +158,9 @@ impl Sentinel {
                 // SDOWN must end before an election can start on it.
                 self.check_subjectively_down(primary, out);
             }
-            if self.crash(primary).is_some() && !std::mem::replace(&mut self.link_mut(primary).process.is_logged, true)
-            {
-                let what = " has crashed, and is not replaced early: no replica is known to have all its writes";
+            if self.lacks_successor(id) && !std::mem::replace(&mut self.link_mut(primary).process.is_logged, true) {
+                let what =
+                    " has crashed, and is not replaced early by this Sentinel: it knows no replica with all its writes";
                 self.log(LogLevel::Warning, text!(self.described(primary), what), out);
             }
         } else if !self.group(id).dead_agreed && self.seen_down_by(id) >= self.needed_votes(id) {

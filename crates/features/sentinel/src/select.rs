@@ -163,7 +163,7 @@ impl Sentinel {
     }
 
     /// The same, with those that are not connected at this moment.
-    fn alive(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+    pub(crate) fn alive(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         let is_durable = self.is_durable(id);
         self.group(id).replicas.values().map(|id| self.instance(*id)).filter(move |replica| {
             let link = self.link(replica.id);

@@ -1,7 +1,7 @@
 //! The early failover of a crashed primary.
 
 use crate::universe::server::host;
-use crate::universe::{Universe, server_at};
+use crate::universe::{Universe, sentinel_at, server_at};
 
 const FILE: &str = "port 26379\nsentinel monitor mymaster 10.0.0.1 6379 2\n";
 
@@ -59,6 +59,21 @@ fn an_explicit_grace_does_not_promote_a_replica_that_is_known_to_lag() {
     it.run(28_000);
     assert_eq!(it.primary_of(0, "mymaster"), Some(host(1)));
     assert_eq!(it.nodes[0].logs.iter().filter(|line| line.contains("is not replaced early")).count(), 1);
+}
+
+#[test]
+fn no_sentinel_denies_an_early_failover_before_the_current_replica_has_answered() {
+    let mut it = Universe::settled(FILE, 5);
+    write_without(&mut it, &[3]);
+    (1..=2).for_each(|number| it.server(number).offset += 100);
+    it.server(2).hung = true;
+    it.kill(1);
+    it.run(2_000);
+    // This Sentinel never sees that the replica is current.
+    it.cut(sentinel_at(2), server_at(2));
+    it.wake(2);
+    it.await_switch("mymaster", 2, 5_000);
+    assert!(!it.nodes.iter().flat_map(|node| &node.logs).any(|line| line.contains("is not replaced early")));
 }
 
 #[test]
