@@ -95,10 +95,13 @@ impl Sentinel {
             || server.identity.member.as_ref().is_some_and(|(runid, _)| server.runid.as_ref() == Some(runid))
     }
 
-    /// Whether a server remembers being watched by a Sentinel of this group.
+    /// Whether a server remembers being watched by a Sentinel of this group. Until this Sentinel has met another, those that the
+    /// primary listed before a restart count too.
     pub(crate) fn lists_us(&self, server: &Instance) -> bool {
-        let others = &self.group(server.group).sentinels;
-        server.data.watchers.iter().any(|watcher| watcher.id == self.myid || others.contains_key(&watcher.id))
+        let Group { sentinels, succession, .. } = self.group(server.group);
+        let was_listed = |id| sentinels.is_empty() && server.is_primary() && succession.watchers.contains(id);
+        let mut ids = server.data.watchers.iter().map(|watcher| &watcher.id);
+        ids.any(|id| *id == self.myid || sentinels.contains_key(id) || was_listed(id))
     }
 
     /// Whether a server is watched by Sentinels, but by none of this group. A Sentinel that knows no others cannot say.

@@ -47,6 +47,8 @@ impl Sentinel {
                 if report.role == Role::Primary {
                     self.group_mut(group).extend_chain(&report.data.history);
                     self.group_mut(group).note_written(&report.data.history, report.data.end);
+                    let watchers = report.data.watchers.iter().map(|watcher| watcher.id.clone());
+                    self.group_mut(group).succession.watchers = watchers.collect();
                     self.note_identity(id);
                 }
                 self.note_replicas(id, &report, out);

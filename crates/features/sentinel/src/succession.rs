@@ -67,6 +67,8 @@ pub(crate) struct Succession {
     pub seen: Option<Ms>,
     /// Its replication offset then.
     offset: Option<u64>,
+    /// The Sentinels that the last process to serve has listed.
+    pub watchers: Vec<Vec<u8>>,
     /// When the current process was first seen.
     pub since: Ms,
     /// The group's chain before that.

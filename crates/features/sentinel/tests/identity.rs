@@ -90,6 +90,23 @@ fn a_primary_that_has_restarted_twice_is_recognised_by_a_member_of_its_roster() 
     }
 }
 
+/// It knows no other Sentinel yet, and believes none that names a stranger. With a quorum of 1 it would fail over alone.
+#[test]
+fn a_new_sentinel_recognises_an_asynchronous_primary_that_has_restarted_twice() {
+    let mut it = with_data(FILE, 6);
+    it.server(2).keeps_data = false;
+    let (node, begin) = (it.add_sentinel(&FILE.replace("6379 2", "6379 1")), it.now);
+    it.start(node);
+    it.run_until(1_000, |it| it.heard(node, "+slave", begin).is_some());
+    it.run(150);
+    it.stop(1);
+    (0..2).for_each(|_| it.server(1).restart());
+    it.server(1).extra_info = "master_repl_origin:loaded\r\n".to_owned();
+    it.run(10_000);
+    assert!(it.server(1).watchers.values().any(|watcher| *watcher == node), "{}", it.story());
+    assert!(!it.any_heard("+try-failover", begin), "{}", it.story());
+}
+
 #[test]
 fn a_server_that_rejects_sentinels_and_replicas_is_down() {
     let mut it = with_data(FILE, 5);
