@@ -54,7 +54,7 @@ impl MemoryDisk {
         self.1.lock().free_space = Some(bytes);
     }
 
-    /// Runs `sync` on another thread, and `meanwhile` while that is inside its first fsync of an appended file.
+    /// Runs `sync` on another thread, and `meanwhile` while that is inside its first fsync of an appended or new file.
     #[cfg(test)]
     pub fn while_fsync_stalls<T>(&self, sync: impl FnOnce() + Send, meanwhile: impl FnOnce() -> T) -> T {
         use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -244,7 +244,7 @@ impl ScratchFile for Scratch {
     }
 }
 
-/// The fsync of a file that is appended to, and the barrier at which the next one stalls.
+/// The fsync of a file that is appended to or new, and the barrier at which the next one stalls.
 #[derive(Clone, Default)]
 struct Synced(Arc<Mutex<Option<Arc<Barrier>>>>);
 
@@ -292,6 +292,7 @@ impl NewFile for Fresh {
     }
 
     fn commit(self: Box<Self>) -> Result<()> {
+        self.disk.2.sync()?;
         self.disk.0.lock().insert(self.path, Arc::new(Mutex::new(self.bytes)));
         Ok(())
     }

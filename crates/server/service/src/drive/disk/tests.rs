@@ -1,10 +1,12 @@
 //! A disk call on an event loop panics in these tests, as in all others.
 
 use ::cluster::LinkId;
+use authority::Reason;
 use bytes::Bytes;
 use cluster_driver::Bus;
 use engine::background::Sleeper;
 use node::cluster_actions::{BusHandle, BusLocks};
+use node::server::Readiness;
 use platform::links::{LinkEvent, Network};
 
 use crate::drive::control::ServerCron;
@@ -133,11 +135,15 @@ fn a_failed_write_replaces_its_reply_inside_exec() {
     assert_eq!(node.say(client, "EXEC\r\nPING"), format!("*4\r\n+PONG\r\n{error}:1\r\n{error}+PONG\r\n"));
 }
 
-#[test]
-fn replies_on_a_new_slot_wait_for_nodes_conf() {
-    let mut node = Node::start("cluster-enabled yes\ncluster-require-full-coverage no\nappendonly yes");
-    node.open_aof(false);
-    let (admin, new, old) = (node.connect(), node.connect(), node.connect());
+/// The only primary of a cluster. It has the slot of the key `a`, and has taken that of `b` while `nodes.conf` cannot be written.
+fn with_unsaved_slot(has_aof: bool) -> (Node<'static>, ServerCron<'static>) {
+    let aof = if has_aof { "yes" } else { "no" };
+    let config = format!("cluster-enabled yes\ncluster-require-full-coverage no\nappendonly {aof}");
+    let mut node = Node::with_threads(&config, 2, 1);
+    if has_aof {
+        node.open_aof(false);
+    }
+    let admin = node.connect();
     let mut cron = ServerCron::new(node.server, 1, Sleeper::new());
     node.server.cluster.as_ref().unwrap().announce_data(0);
     // The keys `a` and `b` are in the slots 15495 and 3300.
@@ -151,6 +157,35 @@ fn replies_on_a_new_slot_wait_for_nodes_conf() {
     let id = node.say(admin, "CLUSTER MYID").lines().nth(1).unwrap().to_owned();
     node.stall_files(true);
     assert_eq!(node.say(admin, &format!("CLUSTER BUMPEPOCH\r\nCLUSTER SETSLOT 3300 NODE {id}")), "");
+    (node, cron)
+}
+
+#[test]
+fn a_hung_write_of_nodes_conf_is_a_stall_if_writes_wait_for_it() {
+    for has_aof in [true, false] {
+        let (mut node, mut cron) = with_unsaved_slot(has_aof);
+        let (server, disk) = (node.server, node.disk.clone());
+        let mut readiness_after = |node: &mut Node, ms: usize| {
+            for _ in 0..ms / 100 {
+                node.pass_idle(100);
+                cron.tick();
+                node.settle();
+            }
+            server.readiness()
+        };
+        let during = disk.while_fsync_stalls(|| server.write_files(), || readiness_after(&mut node, 4_000));
+        let stalled = Readiness::Unready(Reason::DiskStalled.text());
+        assert_eq!(during, if has_aof { stalled } else { Readiness::Ready });
+        assert!(server.journal.written.get() == server.journal.end() || !has_aof, "the AOF is not the cause");
+        node.stall_files(false);
+        assert_eq!(readiness_after(&mut node, 200), Readiness::Ready);
+    }
+}
+
+#[test]
+fn replies_on_a_new_slot_wait_for_nodes_conf() {
+    let (mut node, _cron) = with_unsaved_slot(true);
+    let (new, old) = (node.connect(), node.connect());
     assert_eq!(node.say(old, "SET a 1\r\nDEL a"), "+OK\r\n:1\r\n");
     assert_eq!(node.say(new, "GET b\r\nSET b 1"), "");
     assert_eq!(node.say(old, "GET a"), "$-1\r\n");
