@@ -43,7 +43,7 @@ pub struct Found<'a> {
     pub id: &'a str,
     /// The replication offset of the loaded data; 0 if the files give none.
     pub end: u64,
-    /// The replication ID and offset at which an AOF ends that has lost synced writes. The stream then starts anew, at 0.
+    /// The replication ID and offset at which an AOF ends that has lost synced writes. The stream restarts at 0.
     pub cut: Option<(&'a str, u64)>,
 }
 
@@ -79,7 +79,7 @@ impl Proof {
 pub struct Marks {
     /// A copy ID that this server has given up, and for which a restarted primary may be waiting (rule 13).
     pub former: Option<CopyId>,
-    /// That ID, if a leader has rejected it. Another server may still have it, so it is not reported as a former ID (rule 20).
+    /// That ID, if a leader has rejected it. Another server may still have it, so reports leave it out (rule 20).
     pub rejected: Option<CopyId>,
     /// The members that this primary has proposed to drop (rule 14).
     pub dropping: BTreeSet<CopyId>,

@@ -136,8 +136,8 @@ impl Sentinel {
         })
     }
 
-    /// Whether the primary has crashed, and every replica has shown since then that it lacks writes. One that has not answered may
-    /// have them, and one that has changed its role may have been promoted by another Sentinel.
+    /// Whether the primary has crashed, and every replica has shown since then that it lacks writes. One that has not
+    /// answered may have them, and one that has changed its role may have been promoted by another Sentinel.
     fn lacks_successor(&self, id: GroupId) -> bool {
         let primary = self.primary_of(id);
         self.crash(primary.id).zip(self.link(primary.id).refused).is_some_and(|(requirement, (since, _))| {

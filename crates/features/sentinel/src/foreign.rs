@@ -95,8 +95,8 @@ impl Sentinel {
             || server.identity.member.as_ref().is_some_and(|(runid, _)| server.runid.as_ref() == Some(runid))
     }
 
-    /// Whether a server remembers being watched by a Sentinel of this group. Until this Sentinel has met another, those that the
-    /// primary listed before a restart count too.
+    /// Whether a server remembers being watched by a Sentinel of this group. Until this Sentinel has met another,
+    /// those that the primary listed before a restart count too.
     pub(crate) fn lists_us(&self, server: &Instance) -> bool {
         let Group { sentinels, succession, .. } = self.group(server.group);
         let was_listed = |id| sentinels.is_empty() && server.is_primary() && succession.watchers.contains(id);

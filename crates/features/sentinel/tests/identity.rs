@@ -90,7 +90,7 @@ fn a_primary_that_has_restarted_twice_is_recognised_by_a_member_of_its_roster() 
     }
 }
 
-/// It knows no other Sentinel yet, and believes none that names a stranger. With a quorum of 1 it would fail over alone.
+/// It knows no other Sentinel yet, and believes none that names a stranger. It could fail over alone.
 #[test]
 fn a_new_sentinel_recognises_an_asynchronous_primary_that_has_restarted_twice() {
     let mut it = with_data(FILE, 6);

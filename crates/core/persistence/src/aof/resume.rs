@@ -42,8 +42,8 @@ pub struct Found {
     pub has_file: bool,
     /// The position, if a checkpoint matches.
     pub recovered: Option<Recovered>,
-    /// The replication ID and offset at which the last increment ends, if it was cut before all checkpoints. No digest covers that
-    /// increment, so this serves to rank the copy, and never to continue the stream.
+    /// The replication ID and offset at which the last increment ends, if it was cut before all checkpoints. No
+    /// digest covers that increment, so this serves to rank the copy, and never to continue the stream.
     pub cut: Option<(ReplId, ReplOffset)>,
 }
 

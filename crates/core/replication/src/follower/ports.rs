@@ -125,7 +125,7 @@ pub trait Local {
     fn is_loading(&self) -> bool;
     /// Whether the server is exiting.
     fn is_over(&self) -> bool;
-    /// Whether the primary must not hand over to this server: it is shutting down, has priority 0, or waits for its disk.
+    /// Whether the primary must not hand over to this server: it is shutting down, has priority 0 or a stalled disk.
     fn declines_promotion(&self) -> bool;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;

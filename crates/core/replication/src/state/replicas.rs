@@ -44,7 +44,7 @@ pub struct Replica {
     heard_at: i64,
     /// It has acknowledged since it got its snapshot.
     has_acked: bool,
-    /// Its last acknowledgement said that it must not be promoted: it is shutting down, has priority 0, or waits for its disk.
+    /// Its last acknowledgement declined a promotion: it is shutting down, has priority 0 or a stalled disk.
     declines_promotion: bool,
     /// It has been sent all of its snapshot.
     pub(super) has_snapshot: bool,
