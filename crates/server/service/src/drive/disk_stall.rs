@@ -68,14 +68,15 @@ impl StallCron {
 fn sample(server: &Server, control: &Control) -> DiskSample {
     let files = &server.files.thread;
     let saves_roster = server.durability.is_on() && server.durability.with(|it, _| it.is_saving()) == Some(true);
-    // Otherwise writes are acknowledged while a fence keeps them from the replicas, and a failover would lose them.
-    let is_fenced = files.fence().is_some() && (server.persistence.aof.is_on() || server.durability.is_on());
+    let is_fenced = files.fence().is_some();
+    // Writes can be acknowledged while a fence keeps them from the replicas, and a failover would then lose them.
+    let would_lose_writes = is_fenced && !server.persistence.aof.is_on() && !server.durability.is_on();
     let call = server.files.monitor.stalled(server.engine.clock().nanos());
     DiskSample {
         aof: server.persistence.aof.backlog_start(&control.config),
         state_files: (is_fenced || saves_roster).then(|| files.done()),
         replicas: server.replication.replica_count(),
-        successors: if call.is_some() { successors(server) } else { 0 },
+        successors: if call.is_some() && !would_lose_writes { successors(server) } else { 0 },
         call_ms: call.map_or(0, |call| call.nanos / 1_000_000),
     }
 }
@@ -237,6 +238,24 @@ mod tests {
                 group.pass(3_000);
                 assert_eq!(group.ping(), "+PONG\r\n");
             });
+        }
+    }
+
+    #[test]
+    fn a_hung_state_file_causes_no_failover_while_writes_are_acknowledged() {
+        for (aof, ping) in [("yes", "-MISCONF"), ("no", "+PONG")] {
+            let mut group = Group::new("always");
+            group.node.say(group.writer, &format!("CONFIG SET appendonly {aof}"));
+            group.attach_replica();
+            let (server, disk) = (group.node.server, group.node.disk.clone());
+            group.node.stall_files(true);
+            server.files.submit(|server| _ = server.disk.replace("state".as_ref(), b""));
+            server.files.thread.add_fence(server.files.thread.request(), server.journal.end().0);
+            let meanwhile = || {
+                group.pass(4_000);
+                group.ping()
+            };
+            assert!(disk.while_fsync_stalls(|| server.write_files(), meanwhile).starts_with(ping), "{aof}");
         }
     }
 

@@ -135,7 +135,7 @@ fn a_failed_write_replaces_its_reply_inside_exec() {
     assert_eq!(node.say(client, "EXEC\r\nPING"), format!("*4\r\n+PONG\r\n{error}:1\r\n{error}+PONG\r\n"));
 }
 
-/// The only primary of a cluster. It has the slot of the key `a`, and has taken that of `b` while `nodes.conf` cannot be written.
+/// The only primary of a cluster. It has the slot of `a`, and has taken that of `b`, which `nodes.conf` lacks.
 fn with_unsaved_slot(has_aof: bool) -> (Node<'static>, ServerCron<'static>) {
     let aof = if has_aof { "yes" } else { "no" };
     let config = format!("cluster-enabled yes\ncluster-require-full-coverage no\nappendonly {aof}");
@@ -161,10 +161,11 @@ fn with_unsaved_slot(has_aof: bool) -> (Node<'static>, ServerCron<'static>) {
 }
 
 #[test]
-fn a_hung_write_of_nodes_conf_is_a_stall_if_writes_wait_for_it() {
+fn a_primary_is_not_ready_while_requests_wait_for_a_hung_write_of_nodes_conf() {
     for has_aof in [true, false] {
         let (mut node, mut cron) = with_unsaved_slot(has_aof);
-        let (server, disk) = (node.server, node.disk.clone());
+        let (server, disk, client) = (node.server, node.disk.clone(), node.connect());
+        assert_eq!(node.say(client, "GET b"), "");
         let mut readiness_after = |node: &mut Node, ms: usize| {
             for _ in 0..ms / 100 {
                 node.pass_idle(100);
@@ -174,8 +175,7 @@ fn a_hung_write_of_nodes_conf_is_a_stall_if_writes_wait_for_it() {
             server.readiness()
         };
         let during = disk.while_fsync_stalls(|| server.write_files(), || readiness_after(&mut node, 4_000));
-        let stalled = Readiness::Unready(Reason::DiskStalled.text());
-        assert_eq!(during, if has_aof { stalled } else { Readiness::Ready });
+        assert_eq!(during, Readiness::Unready(Reason::DiskStalled.text()), "with an AOF: {has_aof}");
         assert!(server.journal.written.get() == server.journal.end() || !has_aof, "the AOF is not the cause");
         node.stall_files(false);
         assert_eq!(readiness_after(&mut node, 200), Readiness::Ready);
