@@ -14,7 +14,7 @@
 //! 1. Calls are serialised, and the [`Moment`] of each is read inside that lock, its time before its offset.
 //! 2. After each call, [`Member::unsaved`] is made durable (or the file removed) before anything else that the call has produced
 //!    takes effect. Then [`Member::committed`] and [`Member::lease_until`] are published, before the lock is released.
-//!    [`Member::limit_floor`] precedes the save.
+//!    [`Member::limit_floor`] and [`Member::record_id`] precede the save.
 //! 3. While [`Member::is_on`] and the server is a primary, a reply leaves only when the offset that it reveals is committed. If the
 //!    lease has expired, it reveals the next byte of the stream too.
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
@@ -556,12 +556,12 @@ impl Member {
 
     /// The data are about to be replaced, or may differ from the stream: the server goes on as a newcomer.
     pub fn discard_copy(&mut self, now: u64) {
-        let Marks { former, inherited, proposed, .. } = self.stored.marks;
+        let Marks { former, rejected, inherited, proposed, .. } = self.stored.marks;
         // An ID that has acknowledged may have been added without knowing it.
         let is_likelier =
             |roster: &Roster, former: &CopyId| roster.members.contains(former) || self.link.acked.is_none();
         let former = self.roster().map(|it| former.filter(|copy| is_likelier(it, copy)).unwrap_or(self.stored.copy));
-        self.stored.marks = Marks { former, inherited, proposed, ..Marks::default() };
+        self.stored.marks = Marks { former, rejected, inherited, proposed, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
         (self.link.acked, self.unverified, self.provisional, self.premise) = (None, None, None, None);
