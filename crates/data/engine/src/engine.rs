@@ -31,11 +31,15 @@ const SMALL_STEP_MS: i64 = 1000;
 struct Latest(AtomicI64);
 
 impl Latest {
-    /// The time to tell when the clock shows this: never an earlier one than before, unless the clock was set back by
-    /// `large` or more.
+    /// Reads the clock. The result is never earlier than one before, unless the clock was set back by `large` or more.
     #[inline]
-    fn follow(&self, clock: i64, large: i64) -> i64 {
+    fn follow(&self, read: impl Fn() -> i64, large: i64) -> i64 {
+        let mut clock = read();
         let last = self.0.load(Ordering::Relaxed);
+        if last - clock >= large {
+            // This thread may have been preempted since it read the clock.
+            clock = read();
+        }
         if clock == last {
             return last;
         }
@@ -81,7 +85,7 @@ impl Engine {
         let mut counts = Vec::with_capacity(shards);
         let mut watched = Vec::with_capacity(shards);
         let tracked: Arc<TrackedTotals> = Arc::default();
-        let ledger = Arc::default();
+        let ledger: Arc<Ledger> = Arc::default();
         let shards_of_keys = Shards::new(shards, |_| {
             let mut shard = Shard::new(databases, map);
             shard.watched.tracked.count_in(tracked.clone());
@@ -185,13 +189,25 @@ impl Engine {
 
     /// The time, one for all threads: it does not go back, unless the clock was set back by more than a second.
     pub fn now(&self) -> UnixMillis {
-        UnixMillis(self.latest.follow(self.clock.unix_millis(), SMALL_STEP_MS))
+        UnixMillis(self.latest.follow(|| self.clock.unix_millis(), SMALL_STEP_MS))
+    }
+
+    /// The latest time that any thread has read. It reads no clock. After locking a shard, it is not before the time of
+    /// any operation that had that shard.
+    #[inline]
+    pub fn latest(&self) -> UnixMillis {
+        UnixMillis(self.latest.0.load(Ordering::Relaxed))
     }
 
     /// The time in microseconds, for those who are told it. Operations have milliseconds: a number that all threads keep changing
     /// would cost each of them a cache miss an operation.
     pub fn now_micros(&self) -> i64 {
-        self.latest_micros.follow(self.clock.unix_micros(), SMALL_STEP_MS * 1000)
+        let micros = self.latest_micros.follow(|| self.clock.unix_micros(), SMALL_STEP_MS * 1000);
+        // A script may store this time in a key.
+        if micros / 1000 > self.latest().0 {
+            self.latest.0.fetch_max(micros / 1000, Ordering::Relaxed);
+        }
+        micros
     }
 
     /// The latest time that [`Engine::now_micros`] has returned. It reads no clock.

@@ -8,6 +8,9 @@
 //! next in a pipeline, and from one parked client to the next ([`Lease::begin_batch`]), for as long as each needs it. A batch is
 //! bounded in time and in operations, and is never held across I/O.
 //!
+//! An operation's time is never before that of an earlier operation on its shards. A pipeline reads the clock only now
+//! and then, so with each lock it takes over the latest time that any thread has read, which costs one load.
+//!
 //! An operation that cannot have what it needs is *parked*: the lease lets go of everything, and the operation's [`Attempt`] remembers
 //! its place in the queue. When its wake comes the operation starts from the beginning, its checks included.
 
@@ -185,6 +188,7 @@ impl<'e> Lease<'e> {
                 if !self.batch.in_pipeline || self.engine.map.shards() == 1 {
                     self.renew_now();
                 }
+                self.now = self.engine.latest();
                 self.tick();
                 Taken::Yes
             }
@@ -208,7 +212,9 @@ impl<'e> Lease<'e> {
         debug_assert!(self.entered || self.global.is_some(), "shards are taken behind the gate");
         attempt.heat.note_use(&[id]);
         self.in_group = true;
-        self.held.lock_ahead(id)
+        let shard = self.held.lock_ahead(id)?;
+        self.now = self.engine.latest();
+        Some(shard)
     }
 
     /// A shard of the operation in progress, or one that is locked ahead.
@@ -453,8 +459,7 @@ impl<'e> Lease<'e> {
     pub fn begin_run(&mut self) {
         self.batch.in_pipeline = true;
         if self.engine.map.shards() > 1 {
-            // Requests that were sent together may as well run at one time; what comes next is read after this one's replies
-            // have left, so nobody sees time go back.
+            // All its requests have arrived by now, so one reading of the clock serves them.
             self.renew_now();
         }
     }

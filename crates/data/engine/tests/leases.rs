@@ -122,6 +122,11 @@ impl Engine {
         UnixMillis(0)
     }
 
+    /// The same.
+    pub fn latest(&self) -> UnixMillis {
+        UnixMillis(0)
+    }
+
     /// Accesses are not counted.
     pub fn access_clock(&self, now: UnixMillis) -> AccessClock {
         AccessClock::at(now, false, 10, 1)

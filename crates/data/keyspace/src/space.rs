@@ -57,6 +57,14 @@ pub struct AccessClock {
 /// The count with which a new key starts under an LFU policy, so that it is not evicted at once.
 pub const LFU_INITIAL: u32 = 5;
 
+/// An access that is ahead of a clock by up to this many seconds has just happened. A snapshot or a long script keeps
+/// the clock of its start while other clients go on using keys, and the system clock may be set back.
+const MOST_AHEAD_SECONDS: u32 = 24 * 3600;
+
+/// The greatest ages that a word can stand for. Older ones wrap, as in Redis.
+const MOST_IDLE_SECONDS: u32 = 0xff_ffff - MOST_AHEAD_SECONDS;
+const MOST_IDLE_MINUTES: u32 = 0xffff - MOST_AHEAD_SECONDS / 60;
+
 impl AccessClock {
     /// The clock of an operation that runs at `now`.
     #[inline]
@@ -92,13 +100,12 @@ impl AccessClock {
             return count;
         }
         let minutes = self.tick.wrapping_sub(word >> 8) & 0xffff;
-        count.saturating_sub(minutes / self.decay_minutes)
+        if minutes > MOST_IDLE_MINUTES { count } else { count.saturating_sub(minutes / self.decay_minutes) }
     }
 
     /// The word of a key that was last accessed so many seconds ago, under an LRU policy.
     pub fn idle_since(&self, seconds: u64) -> u32 {
-        let most = 0xff_ffff;
-        self.tick.wrapping_sub(seconds.min(most) as u32) & most as u32
+        self.tick.wrapping_sub(seconds.min(MOST_IDLE_SECONDS.into()) as u32) & 0xff_ffff
     }
 
     /// The word of a key with this counter, under an LFU policy.
@@ -108,7 +115,8 @@ impl AccessClock {
 
     /// Seconds since the last access of a word written under an LRU policy.
     pub fn idle_seconds(&self, word: u32) -> u32 {
-        self.tick.wrapping_sub(word) & 0xff_ffff
+        let seconds = self.tick.wrapping_sub(word) & 0xff_ffff;
+        if seconds > MOST_IDLE_SECONDS { 0 } else { seconds }
     }
 }
 
