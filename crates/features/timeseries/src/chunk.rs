@@ -128,6 +128,15 @@ impl Chunk {
         Chunk::pack(encoding, size, back, chunks);
     }
 
+    /// Stores samples in chunks that are full, except the last.
+    pub fn fill(encoding: Encoding, size: u32, samples: &[Sample], chunks: &mut Vec<Chunk>) {
+        for sample in samples {
+            if !chunks.last_mut().is_some_and(|chunk| chunk.push(*sample)) {
+                chunks.push(Chunk::new(encoding, size.max(*SIZES.start()), *sample));
+            }
+        }
+    }
+
     pub fn encoding(&self) -> Encoding {
         self.encoding
     }

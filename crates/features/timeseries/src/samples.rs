@@ -185,7 +185,9 @@ impl Samples {
         let (mut samples, mut chunks) = (Vec::with_capacity(chunk.count() + 1), Vec::new());
         chunk.read(&(0..=MAX_TIME), &mut samples);
         edit(&mut samples);
-        Chunk::pack(chunk.encoding(), chunk.size(), &samples, &mut chunks);
+        // A gap can take more bits than the samples that were in it. Two halves could then take twice the memory.
+        let store = if samples.len() < chunk.count() { Chunk::fill } else { Chunk::pack };
+        store(chunk.encoding(), chunk.size(), &samples, &mut chunks);
         self.replace(chunk.first().time, chunks);
     }
 
