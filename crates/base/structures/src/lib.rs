@@ -20,6 +20,7 @@
 //! - [`prefetch`]: cache hints.
 //! - [`random`]: the seeded random generator.
 //! - [`ranked`]: the sorted set: a table of members and a B+tree with counts.
+//! - [`record`]: a small hash that shares the names of its fields.
 //! - [`runs`]: a long sorted sequence whose clones share what has not changed.
 //! - [`sealed`]: large immutable strings, for zero-copy sends.
 //! - [`trim`]: releases the spare capacity of standard collections after a burst.

@@ -9,17 +9,23 @@
 //! link breaks, it is dropped. The exchange costs a step per shard and database, whatever is in them.
 
 use keyspace::{Db, DbIndex, Shard, ShardId, ShardMap, Space, UnixMillis};
+use structures::record::NameTable;
 
 /// See the head of this file.
 pub struct Staging {
     map: ShardMap,
     shards: Vec<Shard>,
+    /// The field names of its hashes.
+    pub names: NameTable,
 }
 
 impl Staging {
     /// Nothing yet. `map` and `databases` are those of the keyspace that it is to replace.
     pub fn new(map: ShardMap, databases: usize) -> Self {
-        Staging { map, shards: (0..map.shards()).map(|_| Shard::new(databases, map)).collect() }
+        let mut shards: Vec<_> = (0..map.shards()).map(|_| Shard::new(databases, map)).collect();
+        let names = NameTable::default();
+        shards.iter_mut().for_each(|shard| shard.keep_names_in(&names));
+        Staging { map, shards, names }
     }
 
     /// All of it, as an operation's view.
@@ -30,6 +36,7 @@ impl Staging {
 
     /// Puts it in place. The databases of `seen`, which has every shard, are empty.
     pub fn install(mut self, seen: &mut Space<'_>) {
+        seen.replace_names(&self.names);
         for (id, shard) in seen.shards_mut() {
             for (db, table) in dbs(&mut self.shards[id.index()]) {
                 shard.put_db(db, table);

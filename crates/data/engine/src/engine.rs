@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering}
 
 use command::context::Random;
 use keyspace::{AccessClock, Counts, DbIndex, Ledger, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
+use structures::record::NameTable;
 
 use crate::gate::Gate;
 use crate::hot::HotLock;
@@ -86,10 +87,13 @@ impl Engine {
         let mut watched = Vec::with_capacity(shards);
         let tracked: Arc<TrackedTotals> = Arc::default();
         let ledger: Arc<Ledger> = Arc::default();
+        let names = NameTable::default();
+        ledger.count_names(&names);
         let shards_of_keys = Shards::new(shards, |_| {
             let mut shard = Shard::new(databases, map);
             shard.watched.tracked.count_in(tracked.clone());
             shard.declare_in(&ledger);
+            shard.keep_names_in(&names);
             counts.push(shard.counts());
             watched.push(shard.watched.count());
             shard

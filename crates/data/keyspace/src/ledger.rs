@@ -10,13 +10,17 @@
 
 use std::cell::Cell;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize};
+
+use structures::record::NameTable;
 
 /// An owner of counted memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Account {
-    /// Keys, values, their tables and metadata, and the table of client-side caching.
+    /// Keys, values, their tables and metadata, the field names that hashes share, and the table of client-side
+    /// caching.
     Keyspace,
     /// The buffers and registrations of normal and Pub/Sub clients.
     Clients,
@@ -87,6 +91,12 @@ impl Ledger {
             }
             _ => self.add(account, after as i64 - before as i64),
         }
+    }
+
+    /// Makes a table of field names count as part of the keyspace.
+    pub fn count_names(self: &Arc<Self>, names: &NameTable) {
+        let ledger = self.clone();
+        names.report_to(Some(Arc::new(move |before, after| ledger.resize(Account::Keyspace, before, after))));
     }
 
     /// Until the scope ends, what this thread adds to the keyspace does not count.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use resp::error::{self, Error};
 use structures::entry::{Entry, Payload, PayloadMut};
 use structures::number;
+use structures::record::NameTable;
 use structures::table::{FoundMut, Probe};
 use value::{RawString, Value};
 
@@ -608,6 +609,9 @@ impl Space<'_> {
             let (map, tables) = (self.map, &part.tables);
             shard.watched.touch_all(|d, key| (d == db).then(|| (tables.find(&map.key(key)).is_some(), After::Gone)));
             self.detached.extend(shard.take_db(db));
+        }
+        if removed > 0 && self.shards.iter().all(|(_, shard)| shard.present().all(|(_, db)| db.is_empty())) {
+            self.replace_names(&NameTable::default());
         }
         removed
     }

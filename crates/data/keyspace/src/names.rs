@@ -1,35 +1,49 @@
-//! Lets the small hashes of a shard share the names of their fields (`structures::record`).
+//! Turns small hashes into records, which share the names of their fields (`structures::record`).
 //!
-//! Each shard has its own table, so sharing takes no other lock. The lists of names are working memory, bounded by the table's size.
+//! All shards of a keyspace have the same table of names, which declares its memory in the ledger itself.
 
 use structures::entry::{Payload, PayloadMut};
+use structures::record::{Arrival, NameTable};
 use value::Value;
 
-use crate::{Key, Space};
+use crate::{Key, OnExpired, Space};
 
 impl Space<'_> {
-    /// A command has added fields to a hash, or removed some.
+    /// A command has added fields to a hash that had names of its own, such as a new one.
     pub fn share_names(&mut self, key: &Key<'_>) {
+        // Commands that are obeyed come from an AOF, a primary or a slot migration.
+        let arrival = if self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written };
         let db = self.db;
         let shard = self.shard(key);
-        let mut names = std::mem::take(&mut shard.names);
+        let names = shard.names.take().unwrap_or_default();
         let (table, mut observers) = shard.parts(db, key.hash);
         if let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers)
             && matches!(found.get().payload(), Payload::Value(Value::Hash(hash)) if hash.has_own_names())
             && let PayloadMut::Value(Value::Hash(hash)) = found.get_mut().payload_mut()
         {
-            hash.share_names(&mut names, key.hash);
+            hash.share_names(&names, arrival);
         }
-        shard.names = names;
+        shard.names = Some(names);
     }
 
-    /// The same for a value that is about to be stored. The hashes of hidden databases have names of their own.
+    /// Gives the keyspace, which is empty, another table. The former one stops counting: the hashes that still use it
+    /// are being freed or written to a snapshot. The operation must hold every shard.
+    pub fn replace_names(&mut self, names: &NameTable) {
+        if let Some((_, shard)) = self.shards.first() {
+            shard.names.iter().for_each(|former| former.report_to(None));
+            shard.counts.ledger.iter().for_each(|ledger| ledger.count_names(names));
+        }
+        self.shards.iter_mut().for_each(|(_, shard)| shard.keep_names_in(names));
+    }
+
+    /// Like [`Space::share_names`], for a whole value that is about to be stored. The hashes of hidden databases have
+    /// names of their own.
     #[inline]
     pub(crate) fn share_names_of(&mut self, key: &Key<'_>, value: &mut Value) {
         if let Value::Hash(hash) = value
             && self.db.index() < self.databases()
         {
-            hash.share_names(&mut self.shard(key).names, key.hash);
+            hash.share_names(self.shard(key).names.get_or_insert_default(), Arrival::Loaded);
         }
     }
 }

@@ -34,7 +34,8 @@ pub struct Shard {
     /// seen an earlier time cannot be ordered after that operation.
     pub last_time: i64,
     pub(crate) counts: Counter,
-    pub(crate) names: NameTable,
+    /// The field names of small hashes. A shard that was given no table makes its own.
+    pub(crate) names: Option<NameTable>,
     pub(crate) sinks: Sinks,
     /// Big collections on their way into a snapshot, the one in progress first.
     pub(crate) bigs: VecDeque<Big>,
@@ -57,7 +58,7 @@ impl Shard {
             key_offsets: None,
             last_time: 0,
             counts: Counter::default(),
-            names: NameTable::default(),
+            names: None,
             sinks: [None, None],
             bigs: VecDeque::new(),
             noted: Vec::new(),
@@ -95,6 +96,11 @@ impl Shard {
     pub fn declare_in(&mut self, ledger: &Arc<crate::Ledger>) {
         self.counts.ledger = Some(ledger.clone());
         self.watched.tracked.ledger = Some(ledger.clone());
+    }
+
+    /// Makes this shard, which is still empty, keep the field names of its hashes in the table of its keyspace.
+    pub fn keep_names_in(&mut self, names: &NameTable) {
+        self.names = Some(names.clone());
     }
 
     /// Brings the numbers of keys up to date.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   listpack:   field value field value …
-//!   record:     value value …, and a reference to names that other hashes have too  (clients see a `listpack`)
+//!   record:     value value …, and a reference to names that other hashes may have too  (clients see a `listpack`)
 //!   hashtable:  one allocation per field: field, expiry if it has one, value        (a `structures::entry::Entry`)
 //! ```
 //!
@@ -26,7 +26,7 @@ use structures::defrag::Defrag;
 use structures::dual::{Dual, DualMut, DualRef, SmallHash};
 use structures::entry::{Entry, Payload};
 use structures::listpack::{self, Listpack, Pos};
-use structures::record::{Items, NameTable};
+use structures::record::{Arrival, FieldNames, Items, NameTable, Record};
 use structures::table;
 use structures::table::Found;
 
@@ -144,6 +144,9 @@ impl Hash {
             || small.get().is_ok_and(|pack| !crate::has_room(pack, bytes))
         {
             self.become_table();
+        } else if fields > 2 && small.get().is_err_and(|record| fields > record.fields() + 1) {
+            // A record would look up a list of names for each new field.
+            self.unshare();
         }
     }
 
@@ -186,10 +189,10 @@ impl Hash {
         matches!(self.repr.get(), DualRef::Small(small) if small.get().is_ok())
     }
 
-    /// Shares the names of the fields, if `table` has seen them in hashes of other owners. Only [`Hash::memory`] changes.
-    pub fn share_names(&mut self, table: &mut NameTable, owner: u64) {
+    /// Moves the names of a small hash into `table`. Only [`Hash::memory`] changes.
+    pub fn share_names(&mut self, table: &NameTable, arrival: Arrival) {
         if let DualMut::Small(small) = self.repr.get_mut()
-            && let Some(record) = small.get().ok().and_then(|pack| table.share(pack, owner))
+            && let Some(record) = small.get().ok().and_then(|pack| Record::of(pack, table, arrival))
         {
             *small = record.into();
         }
@@ -245,9 +248,14 @@ impl Hash {
         let is_short = field.len().max(value.len()) <= limits.hash_listpack_value;
         if let (DualMut::Small(small), true) = (self.repr.get_mut(), is_short)
             && let Err(record) = small.get_mut()
-            && record.find(field).map(|(at, _)| at).is_some_and(|at| record.replace(at, value))
         {
-            return Met::Field;
+            match record.find(field).map(|(at, _)| at) {
+                Some(at) if record.replace(at, value) => return Met::Field,
+                None if record.fields() < limits.hash_listpack_entries && record.push(field, value) => {
+                    return Met::Nothing;
+                }
+                _ => {}
+            }
         }
         if is_short && let Some(pack) = self.unshare().filter(|pack| crate::has_room(pack, field.len() + value.len())) {
             if let Some(pos) = Self::find_packed(pack, field) {
@@ -287,11 +295,12 @@ impl Hash {
     /// Removes a field; answers whether it was there.
     pub fn remove(&mut self, field: &[u8]) -> bool {
         match self.repr.get_mut() {
-            DualMut::Big(big) => return big.remove(field).is_some(),
-            DualMut::Small(small) if small.get().is_err_and(|record| record.find(field).is_none()) => return false,
-            DualMut::Small(_) => {}
+            DualMut::Big(big) => big.remove(field).is_some(),
+            DualMut::Small(small) => match small.get_mut() {
+                Ok(pack) => Self::find_packed(pack, field).map(|pos| pack.remove_from(pos, 2)).is_some(),
+                Err(record) => record.remove(field),
+            },
         }
-        self.unshare().is_some_and(|pack| Self::find_packed(pack, field).map(|pos| pack.remove_from(pos, 2)).is_some())
     }
 
     // --- expiry of fields
@@ -457,6 +466,14 @@ impl Hash {
         }
     }
 
+    /// Its share of the field names that are stored apart from it, which [`Hash::memory`] omits.
+    pub fn memory_of_names(&self) -> usize {
+        match self.repr.get() {
+            DualRef::Small(small) => small.get().err().map_or(0, Record::memory_of_names),
+            DualRef::Big(_) => 0,
+        }
+    }
+
     /// The bytes allocated. O(1).
     #[inline]
     pub fn memory(&self) -> usize {
@@ -493,7 +510,7 @@ pub struct Fields<'a> {
 
 enum Walk<'a> {
     Packed(listpack::Iter<'a>),
-    Record(Items<'a>, Items<'a>),
+    Record(FieldNames<'a>, Items<'a>),
     Table(table::Iter<'a, Field>),
 }
 
@@ -504,7 +521,7 @@ impl<'a> Iterator for Fields<'a> {
         match &mut self.walk {
             Walk::Packed(items) => Some(FieldView { field: items.next()?, value: items.next()?, expire: None }),
             Walk::Record(names, values) => {
-                Some(FieldView { field: names.next()?, value: values.next()?, expire: None })
+                Some(FieldView { field: Item::Bytes(names.next()?), value: values.next()?, expire: None })
             }
             Walk::Table(found) => found.next().map(|found| view_of(&found)),
         }
@@ -600,11 +617,11 @@ mod tests {
             let mut rng = test_rng(seed);
             let mut hash = Hash::new();
             let mut model = Model::new();
-            let mut names = NameTable::default();
+            let names = NameTable::default();
             for (step, field, value, time) in steps {
                 if time % 2 == 0 {
                     let before = hash.listpack().map(|pack| pack.as_bytes().to_vec());
-                    (0..4).for_each(|owner| hash.share_names(&mut names, owner << 48));
+                    hash.share_names(&names, if time % 4 == 0 { Arrival::Loaded } else { Arrival::Written });
                     prop_assert_eq!(hash.listpack().map(|pack| pack.as_bytes().to_vec()), before);
                 }
                 match step {

@@ -265,8 +265,8 @@ impl Aside {
     }
 
     /// Takes in what a file holds. What is here already is newer.
-    fn read(&self, control: &Control, map: keyspace::ShardMap, now: UnixMillis, file: &[u8]) -> Result<(), String> {
-        let databases = control.env.databases;
+    fn read(&self, control: &Control, engine: &Engine, file: &[u8]) -> Result<(), String> {
+        let (databases, now) = (control.env.databases, engine.now());
         let mut decoder = Decoder::new(Options {
             limits: control.env.limits,
             acceptance: Acceptance::Relaxed,
@@ -275,7 +275,9 @@ impl Aside {
         });
         decoder.feed(file);
         decoder.finish();
-        let mut staging = Staging::new(map, usize::from(databases));
+        let mut staging = Staging::new(engine.map, usize::from(databases));
+        // The keys may be put back, and their hashes keep this table.
+        engine.ledger.count_names(&staging.names);
         let (mut db, mut told) = (DbIndex(0), BTreeMap::new());
         loop {
             match decoder.next().map_err(|e| log_text::snapshot::damaged(e.offset, &e.damage.to_string()))? {
@@ -395,7 +397,7 @@ impl Aside {
         let file = disk.open(disk::path(&file_name(control)));
         let file = file.and_then(|file| file.map(|mut file| disk::read_whole(&mut *file)).transpose());
         let read = file.map_err(String::from).and_then(|file| match file {
-            Some(file) => self.read(control, engine.map, engine.now(), &file),
+            Some(file) => self.read(control, engine, &file),
             None => Ok(()),
         });
         if let Err(why) = read {

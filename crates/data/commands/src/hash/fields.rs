@@ -53,14 +53,14 @@ pub(super) struct Times {
     pub(super) were: bool,
     /// Fields that were overwritten after their time had come.
     over: Vec<Vec<u8>>,
-    /// The hash was small, so it may share its field names.
-    is_small: bool,
+    /// The hash was a listpack, as a new one is. One that shares its field names already goes on doing so by itself.
+    had_own_names: bool,
     has_new_names: bool,
 }
 
 impl Times {
     pub(super) fn of(hash: &Hash) -> Self {
-        Times { were: hash.expiring() > 0, over: Vec::new(), is_small: hash.is_small(), has_new_names: false }
+        Times { were: hash.expiring() > 0, over: Vec::new(), had_own_names: hash.has_own_names(), has_new_names: false }
     }
 
     /// Counts what a write has met; answers whether the field is new.
@@ -73,16 +73,11 @@ impl Times {
         met != Met::Field
     }
 
-    /// The command has removed fields.
-    pub(super) fn after_removal(self) -> Self {
-        Times { has_new_names: true, ..self }
-    }
-
     /// Tells that the command is done with the hash, of which `left` fields have a time now. To be called before the
     /// command's own events.
     #[inline]
     pub(super) fn tell(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, left: usize) {
-        if self.is_small && self.has_new_names {
+        if self.had_own_names && self.has_new_names {
             ctx.space.share_names(key);
         }
         if self.were {

@@ -29,7 +29,7 @@ pub(super) fn hdel(ctx: &mut Context<'_, '_>) -> Done {
     }
     let (emptied, left) = (hash.is_empty(), hash.expiring());
     if removed > 0 {
-        times.after_removal().tell(ctx, &key, left);
+        times.tell(ctx, &key, left);
         ctx.changed(&key, class::HASH, "hdel", removed as u64);
         if has_expired {
             fields::journal(ctx, &[b"HDEL", key.bytes], &told);

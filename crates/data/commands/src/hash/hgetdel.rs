@@ -30,7 +30,7 @@ pub(super) fn hgetdel(ctx: &mut Context<'_, '_>) -> Done {
     }
     let (emptied, left) = (hash.is_empty(), hash.expiring());
     if !removed.is_empty() {
-        times.after_removal().tell(ctx, &key, left);
+        times.tell(ctx, &key, left);
         ctx.changed(&key, class::HASH, "hdel", removed.len() as u64);
         ctx.name_fields(&removed);
         fields::journal(ctx, &[b"HDEL", key.bytes], &removed);

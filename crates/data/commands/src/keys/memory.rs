@@ -6,11 +6,13 @@
 //! ```
 //!
 //! Every value knows its size, so `SAMPLES` is checked and has no effect.
+//! Field names are divided among the hashes that share them.
 //! What the tables take MEMORY STATS tells. Looking is no access, and finds nothing to count a miss for.
 
 use command::context::{Context, Done};
 use resp::error;
 use structures::entry::Payload;
+use value::Value;
 
 use crate::options::{integer, is};
 
@@ -30,6 +32,7 @@ pub(super) fn usage(ctx: &mut Context<'_, '_>) -> Done {
     };
     let beside = match view.payload() {
         Payload::Int(_) | Payload::Bytes { .. } => 0,
+        Payload::Value(Value::Hash(hash)) => hash.memory() + hash.memory_of_names(),
         Payload::Value(value) => value.memory(),
     };
     let bytes = view.allocation_size() + beside;

@@ -1,0 +1,146 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::defrag::{Allocation, Cursor, Heap};
+use crate::random::Random;
+
+type Fields = Vec<(Vec<u8>, Vec<u8>)>;
+
+fn pairs(fields: &Fields) -> Listpack {
+    fields.iter().flat_map(|(name, value)| [&name[..], &value[..]]).collect()
+}
+
+/// A table, and the bytes that it has reported.
+fn counted() -> (NameTable, Arc<AtomicUsize>) {
+    let bytes = Arc::new(AtomicUsize::new(0));
+    let (table, sum) = (NameTable::default(), bytes.clone());
+    table.report_to(Some(Arc::new(move |before: usize, after: usize| {
+        sum.fetch_add(after.wrapping_sub(before), Relaxed);
+    })));
+    (table, bytes)
+}
+
+fn name(n: usize) -> Vec<u8> {
+    match n {
+        0 => Vec::new(),
+        1 => b"-12".to_vec(),
+        2 => vec![b'n'; 200],
+        _ => format!("f{n}").into_bytes(),
+    }
+}
+
+fn text() -> impl Strategy<Value = Vec<u8>> {
+    prop_oneof![
+        "[a-c0-9]{0,70}".prop_map(String::into_bytes),
+        (200..250usize).prop_map(|len| vec![b'x'; len]),
+        (any::<i64>(), 0..64u32).prop_map(|(value, shift)| (value >> shift).to_string().into_bytes()),
+    ]
+}
+
+struct MoveAll;
+
+impl Heap for MoveAll {
+    fn fragmented_bytes(&self) -> u64 {
+        0
+    }
+
+    fn relocate(&self, _: &Allocation, reallocate: &mut dyn FnMut()) -> bool {
+        reallocate();
+        true
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..Default::default() })]
+
+    #[test]
+    fn a_record_is_its_listpack(
+        count in 1..=MOST_NAMES,
+        edits in prop::collection::vec((0..70usize, prop::option::weighted(0.7, text())), 0..60),
+    ) {
+        let (table, bytes) = counted();
+        let mut fields: Fields = (0..count).map(|n| (name(n), name(n))).collect();
+        let mut record = Record::of(&pairs(&fields), &table, Arrival::Written).expect("it is within the limits");
+        for (name, value) in edits.into_iter().map(|(n, value)| (name(n), value)) {
+            let before = (record.clone(), fields.clone());
+            let (at, memory) = (fields.iter().position(|(own, _)| *own == name), bytes.load(Relaxed) + record.memory());
+            prop_assert_eq!(record.find(&name), at.map(|at| (at, &name[..])));
+            if let Some(value) = value {
+                let is_done = match at {
+                    Some(at) => record.replace(at, &value),
+                    None => record.push(&name, &value),
+                };
+                match at {
+                    Some(at) => fields[at].1 = value,
+                    None => fields.push((name, value)),
+                }
+                let fits = Record::of(&pairs(&fields), &table, Arrival::Written).is_some();
+                prop_assert_eq!(is_done, fits, "the limits do not depend on the history");
+                if !is_done {
+                    fields = before.1.clone();
+                }
+            } else {
+                prop_assert_eq!(record.remove(&name), at.map(|at| fields.remove(at)).is_some());
+                prop_assert!(bytes.load(Relaxed) + record.memory() <= memory);
+            }
+            record.defrag(&mut Defrag::new(&MoveAll, Cursor::default(), 100));
+            let loaded = Record::of(&pairs(&fields), &table, Arrival::Loaded).map(|it| (it, fields.clone()));
+            for (record, expected) in [before, (record.clone(), fields.clone())].into_iter().chain(loaded) {
+                prop_assert_eq!(record.fields(), expected.len());
+                prop_assert_eq!(record.to_listpack().as_bytes().to_vec(), pairs(&expected).as_bytes().to_vec());
+            }
+        }
+        drop(record);
+        prop_assert_eq!(bytes.load(Relaxed), 0);
+    }
+}
+
+#[test]
+fn defragmentation_moves_a_list_that_has_one_record() {
+    let (table, pack) = (NameTable::default(), pairs(&vec![(name(3), name(4))]));
+    let moves = |record: &mut Record| {
+        let mut defrag = Defrag::new(&MoveAll, Cursor::default(), 100);
+        record.defrag(&mut defrag);
+        defrag.hits
+    };
+    let mut record = Record::of(&pack, &table, Arrival::Written).expect("it is small");
+    assert_eq!(moves(&mut record), 2);
+    let second = Record::of(&pack, &table, Arrival::Written).expect("it is small");
+    assert_eq!((moves(&mut record), record.list_bytes().as_ptr()), (1, second.list_bytes().as_ptr()));
+}
+
+#[test]
+fn threads_may_add_and_free_one_list_at_once() {
+    let ((table, bytes), pack) = (counted(), pairs(&vec![(name(3), name(4))]));
+    let churn = || {
+        for _ in 0..if cfg!(miri) { 20 } else { 5000 } {
+            let mut record = Record::of(&pack, &table, Arrival::Written).expect("it is small");
+            record.defrag(&mut Defrag::new(&MoveAll, Cursor::default(), 100));
+            assert!(record.push(b"next", b"1") && record.find(&name(3)).is_some());
+        }
+    };
+    std::thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(churn)));
+    assert_eq!(bytes.load(Relaxed), 0);
+}
+
+#[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_load_finds_the_list_that_hashes_had_in_common_among_hashes_with_unique_names() {
+    let ((table, bytes), mut random) = (counted(), Random::new(1));
+    let load = |names: Vec<String>| {
+        let fields: Fields = names.into_iter().map(|name| (name.into_bytes(), b"1".to_vec())).collect();
+        let record = Record::of(&pairs(&fields), &table, Arrival::Loaded).expect("it is small");
+        assert!(record.names().eq(fields.iter().map(|(name, _)| &name[..])));
+        record
+    };
+    let mut records = Vec::new();
+    for n in 0..3000 {
+        records.push(load((0..30).filter(|_| random.below(3) > 0).map(|field| format!("field_{field}")).collect()));
+        load(vec![format!("unique_{n}"), format!("other_{n}")]);
+    }
+    // Lists of their own would take 200 bytes each.
+    assert!(bytes.load(Relaxed) < 10 * records.len(), "{}", bytes.load(Relaxed));
+}
