@@ -1,0 +1,4 @@
+//! Tests of a whole server with the families installed, which holds for the whole process.
+
+mod clock;
+mod memory;
