@@ -75,7 +75,8 @@ impl Builder {
             open.links.push(link);
         }
         open.count += 1;
-        if !open.shape.fits(open.count, self.bytes.len() - open.start) {
+        let bytes = self.bytes.len() - open.start;
+        if !open.shape.fits(open.count, bytes) && Page::<Link>::is_complete(open.shape, open.count, bytes) {
             self.flush(open);
         }
     }
@@ -91,8 +92,9 @@ impl Builder {
 
     fn close(&mut self, mut open: Open) -> Option<Link> {
         self.depth -= 1;
-        if open.pages.is_none() && open.links.is_empty() {
-            let header = open.shape.header(open.count, self.bytes.len() - open.start);
+        let bytes = self.bytes.len() - open.start;
+        if open.pages.is_none() && open.links.is_empty() && open.shape.fits(open.count, bytes) {
+            let header = open.shape.header(open.count, bytes);
             self.bytes[open.start - HEADER..open.start].copy_from_slice(&header);
             return None;
         }

@@ -77,7 +77,9 @@ impl<L: Footprint> Collection<L> {
     /// Appends entries, whose names are new.
     pub fn push_page(&mut self, mut page: Page<L>) {
         // A very long name gets a page of its own, or each edit of a neighbour would copy it.
-        let last = page.is_oversized().then(|| page.split_off(page.count() - 1));
+        let has_long_name =
+            page.is_oversized() && page.entries().last().is_some_and(|(name, _)| name.len() > MAX_BYTES);
+        let last = has_long_name.then(|| page.split_off(page.count() - 1));
         for mut page in std::iter::once(page).chain(last).filter(|page| page.count() > 0) {
             page.id = self.pages.key() + 1;
             if let Some(index) = &mut self.index {
@@ -138,8 +140,11 @@ impl<L: Footprint> Collection<L> {
     fn edit_page(&mut self, at: usize, edit: impl FnOnce(&mut Page<L>, usize)) {
         self.pages.edit(at, |page, offset| {
             let page = Arc::make_mut(page);
+            let before = page.byte_len();
             edit(page, offset);
-            (page.shape() == Shape::Array && page.is_oversized()).then(|| Arc::new(page.split_off(page.count() / 2)))
+            // A parsed page may be oversized already, and a removal must not allocate another.
+            let splits = page.shape() == Shape::Array && page.byte_len() > before && page.is_oversized();
+            splits.then(|| Arc::new(page.split_off(page.count() / 2)))
         });
     }
 

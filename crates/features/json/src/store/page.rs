@@ -4,10 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use structures::defrag::Defrag;
+use structures::packed::size_class;
 use structures::varint;
 
 use super::packed::{self, LINK, Shape};
 use super::tree::{Footprint, Item, arc_memory, defrag_among, vec_memory};
+
+/// Entries of up to a kilobyte each come close to a size class before they take this many bytes.
+const MOST_PARSED_BYTES: usize = 16 * 1024;
 
 /// A value.
 #[derive(Clone, Debug)]
@@ -111,12 +115,24 @@ impl<L: Footprint> Page<L> {
         page
     }
 
+    /// Whether a parser closes a page of so many entries and bytes. It goes on until the page wastes at most a tenth,
+    /// so that a loaded document is not larger than one whose values have grown in place.
+    pub fn is_complete(shape: Shape, count: usize, bytes: usize) -> bool {
+        let allocated = arc_memory(size_of::<Self>()) + size_of::<Arc<Self>>() + size_class(bytes);
+        !shape.fits(count, 0) || allocated <= bytes + bytes / 10 || bytes > MOST_PARSED_BYTES
+    }
+
     pub fn shape(&self) -> Shape {
         self.shape
     }
 
     pub fn count(&self) -> usize {
         self.count
+    }
+
+    /// The bytes of its entries, without their large values.
+    pub fn byte_len(&self) -> usize {
+        self.bytes.len()
     }
 
     pub fn entries(&self) -> Cursor<'_, L> {
@@ -128,7 +144,7 @@ impl<L: Footprint> Page<L> {
         self.shape.fits(self.count, self.bytes.len())
     }
 
-    /// Whether it has twice the size at which pages are closed.
+    /// Whether it has twice the size at which appending starts another page.
     pub fn is_oversized(&self) -> bool {
         self.count > 1 && !self.shape.fits(self.count / 2, self.bytes.len() / 2)
     }
