@@ -27,8 +27,10 @@ pub trait Clock: Send + Sync {
 /// A step back of the clock by less than this is not followed: `now` stands still until the clock has caught up.
 const SMALL_STEP_MS: i64 = 1000;
 
-/// The latest time that was told, in whatever operation.
+/// The latest time that any operation has read. It has a cache line of its own: every lock reads the milliseconds, and
+/// every `TIME` writes the microseconds.
 #[derive(Debug)]
+#[repr(align(64))]
 struct Latest(AtomicI64);
 
 impl Latest {
