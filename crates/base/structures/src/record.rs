@@ -8,15 +8,15 @@
 //! whose first four bytes are a length below 2 GiB.
 //!
 //! Invariants:
-//! 1. Every hash within the limits becomes a record, whether or not another has its names. Waiting for names to recur
-//!    would make the size of a data set depend on the order in which it is written or loaded. A list that one hash uses
-//!    costs about 35 bytes more than a listpack; `names` has the table of lists.
+//! 1. The names alone decide whether a hash that a client writes becomes a record (`worth`). Waiting for names to recur
+//!    would make the size of a data set depend on the order in which it is written. `names` has the table of lists.
 //! 2. Removing a field clears its bit and keeps the list, so it never allocates. `supersets` finds such lists again
-//!    during a load.
+//!    during a load, also for hashes whose remaining names would not get a list of their own.
 
 mod items;
 mod names;
 mod supersets;
+mod worth;
 
 use std::mem::ManuallyDrop;
 
@@ -26,6 +26,7 @@ pub use self::items::Items;
 use self::items::{MOST_NAME_BYTES, MOST_NAMES, Texts, encode};
 use self::names::Names;
 pub use self::names::{NameTable, OnResize};
+use self::worth::{LIST_OVERHEAD, deserves_list};
 use crate::block::{Block, capacity};
 use crate::defrag::Defrag;
 use crate::item::Item;
@@ -67,6 +68,22 @@ fn first(count: usize) -> u64 {
     u64::MAX >> (MOST_NAMES - count)
 }
 
+/// The encoded names and values of a listpack, unless they exceed the limits.
+fn split(pairs: &Listpack) -> Option<(Buffer, Buffer)> {
+    if pairs.is_empty() || pairs.byte_len() > 2 * MOST_BYTES || pairs.len() > 2 * MOST_NAMES {
+        return None;
+    }
+    let (mut names, mut values, mut items) = (Buffer::new(), Buffer::new(), pairs.iter());
+    while let (Some(name), Some(value)) = (items.next(), items.next()) {
+        encode(Item::Bytes(&name.text()), &mut names)?;
+        encode(value, &mut values)?;
+        if names.len() > MOST_NAME_BYTES || values.len() > MOST_BYTES {
+            return None;
+        }
+    }
+    Some((names, values))
+}
+
 /// The names of a record's fields.
 #[derive(Clone)]
 pub struct FieldNames<'a> {
@@ -90,28 +107,24 @@ impl<'a> Iterator for FieldNames<'a> {
 }
 
 impl Record {
-    /// The record with these names and values in turn, unless they exceed the limits.
+    /// The record with these names and values in turn, unless they exceed the limits or are better left in a listpack.
     pub fn of(pairs: &Listpack, table: &NameTable, arrival: Arrival) -> Option<Record> {
-        if pairs.is_empty() || pairs.byte_len() > 2 * MOST_BYTES || pairs.len() > 2 * MOST_NAMES {
+        let (names, values) = split(pairs)?;
+        let (gets_list, is_loaded) = (deserves_list(&names), arrival == Arrival::Loaded);
+        let may_join = is_loaded && capacity(HEADER + values.len()) < pairs.memory();
+        if !gets_list && !may_join {
             return None;
         }
-        let (mut names, mut values, mut items) = (Buffer::new(), Buffer::new(), pairs.iter());
-        while let (Some(name), Some(value)) = (items.next(), items.next()) {
-            encode(Item::Bytes(&name.text()), &mut names)?;
-            encode(value, &mut values)?;
-            if names.len() > MOST_NAME_BYTES || values.len() > MOST_BYTES {
-                return None;
-            }
+        let all = first(pairs.len() / 2);
+        if let Some(list) = table.find(&names) {
+            return Some(Record::new(list, all, &[&values]));
         }
-        let known = table.find(&names);
-        if known.is_none()
-            && arrival == Arrival::Loaded
-            && let Some(superset) = table.supersets().find(&names)
-        {
+        let surcharge = if gets_list { 0 } else { LIST_OVERHEAD + names.len() };
+        if is_loaded && let Some(superset) = table.supersets().find(&names, surcharge) {
             let list = table.find(&superset.list).unwrap_or_else(|| table.intern(&superset.list));
             return Some(Record::new(list, superset.mask, &[&values]));
         }
-        Some(Record::new(known.unwrap_or_else(|| table.intern(&names)), first(pairs.len() / 2), &[&values]))
+        gets_list.then(|| Record::new(table.intern(&names), all, &[&values]))
     }
 
     /// `values` are encoded, and within the limit.
@@ -208,7 +221,7 @@ impl Record {
         encode(Item::Bytes(value).canonical(), &mut encoded).is_some() && self.splice(index, &encoded)
     }
 
-    /// Appends a field whose name it does not have. Returns false, and changes nothing, if that exceeds the limits.
+    /// Appends a field whose name it does not have. Returns false, and changes nothing, if it must become a listpack.
     pub fn push(&mut self, name: &[u8], value: &[u8]) -> bool {
         let Some(longer) = self.with_field(name, value) else { return false };
         *self = longer;
@@ -232,7 +245,7 @@ impl Record {
             self.names().try_for_each(|own| encode(Item::Bytes(own), &mut names))?;
         }
         encode(Item::Bytes(name), &mut names)?;
-        if count > MOST_NAMES || names.len() > MOST_NAME_BYTES {
+        if count > MOST_NAMES || names.len() > MOST_NAME_BYTES || !deserves_list(&names) {
             return None;
         }
         let table = list.table();

@@ -9,10 +9,10 @@ use value::Value;
 use crate::{Key, OnExpired, Space};
 
 impl Space<'_> {
-    /// A command has added fields to a hash that had names of its own, such as a new one.
-    pub fn share_names(&mut self, key: &Key<'_>) {
+    /// A command has added fields to a hash that had names of its own, or to a new one.
+    pub fn share_names(&mut self, key: &Key<'_>, is_new: bool) {
         // Commands that are obeyed come from an AOF, a primary or a slot migration.
-        let arrival = if self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written };
+        let arrival = if is_new && self.on_expired == OnExpired::Obey { Arrival::Loaded } else { Arrival::Written };
         let db = self.db;
         let shard = self.shard(key);
         let names = shard.names.take().unwrap_or_default();

@@ -39,9 +39,14 @@ pub struct NameTable(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    stripes: [RwLock<Stripe>; STRIPES],
+    stripes: [Padded; STRIPES],
     supersets: Supersets,
 }
+
+/// Keeps the locks on cache lines of their own, away from each other and from the count of the `Arc`.
+#[derive(Default)]
+#[repr(align(64))]
+struct Padded(RwLock<Stripe>);
 
 #[derive(Default)]
 struct Stripe {
@@ -99,7 +104,7 @@ impl NameTable {
     }
 
     fn stripe(&self, hash: u64) -> &RwLock<Stripe> {
-        &self.0.stripes[hash as usize % STRIPES]
+        &self.0.stripes[hash as usize % STRIPES].0
     }
 
     fn write(&self, hash: u64) -> RwLockWriteGuard<'_, Stripe> {

@@ -40,7 +40,7 @@ struct Slot {
 struct Draft {
     merged: Vec<u8>,
     published: Option<Arc<[u8]>>,
-    /// The bytes that publishing may cost.
+    /// The bytes of the merged names that no publishing has used up.
     credit: usize,
 }
 
@@ -59,14 +59,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Supersets {
     /// Learns from the encoded names of a hash, and returns a list that has all of them in this order, if one is known.
-    pub(super) fn find(&self, names: &[u8]) -> Option<Superset> {
+    /// `surcharge` is the cost of a list with just these names, if the hash would otherwise have none.
+    pub(super) fn find(&self, names: &[u8], surcharge: usize) -> Option<Superset> {
         let lowest_two = |[first, second]: [u64; 2], next: u64| [first.min(next), second.min(first.max(next))];
         let anchors = Texts(names).map(hash).fold([u64::MAX; 2], lowest_two);
         let anchors = anchors.into_iter().filter(|anchor| *anchor != u64::MAX);
         let (draft, superset) = anchors
             .clone()
             .filter_map(|anchor| self.draft_at(anchor))
-            .find_map(|draft| Draft::offer(&draft, names).ok().map(|superset| (draft, superset)))
+            .find_map(|draft| Draft::offer(&draft, names, surcharge).ok().map(|superset| (draft, superset)))
             .unwrap_or_else(|| (Arc::new(Mutex::new(Draft::of(names))), None));
         anchors.for_each(|anchor| self.claim(anchor, &draft));
         superset
@@ -95,19 +96,20 @@ impl Supersets {
 
 impl Draft {
     fn of(names: &[u8]) -> Self {
-        Draft { merged: names.to_vec(), published: None, credit: names.len() / 8 }
+        Draft { merged: names.to_vec(), published: None, credit: names.len() }
     }
 
     /// Merges the names into the draft, unless its published list has them.
-    fn offer(draft: &Mutex<Draft>, names: &[u8]) -> Result<Option<Superset>, TooLarge> {
+    fn offer(draft: &Mutex<Draft>, names: &[u8], surcharge: usize) -> Result<Option<Superset>, TooLarge> {
         let published = lock(draft).published.clone();
         if let Some(superset) = published.and_then(|list| Superset::of(list, names)) {
             return Ok(Some(superset));
         }
         let mut draft = lock(draft);
         draft.merged = merge(&draft.merged, names)?;
-        draft.credit += names.len() / 8;
-        let Some(left) = draft.credit.checked_sub(draft.merged.len().saturating_sub(names.len())) else {
+        draft.credit += names.len();
+        let added = draft.merged.len().saturating_sub(names.len()) + surcharge;
+        let Some(left) = draft.credit.checked_sub(8 * added) else {
             return Ok(None);
         };
         let list: Arc<[u8]> = draft.merged[..].into();

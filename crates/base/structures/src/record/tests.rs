@@ -13,6 +13,16 @@ fn pairs(fields: &Fields) -> Listpack {
     fields.iter().flat_map(|(name, value)| [&name[..], &value[..]]).collect()
 }
 
+/// A record, whatever its names look like.
+fn shared(pairs: &Listpack, table: &NameTable) -> Record {
+    let (names, values) = split(pairs).expect("it is within the limits");
+    Record::new(table.find(&names).unwrap_or_else(|| table.intern(&names)), first(pairs.len() / 2), &[&values])
+}
+
+fn with_names(names: &str) -> Listpack {
+    names.split(' ').flat_map(|name| [name.as_bytes(), &b"1"[..]]).collect()
+}
+
 /// A table, and the bytes that it has reported.
 fn counted() -> (NameTable, Arc<AtomicUsize>) {
     let bytes = Arc::new(AtomicUsize::new(0));
@@ -63,7 +73,7 @@ proptest! {
     ) {
         let (table, bytes) = counted();
         let mut fields: Fields = (0..count).map(|n| (name(n), name(n))).collect();
-        let mut record = Record::of(&pairs(&fields), &table, Arrival::Written).expect("it is within the limits");
+        let mut record = shared(&pairs(&fields), &table);
         for (name, value) in edits.into_iter().map(|(n, value)| (name(n), value)) {
             let before = (record.clone(), fields.clone());
             let (at, memory) = (fields.iter().position(|(own, _)| *own == name), bytes.load(Relaxed) + record.memory());
@@ -77,9 +87,10 @@ proptest! {
                     Some(at) => fields[at].1 = value,
                     None => fields.push((name, value)),
                 }
-                let fits = Record::of(&pairs(&fields), &table, Arrival::Written).is_some();
-                prop_assert_eq!(is_done, fits, "the limits do not depend on the history");
-                if !is_done {
+                if is_done {
+                    prop_assert!(split(&pairs(&fields)).is_some(), "the limits do not depend on the history");
+                } else {
+                    prop_assert!(Record::of(&pairs(&fields), &table, Arrival::Written).is_none());
                     fields = before.1.clone();
                 }
             } else {
@@ -106,9 +117,9 @@ fn defragmentation_moves_a_list_that_has_one_record() {
         record.defrag(&mut defrag);
         defrag.hits
     };
-    let mut record = Record::of(&pack, &table, Arrival::Written).expect("it is small");
+    let mut record = shared(&pack, &table);
     assert_eq!(moves(&mut record), 2);
-    let second = Record::of(&pack, &table, Arrival::Written).expect("it is small");
+    let second = shared(&pack, &table);
     assert_eq!((moves(&mut record), record.list_bytes().as_ptr()), (1, second.list_bytes().as_ptr()));
 }
 
@@ -117,9 +128,9 @@ fn threads_may_add_and_free_one_list_at_once() {
     let ((table, bytes), pack) = (counted(), pairs(&vec![(name(3), name(4))]));
     let churn = || {
         for _ in 0..if cfg!(miri) { 20 } else { 5000 } {
-            let mut record = Record::of(&pack, &table, Arrival::Written).expect("it is small");
+            let mut record = shared(&pack, &table);
             record.defrag(&mut Defrag::new(&MoveAll, Cursor::default(), 100));
-            assert!(record.push(b"next", b"1") && record.find(&name(3)).is_some());
+            assert!(record.push(b"a name that is worth a list", b"1") && record.find(&name(3)).is_some());
         }
     };
     std::thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(churn)));
@@ -139,8 +150,38 @@ fn a_load_finds_the_list_that_hashes_had_in_common_among_hashes_with_unique_name
     let mut records = Vec::new();
     for n in 0..3000 {
         records.push(load((0..30).filter(|_| random.below(3) > 0).map(|field| format!("field_{field}")).collect()));
-        load(vec![format!("unique_{n}"), format!("other_{n}")]);
+        load(vec![format!("a_unique_name_{n}"), format!("another_name_{n}")]);
     }
     // Lists of their own would take 200 bytes each.
     assert!(bytes.load(Relaxed) < 10 * records.len(), "{}", bytes.load(Relaxed));
+}
+
+#[test]
+fn maps_and_short_names_stay_in_their_listpack() {
+    let table = NameTable::default();
+    let is_record = |names| Record::of(&with_names(names), &table, Arrival::Written).is_some();
+    for names in [
+        "owner",
+        "rust go java",
+        "101 202 303 404 505 606 707",
+        "sku:10442 sku:99120 sku:31337 total",
+        "3f2b8c1e-77aa-4d10-9e5b-0c6a1d2e4f90",
+    ] {
+        assert!(!is_record(names), "{names}");
+    }
+    for names in ["user_id created_at address", "city street iso3166_1_alpha2", "0 1 2 3 4 5 6 7 8 9 10 11"] {
+        assert!(is_record(names), "{names}");
+    }
+    let mut record = shared(&with_names("user_id created_at"), &table);
+    assert!(record.push(b"sku:10442", b"1") && !record.push(b"sku:99120", b"1"));
+}
+
+#[test]
+fn a_load_shares_short_names_only_if_they_recur() {
+    let (table, bytes) = counted();
+    let load = |names: &str| Record::of(&with_names(names), &table, Arrival::Loaded);
+    assert!((0..100).all(|n| load(&format!("sku:{}", 10_000 + n / 2)).is_none()));
+    assert_eq!(bytes.load(Relaxed), 0);
+    let records: Vec<_> = (0..100).filter_map(|_| load("tokens updated")).collect();
+    assert!(records.len() > 70, "{}", records.len());
 }

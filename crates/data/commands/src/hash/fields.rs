@@ -55,12 +55,19 @@ pub(super) struct Times {
     over: Vec<Vec<u8>>,
     /// The hash was a listpack, as a new one is. One that shares its field names already goes on doing so by itself.
     had_own_names: bool,
+    was_empty: bool,
     has_new_names: bool,
 }
 
 impl Times {
     pub(super) fn of(hash: &Hash) -> Self {
-        Times { were: hash.expiring() > 0, over: Vec::new(), had_own_names: hash.has_own_names(), has_new_names: false }
+        Times {
+            were: hash.expiring() > 0,
+            over: Vec::new(),
+            had_own_names: hash.has_own_names(),
+            was_empty: hash.is_empty(),
+            has_new_names: false,
+        }
     }
 
     /// Counts what a write has met; answers whether the field is new.
@@ -78,7 +85,7 @@ impl Times {
     #[inline]
     pub(super) fn tell(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, left: usize) {
         if self.had_own_names && self.has_new_names {
-            ctx.space.share_names(key);
+            ctx.space.share_names(key, self.was_empty);
         }
         if self.were {
             self.settle(ctx, key, left);

@@ -151,9 +151,10 @@ pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: 
         }
         Kind::Hash => {
             let hash = ctx.space.edit_or_create::<Hash>(key).expect(KIND_FITS);
+            let is_new = hash.is_empty();
             values.iter().for_each(|(field, value)| _ = hash.set(field, value, limits));
             if hash.has_own_names() {
-                ctx.space.share_names(key);
+                ctx.space.share_names(key, is_new);
             }
             journal(ctx, "hset", key, values.iter().flat_map(|(field, value)| [*field, value]));
         }

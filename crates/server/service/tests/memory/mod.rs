@@ -73,7 +73,7 @@ fn the_size_of_all_other_types_does_not_depend_on_their_history() {
 #[test]
 fn the_field_names_of_a_flushed_keyspace_do_not_count_while_it_is_freed() {
     Instance::lend(8, |server| {
-        let writes: Vec<_> = (0..100).map(|n| format!("HSET {n} field{n} 1")).collect();
+        let writes: Vec<_> = (0..100).map(|n| format!("HSET {n} first_name_{n} 1 second_name_{n} 2")).collect();
         server.run(&writes);
         let (before, flushed) = (server.memory(), server.flush());
         assert_eq!(server.memory(), 0);

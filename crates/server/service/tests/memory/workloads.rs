@@ -115,6 +115,8 @@ pub const HASHES: &[Generator] = &[
         w.tolerance_percent = 35;
         w.hashes(150, 6, 8, 1);
     }),
+    ("hashes that are left with names too short for a list", |w| w.hashes(1, 1500, 3, 2)),
+    ("carts", |w| w.repeat(150, 2..12, &[], "HINCRBY # sku:100#0@ 1", &["HDEL # sku:100#0@"])),
     ("hashes at the limit of sharing", |w| w.hashes(2, 30, 65, 2)),
     ("optional fields, in any order", |w| {
         for key in 0..800 {
@@ -164,10 +166,12 @@ pub const OTHERS: &[Generator] = &[
     }),
     ("JSON objects", |w| w.repeat(6, 2..300, &["JSON.SET # $ {}"], "JSON.SET # $.m@ @", &["JSON.DEL # $.m@"])),
     ("JSON documents whose members have grown", |w| {
-        // A load divides an object into pages of a kilobyte, and the allocator rounds each up.
-        w.tolerance_percent = 35;
         w.repeat(20, 2..60, &["JSON.SET # $ {}"], "JSON.SET # $.m@ 0", &["JSON.DEL # $.m@"]);
         w.writes.extend((0..20).map(|key| format!("JSON.SET {key} $.* \"{}\"", "x".repeat(20 + 30 * key))));
+    }),
+    ("JSON arrays whose elements have grown", |w| {
+        w.repeat(20, 2..200, &["JSON.SET # $ []"], "JSON.ARRAPPEND # $ 0", &["JSON.DEL # $[@]"]);
+        w.writes.extend((0..20).map(|key| format!("JSON.SET {key} $[*] \"{}\"", "x".repeat(20 + 30 * key))));
     }),
     ("time series", |w| w.repeat(4, 100..400, &["TS.CREATE # CHUNK_SIZE 256"], "TS.ADD # @ 0.@", &["TS.DEL # @ @"])),
     ("time series with full chunks, which a gap makes longer", |w| {
