@@ -112,7 +112,7 @@ pub const HASHES: &[Generator] = &[
     ("many kinds that lose different fields", |w| w.hashes(30, 30, 8, 1)),
     ("kinds of a few hashes that lose different fields", |w| {
         // A load needs several hashes to find the list that they had in common.
-        w.tolerance_percent = 35;
+        w.tolerance_percent = 30;
         w.hashes(150, 6, 8, 1);
     }),
     ("hashes that are left with names too short for a list", |w| w.hashes(1, 1500, 3, 2)),
