@@ -132,8 +132,7 @@ impl Superset {
 /// were written.
 fn merge(list: &[u8], names: &[u8]) -> Result<Vec<u8>, TooLarge> {
     // `None` marks the place of one of `names`.
-    let mut places: SmallVec<[(u64, Option<&[u8]>); MOST_NAMES]> =
-        Texts(list).map(|name| (hash(name), Some(name))).collect();
+    let mut places: SmallVec<[_; MOST_NAMES]> = Texts(list).map(|name| (hash(name), Some(name))).collect();
     let mut next = 0;
     for wanted in Texts(names).map(hash) {
         let at = places.iter().position(|(own, name)| *own == wanted && name.is_some()).unwrap_or_else(|| {
