@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering}
 
 use command::context::Random;
 use keyspace::{AccessClock, Counts, DbIndex, Ledger, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
+use structures::record::NameTable;
 
 use crate::gate::Gate;
 use crate::hot::HotLock;
@@ -26,16 +27,22 @@ pub trait Clock: Send + Sync {
 /// A step back of the clock by less than this is not followed: `now` stands still until the clock has caught up.
 const SMALL_STEP_MS: i64 = 1000;
 
-/// The latest time that was told, in whatever operation.
+/// The latest time that any operation has read. It has a cache line of its own: every lock reads the milliseconds, and
+/// every `TIME` writes the microseconds.
 #[derive(Debug)]
+#[repr(align(64))]
 struct Latest(AtomicI64);
 
 impl Latest {
-    /// The time to tell when the clock shows this: never an earlier one than before, unless the clock was set back by
-    /// `large` or more.
+    /// Reads the clock. The result is never earlier than one before, unless the clock was set back by `large` or more.
     #[inline]
-    fn follow(&self, clock: i64, large: i64) -> i64 {
+    fn follow(&self, read: impl Fn() -> i64, large: i64) -> i64 {
+        let mut clock = read();
         let last = self.0.load(Ordering::Relaxed);
+        if last - clock >= large {
+            // This thread may have been preempted since it read the clock.
+            clock = read();
+        }
         if clock == last {
             return last;
         }
@@ -81,11 +88,14 @@ impl Engine {
         let mut counts = Vec::with_capacity(shards);
         let mut watched = Vec::with_capacity(shards);
         let tracked: Arc<TrackedTotals> = Arc::default();
-        let ledger = Arc::default();
+        let ledger: Arc<Ledger> = Arc::default();
+        let names = NameTable::default();
+        ledger.count_names(&names);
         let shards_of_keys = Shards::new(shards, |_| {
             let mut shard = Shard::new(databases, map);
             shard.watched.tracked.count_in(tracked.clone());
             shard.declare_in(&ledger);
+            shard.keep_names_in(&names);
             counts.push(shard.counts());
             watched.push(shard.watched.count());
             shard
@@ -185,13 +195,25 @@ impl Engine {
 
     /// The time, one for all threads: it does not go back, unless the clock was set back by more than a second.
     pub fn now(&self) -> UnixMillis {
-        UnixMillis(self.latest.follow(self.clock.unix_millis(), SMALL_STEP_MS))
+        UnixMillis(self.latest.follow(|| self.clock.unix_millis(), SMALL_STEP_MS))
+    }
+
+    /// The latest time that any thread has read. It reads no clock. After locking a shard, it is not before the time of
+    /// any operation that had that shard.
+    #[inline]
+    pub fn latest(&self) -> UnixMillis {
+        UnixMillis(self.latest.0.load(Ordering::Relaxed))
     }
 
     /// The time in microseconds, for those who are told it. Operations have milliseconds: a number that all threads keep changing
     /// would cost each of them a cache miss an operation.
     pub fn now_micros(&self) -> i64 {
-        self.latest_micros.follow(self.clock.unix_micros(), SMALL_STEP_MS * 1000)
+        let micros = self.latest_micros.follow(|| self.clock.unix_micros(), SMALL_STEP_MS * 1000);
+        // A script may store this time in a key.
+        if micros / 1000 > self.latest().0 {
+            self.latest.0.fetch_max(micros / 1000, Ordering::Relaxed);
+        }
+        micros
     }
 
     /// The latest time that [`Engine::now_micros`] has returned. It reads no clock.
