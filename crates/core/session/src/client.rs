@@ -4,20 +4,67 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::pubsub::Kind;
 use acl::UserId;
-use command::unpacked::Unpacked;
-use engine::lease::Attempt;
-use engine::wait_queue::Conflict;
-use keyspace::{DbIndex, ShardId, UnixMillis, WaitEntry};
-use resp::args::{ArgRange, OwnedArgs};
+use keyspace::{DbIndex, UnixMillis};
 use resp::reply::{Proto, Reply};
-use resp::request::Parser;
 use structures::hash::Set;
 
-use crate::{ClientInfo, Flag, Multi, ReplyQueue, Tracks, WatchSet};
+use crate::pubsub::Kind;
+use crate::{ClientInfo, Flag, Input, Multi, Obstacle, ReplyQueue, Request, Tracks, Wait, WatchSet};
 
-/// CLIENT REPLY.
+/// One client of one thread.
+pub struct Client {
+    /// What other threads may read.
+    pub info: Arc<ClientInfo>,
+    /// The query buffer.
+    pub input: Input,
+    /// The request in progress.
+    pub request: Request,
+    /// Replies, messages or the replication stream. It also holds the client's protocol version.
+    pub out: Reply,
+    /// Which part of `out` waits for the journal to become durable.
+    pub replies: ReplyQueue,
+    /// `CLIENT REPLY`.
+    pub reply_mode: ReplyMode,
+    /// While replies are off: the push messages in the output in progress, which are sent all the same.
+    pushed: Vec<u8>,
+    /// How far it is behind in reading `out`.
+    pub backlog: Backlog,
+    /// Other threads may write to its socket (`crate::pubsub::Line`).
+    pub rests: bool,
+    /// How much of its memory its thread has counted.
+    pub memory: CountedMemory,
+    /// The selected database.
+    pub db: DbIndex,
+    /// Its ACL user.
+    pub user: UserId,
+    /// Whether it has authenticated.
+    pub auth: Auth,
+    /// The open transaction.
+    pub multi: Option<Box<Multi>>,
+    /// The watched keys.
+    pub watch: Option<Box<WatchSet>>,
+    /// The options of `CLIENT TRACKING`, if that is on.
+    pub tracks: Option<Box<Tracks>>,
+    /// Subscriptions by kind: channels, patterns, shard channels.
+    pub subscriptions: [Set<Box<[u8]>>; 3],
+    /// It is closed when its output has been sent.
+    pub close_after_reply: bool,
+    /// It is closed at once.
+    pub close_asap: bool,
+    /// `ASKING`: the next command may use an importing slot.
+    pub asking: bool,
+    /// `SCRIPT DEBUG` is on.
+    pub debugs: bool,
+    /// The end offset of its newest write, for `WAIT`.
+    pub write_offset: u64,
+    /// The field names that it has prepared for `HIMPORT`.
+    pub fieldsets: Option<Box<Fieldsets>>,
+    /// The state of the link, if this is a node of another active-active site.
+    pub peer_link: Option<Box<dyn std::any::Any + Send>>,
+}
+
+/// `CLIENT REPLY`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ReplyMode {
     /// Every command is answered.
@@ -25,205 +72,66 @@ pub enum ReplyMode {
     On,
     /// Nothing is answered.
     Off,
-    /// The command in progress (CLIENT REPLY SKIP itself) is not answered; then the next one is not.
+    /// The command in progress (`CLIENT REPLY SKIP` itself) is not answered, nor is the next one.
     SkipNext,
     /// This command is not answered.
     Skip,
 }
 
-/// Why a client's further input stays unread.
-#[derive(Debug, Default)]
-pub enum Waiting {
-    /// It does not wait.
-    #[default]
-    No,
-    /// Its command waits for keys.
-    Keys(Arc<WaitEntry>),
-    /// Its command could not get its locks, or waits behind a pause; it is run again from the start.
-    Parked(OwnedArgs),
-    /// WAIT: until so many replicas have acknowledged the offset.
-    Replicas {
-        /// How many are wanted.
-        wanted: i64,
-        /// The offset they must have reached.
-        offset: u64,
-        /// When to answer anyway.
-        deadline: Option<UnixMillis>,
-    },
-    /// WAITAOF: until the offset is on our disk and on that of so many replicas.
-    Durable {
-        /// Whether our own disk counts (0 or 1).
-        local: i64,
-        /// How many replicas are wanted.
-        replicas: i64,
-        /// The offset.
-        offset: u64,
-        /// When to answer anyway.
-        deadline: Option<UnixMillis>,
-    },
-    /// Until a condition that its command has supplied holds.
-    Condition {
-        /// The condition, in a type of the crate that runs commands.
-        poll: Box<dyn std::any::Any + Send>,
-        /// When to give up.
-        deadline: Option<UnixMillis>,
-    },
-    /// A command that is carried out when so many replicas have it (CLUSTER SETSLOT): it is run again then.
-    Replicated {
-        /// The command.
-        args: OwnedArgs,
-        /// How many are wanted.
-        wanted: i64,
-        /// The offset they must have reached.
-        offset: u64,
-        /// When to give up.
-        deadline: Option<UnixMillis>,
-    },
-    /// Enough of its replies are on their way: its further requests run when it has read most of them. When it has read
-    /// nothing until then, it may be one that sends everything before it reads anything.
-    Reader(UnixMillis),
-    /// Its input runs when its thread has the hot lock.
-    HotLock,
-    /// A control command that goes on elsewhere (SAVE, SHUTDOWN, FAILOVER, MIGRATE) and will post its reply.
-    Action,
+/// Whether a client has given a password, or needs none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Auth {
+    is_valid: bool,
+    was_valid: bool,
 }
 
-/// A script that has touched what others had: it was taken back, and begins again with all that it has needed so far.
-#[derive(Clone, Debug, Default)]
-pub struct Rerun {
-    /// The shards of the keys that it touched.
-    pub shards: Vec<ShardId>,
-    /// It needs everything.
-    pub alone: bool,
-    /// How often it has begun.
-    pub times: u32,
-    /// How many lines it has logged: they are not to stand there twice.
-    pub lines: usize,
-    /// It runs for long, and notes its keys from the start.
-    pub keeps: bool,
-    /// What it waits for before it begins.
-    pub conflict: Option<Conflict>,
-    /// How often it has been rolled back at a key that another operation held or had claimed.
-    pub conflicts: u32,
+impl Auth {
+    /// Whether it is authenticated now.
+    #[inline]
+    pub fn is_valid(self) -> bool {
+        self.is_valid
+    }
+
+    /// Whether it is or ever was. Such a client may have more unread output.
+    #[inline]
+    pub fn was_valid(self) -> bool {
+        self.was_valid
+    }
+
+    /// It has authenticated, or has to again.
+    #[inline]
+    pub fn set(&mut self, is_valid: bool) {
+        (self.is_valid, self.was_valid) = (is_valid, self.was_valid || is_valid);
+    }
 }
 
-/// The content of a file, or the text of an error.
-pub type FileInput = Result<Vec<u8>, Vec<u8>>;
-
-/// A request to the disk thread for a parked command.
-pub struct FileRead {
-    /// How many writes of the file were requested before it.
-    pub version: u64,
-    /// Set by the disk thread.
-    pub result: std::sync::OnceLock<FileInput>,
-}
-
-/// One client of one thread.
-pub struct Client {
-    /// What others may know of it.
-    pub info: Arc<ClientInfo>,
-    /// Bytes read and not consumed yet.
-    pub input: Vec<u8>,
-    /// How many of them have been counted as read.
-    pub counted: usize,
-    /// Whether the memory of `input` stays with the client between two turns.
-    pub owns_input: bool,
-    /// The bytes of its empty buffers that its worker has counted.
-    pub spare: usize,
-    /// The most that was in `input` of late.
-    pub input_peak: usize,
-    /// How many bytes the request in progress lacks, if it is known to be big.
-    pub want: usize,
-    /// The request parser's state.
-    pub parser: Parser,
-    /// Ranges of the arguments of the request in progress.
-    pub ranges: Vec<ArgRange>,
-    /// Replies, messages, the replication stream; its protocol version is the client's.
-    pub out: Reply,
-    /// Which part of `out` waits for the journal to become durable.
-    pub replies: ReplyQueue,
-    /// It does not read what it is sent: nobody waits for that any more.
-    pub is_heedless: bool,
-    /// Other threads may send to it by themselves (`crate::pubsub::Line`).
-    pub rests: bool,
-    /// The selected database.
-    pub db: DbIndex,
-    /// Who it is.
-    pub user: UserId,
-    /// Whether it has given a password, or needs none.
-    pub authenticated: bool,
-    /// Whether it was ever authenticated, or needed not to be: it is trusted with larger replies.
-    pub known: bool,
-    /// The open transaction.
-    pub multi: Option<Box<Multi>>,
-    /// The watched keys.
-    pub watch: Option<Box<WatchSet>>,
-    /// What it has said of the copies that it keeps of keys; `None` while it keeps none.
-    pub tracks: Option<Box<Tracks>>,
-    /// It reads too little of what it hears without having asked: it was told that all copies are old, and hears no more
-    /// until it has read something, or has read keys again.
-    pub is_deaf: bool,
-    /// Bytes of it that its thread has counted, where the memory of all clients is limited.
-    pub weighed: u64,
-    /// Subscriptions by kind: channels, patterns, shard channels.
-    pub subscriptions: [Set<Box<[u8]>>; 3],
-    /// Why its further input stays unread.
-    pub waiting: Waiting,
-    /// CLIENT REPLY.
-    pub reply_mode: ReplyMode,
-    /// While replies are not wanted: what of the output in progress is no reply, and is sent all the same.
-    pub pushed: Vec<u8>,
-    /// To be closed when its output has gone out.
-    pub close_after_reply: bool,
-    /// To be closed at once.
-    pub close_asap: bool,
-    /// ASKING: the next command may use an importing slot.
-    pub asking: bool,
-    /// Its command has been replicated already, and is now run.
-    pub replicated: bool,
-    /// Its attempts to get locks, while its command is parked.
-    pub attempt: Attempt,
-    /// When its parked command runs again, if it waits for eviction.
-    pub retry_at: Option<UnixMillis>,
-    /// Admission holds its parked command back, as during `CLIENT PAUSE`.
-    pub is_postponed: bool,
-    /// The delay of its writes for a lagging replica.
-    pub throttled: Option<Throttled>,
-    /// Its scripts are debugged.
-    pub debugs: bool,
-    /// What its script lacked the last time: it is run again from the start.
-    pub rerun: Option<Box<Rerun>>,
-    /// What another thread makes for its command in progress.
-    pub unpacked: Option<Unpacked>,
-    /// The state of its parked command, if that runs in steps.
-    pub task: Option<Box<dyn std::any::Any + Send>>,
-    /// What the disk thread has read for its parked command, or why it could not.
-    pub file_input: Option<Arc<FileRead>>,
-    /// End offset of its own newest write, for WAIT.
-    pub write_offset: u64,
+/// The state of a client that reads its output too slowly.
+#[derive(Default)]
+pub struct Backlog {
+    /// It has read nothing for a while, so its requests no longer wait for it to read.
+    pub is_stalled: bool,
+    /// It was sent one invalidation of all keys, and gets no more until it reads output or runs a command.
+    pub skips_invalidations: bool,
     /// When its output first exceeded the soft limit.
     pub soft_limit_since: Option<UnixMillis>,
-    /// Names of fields that it has said once for many hashes (HIMPORT), if it has.
-    pub fieldsets: Option<Box<Fieldsets>>,
-    /// The state of the link, if this is a node of another active-active site.
-    pub peer_link: Option<Box<dyn std::any::Any + Send>>,
 }
 
-/// One delay for a lagging replica. It is shared by all input that has arrived when a delayed write passes.
-#[derive(Clone, Copy)]
-pub struct Throttled {
-    /// When it began.
-    pub since: UnixMillis,
-    /// How much of that input is still in the socket; `None` while a write waits.
-    pub unread: Option<usize>,
-}
-
-impl Throttled {
-    /// The delay after `bytes` more have been read; `None` if they all arrived later.
-    pub fn after_read(self, bytes: usize) -> Option<Self> {
-        let unread = self.unread.map(|unread| unread.saturating_sub(bytes));
-        (bytes == 0 || self.unread != Some(0)).then_some(Throttled { unread, ..self })
+impl Backlog {
+    /// So many bytes of the output were sent.
+    #[inline]
+    pub fn sent(&mut self, bytes: usize) {
+        self.is_stalled &= bytes == 0;
+        self.skips_invalidations &= bytes == 0;
     }
+}
+
+/// What one client has added to shared totals, in bytes.
+#[derive(Default)]
+pub struct CountedMemory {
+    /// To the empty buffers of its event loop.
+    pub spare: usize,
+    /// To the memory of all clients.
+    pub total: u64,
 }
 
 /// Names of fields, in the order of their values.
@@ -232,66 +140,159 @@ pub type Fieldsets = BTreeMap<Box<[u8]>, Box<[Box<[u8]>]>>;
 impl Client {
     /// A client that has just connected.
     pub fn new(info: Arc<ClientInfo>, authenticated: bool) -> Self {
-        let client_id = info.id;
         Client {
+            request: Request::new(info.id),
             info,
-            input: Vec::new(),
-            counted: 0,
-            owns_input: false,
-            spare: 0,
-            input_peak: 0,
-            want: 0,
-            parser: Parser::new(),
-            ranges: Vec::new(),
+            input: Input::default(),
             out: Reply::new(Proto::Resp2),
             replies: ReplyQueue::default(),
-            is_heedless: false,
+            reply_mode: ReplyMode::On,
+            pushed: Vec::new(),
+            backlog: Backlog::default(),
             rests: false,
+            memory: CountedMemory::default(),
             db: DbIndex(0),
             user: UserId::DEFAULT,
-            authenticated,
-            known: authenticated,
+            auth: Auth { is_valid: authenticated, was_valid: authenticated },
             multi: None,
             watch: None,
             tracks: None,
-            is_deaf: false,
-            weighed: 0,
             subscriptions: Default::default(),
-            waiting: Waiting::No,
-            reply_mode: ReplyMode::On,
-            pushed: Vec::new(),
             close_after_reply: false,
             close_asap: false,
             asking: false,
-            replicated: false,
-            attempt: Attempt::new(client_id),
-            retry_at: None,
-            task: None,
-            is_postponed: false,
-            throttled: None,
             debugs: false,
-            rerun: None,
-            unpacked: None,
-            file_input: None,
             write_offset: 0,
-            soft_limit_since: None,
             fieldsets: None,
             peer_link: None,
         }
     }
 
-    /// Whether it expects something from others while it has nothing to do: then they may send it by themselves, unless a
-    /// reply that is due is not to be sent at all.
+    /// The client's id.
+    pub fn id(&self) -> u64 {
+        self.info.id
+    }
+
+    /// What its request waits for, if it is suspended.
+    #[inline]
+    pub fn wait(&self) -> Option<&Wait> {
+        self.request.wait.as_ref()
+    }
+
+    /// The same together with the output, for a caller that may answer the request.
+    pub fn wait_and_output(&mut self) -> Option<(&Wait, &mut Reply)> {
+        Some((self.request.wait.as_ref()?, &mut self.out))
+    }
+
+    /// Suspends the request in progress, and shows that to other threads.
+    pub fn suspend(&mut self, wait: Wait) {
+        self.resume();
+        if let Wait::Keys(entry) = &wait {
+            *self.info.wait.lock() = Some(entry.clone());
+            self.info.register(entry.bytes());
+        }
+        // In this order, because a client that is blocked and not paused can be unblocked.
+        if wait.is_pause() {
+            self.info.set(Flag::Paused, true);
+        }
+        if wait.is_blocking() {
+            self.info.set(Flag::Blocked, true);
+        }
+        self.request.wait = Some(wait);
+    }
+
+    /// Undoes [`Client::suspend`]. The caller runs the request again, or answers it and calls [`Client::end_request`].
+    #[inline]
+    pub fn resume(&mut self) -> Option<Wait> {
+        let wait = self.request.wait.take()?;
+        if wait.is_blocking() {
+            self.info.set(Flag::Blocked, false);
+        }
+        if wait.is_pause() {
+            self.info.set(Flag::Paused, false);
+        }
+        if let Wait::Keys(entry) = &wait {
+            *self.info.wait.lock() = None;
+            self.info.deregister(entry.bytes());
+        }
+        Some(wait)
+    }
+
+    /// The request has run or was refused, and its reply is in the output from `start` on. Drops its state, and applies
+    /// `CLIENT REPLY`. A request that has blocked ends a second time when it is answered, which uses up `SKIP`.
+    #[inline]
+    pub fn end_request(&mut self, start: usize) {
+        self.request.finish();
+        if self.reply_mode != ReplyMode::On {
+            self.drop_reply(start);
+        }
+    }
+
+    /// Removes the replies from `start` on, but not the push messages among them.
+    #[cold]
+    fn drop_reply(&mut self, start: usize) {
+        self.out.bytes.cut(start);
+        self.replies.rewind(start);
+        self.out.is_cut = false;
+        self.out.raw(&std::mem::take(&mut self.pushed));
+        self.reply_mode = match self.reply_mode {
+            ReplyMode::SkipNext => ReplyMode::Skip,
+            ReplyMode::Skip if self.wait().is_none() => ReplyMode::On,
+            other => other,
+        };
+    }
+
+    /// Marks the output from `start` on as a push message, which `CLIENT REPLY` does not remove.
+    pub fn keep_pushed(&mut self, start: usize) {
+        if self.reply_mode != ReplyMode::On {
+            self.pushed.extend(self.out.bytes.copy_from(start));
+        }
+    }
+
+    /// Undoes that, for messages that were written while no request was in progress.
+    pub fn forget_pushed(&mut self) {
+        self.pushed.clear();
+    }
+
+    /// Whether its next request may run.
+    #[inline]
+    pub fn is_ready(&self) -> bool {
+        self.wait().is_none() && !self.close_after_reply && !self.close_asap && !self.info.is(Flag::CloseAsap)
+    }
+
+    /// Whether its request has not run yet, and waits to be tried again.
+    #[inline]
+    pub fn is_parked(&self) -> bool {
+        matches!(self.wait(), Some(Wait::Parked(..)))
+    }
+
+    /// Whether its request is blocked on keys.
+    #[inline]
+    pub fn waits_for_keys(&self) -> bool {
+        matches!(self.wait(), Some(Wait::Keys(_)))
+    }
+
+    /// Whether the client is blocked or paused, as it would be in Redis. Its input is then read but not executed, so
+    /// that a disconnect is noticed and cancels its commands. During any other wait the input stays in the socket, and
+    /// runs even after a disconnect.
+    pub fn waits_long(&self) -> bool {
+        self.wait().is_some_and(|wait| match wait {
+            Wait::Parked(Obstacle::Pause, _) => true,
+            Wait::Parked(..) => wait.is_pause() && self.info.is(Flag::SlotImport),
+            Wait::Action => self.input.is_empty(),
+            _ => wait.is_blocking(),
+        })
+    }
+
+    /// Whether other threads may write to its socket: it is idle and expects messages or the reply to a blocked command.
     pub fn may_rest(&self) -> bool {
         self.out.is_empty() && self.will_rest()
     }
 
-    /// The same as soon as its output has left.
+    /// The same as soon as its output has been sent.
     pub fn will_rest(&self) -> bool {
-        let expects = self.info.is(Flag::PubSub)
-            || self.info.is(Flag::Monitor)
-            || self.tracks.is_some()
-            || matches!(self.waiting, Waiting::Keys(..));
+        let expects =
+            self.info.is(Flag::PubSub) || self.info.is(Flag::Monitor) || self.tracks.is_some() || self.waits_for_keys();
         expects && self.reply_mode == ReplyMode::On && !self.close_after_reply && !self.close_asap
     }
 
@@ -312,67 +313,13 @@ impl Client {
         })
     }
 
-    /// The client's id.
-    pub fn id(&self) -> u64 {
-        self.info.id
-    }
-
-    /// Whether further input may be looked at.
-    pub fn is_ready(&self) -> bool {
-        matches!(self.waiting, Waiting::No)
-            && !self.close_after_reply
-            && !self.close_asap
-            && !self.info.is(Flag::CloseAsap)
-    }
-
-    /// Whether the client is blocked or paused, as it would be in Redis. Its input is then read but not executed, so that a disconnect is
-    /// noticed and cancels its commands. During any other wait the input stays in the socket, and runs even after a disconnect.
-    pub fn waits_long(&self) -> bool {
-        match self.waiting {
-            Waiting::No | Waiting::Reader(_) | Waiting::HotLock => false,
-            Waiting::Parked(_) => self.info.is(Flag::Paused) && (self.is_postponed || self.info.is(Flag::SlotImport)),
-            Waiting::Action => self.input.is_empty(),
-            _ => true,
-        }
-    }
-
-    /// Says that the output from `start` on is no reply but a message (a confirmation of SUBSCRIBE), which CLIENT REPLY
-    /// does not silence.
-    pub fn keep_pushed(&mut self, start: usize) {
-        if self.reply_mode != ReplyMode::On {
-            self.pushed.extend(self.out.bytes.copy_from(start));
-        }
-    }
-
-    /// What a command has answered is complete, from `start` on: CLIENT REPLY may have it taken back. SKIP is used up by
-    /// the reply, which a command that waits still owes.
-    pub fn finish_reply(&mut self, start: usize) {
-        if self.reply_mode == ReplyMode::On {
-            return;
-        }
-        self.silence(start);
-        self.reply_mode = match self.reply_mode {
-            ReplyMode::SkipNext => ReplyMode::Skip,
-            ReplyMode::Skip if matches!(self.waiting, Waiting::No) => ReplyMode::On,
-            other => other,
-        };
-    }
-
-    /// Takes the replies back that were written from `start` on, but not the messages among them.
-    fn silence(&mut self, start: usize) {
-        self.out.bytes.cut(start);
-        self.replies.rewind(start);
-        self.out.is_cut = false;
-        self.out.raw(&std::mem::take(&mut self.pushed));
-    }
-
     /// Records in its info how much of its input buffer is in use, in bytes.
     pub fn note_input(&self, used: usize, capacity: usize) {
         self.info.query_used.store(used as u64, Ordering::Relaxed);
         self.info.query_free.store(capacity.saturating_sub(used) as u64, Ordering::Relaxed);
     }
 
-    /// How many subscriptions of all kinds there are.
+    /// The number in the confirmation of a subscription of this kind.
     pub fn subscription_count(&self, kind: Kind) -> usize {
         match kind {
             // The confirmations of SUBSCRIBE and PSUBSCRIBE count both kinds, as in every Redis.

@@ -5,7 +5,7 @@
 //!                                      │           └─ held until its writes are durable
 //!                                      ├─ MULTI queue, WATCH flag
 //!                                      ├─ subscriptions, client-side caching
-//!                                      └─ waiting (blocked, parked, paused)
+//!                                      └─ the suspended request (blocked, parked, paused)
 //! ```
 //!
 //! A [`Client`] belongs to one I/O thread. What other threads need to read (for CLIENT LIST, CLIENT KILL and INFO) is in
@@ -15,17 +15,21 @@
 
 mod client;
 mod info;
+mod input;
 mod mailbox;
 mod multi;
 pub mod pubsub;
 mod registry;
 mod replies;
+mod request;
 mod tracks;
 
-pub use client::{Client, Fieldsets, FileInput, FileRead, ReplyMode, Rerun, Throttled, Waiting};
+pub use client::{Auth, Backlog, Client, CountedMemory, Fieldsets, ReplyMode};
 pub use info::{ClientInfo, ClientKind, Flag};
+pub use input::{Input, Throttled};
 pub use mailbox::{Mailbox, Message, Notify};
 pub use multi::{Multi, Queued, WatchSet};
 pub use registry::{ClientRegistry, Place};
 pub use replies::{ReplyQueue, SaveFailure};
+pub use request::{FileInput, FileRead, Obstacle, Progress, Request, Rerun, Wait};
 pub use tracks::{Choice, Tracks};

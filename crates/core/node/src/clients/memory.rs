@@ -93,7 +93,7 @@ impl ClientMemory {
     /// Counts what a client takes now. Returns whether clients may have to be evicted.
     pub(crate) fn weigh(&self, ledger: &Ledger, client: &mut Client, now: impl FnOnce() -> i64) -> bool {
         let weight = if counts(&client.info) { of(&client.info) } else { 0 };
-        ledger.resize(Account::Clients, std::mem::replace(&mut client.weighed, weight) as usize, weight as usize);
+        ledger.resize(Account::Clients, std::mem::replace(&mut client.memory.total, weight) as usize, weight as usize);
         if !self.is_limited() {
             return false;
         }
@@ -106,7 +106,7 @@ impl ClientMemory {
     pub fn forget(&self, ledger: &Ledger, client: &mut Client) {
         let leaving = client.info.leaving.swap(-1, Ordering::Relaxed);
         self.leaving.fetch_sub(leaving.max(0), Ordering::Relaxed);
-        ledger.resize(Account::Clients, std::mem::take(&mut client.weighed) as usize, 0);
+        ledger.resize(Account::Clients, std::mem::take(&mut client.memory.total) as usize, 0);
     }
 
     /// Evicts clients, the largest first, until the others are within the limit. Returns false if the limit is still exceeded.

@@ -8,7 +8,7 @@ use command::row::Flags;
 use engine::lease::Taken;
 use resp::args::Args;
 use resp::error::Error;
-use session::{Client, Flag, Waiting};
+use session::{Client, Flag, Obstacle, Wait};
 
 use super::resolve::Step;
 use super::{Event, Refused, Renamed, Resolved, Source};
@@ -17,13 +17,13 @@ use crate::control::{Control, Pause};
 use crate::run::admission::asked;
 use crate::run::busy::Meanwhile;
 use crate::run::write_check::check_disk;
-use crate::run::{Executor, denials, show_command};
+use crate::run::{Executor, Outcome, denials, show_command};
 use crate::server::Server;
 
 /// Why a command is not applied now.
 enum Stop {
-    /// It is tried again after a wake.
-    Parked,
+    /// It is tried again later.
+    Parked(Obstacle),
     /// The import fails for this reason.
     Failed(String),
 }
@@ -46,13 +46,13 @@ pub(crate) fn execute<'a>(
     let result = lock(executor, client, &batch).and_then(|()| apply(executor, client, &batch.resolved, meanwhile));
     executor.lease.end_operation();
     match result {
-        Ok(()) => client.attempt.reset(),
-        Err(Stop::Parked) => {
-            client.waiting = Waiting::Parked(args.to_owned_args());
+        Ok(()) => client.request.attempt.reset(),
+        Err(Stop::Parked(obstacle)) => {
+            client.suspend(Wait::Parked(obstacle, args.to_owned_args()));
             return 1;
         }
         Err(Stop::Failed(reason)) => {
-            client.attempt.reset();
+            client.request.attempt.reset();
             client.close_asap = true;
             server.report_migration(Report::ImportFailed { client: client.id(), reason: &reason });
         }
@@ -104,18 +104,18 @@ impl<'a> Batch<'a> {
 
 fn lock(executor: &mut Executor<'_>, client: &mut Client, batch: &Batch<'_>) -> Result<(), Stop> {
     loop {
-        let taken = match executor.lease.enter(&mut client.attempt) {
+        let taken = match executor.lease.enter(&mut client.request.attempt) {
             Taken::Yes => {
                 let control = executor.control();
-                admit(executor, client, &control, batch).inspect_err(|_| client.attempt.reset())?;
+                admit(executor, client, &control, batch).inspect_err(|_| client.request.attempt.reset())?;
                 batch.resolved.lock(executor, client)
             }
             other => other,
         };
-        match taken {
-            Taken::Yes => return Ok(()),
-            Taken::Parked => return Err(Stop::Parked),
-            Taken::Again => {}
+        match Outcome::unless_taken(taken, client) {
+            Ok(()) => return Ok(()),
+            Err(Outcome::Park(obstacle)) => return Err(Stop::Parked(obstacle)),
+            Err(_) => {}
         }
     }
 }
@@ -152,7 +152,7 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
             return Err(Stop::Failed("Ran out of memory (OOM) during slot import".to_owned()));
         }
         if control.pause != Pause::None {
-            return Err(Stop::Parked);
+            return Err(Stop::Parked(Obstacle::Pause));
         }
     }
     Ok(())

@@ -166,12 +166,12 @@ impl<'a> Resolved<'a> {
                 Step::Select if self.follows_links(server) => None,
                 _ => continue,
             };
-            let Some(planned) = planned else { return executor.lease.take_global_lock(&mut client.attempt) };
+            let Some(planned) = planned else { return executor.lease.take_global_lock(&mut client.request.attempt) };
             shards.extend(planned);
         }
         shards.sort_unstable();
         shards.dedup();
-        match executor.lease.enter(&mut client.attempt) {
+        match executor.lease.enter(&mut client.request.attempt) {
             // The primary has already ordered its stream against `MIGRATE` and scripts.
             Taken::Yes if self.source == Source::Primary => executor.take_regardless(client, &mut shards, &commands),
             Taken::Yes => executor.take(client, &mut shards, &commands),

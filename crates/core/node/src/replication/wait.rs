@@ -3,9 +3,10 @@
 use keyspace::UnixMillis;
 use resp::error::{self, Error};
 use resp::reply::Reply;
-use session::{Client, Flag, Waiting};
+use session::Wait;
 
 use crate::run::Executor;
+use crate::run::call::Call;
 use crate::server::Server;
 
 type Poll = Box<dyn Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send>;
@@ -15,72 +16,70 @@ type Poll = Box<dyn Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send>
 pub fn until(
     deadline: Option<UnixMillis>,
     poll: impl Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send + 'static,
-) -> Waiting {
-    Waiting::Condition { poll: Box::new(Box::new(poll) as Poll), deadline }
+) -> Wait {
+    Wait::Condition { poll: Box::new(Box::new(poll) as Poll), deadline }
 }
 
-/// Answers a client in WAIT or WAITAOF if it has what it wants, or if its time is over.
-pub fn is_over(executor: &Executor<'_>, client: &mut Client, timed_out: bool) -> bool {
+/// Answers a command if it need not wait, or has to be answered `at_once`, and otherwise suspends it. Returns whether it is
+/// answered.
+pub fn answer_or_suspend(call: &mut Call<'_, '_>, wait: Wait, at_once: bool) -> bool {
+    let is_answered = answer(call.executor, &wait, &mut call.client.out, at_once);
+    if !is_answered {
+        call.client.suspend(wait);
+    }
+    is_answered
+}
+
+/// Writes the reply of a command that waits for acknowledgements, if it has them or has `timed_out`. Returns whether it
+/// has. A [`Wait::Replicated`] is answered only with its timeout: see [`is_replicated`].
+pub(crate) fn answer(executor: &Executor<'_>, wait: &Wait, out: &mut Reply, timed_out: bool) -> bool {
     let server = executor.server;
-    let start = client.out.len();
-    match client.waiting {
-        Waiting::Replicas { wanted, offset, .. } => {
+    let result = match *wait {
+        Wait::Replicas { wanted, offset, .. } => {
             let reached = server.replicas_at(offset);
             if reached < wanted && !timed_out {
                 return false;
             }
-            client.out.integer(reached);
+            out.integer(reached);
+            Ok(())
         }
-        Waiting::Durable { local, replicas, offset, .. } => {
-            if local > 0 && !server.persistence.aof.is_on() {
-                let error = error::replication::WAITAOF_WITHOUT_AOF;
-                executor.note_error(error.code());
-                client.out.error(&error);
-            } else {
-                let here = i64::from(server.persistence.aof.durable_offset().is_some_and(|durable| durable >= offset));
-                let there = server.replicas_durable_at(offset);
-                if (here < local || there < replicas) && !timed_out {
-                    return false;
-                }
-                client.out.array(2);
-                client.out.integer(here);
-                client.out.integer(there);
-            }
+        Wait::Durable { local: 1.., .. } if !server.persistence.aof.is_on() => {
+            Err(error::replication::WAITAOF_WITHOUT_AOF)
         }
-        Waiting::Condition { ref poll, .. } => {
-            let poll = poll.downcast_ref::<Poll>().expect("`until` has made it");
-            match poll(server, &mut client.out, timed_out) {
-                Ok(true) => {}
-                Ok(false) if timed_out => client.out.null_array(),
-                Ok(false) => return false,
-                Err(error) => {
-                    executor.note_error(error.code());
-                    client.out.error(&error);
-                }
-            }
-        }
-        Waiting::Replicated { wanted, offset, .. } => {
-            // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.
-            let is_committed =
-                !executor.seen.latest().authority.awaits_commits() || server.journal.committed.get().0 >= offset;
-            if is_committed && server.replicas_at(offset) >= wanted && (timed_out || server.journal.end().0 >= offset) {
-                if let Waiting::Replicated { args, .. } = std::mem::take(&mut client.waiting) {
-                    client.waiting = Waiting::Parked(args);
-                }
-                client.replicated = true;
-                return true;
-            }
-            if !timed_out {
+        Wait::Durable { local, replicas, offset, .. } => {
+            let here = i64::from(server.persistence.aof.durable_offset().is_some_and(|durable| durable >= offset));
+            let there = server.replicas_durable_at(offset);
+            if (here < local || there < replicas) && !timed_out {
                 return false;
             }
-            let error = error::common::NOREPLICAS;
-            executor.note_error(error.code());
-            client.out.error(&error);
+            out.array(2);
+            out.integer(here);
+            out.integer(there);
+            Ok(())
         }
+        Wait::Condition { ref poll, .. } => {
+            let result = poll.downcast_ref::<Poll>().expect("`until` has made it")(server, out, timed_out);
+            match result {
+                Ok(false) if timed_out => out.null_array(),
+                Ok(false) => return false,
+                _ => {}
+            }
+            result.map(drop)
+        }
+        Wait::Replicated { .. } if timed_out => Err(error::common::NOREPLICAS),
         _ => return false,
+    };
+    if let Err(error) = result {
+        executor.note_error(error.code());
+        out.error(&error);
     }
-    client.waiting = Waiting::No;
-    client.info.set(Flag::Blocked, false);
-    client.finish_reply(start);
     true
+}
+
+/// Whether this is a [`Wait::Replicated`] whose command can run now.
+pub(crate) fn is_replicated(executor: &Executor<'_>, wait: &Wait, timed_out: bool) -> bool {
+    let (server, &Wait::Replicated { wanted, offset, .. }) = (executor.server, wait) else { return false };
+    // `PSYNC FAILOVER` wants no replicas: it waits for this server's own journal.
+    let is_committed = !executor.seen.latest().authority.awaits_commits() || server.journal.committed.get().0 >= offset;
+    is_committed && server.replicas_at(offset) >= wanted && (timed_out || server.journal.end().0 >= offset)
 }

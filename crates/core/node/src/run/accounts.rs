@@ -12,7 +12,7 @@ use command::traits::Traits;
 use keyspace::WaitEntry;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::{Client, Waiting};
+use session::Client;
 
 use crate::clients::redact;
 use crate::cluster::route;
@@ -125,7 +125,7 @@ impl Executor<'_> {
     /// Charges a request that is over, or queued, to a slot. `reply` is how many bytes it has added to the output.
     pub(crate) fn charge(&self, client: &Client, slot: Slot, args: &Args<'_>, is_exec: bool, reply: usize) {
         let Some(node) = &self.server.cluster else { return };
-        if matches!(client.waiting, Waiting::Keys(..)) {
+        if client.waits_for_keys() {
             return;
         }
         node.stats.request(slot, args, is_exec);
@@ -218,7 +218,7 @@ impl Executor<'_> {
         self.turn.last_end = Some(end);
         self.turn.end = end;
         self.turn.commands += 1;
-        self.turn.input = self.turn.input.max(client.input_peak as u64);
+        self.turn.input = self.turn.input.max(client.input.peak() as u64);
         self.turn.output = self.turn.output.max(client.out.len() as u64);
         let nanos = end.saturating_sub(start);
         if nanos >= LONG_NANOS {

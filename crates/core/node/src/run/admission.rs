@@ -52,7 +52,7 @@ pub struct Circumstances {
 
 /// Whether a client need not say who it is: it has done so, or everybody is let in.
 pub fn may_enter(users: &Users, client: &Client) -> bool {
-    client.authenticated || users.open()
+    client.auth.is_valid() || users.open()
 }
 
 /// A command as its user's rights are looked at.

@@ -3,19 +3,20 @@
 
 use command::registry::Lookup;
 use command::row::{Flags, Row};
-use engine::lease::Taken;
+
 use engine::operation::Call as OperationCall;
 use keyspace::shadow::shadows_of;
 use keyspace::{Db, DbIndex, Space};
 use resp::args::{Args, OwnedArgs};
 use resp::error::Error;
+use session::Obstacle;
 use smallvec::SmallVec;
 use structures::number;
 
 use super::admission::{Admission, Circumstances, judge};
 use super::call::Call;
 use super::locks::ascending;
-use super::{Purpose, Ready, denials};
+use super::{Outcome, Purpose, Ready, denials};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
@@ -90,9 +91,8 @@ impl Call<'_, '_> {
                     return Err(denials::note(self.executor, self.client, ready.row, &args, denied));
                 }
                 Admission::Pause => {
-                    self.client.is_postponed = true;
-                    self.client.attempt.reset();
-                    self.executor.op.interruption = Some(Taken::Parked);
+                    self.client.request.attempt.reset();
+                    self.executor.op.interruption = Some(Outcome::Park(Obstacle::Pause));
                     return Ok(None);
                 }
             }
@@ -116,8 +116,8 @@ impl Call<'_, '_> {
             .flat_map(|(row, args)| row.keys_of(args).into_iter().flatten().map(|at| args.at(at.index as usize)));
         let mut shards = ascending(keys.map(|key| server.engine.map.of_key(key)));
         let taken = self.executor.take(self.client, &mut shards, &commands);
-        self.executor.op.interruption = Some(taken).filter(|taken| *taken != Taken::Yes);
-        taken == Taken::Yes
+        self.executor.op.interruption = Outcome::unless_taken(taken, self.client).err();
+        self.executor.op.interruption.is_none()
     }
 
     fn route_open_slot(&mut self, control: &Control, (_, db, ready): &Part<'_>) -> Result<(), Error> {

@@ -7,7 +7,7 @@ use command::row::{Group, Row};
 use engine::operation::{Committed, Hooks, Operation};
 use keyspace::{Lane, ShardMap, Space, WaitEntry, WaitKeys, WaitOwner};
 use resp::args::{Args, OwnedArgs};
-use session::{Client, ClientInfo, Flag, Waiting};
+use session::{Client, ClientInfo, Flag, Wait};
 
 use super::Ready;
 
@@ -73,9 +73,6 @@ pub(super) fn begin_wait(
 ) -> Committed {
     operation.wait(&entry);
     let committed = operation.commit_in_place(hooks);
-    *client.info.wait.lock() = Some(entry.clone());
-    client.info.register(entry.bytes());
-    client.waiting = Waiting::Keys(entry);
-    client.info.set(Flag::Blocked, true);
+    client.suspend(Wait::Keys(entry));
     committed
 }

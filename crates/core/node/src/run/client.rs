@@ -11,11 +11,11 @@ use command::keyspec::Databases;
 use command::registry::{Lookup, RowId};
 use command::row::{Flags, Row};
 use command::traits::Traits;
-use engine::lease::Taken;
+
 use keyspace::Key;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::{Client, Flag, Queued, Waiting};
+use session::{Client, Flag, Obstacle, Queued, Wait};
 
 use super::accounts::Cost;
 use super::admission::{Admission, Circumstances, judge, may_enter, may_write};
@@ -50,7 +50,7 @@ impl Executor<'_> {
         let args = cursor.requests[0].args;
         let start = client.out.len();
         let was_replica = client.info.is(Flag::Replica);
-        let parked_before = matches!(client.waiting, Waiting::Parked(_));
+
         let asked = client.asking;
         let slot = self.slot_to_charge(client, &args);
         (self.op.cost, self.op.reply_offset, self.op.skips_commit) = (Cost::default(), 0, false);
@@ -58,17 +58,11 @@ impl Executor<'_> {
         self.op.actor = client.id();
         let outcome = self.dispatch(client, cursor, meanwhile);
         self.op.actor = 0;
-        if outcome == Outcome::Parked {
-            if !parked_before {
-                client.waiting = Waiting::Parked(args.to_owned_args());
-            }
-            return;
+        if let Outcome::Park(obstacle) = outcome {
+            return client.suspend(Wait::Parked(obstacle, args.to_owned_args()));
         }
         self.queue_reply(client, start);
-        (client.file_input, client.task) = (None, None);
-        if client.unpacked.is_some() || client.rerun.is_some() {
-            (client.unpacked, client.rerun) = (None, None);
-        }
+
         if let Some((slot, is_exec)) = slot.or_else(|| self.slot_of_script()) {
             self.charge(client, slot, &args, is_exec, client.out.len().saturating_sub(start));
         }
@@ -79,9 +73,8 @@ impl Executor<'_> {
         }
         if was_replica && client.out.len() > start {
             self.disown(client, start, &args);
-            return;
         }
-        client.finish_reply(start);
+        client.end_request(start);
         if client.tracks.is_some() {
             self.end_tracked(client);
         }
@@ -112,69 +105,66 @@ impl Executor<'_> {
             Ok(id) => id,
             Err(outcome) => return outcome,
         };
-        let row = self.server.registry.row(id);
         let ready = self.ready(id, args);
-        let queues = client.multi.is_some() && !runs_in_multi(row);
-        let runs_queue = row.is(Traits::RUNS_QUEUE);
         loop {
-            let class = match () {
-                () if queues => Class::Free,
-                () if client.rerun.as_ref().is_some_and(|rerun| rerun.alone) => Class::Global,
-                () if runs_queue && self.exec_needs_global_lock(client) => Class::Global,
-                () if row.is(Traits::RUNS_SCRIPT) && self.script_needs_global_lock(client, row, &args) => Class::Global,
-                () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
-                () => commands::class_of(ready.bound.class(), &args),
+            let outcome = match self.try_request(client, &ready, cursor, meanwhile) {
+                Err(Outcome::Restart) => self.restart(client),
+                result => result.err().unwrap_or(Outcome::Done),
             };
-            // Opening a transaction and queueing its commands take no time, and so do not end a batch.
-            let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
-            let taken = if class == Class::Global || stays {
-                self.lease.take_global_lock(&mut client.attempt)
-            } else {
-                self.lease.enter(&mut client.attempt)
-            };
-            match taken {
-                Taken::Yes => {}
-                Taken::Parked => return Outcome::Parked,
-                Taken::Again => continue,
-            }
-            let control = self.control();
-            if let Err(outcome) = self.admit(client, &control, &ready) {
-                return outcome;
-            }
-            self.op.skips_commit =
-                self.server.durability.is_on() && !super::admission::is_on_data(self.server, client, row);
-            if queues {
-                self.form_group(client, &control, cursor);
-                self.enqueue(client, &control, &ready);
+            if outcome != Outcome::Retry {
                 self.lease.end_operation();
-                return Outcome::Done;
-            }
-            if !self.is_unpacked(client, row, &args, &control.env)
-                || class == Class::Global && !self.has_file_input(client, row, &args)
-            {
-                client.attempt.reset();
-                self.lease.end_operation();
-                return Outcome::Parked;
-            }
-            let done = match ready.bound {
-                _ if runs_queue => self.run_exec(client, &control, &ready, meanwhile),
-                _ if class == Class::Cursor && super::scan::is_walk(&ready) => self.run_scan(client, &control, &ready),
-                _ => self.run_alone(client, &control, &ready, class, cursor, meanwhile),
-            };
-            if let Some(outcome) = done {
-                self.end_request(client, outcome);
                 return outcome;
             }
         }
     }
 
-    /// Ends the operation of a request, or its attempt to become one.
+    /// Takes a request through its stages once: the gate, admission, its shards, execution.
     #[inline(always)]
-    fn end_request(&mut self, client: &mut Client, outcome: Outcome) {
-        self.lease.end_operation();
-        if outcome == Outcome::Done {
-            // One that was parked and has ended without what it had waited for gives its place up.
-            client.attempt.reset();
+    fn try_request<'c>(
+        &mut self,
+        client: &mut Client,
+        ready: &Ready<'c>,
+        cursor: &mut Cursor<'c>,
+        meanwhile: &mut dyn Meanwhile,
+    ) -> Result<(), Outcome> {
+        let Ready { row, args, .. } = *ready;
+        let queues = client.multi.is_some() && !runs_in_multi(row);
+        let runs_queue = row.is(Traits::RUNS_QUEUE);
+        let class = match () {
+            () if queues => Class::Free,
+            () if client.request.rerun().is_some_and(|rerun| rerun.alone) => Class::Global,
+            () if runs_queue && self.exec_needs_global_lock(client) => Class::Global,
+            () if row.is(Traits::RUNS_SCRIPT) && self.script_needs_global_lock(client, row, &args) => Class::Global,
+            () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
+            () => commands::class_of(ready.bound.class(), &args),
+        };
+        // Opening a transaction and queueing its commands take no time, and so do not end a batch.
+        let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
+        let taken = if class == Class::Global || stays {
+            self.lease.take_global_lock(&mut client.request.attempt)
+        } else {
+            self.lease.enter(&mut client.request.attempt)
+        };
+        Outcome::unless_taken(taken, client)?;
+        let control = self.control();
+        self.admit(client, &control, ready)?;
+        self.op.skips_commit =
+            self.server.durability.is_on() && !super::admission::is_on_data(self.server, client, row);
+        if queues {
+            self.form_group(client, &control, cursor);
+            self.enqueue(client, &control, ready);
+            return Ok(());
+        }
+        if !self.is_unpacked(client, row, &args, &control.env)
+            || class == Class::Global && !self.has_file_input(client, row, &args)
+        {
+            client.request.attempt.reset();
+            return Err(Outcome::Park(Obstacle::Preparation));
+        }
+        match class {
+            _ if runs_queue => self.run_exec(client, &control, ready, meanwhile),
+            Class::Cursor if super::scan::is_walk(ready) => self.run_scan(client, &control, ready),
+            _ => self.run_alone(client, &control, ready, class, cursor, meanwhile),
         }
     }
 
@@ -223,7 +213,7 @@ impl Executor<'_> {
         Ok(id)
     }
 
-    /// Judges a command behind the gate, which is left again if it may not run now.
+    /// Decides whether a command may run now. The lease has entered the gate.
     fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
         let Ready { id, row, args, .. } = *ready;
         let room = self.make_room(control);
@@ -239,46 +229,36 @@ impl Executor<'_> {
             // That a key was evicted is told before the reply to whatever comes for it now.
             crate::run::subscriptions::hear_last(self, client);
         }
+        // A request that was parked before gives up its place in the queue of a lock.
+        let postpone = |client: &mut Client, obstacle| {
+            client.request.attempt.reset();
+            Err(Outcome::Park(obstacle))
+        };
         match judge(self.server, control, client, id, row, args, &how) {
-            Admission::Run if self.waits_for_memory(room, client, row, how.flags) => {
-                self.lease.end_operation();
-                Err(Outcome::Parked)
+            Admission::Run => {
+                if let Some(at) = self.wait_for_memory(room, client, row, how.flags) {
+                    return Err(Outcome::Park(Obstacle::Memory(at)));
+                }
+                match super::throttle::retry_at(self.server, client, row, args, how.flags) {
+                    None => Ok(()),
+                    Some(at) => postpone(client, Obstacle::Throttle(at)),
+                }
             }
-            Admission::Run
-                if !super::throttle::delays(self.server, client, row, how.flags)
-                    && !super::throttle::waits_for_index(self.server, client, row, args) =>
-            {
-                Ok(())
-            }
-            // A command that was parked before may have a place in a queue, which it gives up.
-            admission @ (Admission::Run | Admission::Pause) => {
-                client.is_postponed = matches!(admission, Admission::Pause);
-                client.attempt.reset();
-                self.lease.end_operation();
-                Err(Outcome::Parked)
-            }
+            Admission::Pause => postpone(client, Obstacle::Pause),
             Admission::ReadCommitted(reason) => {
                 self.op.needs_committed_data = Some((client.out.len(), reason));
                 Ok(())
             }
-            Admission::Refuse(e) => {
-                self.lease.end_operation();
-                Err(self.refuse(client, Some(id), e))
-            }
+            Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
             Admission::Deny(denied) => {
-                self.lease.end_operation();
                 let e = denials::note(self, client, row, &args, denied);
                 Err(self.refuse(client, Some(id), e))
             }
-            Admission::Redirect(e) => {
-                client.attempt.reset();
-                self.lease.end_operation();
-                Err(self.redirect(client, id, &e))
-            }
+            Admission::Redirect(e) => Err(self.redirect(client, id, &e)),
         }
     }
 
-    /// Runs a command as an operation of its own, once it has the shards that it names; `None` when it has to begin again.
+    /// Runs a command as an operation of its own, once it has the shards that it names.
     pub(super) fn run_alone<'c>(
         &mut self,
         client: &mut Client,
@@ -287,41 +267,37 @@ impl Executor<'_> {
         class: Class,
         cursor: &mut Cursor<'c>,
         meanwhile: &mut dyn Meanwhile,
-    ) -> Option<Outcome> {
+    ) -> Result<(), Outcome> {
         let Ready { row, bound, .. } = *ready;
         if row.is(Traits::RUNS_SCRIPT)
             && let Some(conflict) = self.long_script_conflict(client, ready)
         {
             self.wait(client, conflict);
-            return Some(Outcome::Parked);
+            return Err(Outcome::Park(Obstacle::Lock));
         }
         let touches_keys = matches!(bound, Bound::Data(..)) || row.is(Traits::RUNS_SCRIPT);
-        if (touches_keys || matches!(class, Class::Keys | Class::Slot))
-            && let Err(outcome) = self.take_shards(client, control, ready, class, cursor.current_keys())
-        {
-            return outcome;
+        if touches_keys || matches!(class, Class::Keys | Class::Slot) {
+            self.take_shards(client, control, ready, class, cursor.current_keys())?;
         }
         self.form_group(client, control, cursor);
         self.perform_for(Purpose::Client, client, control, ready, cursor, meanwhile);
-        if let Some(taken) = self.op.interruption.take() {
-            return (taken == Taken::Parked).then_some(Outcome::Parked);
-        }
-        if std::mem::take(&mut self.scripts.begins_again) { self.restart(client) } else { Some(Outcome::Done) }
+        self.op.interruption.take().map_or(Ok(()), Err)
     }
 
-    /// The request was rolled back. It begins again at once (`None`), or waits as its client's `rerun` says.
-    pub(super) fn restart(&mut self, client: &mut Client) -> Option<Outcome> {
+    /// The request was rolled back. It starts again at once, or waits for the conflict in its `Rerun`.
+    #[cold]
+    fn restart(&mut self, client: &mut Client) -> Outcome {
         self.lease.release();
         // Other clients may use its keys before it has them again, and at a later time.
         self.lease.renew_now();
         self.turn.last_end = None;
-        let conflict = client.rerun.as_mut()?.conflict.take()?;
+        let rerun = client.request.progress_mut().rerun.as_mut();
+        let Some(conflict) = rerun.and_then(|rerun| rerun.conflict.take()) else { return Outcome::Retry };
         self.wait(client, conflict);
-        Some(Outcome::Parked)
+        Outcome::Park(Obstacle::Lock)
     }
 
-    /// Takes the shards of a command that is an operation of its own. The error is what has become of it instead; `None`: it has to begin
-    /// again.
+    /// Takes the shards of a command that is an operation of its own.
     #[inline(always)]
     fn take_shards(
         &mut self,
@@ -330,7 +306,7 @@ impl Executor<'_> {
         ready: &Ready<'_>,
         class: Class,
         keys: &[Key<'_>],
-    ) -> Result<(), Option<Outcome>> {
+    ) -> Result<(), Outcome> {
         let commands = [(ready.row, ready.args)];
         let map = self.server.engine.map;
         let mut shards = match (class, keys) {
@@ -338,23 +314,19 @@ impl Executor<'_> {
             (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
             _ => self.plan(ready.row, class, ready.args),
         };
-        if let Some(rerun) = &client.rerun {
+        if let Some(rerun) = client.request.rerun() {
             shards.extend(rerun.shards.iter().copied());
             shards.sort_unstable();
             shards.dedup();
         }
-        match self.take(client, &mut shards, &commands) {
-            Taken::Yes => {}
-            Taken::Parked => return Err(Some(Outcome::Parked)),
-            Taken::Again => return Err(None),
-        }
+        Outcome::unless_taken(self.take(client, &mut shards, &commands), client)?;
         if control.cluster.is_some()
             && let Err(e) =
                 route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
         {
             // ASK and TRYAGAIN reveal that a key is gone.
             self.hold(self.server.journal.end().0);
-            return Err(Some(self.redirect(client, ready.id, &e)));
+            return Err(self.redirect(client, ready.id, &e));
         }
         Ok(())
     }
@@ -392,7 +364,6 @@ impl Executor<'_> {
         if e.code() == b"OOM" {
             eviction::tell_refusal(self.server, &self.control());
         }
-        client.attempt.reset();
         let is_exec = id.is_some_and(|id| self.server.registry.row(id).is(Traits::RUNS_QUEUE));
         if is_exec {
             // EXEC itself was refused: the transaction is over, and its error says why.

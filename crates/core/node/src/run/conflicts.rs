@@ -3,12 +3,12 @@
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::wait_queue::{Cause, Conflict, Resource};
-use keyspace::{DbIndex, ShardId, ShardMap};
+use keyspace::{DbIndex, ShardId, ShardMap, UnixMillis};
 use resp::args::Args;
 use session::Client;
 use smallvec::SmallVec;
 
-use super::eviction::Room;
+use super::eviction::{Room, needs_room};
 use super::reach::Names;
 use super::{Executor, Ready};
 
@@ -23,7 +23,7 @@ pub(crate) fn hashes_of<'a>(map: ShardMap, row: &Row, args: Args<'a>) -> impl It
 impl Executor<'_> {
     /// Puts a request into the wait queue. The caller parks it.
     pub(super) fn wait(&self, client: &mut Client, conflict: Conflict) {
-        self.lease.wait(&self.server.busy.queue, conflict, &mut client.attempt);
+        self.lease.wait(&self.server.busy.queue, conflict, &mut client.request.attempt);
     }
 
     /// Why commands cannot run although their `shards` are locked. Commands that name no key need all keys of those shards.
@@ -79,7 +79,7 @@ impl Executor<'_> {
         if queue.is_idle() || self.lease.global().is_some() {
             return None;
         }
-        let is_long = client.rerun.as_ref().is_some_and(|rerun| rerun.keeps)
+        let is_long = client.request.rerun().is_some_and(|rerun| rerun.keeps)
             || self.find_program(ready.row, &ready.args).is_some_and(|program| program.habits().runs_long());
         if !is_long {
             return None;
@@ -96,21 +96,25 @@ impl Executor<'_> {
         Some(Conflict { cause, claims })
     }
 
-    /// Whether an admitted command waits for eviction. It evicts again at `client.retry_at`.
+    /// Queues an admitted command that has to wait for eviction, and returns when it evicts again.
     #[inline(always)]
-    pub(super) fn waits_for_memory(&self, room: Room, client: &mut Client, row: &Row, flags: Option<Flags>) -> bool {
+    pub(super) fn wait_for_memory(
+        &self,
+        room: Room,
+        client: &mut Client,
+        row: &Row,
+        flags: Option<Flags>,
+    ) -> Option<UnixMillis> {
         let queue = &self.server.busy.queue;
         match room {
             Room::Enough => queue.grant_memory(),
-            Room::Later(millis)
-                if !queue.has_memory_for(client.id()) && room.delays(self.server, client, row, flags) =>
-            {
+            Room::Later(millis) if !queue.has_memory_for(client.id()) && needs_room(client, row, flags) => {
                 self.wait(client, Conflict { cause: Cause::Memory, claims: Vec::new() });
-                client.attempt.set_stalled(millis > 0);
-                return true;
+                client.request.attempt.set_stalled(millis > 0);
+                return Some(UnixMillis(self.server.engine.now().0 + millis));
             }
             Room::Later(_) | Room::None => {}
         }
-        false
+        None
     }
 }

@@ -31,7 +31,7 @@ use config::directives::memory::MaxmemoryPolicy;
 use engine::id::ShardId;
 use engine::lease::Taken;
 use engine::operation::{Call, Hooks, Operation};
-use keyspace::{AccessClock, Among, DbIndex, Deletion, Key, UnixMillis, View};
+use keyspace::{AccessClock, Among, DbIndex, Deletion, Key, View};
 use resp::args::OwnedArgs;
 use resp::reply::{Proto, Reply};
 use session::Client;
@@ -74,21 +74,16 @@ pub(crate) enum Room {
     None,
 }
 
-impl Room {
-    /// Whether a command with these flags has to wait for eviction. If so, its client knows when to run it again.
-    pub(crate) fn delays(self, server: &Server, client: &mut Client, row: &Row, flags: Option<Flags>) -> bool {
-        let Room::Later(millis) = self else { return false };
-        let flags = match &client.multi {
-            Some(multi) if row.is(Traits::RUNS_QUEUE) => multi.flags,
-            Some(_) => return false,
-            None => flags.unwrap_or(row.flags),
-        };
-        // A script that declares no flags may write anything.
-        let may_be_script = row.is(Traits::RUNS_SCRIPT) || row.is(Traits::RUNS_QUEUE);
-        let waits = flags.contains(Flags::DENYOOM) || may_be_script && flags.contains(Flags::MAY_REPLICATE);
-        client.retry_at = waits.then(|| UnixMillis(server.engine.now().0 + millis));
-        waits
-    }
+/// Whether a command with these flags waits for eviction.
+pub(super) fn needs_room(client: &Client, row: &Row, flags: Option<Flags>) -> bool {
+    let flags = match &client.multi {
+        Some(multi) if row.is(Traits::RUNS_QUEUE) => multi.flags,
+        Some(_) => return false,
+        None => flags.unwrap_or(row.flags),
+    };
+    // A script that declares no flags may write anything.
+    let may_be_script = row.is(Traits::RUNS_SCRIPT) || row.is(Traits::RUNS_QUEUE);
+    flags.contains(Flags::DENYOOM) || may_be_script && flags.contains(Flags::MAY_REPLICATE)
 }
 
 /// The result of trying to evict one key.

@@ -22,13 +22,13 @@ use engine::lease::{Attempt, Lease, Taken};
 use engine::operation::Scratch;
 use engine::ticket::{Ticket, Wake};
 use keyspace::Shard;
-use session::{Mailbox, Message};
+use session::{Client, Mailbox, Message, Rerun};
 
-use super::Purpose;
 use super::accounts::{Cost, TurnAccount};
 use super::call::ControlTable;
 use super::pending::Pending;
 use super::script::ScriptState;
+use super::{Outcome, Purpose};
 use crate::control::{Change, Control};
 use crate::feature::Event;
 use crate::handle::EXECUTOR_TICKETS;
@@ -82,8 +82,8 @@ pub struct Operation {
     pub(super) skips_commit: bool,
     /// The request is a read on a primary that cannot commit, and its reply begins here or later.
     pub(super) needs_committed_data: Option<(usize, Reason)>,
-    /// A control command is unfinished, and runs again: when it is woken, or at once.
-    pub(super) interruption: Option<Taken>,
+    /// The handler of a control command has returned without a reply, and the request runs again.
+    pub(super) interruption: Option<Outcome>,
     /// An import has met metadata of an active-active site, which this server is not.
     pub has_skipped_shadows: bool,
 }
@@ -179,6 +179,12 @@ impl<'s> Executor<'s> {
     /// An attempt of this executor's own.
     pub fn new_attempt(&self, task: OwnTask) -> Attempt {
         own_attempt(task, self.me)
+    }
+
+    /// The control command in progress was rolled back. Its handler returns without a reply, and the request starts again.
+    pub fn request_restart(&mut self, client: &mut Client, rerun: Rerun) {
+        client.request.progress_mut().rerun = Some(rerun);
+        self.op.interruption = Some(Outcome::Restart);
     }
 
     /// The access of this I/O thread to the hot lock.

@@ -43,11 +43,12 @@ impl Executor<'_> {
         // What was read before another client's `ACL SAVE` would undo the saved changes.
         let version =
             if row.fullname == "acl|load" { self.server.files.acl_version.load(Ordering::Relaxed) } else { 0 };
-        if let Some(input) = client.file_input.as_ref().filter(|input| input.version == version) {
+        let file_input = &mut client.request.progress_mut().file_input;
+        if let Some(input) = file_input.as_ref().filter(|input| input.version == version) {
             return input.result.get().is_some();
         }
         let input = Arc::new(FileRead { version, result: OnceLock::new() });
-        client.file_input = Some(input.clone());
+        *file_input = Some(input.clone());
         let (thread, client) = (self.me, client.id());
         let mailbox = self.server.clients.mailboxes[thread].clone();
         self.server.files.submit(move |server| {
@@ -61,7 +62,8 @@ impl Executor<'_> {
 impl Call<'_, '_> {
     /// What the disk has answered for this command. Inside `EXEC` it is asked now.
     pub fn file_input(&mut self) -> FileInput {
-        if let Some(input) = self.client.file_input.take().and_then(|input| input.result.get().cloned()) {
+        let input = self.client.request.take(|progress| &mut progress.file_input);
+        if let Some(input) = input.and_then(|input| input.result.get().cloned()) {
             return input;
         }
         let Some(read) = read_for(self.row, &self.args) else { return Ok(Vec::new()) };

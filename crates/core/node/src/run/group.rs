@@ -81,7 +81,9 @@ impl Executor<'_> {
             }
             let mut is_awaited = false;
             for key in cursor.keys_of(next) {
-                let Some(shard) = self.lease.lock_ahead(map.of(key.hash), &mut client.attempt) else { break 'requests };
+                let Some(shard) = self.lease.lock_ahead(map.of(key.hash), &mut client.request.attempt) else {
+                    break 'requests;
+                };
                 is_awaited |= !shard.waiting.is_empty();
             }
             locked += 1;
@@ -301,60 +303,17 @@ const HANDLED_FLAGS: u32 = Flag::Unix as u32
     | Flag::ImportSource as u32;
 
 /// Whether the client uses no feature that needs work before or after each command.
-///
-/// The pattern names every field, so a new one does not compile until it is listed here: with its idle value, unless a group
-/// is known to handle it.
 #[inline]
 fn is_ordinary(client: &Client) -> bool {
-    let Client {
-        authenticated: true,
-        multi: None,
-        tracks: None,
-        fieldsets: None,
-        reply_mode: ReplyMode::On,
-        asking: false,
-        replicated: false,
-        debugs: false,
-        rerun: None,
-        unpacked: None,
-        file_input: None,
-        task: None,
-        throttled: None,
-        info,
-        attempt,
-        // The same for all commands of a group, or changed only by its last.
-        db: _,
-        user: _,
-        known: _,
-        watch: _,
-        peer_link: _,
-        subscriptions: _,
-        waiting: _,
-        retry_at: _,
-        is_postponed: _,
-        write_offset: _,
-        replies: _,
-        close_after_reply: _,
-        close_asap: _,
-        // Buffers and their accounting, which the worker handles.
-        input: _,
-        counted: _,
-        owns_input: _,
-        spare: _,
-        input_peak: _,
-        want: _,
-        parser: _,
-        ranges: _,
-        out: _,
-        pushed: _,
-        is_heedless: _,
-        is_deaf: _,
-        rests: _,
-        weighed: _,
-        soft_limit_since: _,
-    } = client
-    else {
-        return false;
-    };
-    !attempt.is_queued() && info.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
+    client.auth.is_valid()
+        && client.multi.is_none()
+        && client.tracks.is_none()
+        && client.fieldsets.is_none()
+        && client.reply_mode == ReplyMode::On
+        && !client.asking
+        && !client.debugs
+        && client.input.throttled.is_none()
+        && client.request.progress().is_none()
+        && !client.request.attempt.is_queued()
+        && client.info.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
 }

@@ -21,7 +21,7 @@ use std::sync::atomic::Ordering;
 use config::OutputBufferLimit;
 use keyspace::UnixMillis;
 use resp::error::{self, Error};
-use session::{Client, ClientInfo, ClientKind, Flag, Waiting};
+use session::{Client, ClientInfo, ClientKind, Flag, Wait};
 
 use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
@@ -100,7 +100,7 @@ pub fn counted_output(client: &Client) -> usize {
 /// Closes a client whose output has grown beyond its limit.
 pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
     let large = executor.server.life.switches.large_replies.is_on();
-    if client.out.len() <= STATIC_OUTPUT && client.soft_limit_since.is_none() && !large && !client.out.is_cut {
+    if client.out.len() <= STATIC_OUTPUT && client.backlog.soft_limit_since.is_none() && !large && !client.out.is_cut {
         return;
     }
     if client.close_asap {
@@ -110,7 +110,7 @@ pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
     let control = executor.control();
     let now = executor.server.engine.now();
     if client.out.is_cut
-        || !client.authenticated && !client.known && used > UNAUTHENTICATED_OUTPUT
+        || !client.auth.was_valid() && used > UNAUTHENTICATED_OUTPUT
         || exceeds(&control, client, used as u64, now)
     {
         client.close_asap = true;
@@ -126,7 +126,7 @@ pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
 pub fn may_have_too_much(server: &Server, client: &Client) -> bool {
     let (len, limit) = (client.out.len(), client.out.limit);
     client.out.is_cut
-        || len > STATIC_OUTPUT && (limit > 0 && len >= limit || !client.known)
+        || len > STATIC_OUTPUT && (limit > 0 && len >= limit || !client.auth.was_valid())
         || server.life.switches.large_replies.is_on()
 }
 
@@ -154,10 +154,10 @@ pub fn exceeds(control: &Control, client: &mut Client, used: u64, now: UnixMilli
         return true;
     }
     if limit.soft_bytes == 0 || used < limit.soft_bytes {
-        client.soft_limit_since = None;
+        client.backlog.soft_limit_since = None;
         return false;
     }
-    let since = *client.soft_limit_since.get_or_insert(now);
+    let since = *client.backlog.soft_limit_since.get_or_insert(now);
     // By the clock's whole seconds, like the peers: a client has up to a second more.
     now.0 / 1000 - since.0 / 1000 > limit.soft_seconds as i64
 }
@@ -168,7 +168,7 @@ pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut 
     let used = (client.input.len() + queued) as u64;
     // A slot migration sends a value of a module as one command, whatever its size.
     if (used <= control.config.clients.client_query_buffer_limit || client.info.is(Flag::SlotImport))
-        && (client.authenticated || used <= UNAUTHENTICATED_INPUT)
+        && (client.auth.is_valid() || used <= UNAUTHENTICATED_INPUT)
     {
         return;
     }
@@ -184,7 +184,7 @@ pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Clien
     let timeout = i64::from(control.config.network.timeout);
     let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
     let waits_for_server =
-        !client.replies.is_empty() || matches!(client.waiting, Waiting::Parked(_) | Waiting::HotLock);
+        !client.replies.is_empty() || matches!(client.wait(), Some(Wait::Parked(..) | Wait::HotLock));
     if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.info.is(*flag)) {
         return;
     }
@@ -199,12 +199,12 @@ pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Clien
 /// Gives back memory of an input buffer that its client has not needed lately.
 pub fn shrink_input(client: &mut Client, now: UnixMillis) {
     let idle = now.0 - client.info.last_seen.load(Ordering::Relaxed);
+    let input = &mut client.input;
+    let mut capacity = input.capacity();
     if idle > IDLE_INPUT_MS {
-        client.input.shrink_to(client.input.len());
-        client.want = 0;
-    } else if client.input.capacity() > LARGE_INPUT && client.input_peak < client.input.capacity() / 2 {
-        client.input.shrink_to(client.input_peak.max(client.input.len()).max(STATIC_OUTPUT));
+        (capacity, input.want) = (0, 0);
+    } else if capacity > LARGE_INPUT && input.peak() < capacity / 2 {
+        capacity = input.peak().max(STATIC_OUTPUT);
     }
-    client.input_peak = client.input.len();
-    client.owns_input = client.input.capacity() > 0;
+    input.shrink(capacity);
 }

@@ -97,7 +97,7 @@ impl Executor<'_> {
     /// be served must be servable under the locks held, or a third client could steal the element in between.
     #[inline(always)]
     pub fn take(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
-        let taken = self.lease.take(shards, &mut client.attempt);
+        let taken = self.lease.take(shards, &mut client.request.attempt);
         let server = self.server;
         if taken == Taken::Yes
             && (follows_links(commands)
@@ -118,7 +118,7 @@ impl Executor<'_> {
         shards: &mut Shards,
         commands: &[(&Row, Args<'_>)],
     ) -> Taken {
-        match self.lease.take(shards, &mut client.attempt) {
+        match self.lease.take(shards, &mut client.request.attempt) {
             Taken::Yes if follows_links(commands) || self.is_awaited(shards) => {
                 self.take_wide(client, shards, commands)
             }
@@ -131,7 +131,7 @@ impl Executor<'_> {
     fn mind_others(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
         let taken = self.take_wide(client, shards, commands);
         if taken == Taken::Yes && self.meets_frozen(client.db, commands) {
-            client.attempt.reset();
+            client.request.attempt.reset();
             self.lease.end_operation();
             return Taken::Parked;
         }
@@ -180,7 +180,7 @@ impl Executor<'_> {
             widened += 1;
             // The gate is not left: the command has been judged behind it.
             self.lease.drop_shards();
-            match self.lease.take(shards, &mut client.attempt) {
+            match self.lease.take(shards, &mut client.request.attempt) {
                 Taken::Yes => {}
                 other => return other,
             }

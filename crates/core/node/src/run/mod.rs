@@ -35,11 +35,11 @@ use command::registry::RowId;
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::id::ShardId;
-use engine::lease::Scope;
+use engine::lease::{Scope, Taken};
 use engine::operation::{Call as OperationCall, Committed, Hooks, Operation, Sink, expiry_policy};
 use keyspace::{DbIndex, Deletion, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
-use session::{Client, Flag, Waiting};
+use session::{Client, Flag, Obstacle};
 use smallvec::SmallVec;
 
 use self::admission::narrowed;
@@ -134,13 +134,31 @@ impl Purpose {
     }
 }
 
-/// What became of a command.
+/// The result of one try to run a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// It has its reply, or waits in a way that it has set up itself.
+    /// It has its reply, or has blocked.
     Done,
-    /// It waits for locks or for the end of a pause, and will be run again.
-    Parked,
+    /// Something has changed: it starts again at once, with its checks.
+    Retry,
+    /// It was rolled back, and starts again as its [`Rerun`](session::Rerun) says.
+    Restart,
+    /// It is suspended, and starts again when the obstacle may be gone.
+    Park(Obstacle),
+}
+
+impl Outcome {
+    /// What becomes of a request unless it has got its locks.
+    #[inline(always)]
+    pub(crate) fn unless_taken(taken: Taken, client: &Client) -> Result<(), Outcome> {
+        match taken {
+            Taken::Yes => Ok(()),
+            Taken::Again => Err(Outcome::Retry),
+            Taken::Parked if client.request.attempt.is_waiting() => Err(Outcome::Park(Obstacle::Lock)),
+            // Only keys that `MIGRATE` has frozen have no queue.
+            Taken::Parked => Err(Outcome::Park(Obstacle::Migration)),
+        }
+    }
 }
 
 /// A command with all that is known of it. Who performs it has judged it, and holds its shards.
@@ -211,7 +229,7 @@ impl<'s> Executor<'s> {
     ) -> bool {
         debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;
-        if !control.monitors.is_empty() && purpose != Purpose::Replay && client.task.is_none() {
+        if !control.monitors.is_empty() && purpose != Purpose::Replay && task::began(client).is_none() {
             self.feed_monitors(control, client, row, ready.args);
         }
         let start = if purpose == Purpose::Replay { 0 } else { self.start_clock() };
@@ -232,7 +250,7 @@ impl<'s> Executor<'s> {
                 let mark = client.out.mark();
                 last.start = task::began(client).unwrap_or(start);
                 let result = handler.run(Call { executor: self, client, args: ready.args, row, meanwhile });
-                if self.op.interruption.is_some() || client.rerun.is_some() && self.scripts.begins_again {
+                if self.op.interruption.is_some() {
                     client.out.truncate(mark);
                     return false;
                 }
@@ -261,7 +279,7 @@ impl<'s> Executor<'s> {
             self.remember(client, tracks, row, &ready.args);
         }
         // One that waits is counted when its wait ends.
-        if !matches!(client.waiting, Waiting::Keys(..)) {
+        if !client.waits_for_keys() {
             self.account(client, &last.ready, last.start, last.from, failed);
         }
         if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
@@ -289,7 +307,7 @@ impl<'s> Executor<'s> {
             Purpose::Client => &control.env,
             _ => &control.env_no_block,
         };
-        let is_usual = client.unpacked.is_none() && (obeys || !row.is(Traits::READS_BY_PATTERN));
+        let is_usual = client.request.progress().is_none() && (obeys || !row.is(Traits::READS_BY_PATTERN));
         let own = if is_usual { None } else { own_env(control, client, ready, usual) };
         let env: &Env = own.as_deref().unwrap_or(usual);
         let mut writes = row.has(Flags::WRITE);
@@ -468,8 +486,9 @@ fn note_local_write(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_
 /// The surroundings of a command for which the usual ones may not do.
 #[cold]
 fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &Env) -> Option<Box<Env>> {
-    let own = match client.unpacked.take() {
+    let own = match client.request.take(|progress| &mut progress.unpacked) {
         Some(unpacked) => Some(Env { unpacked: Some(unpacked), ..usual.clone() }),
+        None if usual.obey => None,
         None => narrowed(control, client, ready.id, ready.row, ready.args, usual),
     };
     own.map(Box::new)

@@ -201,8 +201,8 @@ impl Division<'_> {
     /// [`Lease::take`]: engine::lease::Lease::take
     pub fn lock(&self, executor: &mut Executor<'_>, client: &mut Client) -> Taken {
         executor.lease.renew_now();
-        match executor.lease.enter(&mut client.attempt) {
-            Taken::Yes => executor.lease.take(&executor.every_shard(), &mut client.attempt),
+        match executor.lease.enter(&mut client.request.attempt) {
+            Taken::Yes => executor.lease.take(&executor.every_shard(), &mut client.request.attempt),
             other => other,
         }
     }

@@ -15,7 +15,7 @@ use ::cluster::{Slot, View};
 use command::binding::Class;
 use command::context::Random;
 use commands::{ClusterScan, Draw, Scan, Walk};
-use engine::lease::Taken;
+
 use keyspace::{Shard, ShardId};
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -45,14 +45,18 @@ impl Executor<'_> {
             self.lease.drop_shards();
         }
         if !is_complete {
-            client.rerun = Some(Box::new(Rerun { alone: true, ..Rerun::default() }));
-            self.scripts.begins_again = true;
+            self.request_restart(client, Rerun { alone: true, ..Rerun::default() });
         }
         is_complete
     }
 
-    /// Runs one of them; `None` when it has to begin again. The lease has entered the gate.
-    pub(crate) fn run_scan(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Option<Outcome> {
+    /// Runs one of them. The lease has entered the gate.
+    pub(crate) fn run_scan(
+        &mut self,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'_>,
+    ) -> Result<(), Outcome> {
         let (start, from) = (self.start_clock(), client.out.len());
         let begun = match ready.row.fullname {
             "randomkey" if self.server.engine.map.shards() == 1 || self.lease.global().is_some() => {
@@ -75,10 +79,10 @@ impl Executor<'_> {
             Err(e) => {
                 self.note_error(e.code());
                 client.out.error(&e);
-                (Some(Outcome::Done), true)
+                (Ok(()), true)
             }
         };
-        if outcome == Some(Outcome::Done) {
+        if outcome.is_ok() {
             self.account(client, ready, start, from, failed);
         }
         outcome
@@ -114,23 +118,15 @@ impl Executor<'_> {
         control: &Control,
         ready: &Ready<'_>,
         walk: &mut dyn Walk,
-    ) -> Option<Outcome> {
+    ) -> Result<(), Outcome> {
         let mut first = true;
         while let Some(shard) = walk.shard() {
             // A walk that could not get on otherwise has the global lock, and keeps it to its end.
             if !std::mem::take(&mut first) && self.lease.global().is_none() {
                 self.lease.end_operation();
-                match self.lease.enter(&mut client.attempt) {
-                    Taken::Yes => {}
-                    Taken::Parked => return Some(Outcome::Parked),
-                    Taken::Again => return None,
-                }
+                Outcome::unless_taken(self.lease.enter(&mut client.request.attempt), client)?;
             }
-            match self.take(client, &mut Shards::from_slice(&[shard]), &[]) {
-                Taken::Yes => {}
-                Taken::Parked => return Some(Outcome::Parked),
-                Taken::Again => return None,
-            }
+            Outcome::unless_taken(self.take(client, &mut Shards::from_slice(&[shard]), &[]), client)?;
             let present = self.control();
             if present.cluster.as_ref().map(Arc::as_ptr) != control.cluster.as_ref().map(Arc::as_ptr) {
                 break;
@@ -149,14 +145,13 @@ impl Executor<'_> {
             self.settle(client, committed);
         }
         if !walk.has_answer() {
-            return (self.lease.take_global_lock_after_all(&mut client.attempt) == Taken::Parked)
-                .then_some(Outcome::Parked);
+            return Outcome::unless_taken(self.lease.take_global_lock_after_all(&mut client.request.attempt), client);
         }
         if !control.monitors.is_empty() {
             self.feed_monitors(control, client, ready.row, ready.args);
         }
         walk.answer(&mut client.out);
-        Some(Outcome::Done)
+        Ok(())
     }
 }
 

@@ -116,7 +116,7 @@ pub(crate) fn shard_lost(client: &mut Client, channel: &[u8]) {
         client.info.deregister(session::pubsub::subscription_bytes(channel));
         confirm(client, Kind::Shard.unsubscribe_word(), Some(channel), Kind::Shard);
         // No command is at work whose reply could be taken back.
-        client.pushed.clear();
+        client.forget_pushed();
         note(client, Kind::Shard);
     }
 }

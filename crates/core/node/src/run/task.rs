@@ -23,15 +23,15 @@ use platform::sockets::{PeerReply, PeerRequest};
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
-use session::{Client, Mailbox, Message};
+use session::{Client, Mailbox, Message, Obstacle};
 
 use super::call::Done;
 use super::feature_call::FeatureCall;
-use super::{Purpose, locks};
+use super::{Outcome, Purpose, locks};
 
 /// After so long, the other clients of the thread run before the next step.
 const SLICE_NANOS: u64 = 2_000_000;
-/// A parked client without a timer counts as paused, so it has one even when it expects a wake.
+/// A command that expects a wake is also retried at this interval.
 const POLL_MS: u64 = 1000;
 
 /// What a step locks.
@@ -181,7 +181,7 @@ impl Drop for Suspended {
 
 /// When the client's suspended command began.
 pub(super) fn began(client: &Client) -> Option<u64> {
-    client.task.as_ref()?.downcast_ref::<Suspended>().map(|it| it.began)
+    client.request.progress()?.task.as_ref()?.downcast_ref::<Suspended>().map(|it| it.began)
 }
 
 impl FeatureCall<'_, '_> {
@@ -190,14 +190,15 @@ impl FeatureCall<'_, '_> {
     where
         F: Future<Output = Result<Reply, Error>> + Send + 'static,
     {
-        let state = match self.client.task.take().and_then(|state| state.downcast().ok()) {
-            Some(state) => state,
-            None => {
-                let task = self.new_task();
-                let future = Box::pin(start(self, task.clone())?);
-                Box::new(Suspended { began: task.nanos(), task, future, reply_offset: 0 })
-            }
-        };
+        let state =
+            match self.client.request.take(|progress| &mut progress.task).and_then(|state| state.downcast().ok()) {
+                Some(state) => state,
+                None => {
+                    let task = self.new_task();
+                    let future = Box::pin(start(self, task.clone())?);
+                    Box::new(Suspended { began: task.nanos(), task, future, reply_offset: 0 })
+                }
+            };
         self.resume(state)
     }
 
@@ -244,12 +245,12 @@ impl FeatureCall<'_, '_> {
                 task.wake();
                 self.park(POLL_MS)
             } else {
-                match self.take(&lock) {
-                    Taken::Yes => {
+                match Outcome::unless_taken(self.take(&lock), self.client) {
+                    Ok(()) => {
                         self.run_step(&task, step);
                         continue;
                     }
-                    taken => taken,
+                    Err(outcome) => outcome,
                 }
             };
             *task.0.step.lock() = Some((lock, step));
@@ -257,14 +258,13 @@ impl FeatureCall<'_, '_> {
         };
         state.reply_offset = self.executor.op.reply_offset;
         self.executor.op.interruption = Some(interruption);
-        self.client.task = Some(state);
+        self.client.request.progress_mut().task = Some(state);
         Ok(())
     }
 
-    fn park(&mut self, millis: u64) -> Taken {
-        self.client.attempt.reset();
-        self.client.retry_at = Some(UnixMillis(self.executor.server.engine.now().0 + millis as i64));
-        Taken::Parked
+    fn park(&mut self, millis: u64) -> Outcome {
+        self.client.request.attempt.reset();
+        Outcome::Park(Obstacle::Step(UnixMillis(self.executor.server.engine.now().0 + millis as i64)))
     }
 
     fn take(&mut self, lock: &Lock) -> Taken {
@@ -273,7 +273,7 @@ impl FeatureCall<'_, '_> {
             _ if executor.op.purpose != Purpose::Client => Taken::Yes,
             Lock::Nothing => Taken::Yes,
             Lock::Global if executor.lease.global().is_some() => Taken::Yes,
-            Lock::Global => executor.lease.take_global_lock_after_all(&mut client.attempt),
+            Lock::Global => executor.lease.take_global_lock_after_all(&mut client.request.attempt),
             Lock::Shards(ids) => executor.take(client, &mut locks::ascending(ids.iter().copied()), &[]),
             Lock::Like(command) => {
                 let (registry, args) = (&executor.server.registry, command.as_args());
@@ -287,7 +287,7 @@ impl FeatureCall<'_, '_> {
     fn run_step(&mut self, task: &Task, step: Step) {
         step(self);
         if !task.is_atomic() {
-            self.client.attempt.reset();
+            self.client.request.attempt.reset();
             if !self.executor.scratch.is_empty() {
                 let committed = self.executor.commit(self.client.db);
                 self.executor.settle(self.client, committed);

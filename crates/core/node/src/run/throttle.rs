@@ -16,67 +16,74 @@ use crate::watched;
 const MAX_DELAY_MS: i64 = 500;
 /// How often a delayed write asks again, in ms.
 const RETRY_MS: i64 = 10;
+/// The same for a write that waits for an index.
+const INDEX_RETRY_MS: i64 = 2;
 
 /// Whether any write may have to wait.
 pub(super) fn is_on(server: &Server) -> bool {
     server.replication.may_throttle(&server.journal) || server.features.lagging_indexes.load(Relaxed) != 0
 }
 
-/// Whether an admitted command has to wait. Then it is run again at `client.retry_at`.
+/// If an admitted command has to wait, when it is retried.
 #[inline(always)]
-pub(super) fn delays(server: &Server, client: &mut Client, row: &Row, flags: Option<Flags>) -> bool {
+pub(super) fn retry_at(
+    server: &Server,
+    client: &mut Client,
+    row: &Row,
+    args: Args<'_>,
+    flags: Option<Flags>,
+) -> Option<UnixMillis> {
     let flags = flags.unwrap_or(row.flags);
     let may_propagate = flags.contains(Flags::WRITE) || flags.contains(Flags::MAY_REPLICATE);
-    (may_propagate || row.is(Traits::RUNS_QUEUE))
-        && (server.replication.may_throttle(&server.journal) || client.throttled.is_some())
-        && delay(server, client, row)
+    let millis = if (may_propagate || row.is(Traits::RUNS_QUEUE))
+        && (server.replication.may_throttle(&server.journal) || client.input.throttled.is_some())
+        && waits_for_replica(server, client, row)
+    {
+        RETRY_MS
+    } else if server.features.lagging_indexes.load(Relaxed) != 0 && waits_for_index(server, client, row, args) {
+        INDEX_RETRY_MS
+    } else {
+        return None;
+    };
+    Some(UnixMillis(server.engine.now().0 + millis))
 }
 
 #[cold]
-fn delay(server: &Server, client: &mut Client, row: &Row) -> bool {
+fn waits_for_replica(server: &Server, client: &mut Client, row: &Row) -> bool {
     let now = server.engine.now();
     let writes_now = client.multi.as_ref().map_or(!row.is(Traits::RUNS_QUEUE), |multi| {
         row.is(Traits::RUNS_QUEUE) && (multi.may_write || multi.flags.contains(Flags::MAY_REPLICATE))
     });
     // A command that has waited for a lock was let through before. A Sentinel's hello would delay its PING.
-    let is_exempt = client.attempt.is_queued() || client.rerun.is_some() || watched::is_sentinel(&client.info);
-    let since = client.throttled.map_or(now, |throttled| throttled.since);
+    let is_exempt =
+        client.request.attempt.is_queued() || client.request.rerun().is_some() || watched::is_sentinel(&client.info);
+    let since = client.input.throttled.map_or(now, |throttled| throttled.since);
     let is_due = !(0..MAX_DELAY_MS).contains(&(now.0 - since.0));
     let waits = writes_now && !is_exempt && !is_due && server.replication.throttles(&server.journal);
     if waits {
-        client.throttled = Some(Throttled { since, unread: None });
-        client.retry_at = Some(UnixMillis(now.0 + RETRY_MS));
+        client.input.throttled = Some(Throttled { since, unread: None });
+
         server.replication.with(|state| state.write_delayed(RETRY_MS as u64));
-    } else if let Some(throttled) = &mut client.throttled {
+    } else if let Some(throttled) = &mut client.input.throttled {
         throttled.unread.get_or_insert_with(|| server.host.unread(client.info.fd));
     }
     waits
 }
 
-/// Like [`delays`], for a command that adds to an index whose background work lags.
-#[inline(always)]
-pub(super) fn waits_for_index(server: &Server, client: &mut Client, row: &Row, args: Args<'_>) -> bool {
-    server.features.lagging_indexes.load(Relaxed) != 0 && wait_for_index(server, client, row, args)
-}
-
+/// Whether a command adds to an index whose background work lags.
 #[cold]
-fn wait_for_index(server: &Server, client: &mut Client, row: &Row, args: Args<'_>) -> bool {
-    const INDEX_RETRY_MS: i64 = 2;
+fn waits_for_index(server: &Server, client: &Client, row: &Row, args: Args<'_>) -> bool {
     let Some(owner) = &server.features.catalog else { return false };
     let is_delayed = |row: &Row, args: Args<'_>| {
         (row.has(Flags::DENYOOM) || row.is(Traits::RUNS_SCRIPT) && !row.has(Flags::READONLY))
             && row.keys_of(&args).into_iter().flatten().any(|at| owner.delays_write(args.at(at.index as usize)))
     };
-    let waits = match &client.multi {
-        _ if client.db.0 != 0 || client.attempt.is_queued() || client.rerun.is_some() => false,
+    match &client.multi {
+        _ if client.db.0 != 0 || client.request.attempt.is_queued() || client.request.rerun().is_some() => false,
         Some(multi) => {
             row.is(Traits::RUNS_QUEUE)
                 && multi.queue.iter().any(|it| is_delayed(server.registry.row(it.row), it.args.as_args()))
         }
         None => is_delayed(row, args),
-    };
-    if waits {
-        client.retry_at = Some(UnixMillis(server.engine.now().0 + INDEX_RETRY_MS));
     }
-    waits
 }

@@ -9,7 +9,7 @@ use engine::lease::Taken;
 use keyspace::ShardId;
 use resp::args::Args;
 use session::pubsub::Push;
-use session::{Client, Flag, Tracks, Waiting};
+use session::{Client, Flag, Tracks};
 
 use super::{Executor, OwnTask};
 
@@ -24,7 +24,7 @@ impl Executor<'_> {
     /// read. The operation is not committed yet, or was just now.
     pub(crate) fn remember(&mut self, client: &Client, tracks: &Tracks, row: &Row, args: &Args<'_>) {
         let remembers = tracks.remembers();
-        if matches!(client.waiting, Waiting::Keys(_)) {
+        if client.waits_for_keys() {
             client.info.set(Flag::Remembers, remembers);
         }
         // What a script reads is remembered command by command.
@@ -46,7 +46,7 @@ impl Executor<'_> {
 
     /// The command of a client that keeps copies is over: it hears what that has changed.
     pub(crate) fn end_tracked(&mut self, client: &mut Client) {
-        client.is_deaf = false;
+        client.backlog.skips_invalidations = false;
         let last = client.info.last_command.load(Ordering::Relaxed) as u16;
         let is_about_clients = self.server.registry.row(command::registry::RowId(last)).parent() == Some("client");
         if let Some(tracks) = &mut client.tracks
@@ -55,7 +55,7 @@ impl Executor<'_> {
         {
             tracks.caching = false;
         }
-        if matches!(client.waiting, Waiting::No) && self.server.clients.owed(self.counters).has_any() {
+        if client.wait().is_none() && self.server.clients.owed(self.counters).has_any() {
             crate::run::subscriptions::hear_now(self, client);
         }
     }
@@ -117,7 +117,7 @@ pub(crate) fn hear(executor: &mut Executor<'_>, client: &mut Client, push: &Push
     executor.hold_output(client, client.out.len(), offset);
     if client.out.len() <= MOST_UNREAD {
         client.out.bytes.link(push.bytes(client.out.proto).clone());
-    } else if !std::mem::replace(&mut client.is_deaf, true) {
+    } else if !std::mem::replace(&mut client.backlog.skips_invalidations, true) {
         let push = executor.server.clients.tracking.all_changed();
         client.out.bytes.link(push.bytes(client.out.proto).clone());
     }

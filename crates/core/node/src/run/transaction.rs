@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use command::traits::Traits;
-use engine::lease::Taken;
+
 use keyspace::{DbIndex, WatchFlag, Watched};
 use resp::error;
 use session::{Client, Flag, Multi, Queued, WatchSet};
@@ -86,37 +86,35 @@ impl Executor<'_> {
         })
     }
 
-    /// Runs EXEC; `None` when it has to begin again.
+    /// Runs EXEC.
     pub(crate) fn run_exec(
         &mut self,
         client: &mut Client,
         control: &Control,
         ready: &Ready<'_>,
         meanwhile: &mut dyn Meanwhile,
-    ) -> Option<Outcome> {
+    ) -> Result<(), Outcome> {
         let (start, from) = (self.start_clock(), client.out.len());
-        let outcome = self.run_queue(client, meanwhile)?;
-        if outcome == Outcome::Done {
-            let failed = self.note_failure(client, from);
-            if !control.monitors.is_empty() {
-                self.feed_monitors(control, client, ready.row, ready.args);
-            }
-            self.account(client, ready, start, from, failed);
+        self.run_queue(client, meanwhile)?;
+        let failed = self.note_failure(client, from);
+        if !control.monitors.is_empty() {
+            self.feed_monitors(control, client, ready.row, ready.args);
         }
-        Some(outcome)
+        self.account(client, ready, start, from, failed);
+        Ok(())
     }
 
-    fn run_queue(&mut self, client: &mut Client, meanwhile: &mut dyn Meanwhile) -> Option<Outcome> {
+    fn run_queue(&mut self, client: &mut Client, meanwhile: &mut dyn Meanwhile) -> Result<(), Outcome> {
         let Some(multi) = &client.multi else {
             client.out.error(&error::multi::EXEC_WITHOUT_MULTI);
-            return Some(Outcome::Done);
+            return Ok(());
         };
         if multi.aborted {
             discard(self, client);
             client.out.error(&error::multi::EXECABORT);
-            return Some(Outcome::Done);
+            return Ok(());
         }
-        let multi = client.multi.take()?;
+        let Some(multi) = client.multi.take() else { return Ok(()) };
         let map = self.server.engine.map;
         let mut shards = Shards::new();
         let commands: Vec<_> =
@@ -129,15 +127,11 @@ impl Executor<'_> {
         for (_, key) in client.watch.iter().flat_map(|set| &set.keys) {
             shards.push(map.of_key(key));
         }
-        shards.extend(client.rerun.iter().flat_map(|rerun| rerun.shards.iter().copied()));
+        shards.extend(client.request.rerun().into_iter().flat_map(|rerun| rerun.shards.iter().copied()));
         let mut shards = super::locks::ascending(shards.into_iter());
-        match self.take(client, &mut shards, &commands) {
-            Taken::Yes => {}
-            other => {
-                drop(commands);
-                client.multi = Some(multi);
-                return if other == Taken::Parked { Some(Outcome::Parked) } else { None };
-            }
+        if let Err(outcome) = Outcome::unless_taken(self.take(client, &mut shards, &commands), client) {
+            client.multi = Some(multi);
+            return Err(outcome);
         }
         let control = self.control();
         if control.cluster.is_some()
@@ -148,7 +142,7 @@ impl Executor<'_> {
             discard(self, client);
             self.hold(self.server.journal.end().0);
             client.out.error(&e);
-            return Some(Outcome::Done);
+            return Ok(());
         }
         if self.watched_changed(client) {
             client.multi = Some(multi);
@@ -156,7 +150,7 @@ impl Executor<'_> {
             // The reply reveals that a watched key was written.
             self.hold(self.server.journal.end().0);
             client.out.null_array();
-            return Some(Outcome::Done);
+            return Ok(());
         }
         show_multi(client, None);
         self.begin(Purpose::Exec);
@@ -169,7 +163,7 @@ impl Executor<'_> {
             self.begin_provisional();
             for queued in provisional {
                 self.run_queued(client, queued, meanwhile);
-                if std::mem::take(&mut self.scripts.begins_again) {
+                if self.op.interruption.take().is_some() {
                     self.roll_back_provisional(db);
                     self.op.purpose = Purpose::Client;
                     client.out.truncate(mark);
@@ -177,7 +171,7 @@ impl Executor<'_> {
                     client.info.db.store(u32::from(db.0), Ordering::Relaxed);
                     show_multi(client, Some(&multi));
                     client.multi = Some(multi);
-                    return self.restart(client);
+                    return Err(Outcome::Restart);
                 }
             }
             self.confirm_provisional(client);
@@ -188,7 +182,7 @@ impl Executor<'_> {
         }
         let committed = self.commit(client.db);
         self.settle(client, committed);
-        Some(Outcome::Done)
+        Ok(())
     }
 
     fn run_queued(&mut self, client: &mut Client, queued: &Queued, meanwhile: &mut dyn Meanwhile) {

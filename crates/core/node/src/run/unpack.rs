@@ -29,14 +29,14 @@ impl Executor<'_> {
         if !row.is(Traits::UNPACKS) {
             return true;
         }
-        if let Some(unpacked) = &client.unpacked {
+        if let Some(unpacked) = client.request.progress().and_then(|progress| progress.unpacked.as_ref()) {
             return unpacked.is_ready();
         }
         let payload = args.get(3).unwrap_or_default();
         if payload.len() <= SMALL || payload[0] == Kind::STRING.0 {
             return true;
         }
-        let unpacked = client.unpacked.insert(Unpacked::default()).clone();
+        let unpacked = client.request.progress_mut().unpacked.insert(Unpacked::default()).clone();
         let done = unpacked.clone();
         let acceptance = if env.rdb_relaxed { Acceptance::Relaxed } else { Acceptance::Strict };
         let (payload, limits, check_sum) = (payload.to_vec(), env.limits, !env.skip_checksum);

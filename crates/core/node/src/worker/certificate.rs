@@ -28,8 +28,7 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
             client.close_after_reply = true;
         }
         Some((id, name)) => {
-            client.authenticated = true;
-            client.known = true;
+            client.auth.set(true);
             executor.server.clients.become_user(client, id, name);
         }
         None => {

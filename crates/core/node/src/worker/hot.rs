@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 use engine::hot::HotPlace;
 use keyspace::UnixMillis;
-use session::{Client, Waiting};
+use session::{Client, Wait};
 use structures::trim::Trim;
 
 use super::{Turn, Worker};
@@ -74,20 +74,20 @@ impl<'s> Hot<'s> {
 impl<'s> Worker<'s> {
     /// Executes the input of a client, or makes it wait for the lock if the client is hot.
     pub(super) fn process_in_turn(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
-        if !client.attempt.is_hot() || !client.is_ready() || client.input.is_empty() || self.lent > 0 {
+        if !client.request.attempt.is_hot() || !client.is_ready() || client.input.is_empty() || self.lent > 0 {
             return self.process(client, Some(turn));
         }
         if self.hot.deadline().is_none() && self.try_hot_lock() {
             self.process_hot(client, turn);
             return self.hot.end_turn();
         }
-        client.waiting = Waiting::HotLock;
+        client.suspend(Wait::HotLock);
         self.hot.waiting.push_back(client.id());
     }
 
     fn process_hot(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
         self.process(client, Some(turn));
-        if client.attempt.shard().is_some() {
+        if client.request.attempt.shard().is_some() {
             self.hot.parked = Some(client.id());
             self.hot.stall(self.executor.server.engine.now());
         }
@@ -95,7 +95,7 @@ impl<'s> Worker<'s> {
 
     /// A parked client has been retried.
     pub(super) fn note_retry(&mut self, client: &Client) {
-        if client.attempt.shard().is_none() {
+        if client.request.attempt.shard().is_none() {
             self.hot.forget(client.id());
         }
     }
@@ -118,7 +118,7 @@ impl<'s> Worker<'s> {
         let began = clock.nanos();
         while let Some(id) = self.hot.waiting.pop_front() {
             self.with_id(id, |worker, client| {
-                client.waiting = Waiting::No;
+                client.resume();
                 worker.process_hot(client, turn);
             });
             if self.hot.parked.is_some() || clock.nanos().saturating_sub(began) >= TURN_NANOS {
@@ -142,8 +142,8 @@ impl<'s> Worker<'s> {
         self.hot.end_turn();
         while let Some(id) = self.hot.waiting.pop_front() {
             self.with_id(id, |_, client| {
-                client.waiting = Waiting::No;
-                client.attempt.cool();
+                client.resume();
+                client.request.attempt.cool();
             });
             self.resumed.extend(self.tokens.get(&id));
         }

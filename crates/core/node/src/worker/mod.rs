@@ -15,15 +15,15 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::sync::{Arc, atomic::Ordering};
 
-use keyspace::{UnixMillis, WaitState};
-use session::{Client, ClientInfo, Flag, Message, Waiting};
+use keyspace::UnixMillis;
+use session::{Client, ClientInfo, Flag, Message, Wait};
 
 use structures::hash::{Map, Set};
 use structures::trim::Trim;
 
 use self::ahead::Ahead;
 use self::hot::Hot;
-use self::release::{Held, awaits_acks};
+use self::release::Held;
 use crate::expiry::Sweep;
 use crate::run::call::ControlTable;
 use crate::run::{Executor, OwnTask};
@@ -160,9 +160,8 @@ impl<'s> Worker<'s> {
             if worker.executor.scripts.beside == 0 {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
-            let has_new_input = client.input.len() > client.counted;
-            worker.count_input(client);
-            if client.owns_input && worker.executor.server.clients.memory.is_limited() {
+            let has_new_input = worker.count_input(client) > 0;
+            if client.input.is_owned() && worker.executor.server.clients.memory.is_limited() {
                 client.note_input(client.input.len(), client.input.capacity());
                 worker.executor.server.weigh(worker.executor.counters, client);
             }
@@ -194,16 +193,13 @@ impl<'s> Worker<'s> {
         });
     }
 
-    fn count_input(&self, client: &mut Client) {
-        let fresh = client.input.len().saturating_sub(client.counted) as u64;
-        client.counted = client.input.len();
-        if let Some(throttled) = client.throttled {
-            client.throttled = throttled.after_read(fresh as usize);
-        }
-        client.input_peak = client.input_peak.max(client.input.len());
+    /// Counts what was appended to the input, and returns how many bytes that is.
+    fn count_input(&self, client: &mut Client) -> u64 {
+        let fresh = client.input.count_new() as u64;
         crate::clients::count(&client.info.bytes_in, fresh);
         add(&self.executor.counters.bytes_in, fresh);
         add(&self.executor.counters.reads, 1);
+        fresh
     }
 
     /// `n` bytes at the start of a client's output have left.
@@ -225,19 +221,17 @@ impl<'s> Worker<'s> {
         if self.spare_buffers.is_full {
             self.care_due.get_or_insert(UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
         }
-        client.is_heedless &= n == 0;
-        client.is_deaf &= n == 0;
-        if client.weighed > 0 {
+        client.backlog.sent(n);
+        if client.memory.total > 0 {
             self.executor.server.weigh(self.executor.counters, client);
         }
-        if n > 0
-            && let Waiting::Reader(until) = &mut client.waiting
-        {
+        if n > 0 && matches!(client.wait(), Some(Wait::Output(_))) {
             if client.out.len() > limits::ENOUGH_OUTPUT {
-                *until = UnixMillis(self.executor.server.engine.now().0 + limits::PATIENCE_MS);
-                self.timers.push(Reverse((*until, client.id())));
+                let until = UnixMillis(self.executor.server.engine.now().0 + limits::PATIENCE_MS);
+                client.suspend(Wait::Output(until));
+                self.timers.push(Reverse((until, client.id())));
             } else {
-                client.waiting = Waiting::No;
+                client.resume();
                 self.resumed.push_back(token);
             }
         }
@@ -309,19 +303,9 @@ impl<'s> Worker<'s> {
             self.timers.pop();
             let Some(&token) = self.tokens.get(&id) else { continue };
             self.with(token, |worker, client| {
-                match waiting::deadline(client) {
-                    // An older timer of this client; its present wait has another.
-                    None => return,
-                    Some(due) if due > now => return,
-                    Some(_) => {}
-                }
-                if waiting::run_again(&mut worker.executor, client) {
-                    worker.retry(client, turn);
-                } else if worker.end(client, WaitState::TimedOut) {
-                    worker.process(client, Some(turn));
-                } else {
-                    // An operation has claimed the client. If it finds nothing for it, this is asked again.
-                    worker.timers.push(Reverse((UnixMillis(now.0 + 1), id)));
+                // The timer may be that of an earlier wait.
+                if client.wait().and_then(Wait::deadline).is_some_and(|due| due <= now) {
+                    worker.time_out(client, now, turn);
                 }
             });
         }
@@ -397,7 +381,7 @@ impl<'s> Worker<'s> {
     fn drop_stale_timers(&mut self) {
         if self.timers.len() > STALE_TIMERS + 4 * self.tokens.len() {
             let (clients, tokens) = (&self.clients, &self.tokens);
-            let known = |id: &u64| clients.get(*tokens.get(id)?)?.as_deref().and_then(waiting::deadline);
+            let known = |id: &u64| clients.get(*tokens.get(id)?)?.as_deref()?.wait()?.deadline();
             self.timers.retain(|Reverse((at, id))| known(id).is_some_and(|due| due <= *at));
         }
     }
@@ -410,43 +394,15 @@ impl<'s> Worker<'s> {
                     worker.process(c, Some(turn));
                 }
             }),
-            Message::Answered { client, error, offset } => self.with_id(client, |worker, c| {
-                if matches!(c.waiting, Waiting::Action) {
-                    c.waiting = Waiting::No;
-                    c.info.set(Flag::Blocked, false);
-                    if let Some(e) = &error {
-                        worker.executor.note_error(e.code());
-                    }
-                    let start = c.out.len();
-                    match error {
-                        None => c.out.ok(),
-                        Some(e) => c.out.error(&e),
-                    }
-                    c.finish_reply(start);
-                    c.write_offset = c.write_offset.max(offset);
-                    worker.executor.hold_output(c, start, offset);
-                    worker.process(c, Some(turn));
-                }
-            }),
+            Message::Answered { client, error, offset } => {
+                self.with_id(client, |worker, c| worker.end_action(c, error, offset, turn))
+            }
             Message::Wake { client } if client == self.hot.ticket() => self.run_hot(turn),
             Message::Wake { client } => self.wake(client, turn),
-            Message::Unblock { client, error } => self.with_id(client, |worker, c| {
-                let is_replica_now = error == Some(resp::error::client::UNBLOCKED_ROLE_CHANGE);
-                if is_replica_now && waiting::begin_again(c) {
-                    return worker.retry(c, turn);
-                }
-                if waiting::unblocked(&mut worker.executor, c, error) {
-                    c.close_after_reply |= is_replica_now;
-                    worker.process(c, Some(turn));
-                }
-            }),
+            Message::Unblock { client, error } => self.with_id(client, |worker, c| worker.unblock(c, error, turn)),
             Message::Postponed { client } => self.with_id(client, |worker, c| {
-                if let Waiting::Keys(entry) = &c.waiting {
-                    let args = entry.args.clone();
-                    worker.executor.pending.tombstones.push(entry.clone());
-                    waiting::leave(c);
-                    c.waiting = Waiting::Parked(args);
-                    worker.retry(c, turn);
+                if c.waits_for_keys() {
+                    worker.run_again(c, turn);
                 }
             }),
             Message::Kill { client } => self.with_id(client, |_, c| c.close_asap = true),
@@ -492,7 +448,7 @@ impl<'s> Worker<'s> {
     /// Names the replicas for which there is something to send; [`Worker::refill`] fetches it when the socket has room.
     fn touch_replicas(&mut self) {
         let client = |id: u64| self.peek(*self.tokens.get(&id)?);
-        let is_parked = |id| client(id).is_some_and(|client| matches!(client.waiting, Waiting::Parked(_)));
+        let is_parked = |id| client(id).is_some_and(|client| client.is_parked());
         self.executor.pending.feeds.note_served(is_parked);
         let mut due = Vec::new();
         let Executor { server, seen, pending, .. } = &mut *self.executor;
@@ -524,25 +480,12 @@ impl<'s> Worker<'s> {
             && let Some(id) = self.wants_global_lock.pop_front()
         {
             self.with_id(id, |worker, client| {
-                if client.attempt.waits_for_global_lock() {
+                if client.request.attempt.waits_for_global_lock() {
                     worker.retry(client, turn);
                 }
             });
         }
         self.executor.lease.end_batch();
-    }
-
-    /// Runs a parked command again, then what has come behind it.
-    fn retry(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
-        if !matches!(client.waiting, Waiting::Parked(_)) || client.info.is(Flag::CloseAsap) {
-            return;
-        }
-        (client.retry_at, client.is_postponed) = (None, false);
-        let Waiting::Parked(args) = std::mem::take(&mut client.waiting) else { return };
-        client.info.set(Flag::Blocked, false);
-        client.info.set(Flag::Paused, false);
-        self.run(client, Some(args), Some(turn));
-        self.note_retry(client);
     }
 
     /// Takes the executor out, so that nothing that runs borrows the worker; a spare one takes its place.
@@ -573,7 +516,7 @@ impl<'s> Worker<'s> {
         if !busy.is_busy() {
             return;
         }
-        let is_parked = |c: &Client| matches!(c.waiting, Waiting::Parked(_)) && busy.holds_up(&c.attempt);
+        let is_parked = |c: &Client| c.is_parked() && busy.holds_up(&c.request.attempt);
         let parked: Vec<usize> =
             (0..self.clients.len()).filter(|token| self.clients[*token].as_deref().is_some_and(is_parked)).collect();
         for token in parked {
@@ -584,50 +527,6 @@ impl<'s> Worker<'s> {
                     None => worker.process(client, None),
                 }
             });
-        }
-    }
-
-    fn end(&mut self, client: &mut Client, who: WaitState) -> bool {
-        match client.waiting {
-            Waiting::Keys(..) => waiting::end_wait(&mut self.executor, client, who, None),
-            Waiting::Replicas { .. }
-            | Waiting::Durable { .. }
-            | Waiting::Condition { .. }
-            | Waiting::Replicated { .. } => crate::replication::wait::is_over(&self.executor, client, true),
-            Waiting::Reader(_) => {
-                // It cannot read what is held, so it has not shown that it ignores its replies.
-                if limits::holds_too_much(client) {
-                    let now = self.executor.server.engine.now();
-                    client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
-                } else {
-                    client.waiting = Waiting::No;
-                    client.is_heedless = true;
-                }
-                true
-            }
-            _ => false,
-        }
-    }
-
-    /// Sets the timer of a client that waits, and remembers who waits for the end of a pause.
-    fn note_wait(&mut self, client: &Client) {
-        if let Some(at) = waiting::deadline(client) {
-            self.drop_stale_timers();
-            self.timers.push(Reverse((at, client.id())));
-        }
-        if awaits_acks(client) {
-            self.await_acks(client);
-        }
-        if awaits_acks(client) || matches!(client.waiting, Waiting::Action) {
-            client.info.set(Flag::Blocked, true);
-        }
-        if client.attempt.waits_for_global_lock() && !self.wants_global_lock.contains(&client.id()) {
-            self.wants_global_lock.push_back(client.id());
-        }
-        if matches!(client.waiting, Waiting::Parked(_)) && !client.attempt.is_waiting() && client.retry_at.is_none() {
-            client.info.set(Flag::Paused, true);
-            client.info.set(Flag::Blocked, true);
-            self.paused.push_back(client.id());
         }
     }
 
@@ -652,13 +551,13 @@ impl<'s> Worker<'s> {
                 limits::check_idle(&self.executor, &control, client, now);
             }
             limits::check_output(&mut self.executor, client);
-            if client.owns_input && !self.executor.server.life.switches.cron_paused.is_on() {
+            if client.input.is_owned() && !self.executor.server.life.switches.cron_paused.is_on() {
                 limits::shrink_input(client, now);
                 self.spare_buffers.limit(client);
                 client.note_input(client.input.len(), client.input.capacity());
             }
             self.executor.server.weigh(self.executor.counters, client);
-            again |= client.owns_input || client.soft_limit_since.is_some();
+            again |= client.input.is_owned() || client.backlog.soft_limit_since.is_some();
             again |= reserve::check_pending(&self.executor, &control, client, now);
             if client.close_asap || client.close_after_reply {
                 self.touched.push(token);
@@ -675,7 +574,7 @@ impl<'s> Worker<'s> {
             if !client.replies.awaits_journal() {
                 client.replies.epoch = self.executor.server.journal.epoch();
             }
-            let waited = matches!(client.waiting, Waiting::Keys(_));
+            let waited = client.waits_for_keys();
             if client.rests {
                 waiting::take_posts(&mut self.executor, &mut client);
             }
@@ -686,10 +585,7 @@ impl<'s> Worker<'s> {
                 self.resumed.push_back(token);
             }
             self.at_work.pop();
-            if !matches!(client.waiting, Waiting::Parked(_)) {
-                // Only a parked command is retried when its turn comes.
-                client.attempt.reset();
-            }
+
             if self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);
                 self.spare_buffers.forget(&mut client);
@@ -700,10 +596,10 @@ impl<'s> Worker<'s> {
                 return;
             }
             limits::check_output(&mut self.executor, &mut client);
-            client.owns_input |= !client.input.is_empty();
+            client.input.end_turn();
             self.spare_buffers.limit(&mut client);
             client.info.output.store(client.out.len() as u64, Ordering::Relaxed);
-            if client.owns_input || client.soft_limit_since.is_some() {
+            if client.input.is_owned() || client.backlog.soft_limit_since.is_some() {
                 client.note_input(client.input.len(), client.input.capacity());
                 self.care_soon();
             } else {

@@ -13,7 +13,7 @@
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
 use resp::request::{Parser, RequestLimits};
-use session::{Client, Flag, Message, Waiting};
+use session::{Client, Flag, Message, Wait};
 
 use super::ahead::{LONG, Stop};
 use super::{Turn, Worker};
@@ -92,19 +92,16 @@ impl<'s> Worker<'s> {
             self.executor.pending.absorb(&mut spare.pending);
             self.spares[0] = Some(spare);
         }
-        client.finish_reply(start);
+        client.end_request(start);
     }
 
     /// Answers the parked command of a client in the same way.
     pub(super) fn answer_parked_command(&mut self, client: &mut Client) {
         if !client.info.is(Flag::SlotImport)
-            && let Waiting::Parked(args) = std::mem::take(&mut client.waiting)
+            && client.is_parked()
+            && let Some(Wait::Parked(_, args)) = client.resume()
         {
-            client.attempt.reset();
-            client.info.set(Flag::Blocked, false);
-            client.info.set(Flag::Paused, false);
-            client.task = None;
-            (client.unpacked, client.file_input, client.rerun, client.retry_at) = (None, None, None, None);
+            client.request.finish();
             self.answer(client, args.as_args());
         }
     }
@@ -117,7 +114,7 @@ impl<'s> Worker<'s> {
             return self.executor.server.clients.mailboxes[client.info.thread]
                 .post(Message::Post { client: client.id() });
         }
-        if turn.is_none() && client.attempt.is_waiting() {
+        if turn.is_none() && client.request.attempt.is_waiting() {
             self.answer_parked_command(client);
         }
         // One read may bring megabytes, and with them the end of a request that is too long.
@@ -136,13 +133,13 @@ impl<'s> Worker<'s> {
     /// which had to wait for a shard does not have to again for each of its commands.
     pub(super) fn run(&mut self, client: &mut Client, parked: Option<OwnedArgs>, mut turn: Option<&mut dyn Turn<'s>>) {
         let (server, control) = (self.executor.server, self.executor.control());
-        let mut input = std::mem::take(&mut client.input);
-        let mut ranges = std::mem::take(&mut client.ranges);
+        let mut input = std::mem::take(&mut *client.input);
+        let mut ranges = std::mem::take(&mut client.input.ranges);
         let mut ahead = std::mem::take(&mut self.ahead);
         let mut at = 0;
-        client.want = 0;
+        client.input.want = 0;
         client.out.limit = limits::longest_output(&control, client);
-        if client.owns_input {
+        if client.input.is_owned() {
             client.note_input(input.len(), input.capacity());
         }
         let mut lent = turn.is_some().then(|| self.lend_core());
@@ -162,11 +159,11 @@ impl<'s> Worker<'s> {
             // A command before this one may have been AUTH, or RESET.
             let limits = RequestLimits {
                 max_bulk_len: control.config.clients.proto_max_bulk_len,
-                unauthenticated: !client.authenticated,
+                unauthenticated: !client.auth.is_valid(),
                 replicated: client.info.is(Flag::SlotImport),
             };
-            let most = if client.authenticated { control.config.threads.prefetch_batch_max_size as usize } else { 1 };
-            let stop = ahead.look(&mut client.parser, &mut input, at, &limits, &mut ranges, most.max(1));
+            let most = if client.auth.is_valid() { control.config.threads.prefetch_batch_max_size as usize } else { 1 };
+            let stop = ahead.look(&mut client.input.parser, &mut input, at, &limits, &mut ranges, most.max(1));
             let long = ahead.take_long(&mut input, &ranges);
             let requests = ahead.requests();
             let is_unfinished = {
@@ -206,7 +203,7 @@ impl<'s> Worker<'s> {
             };
             if is_unfinished || matches!(stop, Stop::Error(_)) && !client.is_ready() {
                 // The client waits: what was understood of its later requests is forgotten until they are due.
-                client.parser = Parser::new();
+                client.input.parser = Parser::new();
                 ranges.clear();
                 break;
             }
@@ -219,8 +216,8 @@ impl<'s> Worker<'s> {
                 Stop::Full => {}
                 Stop::Incomplete { need_len } => {
                     // Only a long argument is read by itself; of short ones as many as there are.
-                    let is_long = client.parser.pending().1.is_some_and(|len| len as usize >= LONG);
-                    client.want = if is_long { need_len.saturating_sub(input.len() - at) } else { 0 };
+                    let is_long = client.input.parser.pending().1.is_some_and(|len| len as usize >= LONG);
+                    client.input.want = if is_long { need_len.saturating_sub(input.len() - at) } else { 0 };
                     break;
                 }
                 Stop::Error(e) => {
@@ -236,18 +233,13 @@ impl<'s> Worker<'s> {
             executor.lease.end_run();
             self.return_core(executor);
         }
-        if at == input.len() {
-            input.clear();
-        } else {
-            input.drain(..at);
-        }
+
         // A request with very many arguments is rare: what it took is not kept for the next one.
         ranges.shrink_to(LARGE_REQUEST);
         self.ahead = ahead;
-        client.input = input;
-        client.counted = client.input.len();
-        client.ranges = ranges;
-        if !client.input.is_empty() && matches!(client.waiting, Waiting::No) {
+        client.input.put_back(input, at);
+        client.input.ranges = ranges;
+        if !client.input.is_empty() && client.wait().is_none() {
             limits::check_input(&mut self.executor, &control, client);
         }
         self.note_wait(client);
@@ -259,14 +251,16 @@ impl<'s> Worker<'s> {
         if limits::may_have_too_much(self.executor.server, client) {
             limits::check_output(&mut self.executor, client);
         }
-        if (limits::has_enough(client) && !client.is_heedless || limits::holds_too_much(client)) && client.is_ready() {
+        if (limits::has_enough(client) && !client.backlog.is_stalled || limits::holds_too_much(client))
+            && client.is_ready()
+        {
             let now = self.executor.server.engine.now();
-            client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
+            client.suspend(Wait::Output(UnixMillis(now.0 + limits::PATIENCE_MS)));
         }
     }
 
     /// Whether a client's command has parked behind an operation that runs for long.
     fn is_behind_a_busy_operation(&self, client: &Client) -> bool {
-        matches!(client.waiting, Waiting::Parked(_)) && self.executor.server.busy.holds_up(&client.attempt)
+        client.is_parked() && self.executor.server.busy.holds_up(&client.request.attempt)
     }
 }

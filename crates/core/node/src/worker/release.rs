@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use journal::{Level, Progress, ReplOffset};
 use session::pubsub::Subscriber;
-use session::{Client, Message, Waiting};
+use session::{Client, Message, Wait};
 use structures::trim::Trim;
 
 use super::{Turn, Worker};
@@ -56,14 +56,6 @@ impl Held {
     fn is_idle(&self) -> bool {
         self.fresh.is_empty() && self.counted == 0 && self.deferred.is_empty()
     }
-}
-
-/// Whether the client waits in `WAIT`, `WAITAOF` or a command that is replicated before it runs.
-pub(super) fn awaits_acks(client: &Client) -> bool {
-    matches!(
-        client.waiting,
-        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. }
-    )
 }
 
 impl<'s> Worker<'s> {
@@ -161,9 +153,9 @@ impl<'s> Worker<'s> {
         let executor = &self.executor;
         client.replies.release_files(self.held.file_pass, &mut client.out, |error| executor.note_error(error.code()));
         let next = client.replies.release(&self.held.progress);
-        let has_room = || client.is_heedless || !limits::has_enough(client);
-        if matches!(client.waiting, Waiting::Reader(_)) && !limits::holds_too_much(client) && has_room() {
-            client.waiting = Waiting::No;
+        let has_room = || client.backlog.is_stalled || !limits::has_enough(client);
+        if matches!(client.wait(), Some(Wait::Output(_))) && !limits::holds_too_much(client) && has_room() {
+            client.resume();
             self.resumed.push_back(token);
         }
         match next {
@@ -215,12 +207,7 @@ impl<'s> Worker<'s> {
         for id in self.held.ack_waiters.clone() {
             self.held.ack_waiters.remove(&id);
             self.with_id(id, |worker, client| {
-                if crate::replication::wait::is_over(&worker.executor, client, false) {
-                    match client.waiting {
-                        Waiting::Parked(_) => worker.retry(client, turn),
-                        _ => worker.process(client, Some(turn)),
-                    }
-                } else if awaits_acks(client) {
+                if client.wait().is_some_and(Wait::needs_acks) && !worker.end_wait_for_acks(client, false, turn) {
                     worker.held.ack_waiters.insert(id);
                 }
             });

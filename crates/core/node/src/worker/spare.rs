@@ -10,7 +10,7 @@ const MOST: usize = 2 << 20;
 /// The empty buffers of the clients of one event loop.
 #[derive(Default)]
 pub(super) struct SpareBuffers {
-    /// The sum of [`Client::spare`].
+    /// The sum of [`session::CountedMemory::spare`].
     bytes: usize,
     /// A client has had to give up its buffers. Freeing all of them now and then leaves the room to those that are active.
     pub is_full: bool,
@@ -23,7 +23,7 @@ impl SpareBuffers {
         let bytes = sizes(client).iter().sum();
         self.forget(client);
         if self.bytes + bytes <= MOST {
-            client.spare = bytes;
+            client.memory.spare = bytes;
             self.bytes += bytes;
         } else {
             self.is_full = true;
@@ -36,10 +36,10 @@ impl SpareBuffers {
         self.forget(client);
         let [input, ranges, output] = sizes(client);
         if input > 0 {
-            client.input = Vec::new();
+            *client.input = Vec::new();
         }
         if ranges > 0 {
-            client.ranges = Vec::new();
+            client.input.ranges = Vec::new();
         }
         if output > 0 {
             client.out.bytes = Default::default();
@@ -49,13 +49,14 @@ impl SpareBuffers {
     /// The client is closed.
     #[inline]
     pub fn forget(&mut self, client: &mut Client) {
-        self.bytes -= std::mem::take(&mut client.spare);
+        self.bytes -= std::mem::take(&mut client.memory.spare);
     }
 }
 
 #[inline]
 fn sizes(client: &Client) -> [usize; 3] {
-    let input = if client.owns_input && client.input.is_empty() { client.input.capacity() } else { 0 };
-    let ranges = if client.ranges.is_empty() { client.ranges.capacity() * size_of::<ArgRange>() } else { 0 };
+    let input = if client.input.is_owned() && client.input.is_empty() { client.input.capacity() } else { 0 };
+    let ranges =
+        if client.input.ranges.is_empty() { client.input.ranges.capacity() * size_of::<ArgRange>() } else { 0 };
     [input, ranges, client.out.bytes.spare()]
 }

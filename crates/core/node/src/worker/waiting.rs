@@ -1,184 +1,226 @@
-//! Clients that wait: for keys, for locks, for the end of a pause, for replicas; and how each wait ends.
+//! How the wait of a suspended request is scheduled, and how it ends. `session::Wait` lists the reasons.
+//!
+//! A request either runs again ([`Worker::run_again`]), or has blocked and only needs its reply. Then the client's
+//! further input runs.
 
+use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
 use engine::lease::Taken;
-use keyspace::{UnixMillis, WaitEntry, WaitState};
-use resp::error::Error;
-use session::{Client, Flag, Waiting};
-
-use crate::run::subscriptions;
-use crate::run::subscriptions::Served;
-use crate::run::{Executor, OwnTask};
+use keyspace::{UnixMillis, WaitState};
+use resp::error::{self, Error};
+use session::{Client, Flag, Wait};
 use stats::add;
 
-/// When a client's wait is over by itself.
-pub fn deadline(client: &Client) -> Option<UnixMillis> {
-    match &client.waiting {
-        Waiting::Keys(entry) => entry.deadline,
-        Waiting::Replicas { deadline, .. }
-        | Waiting::Durable { deadline, .. }
-        | Waiting::Condition { deadline, .. }
-        | Waiting::Replicated { deadline, .. } => *deadline,
-        Waiting::Reader(until) => Some(*until),
-        Waiting::Parked(_) => client.retry_at,
-        _ => None,
+use super::{Turn, Worker};
+use crate::replication::wait;
+use crate::run::subscriptions::Served;
+use crate::run::{Executor, OwnTask, limits, subscriptions};
+
+impl<'s> Worker<'s> {
+    /// Registers a client that may have been suspended with whatever will resume it.
+    pub(super) fn note_wait(&mut self, client: &Client) {
+        let Some(wait) = client.wait() else { return };
+        if let Some(at) = wait.deadline() {
+            self.drop_stale_timers();
+            self.timers.push(Reverse((at, client.id())));
+        }
+        if wait.needs_acks() {
+            self.await_acks(client);
+        }
+        if client.request.attempt.waits_for_global_lock() && !self.wants_global_lock.contains(&client.id()) {
+            self.wants_global_lock.push_back(client.id());
+        }
+        if wait.is_pause() {
+            self.paused.push_back(client.id());
+        }
+    }
+
+    /// Runs a parked request again. A wakeup may be late, so any other wait continues.
+    pub(super) fn retry(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
+        if client.is_parked() {
+            self.run_again(client, turn);
+        }
+    }
+
+    /// Runs a suspended request again from the start, and then the input after it.
+    pub(super) fn run_again(&mut self, client: &mut Client, turn: &mut dyn Turn<'s>) {
+        if client.info.is(Flag::CloseAsap) {
+            return;
+        }
+        let args = match resume(&mut self.executor, client) {
+            Some(Wait::Parked(_, args)) => Some(args),
+            Some(Wait::Keys(entry)) => Some(entry.args.clone()),
+            Some(Wait::Replicated { args, .. }) => {
+                client.request.progress_mut().is_replicated = true;
+                Some(args)
+            }
+            _ => None,
+        };
+        self.run(client, args, Some(turn));
+        self.note_retry(client);
+    }
+
+    /// The deadline of a wait has passed.
+    pub(super) fn time_out(&mut self, client: &mut Client, now: UnixMillis, turn: &mut dyn Turn<'s>) {
+        match client.wait() {
+            // An operation has claimed the client, but may find nothing for it.
+            Some(Wait::Keys(entry)) if !entry.end(WaitState::TimedOut) => {
+                return self.timers.push(Reverse((UnixMillis(now.0 + 1), client.id())));
+            }
+            Some(Wait::Keys(entry)) if !entry.begins_again => answer_unserved(&mut self.executor, client, None),
+            Some(Wait::Keys(_) | Wait::Parked(..)) => return self.run_again(client, turn),
+            // It cannot read what is held, so it has not shown that it ignores its replies.
+            Some(Wait::Output(_)) if limits::holds_too_much(client) => {
+                client.suspend(Wait::Output(UnixMillis(now.0 + limits::PATIENCE_MS)));
+            }
+            Some(Wait::Output(_)) => {
+                client.resume();
+                client.backlog.is_stalled = true;
+            }
+            _ => {
+                self.end_wait_for_acks(client, true, turn);
+                return;
+            }
+        }
+        self.process(client, Some(turn));
+    }
+
+    /// Ends a wait for acknowledgements if they have arrived, or if it has `timed_out`. Returns whether it has.
+    pub(super) fn end_wait_for_acks(&mut self, client: &mut Client, timed_out: bool, turn: &mut dyn Turn<'s>) -> bool {
+        let start = client.out.len();
+        let Some((wait, out)) = client.wait_and_output() else { return false };
+        if wait::is_replicated(&self.executor, wait, timed_out) {
+            self.run_again(client, turn);
+        } else if wait::answer(&self.executor, wait, out, timed_out) {
+            client.resume();
+            client.end_request(start);
+            self.process(client, Some(turn));
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Ends a wait because of `CLIENT UNBLOCK`, or a change of role or slots.
+    pub(super) fn unblock(&mut self, client: &mut Client, error: Option<Error>, turn: &mut dyn Turn<'s>) {
+        let is_replica_now = error == Some(error::client::UNBLOCKED_ROLE_CHANGE);
+        match (client.wait(), error) {
+            // A cluster manager that has taken this node's last slot gets the command's own error, and stays connected.
+            (Some(Wait::Replicated { .. }), _) if is_replica_now => return self.run_again(client, turn),
+            (Some(Wait::Keys(entry)), error) if entry.ended_by(WaitState::Unblocked) => {
+                answer_unserved(&mut self.executor, client, error);
+            }
+            (Some(wait), None) if wait.needs_acks() => {
+                self.end_wait_for_acks(client, true, turn);
+                return;
+            }
+            (Some(wait), Some(error)) if wait.needs_acks() => {
+                let start = client.out.len();
+                client.resume();
+                reject(&self.executor, client, &error);
+                client.end_request(start);
+            }
+            _ => return,
+        }
+        client.close_after_reply |= is_replica_now;
+        self.process(client, Some(turn));
+    }
+
+    /// Another thread has completed the client's command. Its reply waits for the journal to reach `offset`.
+    pub(super) fn end_action(
+        &mut self,
+        client: &mut Client,
+        error: Option<Error>,
+        offset: u64,
+        turn: &mut dyn Turn<'s>,
+    ) {
+        let (Some(Wait::Action), start) = (client.wait(), client.out.len()) else { return };
+        client.resume();
+        match error {
+            None => client.out.ok(),
+            Some(error) => {
+                self.executor.note_error(error.code());
+                client.out.error(&error);
+            }
+        }
+        client.end_request(start);
+        client.write_offset = client.write_offset.max(offset);
+        self.executor.hold_output(client, start, offset);
+        self.process(client, Some(turn));
     }
 }
 
-/// Takes a client out of its wait for keys, which has been ended.
-pub fn leave(client: &mut Client) {
-    client.waiting = Waiting::No;
-    client.info.set(Flag::Blocked, false);
-    if let Some(entry) = client.info.wait.lock().take() {
-        client.info.deregister(entry.bytes());
+/// Resumes a request that no write has served. If it was blocked on keys, [`sweep`] removes it from their shards.
+fn resume(executor: &mut Executor<'_>, client: &mut Client) -> Option<Wait> {
+    let wait = client.resume()?;
+    if let Wait::Keys(entry) = &wait {
+        executor.pending.tombstones.push(entry.clone());
     }
+    Some(wait)
 }
 
 /// Ends the wait for keys of a client whose peer has closed, so that no element is popped for it. Earlier replies are
 /// still sent.
 pub(super) fn cancel(executor: &mut Executor<'_>, client: &mut Client) {
-    if let Waiting::Keys(entry) = &client.waiting
-        && entry.end(WaitState::Killed)
-    {
-        executor.pending.tombstones.push(entry.clone());
-        leave(client);
+    if matches!(client.wait(), Some(Wait::Keys(entry)) if entry.end(WaitState::Killed)) {
+        resume(executor, client);
         client.close_after_reply = true;
     }
 }
 
-/// A command that waits to be carried out runs now, if there is one, and finds for itself what a change of role means for it: a
-/// manager that has taken the last slot from this node hears that it is a replica, and not that its connection has ended.
-pub fn begin_again(client: &mut Client) -> bool {
-    let Waiting::Replicated { args, .. } = &mut client.waiting else { return false };
-    client.waiting = Waiting::Parked(std::mem::take(args));
-    client.replicated = true;
-    true
-}
-
-/// CLIENT UNBLOCK or a change of role has ended the wait: answers it. False when it was not so.
-pub fn unblocked(executor: &mut Executor<'_>, client: &mut Client, error: Option<Error>) -> bool {
-    match &client.waiting {
-        Waiting::Keys(entry) if entry.ended_by(WaitState::Unblocked) => {
-            let entry = entry.clone();
-            in_vain(executor, client, &entry, error);
-            executor.pending.tombstones.push(entry);
-            true
-        }
-        Waiting::Replicas { .. } | Waiting::Durable { .. } | Waiting::Condition { .. } | Waiting::Replicated { .. } => {
-            match error {
-                None => crate::replication::wait::is_over(executor, client, true),
-                Some(error) => {
-                    client.waiting = Waiting::No;
-                    client.info.set(Flag::Blocked, false);
-                    note_rejected(executor, client);
-                    executor.note_error(error.code());
-                    let start = client.out.len();
-                    client.out.error(&error);
-                    client.finish_reply(start);
-                    true
-                }
-            }
-        }
-        _ => false,
+/// Answers a command that was blocked on keys with an error, or with the null of a timeout.
+fn answer_unserved(executor: &mut Executor<'_>, client: &mut Client, error: Option<Error>) {
+    let (Some(Wait::Keys(entry)), start) = (resume(executor, client), client.out.len()) else { return };
+    count_call(executor, client, false);
+    match error {
+        Some(error) => reject(executor, client, &error),
+        None => client.out.null_array(),
     }
+    client.end_request(start);
+    executor.charge_wait(&entry, client.out.len().saturating_sub(start));
 }
 
-/// The time has come at which a command that waits for keys is to be run again: true if it is parked for that now.
-pub fn run_again(executor: &mut Executor<'_>, client: &mut Client) -> bool {
-    let entry = match &client.waiting {
-        Waiting::Parked(_) => return true,
-        Waiting::Keys(entry) if entry.begins_again && entry.end(WaitState::TimedOut) => entry.clone(),
-        _ => return false,
-    };
-    leave(client);
-    client.waiting = Waiting::Parked(entry.args.clone());
-    executor.pending.tombstones.push(entry);
-    true
-}
-
-/// A command that had begun to wait was not let end.
-fn note_rejected(executor: &Executor<'_>, client: &Client) {
+/// Answers a blocked command with an error, and counts it as rejected.
+fn reject(executor: &Executor<'_>, client: &mut Client, error: &Error) {
     let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
         add(&counters.rejected, 1);
     }
+    executor.note_error(error.code());
+    client.out.error(error);
 }
 
-/// A command that had begun to wait was served with an error: its group of readers is gone.
-fn count_failure(executor: &Executor<'_>, client: &Client) {
-    let last = client.info.last_command.load(Ordering::Relaxed) as usize;
-    if let Some(counters) = executor.counters.commands.get(last) {
-        add(&counters.failed, 1);
-    }
-}
-
-/// Counts the command of a client whose wait for keys has ended.
-pub fn count(executor: &Executor<'_>, client: &Client) {
+/// Counts a command whose wait for keys has ended.
+fn count_call(executor: &Executor<'_>, client: &Client, failed: bool) {
     let last = client.info.last_command.load(Ordering::Relaxed) as usize;
     if let Some(counters) = executor.counters.commands.get(last) {
         add(&counters.calls, 1);
+        add(&counters.failed, u64::from(failed));
         executor.counters.times.note(last, 0);
     }
     add(&executor.counters.processed, 1);
     crate::clients::count(&client.info.commands, 1);
 }
 
-/// Takes over what others have for a client, and the sending of it.
+/// Moves what other threads have posted for a client into its output: messages, and the reply to a blocked command.
 pub(crate) fn take_posts(executor: &mut Executor<'_>, client: &mut Client) {
     let mut served = subscriptions::hear_all(executor, client);
-    while let Some(mut reply) = served {
-        let behind = std::mem::take(&mut reply.behind);
-        take_reply(executor, client, reply);
+    while let Some(Served { reply, len, failed, offset, behind }) = served {
+        if client.waits_for_keys()
+            && let Some(Wait::Keys(entry)) = client.resume()
+        {
+            executor.charge_wait(&entry, len);
+            count_call(executor, client, failed);
+            executor.note_served(client, entry.args.as_args(), len);
+            let start = client.out.len();
+            client.out.bytes.link(reply);
+            client.end_request(start);
+            client.write_offset = offset;
+            executor.hold_output(client, start, offset);
+        }
         served = subscriptions::hear_posts(executor, client, behind);
     }
-}
-
-/// Takes over the reply to a command that was blocked.
-fn take_reply(executor: &mut Executor<'_>, client: &mut Client, served: Served) {
-    let Served { reply, len, failed, offset, .. } = served;
-    let Waiting::Keys(entry) = &client.waiting else { return };
-    let entry = entry.clone();
-    executor.charge_wait(&entry, len);
-    count(executor, client);
-    leave(client);
-    executor.note_served(client, entry.args.as_args(), len);
-    if failed {
-        count_failure(executor, client);
-    }
-    let start = client.out.len();
-    client.out.bytes.link(reply);
-    client.finish_reply(start);
-    client.write_offset = offset;
-    executor.hold_output(client, start, offset);
-}
-
-fn in_vain(executor: &Executor<'_>, client: &mut Client, entry: &WaitEntry, error: Option<Error>) {
-    let start = client.out.len();
-    count(executor, client);
-    match error {
-        Some(e) => {
-            note_rejected(executor, client);
-            executor.note_error(e.code());
-            client.out.error(&e);
-        }
-        None => client.out.null_array(),
-    }
-    leave(client);
-    client.finish_reply(start);
-    executor.charge_wait(entry, client.out.len().saturating_sub(start));
-}
-
-/// Ends a wait for keys as `who`, with an error or with what a wait in vain answers. False when another party has it.
-pub fn end_wait(executor: &mut Executor<'_>, client: &mut Client, who: WaitState, error: Option<Error>) -> bool {
-    let Waiting::Keys(entry) = &client.waiting else { return false };
-    if !entry.end(who) {
-        return false;
-    }
-    let entry = entry.clone();
-    in_vain(executor, client, &entry, error);
-    executor.pending.tombstones.push(entry);
-    true
 }
 
 /// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
@@ -218,17 +260,15 @@ pub fn sweep(executor: &mut Executor<'_>) {
     executor.lease.release();
 }
 
-/// Takes a client out of everything that may still know it; it is about to be closed.
+/// Removes a client that is being closed from everything that refers to it.
 pub fn forget(executor: &mut Executor<'_>, client: &mut Client) {
     if client.info.is(Flag::SlotImport) {
         executor.server.report_migration(::cluster::Report::Disconnected { client: client.id() });
     }
-    if let Waiting::Keys(entry) = &client.waiting {
+    if let Some(Wait::Keys(entry)) = resume(executor, client) {
         entry.end(WaitState::Killed);
-        executor.pending.tombstones.push(entry.clone());
     }
-    leave(client);
-    client.attempt.reset();
+    client.request.finish();
     crate::run::transaction::discard(executor, client);
     subscriptions::unsubscribe_all(executor, client);
     subscriptions::leave_monitor(executor, client);

@@ -144,7 +144,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
     }
 
     fn want(&self, token: usize) -> usize {
-        self.worker.borrow().peek(token).map_or(0, |client| client.want)
+        self.worker.borrow().peek(token).map_or(0, |client| client.input.want)
     }
 
     fn wants_input(&self, token: usize) -> bool {

@@ -2,7 +2,7 @@
 
 use archive::driver::{Archive, Goal, Request};
 use resp::error::persistence::{ARCHIVE_OFF, ARCHIVE_ON_REPLICA};
-use session::Waiting;
+use session::Wait;
 
 use super::{Call, ControlBinding, Done, free};
 
@@ -37,6 +37,6 @@ fn wait_for(call: &mut Call<'_, '_>, goal: Goal) -> Done {
     }
     let (_, time) = server.journal.seal_time(server.engine.clock().unix_millis());
     archive.request(Request { goal, time, client: call.client.id(), thread: call.executor.me });
-    call.client.waiting = Waiting::Action;
+    call.client.suspend(Wait::Action);
     Ok(())
 }

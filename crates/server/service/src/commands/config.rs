@@ -14,7 +14,6 @@ use node::persistence::{config_file, moves, saving};
 use node::run::Executor;
 use node::server::LogLevel;
 use resp::error;
-use session::Flag;
 
 use super::{Call, ControlBinding, Done, free, global};
 
@@ -106,8 +105,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     match wait_ms {
         Some(ms) => {
             let deadline = Some(UnixMillis(server.engine.now().0 + ms));
-            call.client.waiting = node::replication::wait::until(deadline, crate::takeover::poll_switch_off);
-            call.client.info.set(Flag::Blocked, true);
+            call.client.suspend(node::replication::wait::until(deadline, crate::takeover::poll_switch_off));
         }
         None => call.client.out.ok(),
     }

@@ -70,8 +70,7 @@ fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], p
     match executor.control().users.authenticate(user, password) {
         Some(_) if !limits::has_room(executor, &client.info, user) => Err(error::client::MAX_CLIENTS_OF_USER),
         Some(id) => {
-            client.authenticated = true;
-            client.known = true;
+            client.auth.set(true);
             executor.server.clients.become_user(client, id, user);
             Ok(())
         }
@@ -127,7 +126,7 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
     if let Some((user, password)) = credentials {
         authenticate(call.executor, call.client, user, password, call.args.at(0))?;
     }
-    if !call.client.authenticated {
+    if !call.client.auth.is_valid() {
         return Err(error::client::HELLO_NOAUTH);
     }
     if let Some(name) = name {
@@ -198,7 +197,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     }
     client.info.texts.lock().name.clear();
     executor.server.clients.become_user(client, UserId::DEFAULT, acl::DEFAULT_USER);
-    client.authenticated = executor.control().users.open();
+    client.auth.set(executor.control().users.open());
     client.out.status("RESET");
     Ok(())
 }

@@ -14,7 +14,7 @@ use rdb::{Version, dump};
 use resp::args::Args;
 use resp::encode;
 use resp::error::{self, Error};
-use session::Waiting;
+use session::Wait;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, keys};
@@ -85,7 +85,7 @@ fn migrate(call: &mut Call<'_, '_>) -> Done {
         call.client.out.ok();
         return Ok(());
     }
-    call.client.waiting = Waiting::Action;
+    call.client.suspend(Wait::Action);
     node::migrate::begin_migration(call.executor, call.client.id(), call.client.db, prepared);
     Ok(())
 }

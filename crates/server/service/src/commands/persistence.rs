@@ -5,7 +5,7 @@ use node::persistence::saving;
 use node::server::LogLevel;
 use persistence::save::{Kind, Waiter};
 use resp::error;
-use session::{Flag, Waiting};
+use session::Wait;
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::shutdown;
@@ -27,7 +27,7 @@ fn save(call: &mut Call<'_, '_>) -> Done {
         saving::begin(call.executor)?;
     }
     persistence.wait_for_save(Waiter { client: call.client.id(), thread: call.executor.me }, beside);
-    call.client.waiting = Waiting::Action;
+    call.client.suspend(Wait::Action);
     Ok(())
 }
 
@@ -138,12 +138,11 @@ fn end(call: &mut Call<'_, '_>) -> Done {
         server.host.log(LogLevel::Warning, log_text::shutdown::REQUESTED);
         server.stop(0);
         // Its connection ends with the process: who sees that may start another one.
-        call.client.waiting = Waiting::Action;
+        call.client.suspend(Wait::Action);
         return Ok(());
     }
     let who = call.executor.server.describe(&call.client.info);
-    call.client.waiting = Waiting::Action;
-    call.client.info.set(Flag::Blocked, true);
+    call.client.suspend(Wait::Action);
     shutdown::request(server, wish, Some((call.client.id(), call.executor.me)), Some(&who));
     Ok(())
 }

@@ -14,7 +14,7 @@ use persistence::export::{Position, Tail};
 use platform::replication_id;
 use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
-use session::{Flag, Mailbox, Message, Waiting};
+use session::{Flag, Mailbox, Message, Wait};
 use stats::add;
 use structures::number;
 
@@ -172,7 +172,7 @@ fn psync(call: &mut Call<'_, '_>) -> Done {
     let wish = ReplId::parse(call.args.at(1)).zip(ReplOffset::before_byte(number));
     if call.args.get(3).is_some_and(|word| word.eq_ignore_ascii_case(b"failover")) {
         take_over(call, wish)?;
-        if matches!(call.client.waiting, Waiting::Replicated { .. }) {
+        if matches!(call.client.wait(), Some(Wait::Replicated { .. })) {
             return Ok(());
         }
     }
@@ -203,7 +203,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
         let has_taken_over = wish.is_some_and(|(id, from)| {
             history.second.is_some_and(|(second, _)| second == id) && server.journal.can_continue(&id, from)
         });
-        let has_taken_over = has_taken_over || std::mem::take(&mut call.client.replicated) && server.durability.is_on();
+        let has_taken_over = has_taken_over || call.client.request.is_replicated() && server.durability.is_on();
         return if has_taken_over { Ok(()) } else { Err(error::replication::PSYNC_FAILOVER_PRIMARY) };
     }
     if ReplId::parse(id) != Some(history.id) {
@@ -219,24 +219,25 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
     if link.stage != LinkStage::Connected {
         return Err(error::replication::PSYNC_FAILOVER_ALONE);
     }
-    let has_waited = std::mem::take(&mut call.client.replicated);
+    let has_waited = call.client.request.is_replicated();
     if let Some((_, from)) = wish.filter(|(_, from)| !has_waited && server.journal.end() < *from) {
         // It was not kept waiting for our acknowledgement (FORCE), and what we lack may be on its way, or stand in the link's socket.
         let mailbox = server.clients.mailboxes[call.client.info.thread].clone();
         server.journal.applied.wait(from, Arc::new(CaughtUp(mailbox)), 0);
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
-        call.client.waiting =
-            Waiting::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline };
-        call.client.info.set(Flag::Blocked, true);
+        call.client.suspend(Wait::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline });
         return Ok(());
     }
     if !takeover::request(server, true)? {
         // No number of replicas ends this wait: the role change does.
         let timeout = i64::from(call.executor.control().config.replication.durability_timeout);
         let deadline = Some(UnixMillis(server.engine.now().0 + 5 * timeout));
-        call.client.waiting =
-            Waiting::Replicated { args: call.args.to_owned_args(), wanted: i64::MAX, offset: 0, deadline };
-        call.client.info.set(Flag::Blocked, true);
+        call.client.suspend(Wait::Replicated {
+            args: call.args.to_owned_args(),
+            wanted: i64::MAX,
+            offset: 0,
+            deadline,
+        });
         return Ok(());
     }
     change_role(call.executor, Role::Primary);
@@ -468,7 +469,7 @@ fn wait(call: &mut Call<'_, '_>) -> Done {
     let wanted = number::parse_i64(call.args.at(1)).ok_or(error::common::NOT_INTEGER)?;
     let deadline = deadline(call, 2)?;
     let offset = call.client.write_offset;
-    begin_wait(call, Waiting::Replicas { wanted, offset, deadline })
+    begin_wait(call, Wait::Replicas { wanted, offset, deadline })
 }
 
 fn waitaof(call: &mut Call<'_, '_>) -> Done {
@@ -488,7 +489,7 @@ fn waitaof(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::WAITAOF_WITHOUT_AOF);
     }
     let offset = call.client.write_offset;
-    begin_wait(call, Waiting::Durable { local, replicas, offset, deadline })
+    begin_wait(call, Wait::Durable { local, replicas, offset, deadline })
 }
 
 /// When a wait ends whose timeout in ms is argument `at`; 0 is never.
@@ -501,12 +502,9 @@ pub(super) fn deadline(call: &Call<'_, '_>, at: usize) -> Result<Option<UnixMill
     Ok((timeout > 0).then_some(UnixMillis(end)))
 }
 
-fn begin_wait(call: &mut Call<'_, '_>, waiting: Waiting) -> Done {
-    call.client.waiting = waiting;
+fn begin_wait(call: &mut Call<'_, '_>, wait: Wait) -> Done {
     let at_once = call.executor.in_exec();
-    if !wait::is_over(call.executor, call.client, at_once) {
-        call.executor.pending.wants_acks = true;
-    }
+    call.executor.pending.wants_acks |= !wait::answer_or_suspend(call, wait, at_once);
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use ::site::{Comparison, Inbound, Round, Site};
 use engine::operation::Call as OperationCall;
 use keyspace::DbIndex;
 use node::handlers::Bound;
-use node::replication::wait::{is_over, until};
+use node::replication::wait::{answer_or_suspend, until};
 use node::run::admission::asked;
 use node::run::denials;
 use resp::args::OwnedArgs;
@@ -82,13 +82,13 @@ fn check(call: &mut Call<'_, '_>) -> Done {
     }
     let site = primary(call)?.clone();
     let id = site.begin_check(call.args.get(2))?;
-    call.client.waiting = until(None, move |_, out, _| {
+    let wait = until(None, move |_, out, _| {
         let Some(all) = site.comparisons(id).transpose()? else { return Ok(false) };
         out.array(all.len());
         all.iter().for_each(|comparison| reply_with(comparison, out));
         Ok(true)
     });
-    is_over(call.executor, call.client, false);
+    answer_or_suspend(call, wait, false);
     Ok(())
 }
 
@@ -125,7 +125,7 @@ fn resync(call: &mut Call<'_, '_>) -> Done {
 fn wait(call: &mut Call<'_, '_>) -> Done {
     let (site, deadline) = (primary(call)?, super::replication::deadline(call, 2)?);
     let (site, stamp) = (site.clone(), site.request_beat());
-    call.client.waiting = until(deadline, move |_, out, timed_out| {
+    let wait = until(deadline, move |_, out, timed_out| {
         let (reached, peers) = site.acknowledged(stamp);
         let is_done = reached >= peers || timed_out;
         if is_done {
@@ -133,7 +133,8 @@ fn wait(call: &mut Call<'_, '_>) -> Done {
         }
         Ok(is_done)
     });
-    is_over(call.executor, call.client, call.executor.in_exec());
+    let at_once = call.executor.in_exec();
+    answer_or_suspend(call, wait, at_once);
     Ok(())
 }
 

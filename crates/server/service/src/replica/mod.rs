@@ -139,7 +139,7 @@ impl<'s> Applier<'s> {
     fn wait_for(&mut self, mut take: impl FnMut(&mut Executor<'s>, &mut Client) -> Taken) {
         loop {
             match take(&mut self.executor, &mut self.client) {
-                Taken::Yes => return self.client.attempt.reset(),
+                Taken::Yes => return self.client.request.attempt.reset(),
                 Taken::Parked => self.sleep(),
                 Taken::Again => {}
             }
@@ -147,7 +147,7 @@ impl<'s> Applier<'s> {
     }
 
     fn wait_for_global_lock(&mut self) {
-        self.wait_for(|executor, client| executor.lease.take_global_lock(&mut client.attempt));
+        self.wait_for(|executor, client| executor.lease.take_global_lock(&mut client.request.attempt));
     }
 
     /// Takes the global lock, unless the link is over.
@@ -358,7 +358,7 @@ impl Local for Applier<'_> {
 
 fn primary_client(executor: &Executor<'_>, info: Arc<ClientInfo>) -> Client {
     let mut client = Client::new(info, true);
-    client.attempt = executor.new_attempt(OwnTask::Apply);
+    client.request.attempt = executor.new_attempt(OwnTask::Apply);
     client
 }
 

@@ -76,7 +76,7 @@ impl Applier<'_> {
         }
         match run.lock(&mut self.executor, &mut self.client) {
             Taken::Yes if self.executor.lease.all_shards().all(|shard| shard.waiting.is_empty()) => {
-                self.client.attempt.reset();
+                self.client.request.attempt.reset();
                 run.prefetch(&self.executor, &self.client);
                 return Some((run, operations));
             }

@@ -25,21 +25,21 @@ fn park_then(node: &mut Node<'_>, client: Peer, requests: &str) {
     node.say(client, requests);
 }
 
-fn hot_client(node: &mut Node<'_>) -> Peer {
+pub(super) fn hot_client(node: &mut Node<'_>) -> Peer {
     let client = node.connect();
     park_then(node, client, &"GET k\r\n".repeat(128));
     client
 }
 
 /// Holds the hot lock, as another thread would, until the result is dropped.
-fn hold_hot_lock<'s>(node: &Node<'s>) -> HotPlace<'s> {
+pub(super) fn hold_hot_lock<'s>(node: &Node<'s>) -> HotPlace<'s> {
     let mut place = HotPlace::new(&node.server.engine.hot, Ticket { id: u64::MAX - 1, wake: Sleeper::new() });
     assert!(place.try_lock());
     place
 }
 
 #[test]
-fn hot_clients_wait_for_the_lock_in_order_and_others_do_not() {
+pub(super) fn hot_clients_wait_for_the_lock_in_order_and_others_do_not() {
     let mut node = Node::with_threads("", 2, 128);
     let (first, second, spread, calm) = (hot_client(&mut node), hot_client(&mut node), node.connect(), node.connect());
     park_then(&mut node, spread, &String::from_iter((0..128).map(|n| format!("GET k\r\nGET key:{n}\r\n"))));

@@ -36,6 +36,7 @@ mod saving;
 mod scan;
 mod scripts;
 mod slot_keys;
+mod suspended;
 mod tracking;
 mod transaction;
 mod ttl_sampling;

@@ -21,7 +21,7 @@ fn a_long_argument_stays_where_the_socket_has_put_it() {
         let who = node.connect();
         let request = set(&[b'v'; 100_000], options);
         let memory = request.as_ptr_range();
-        node.client(who).expect("it is there").input = request;
+        *node.client(who).expect("it is there").input = request;
         node.send(who, b"");
         assert_eq!(node.heard(who), "+OK\r\n");
         node.feed(who, b"GET k\r\n");

@@ -574,7 +574,9 @@ impl<'s> ServerProgram<'s> {
         self.settle(u);
         // A command can wait for the disk before it runs, and its reply afterwards.
         for _ in 0..2 {
-            if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|it| !it.replies.is_empty() || it.file_input.is_some()) {
+            if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|it| {
+                !it.replies.is_empty() || it.request.progress().is_some_and(|it| it.file_input.is_some())
+            }) {
                 self.server.write_files();
                 flush::step(self.server);
                 self.settle(u);

@@ -28,18 +28,21 @@ impl Spare {
     pub fn lend(&mut self, caller: &Client) -> Lent {
         let mut client = self.client.take().unwrap_or_else(new_client);
         self.no_caller = Some(std::mem::replace(&mut client.info, caller.info.clone()));
-        (client.authenticated, client.known) = (caller.authenticated, caller.authenticated);
+        client.auth = caller.auth;
         (client.db, client.user, client.asking) = (caller.db, caller.user, caller.asking);
-        (client.write_offset, client.attempt) = (caller.write_offset, Attempt::new(caller.id()));
+        (client.write_offset, client.request.attempt) = (caller.write_offset, Attempt::new(caller.id()));
         client.tracks.clone_from(&caller.tracks);
-        client.rerun.clone_from(&caller.rerun);
+        if let Some(rerun) = caller.request.rerun() {
+            client.request.progress_mut().rerun = Some(rerun.clone());
+        }
         Lent { client: Some(client), is_clean: true }
     }
 
     #[inline]
     pub fn take_back(&mut self, lent: &mut Lent) {
         if let (Some(mut client), Some(info), true) = (lent.client.take(), self.no_caller.take(), lent.is_clean) {
-            (client.info, client.tracks, client.rerun) = (info, None, None);
+            (client.info, client.tracks) = (info, None);
+            client.request.finish();
             self.client = Some(client);
         }
     }

@@ -34,7 +34,7 @@ use resp::args::Args;
 use resp::error::{Error, script as text};
 use resp::reply::Reply;
 use script::{Ended, Habits, Host, Runner};
-use session::{Client, Rerun, Waiting};
+use session::{Client, Rerun};
 
 use self::client::{Lent, Spare};
 use self::keeping::Keeping;
@@ -62,8 +62,6 @@ pub struct ScriptState {
     client: Spare,
     /// The transaction in progress, while it can be rolled back as a whole.
     pub(super) provisional: Option<Provisional>,
-    /// The script that has just ended was rolled back, and runs again as its client's `rerun` says.
-    pub begins_again: bool,
     /// Messages of the running script that go to other nodes once it can no longer be rolled back.
     pub(super) unsent: Vec<Published>,
     /// What the running script reports once it can no longer run again.
@@ -181,7 +179,7 @@ impl<'c, 's> Calls<'c, 's> {
             has_written: false,
             is_final,
             is_trial: false,
-            lines: (0, caller.rerun.as_ref().map_or(0, |rerun| rerun.lines)),
+            lines: (0, caller.request.rerun().map_or(0, |rerun| rerun.lines)),
             follows: provisional.map_or(i64::MIN, |transaction| transaction.follows),
             client,
             is_logged: true,
@@ -335,7 +333,7 @@ impl<'c, 's> Calls<'c, 's> {
         self.client.is_clean &= matches!(ready.bound, Bound::Data(..));
         self.executor.perform(&mut self.client, &control, &ready, self.meanwhile);
         // Nothing waits in a script: a command that would has answered as after its time.
-        self.client.waiting = Waiting::No;
+        self.client.resume();
         if !self.is_logged {
             self.executor.scratch.withhold(records);
         }

@@ -112,7 +112,7 @@ impl Calls<'_, '_> {
 
     /// What is known of it for the next time that it begins.
     pub(super) fn rerun(&mut self) -> Rerun {
-        let mut rerun = self.client.rerun.take().map_or_else(Rerun::default, |rerun| *rerun);
+        let mut rerun = self.client.request.take(|progress| &mut progress.rerun).unwrap_or_default();
         rerun.lines = self.lines.1;
         rerun
     }

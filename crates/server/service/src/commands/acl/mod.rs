@@ -116,7 +116,7 @@ fn replace(call: &mut Call<'_, '_>, users: Users) {
         if info.id == call.client.id() {
             if new.is_none() {
                 server.clients.become_user(call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
-                call.client.authenticated = false;
+                call.client.auth.set(false);
             }
             call.client.close_after_reply = true;
         } else {

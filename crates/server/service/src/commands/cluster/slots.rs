@@ -5,7 +5,7 @@
 
 use ::cluster::{Report, SetSlot, Slot};
 use resp::error::{self, Error};
-use session::{Flag, Waiting};
+use session::{Flag, Wait};
 use structures::number;
 
 use super::{Call, Done, change, node, slot_at, syntax};
@@ -145,7 +145,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
         return Err(error::cluster::SETSLOT_UNCOMMITTED);
     }
     let timeout = timeout(call, options)?;
-    let replicated = std::mem::take(&mut call.client.replicated);
+    let replicated = call.client.request.is_replicated();
     if !from_primary && !replicated {
         // Replicas that are not online hear of it too: they come back from an offset, or are being sent an older snapshot.
         let words: Vec<&[u8]> = call.args.iter().collect();
@@ -159,8 +159,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
             let offset = server.journal.end().0;
             let deadline = (timeout > 0).then(|| keyspace::UnixMillis(server.engine.now().0.saturating_add(timeout)));
             let args = call.args.to_owned_args();
-            call.client.waiting = Waiting::Replicated { args, wanted: online as i64, offset, deadline };
-            call.client.info.set(Flag::Blocked, true);
+            call.client.suspend(Wait::Replicated { args, wanted: online as i64, offset, deadline });
             call.executor.pending.wants_acks = true;
             return Ok(());
         }

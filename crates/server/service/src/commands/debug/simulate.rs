@@ -11,7 +11,7 @@ use node::server::LogLevel;
 use platform::process::Crash;
 use platform::replication_id;
 use resp::error::{self, Error};
-use session::{Flag, Waiting};
+use session::Wait;
 use structures::number;
 
 use super::{MANY, Sub, sub};
@@ -89,8 +89,7 @@ fn restart(call: &mut Call<'_, '_>) -> Done {
         _ => {}
     }
     let who = call.executor.server.describe(&call.client.info);
-    call.client.waiting = Waiting::Action;
-    call.client.info.set(Flag::Blocked, true);
+    call.client.suspend(Wait::Action);
     shutdown::request(call.executor.server, wish, Some((call.client.id(), call.executor.me)), Some(&who));
     Ok(())
 }

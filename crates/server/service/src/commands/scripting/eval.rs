@@ -93,7 +93,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         Callee::Script(script) => &script.habits,
         Callee::Function(function) => function.habits(),
     };
-    let is_long = habits.runs_long() || call.client.rerun.as_ref().is_some_and(|rerun| rerun.keeps);
+    let is_long = habits.runs_long() || call.client.request.rerun().is_some_and(|rerun| rerun.keeps);
     let (outcome, ended) = {
         let mut calls = Calls::begin(call.executor, call.client, rules, habits, call.meanwhile, &about);
         if in_cluster {
@@ -114,8 +114,7 @@ fn run(call: &mut Call<'_, '_>, keys: usize, flags: Flags, callee: &Callee<'_>) 
         Ok(()) => habits.note_end(),
         Err(End::Killed(e)) => return Err(e),
         Err(End::Again(rerun)) => {
-            call.client.rerun = Some(Box::new(rerun));
-            call.executor.scripts.begins_again = true;
+            call.executor.request_restart(call.client, rerun);
             return Ok(());
         }
     }
