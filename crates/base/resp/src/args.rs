@@ -7,7 +7,7 @@
 //! ```
 //!
 //! [`Args`] is two pointers and two lengths and is passed by value; nothing is copied until a handler
-//! stores an argument. A request that outlives the input buffer (queued by `MULTI`, parked, blocked)
+//! stores an argument. A request that outlives the input buffer (parked or blocked)
 //! becomes an [`OwnedArgs`]: one block of bytes and one of ranges.
 //!
 //! A request that is nearly all one long argument (a SET of a megabyte) lies in memory that can be shared. Whoever stores
@@ -112,6 +112,12 @@ impl<'a> Args<'a> {
     #[inline]
     pub fn from(&self, i: usize) -> Args<'a> {
         Args { buf: self.buf, ranges: self.ranges.get(i..).unwrap_or(&[]), source: Source::Bytes }
+    }
+
+    /// Where the arguments lie in the bytes.
+    #[inline]
+    pub fn ranges(&self) -> &'a [ArgRange] {
+        self.ranges
     }
 
     /// The request's exact bytes, when it came as a multibulk.

@@ -70,13 +70,25 @@ impl Bound {
 pub(crate) enum Role {
     /// Nothing: it may take long, or needs locks that its keys do not name. Its keys are not hashed.
     Alone,
-    /// It runs under the group's locks, and commits by itself: a script, a part of a transaction, `PING`.
+    /// It runs under the group's locks, and commits by itself: a script, `WATCH`, `PING`.
     Member(&'static Row),
     /// A command on the keys that it names. Consecutive ones share one commit.
     Data(&'static Row, Handler),
+    /// `MULTI` and `EXEC`. With only data commands between them they share that commit too, and otherwise they are members.
+    Multi(&'static Row),
+    Exec(&'static Row),
 }
 
 impl Role {
+    /// The command, unless it is in no group.
+    #[inline(always)]
+    pub fn row(self) -> Option<&'static Row> {
+        match self {
+            Role::Alone => None,
+            Role::Member(row) | Role::Data(row, _) | Role::Multi(row) | Role::Exec(row) => Some(row),
+        }
+    }
+
     fn of(row: &'static Row, bound: Bound) -> Role {
         const SPECIAL: Traits = Traits::UNPACKS.union(Traits::FOLLOWS_LINKS).union(Traits::READS_BY_PATTERN);
         match bound {
@@ -88,7 +100,9 @@ impl Role {
             {
                 Role::Data(row, handler)
             }
-            _ if row.traits.intersects(Traits::RUNS_SCRIPT.union(Traits::RUNS_QUEUE)) => Role::Member(row),
+            _ if row.fullname == "multi" => Role::Multi(row),
+            _ if row.is(Traits::RUNS_QUEUE) => Role::Exec(row),
+            _ if row.is(Traits::RUNS_SCRIPT) => Role::Member(row),
             Bound::Control(_, Class::Free | Class::Keys) if row.has(Flags::FAST) && !row.has(Flags::PUBSUB) => {
                 Role::Member(row)
             }

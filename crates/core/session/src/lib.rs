@@ -28,7 +28,7 @@ pub use client::{Auth, Backlog, Client, CountedMemory, Fieldsets, ReplyMode};
 pub use info::{ClientInfo, ClientKind, Flag};
 pub use input::{Input, Throttled};
 pub use mailbox::{Mailbox, Message, Notify};
-pub use multi::{Multi, Queued, WatchSet};
+pub use multi::{Multi, WatchSet, WatchedKey};
 pub use registry::{ClientRegistry, Place};
 pub use replies::{ReplyQueue, SaveFailure};
 pub use request::{FileInput, FileRead, Obstacle, Progress, Request, Rerun, Wait};

@@ -15,6 +15,7 @@
 //! | `Action` | continues on another thread, as `SAVE` | `Message::Answered` |
 //! | `Output` | has not been parsed | the client reading its replies, or its deadline |
 //! | `HotLock` | has not been parsed | its thread getting the hot lock |
+//! | `Turn` | has not been parsed | the event loop, when it has served its other clients |
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -46,6 +47,8 @@ pub enum Wait {
     Output(UnixMillis),
     /// The client is hot, and another thread has the hot lock.
     HotLock,
+    /// The client has used up its turn.
+    Turn,
 }
 
 /// What keeps a parked request from running.
@@ -79,7 +82,7 @@ impl Wait {
             | Wait::Replicas { deadline, .. }
             | Wait::Durable { deadline, .. }
             | Wait::Condition { deadline, .. } => *deadline,
-            Wait::Parked(..) | Wait::Action | Wait::HotLock => None,
+            Wait::Parked(..) | Wait::Action | Wait::HotLock | Wait::Turn => None,
         }
     }
 

@@ -391,6 +391,12 @@ impl<'u> Operation<'u> {
         self.scratch.footprint.read().filter(|_| !has_logged)
     }
 
+    /// What is left of the last command's reply.
+    #[inline]
+    pub fn take_later(&mut self) -> Option<Later> {
+        self.scratch.take_later()
+    }
+
     /// The log is a run of independent commands, not a transaction.
     pub fn unframed(&mut self) {
         self.scratch.effects.operation.unframed = true;

@@ -5,6 +5,7 @@
 //! it holds all watched shards, so that two transactions that watch each other's keys cannot both commit.
 //! Clients that keep copies of keys want to know it, too: see `tracked.rs`.
 
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -97,11 +98,10 @@ impl Watched {
 
     /// Forgets a registration.
     pub fn unwatch(&mut self, db: DbIndex, key: &[u8], flag: &Arc<WatchFlag>) {
-        let at = (db, key.into());
-        if let Some(watches) = self.keys.get_mut(&at) {
-            watches.retain(|w| !Arc::ptr_eq(&w.flag, flag));
-            if watches.is_empty() {
-                self.keys.remove(&at);
+        if let Entry::Occupied(mut watches) = self.keys.entry((db, key.into())) {
+            watches.get_mut().retain(|w| !Arc::ptr_eq(&w.flag, flag));
+            if watches.get().is_empty() {
+                watches.remove();
                 self.keys.trim();
             }
         }

@@ -152,12 +152,10 @@ fn asked(client: &Client, row: &Row, mut flags: Flags, args: &Args<'_>) -> Resul
     let slot = match (&client.multi, row.name()) {
         (Some(multi), "exec") => {
             flags = flags.union(multi.flags);
-            let mut slots = multi.queue.iter().filter_map(|queued| queued.slot);
-            let first = slots.next();
-            if slots.any(|slot| Some(slot) != first) {
+            if multi.is_cross_slot() {
                 return Err(error::cluster::CROSSSLOT);
             }
-            first
+            multi.slot()
         }
         _ => slot_of(row, args)?,
     };
@@ -174,7 +172,7 @@ fn moves_between_databases(client: &Client, row: &Row, args: &Args<'_>) -> bool 
         is(0, b"move") || is(0, b"copy") && (3..args.len().saturating_sub(1)).any(elsewhere)
     };
     match (&client.multi, row.name()) {
-        (Some(multi), "exec") => multi.queue.iter().any(|queued| moves(&queued.args.as_args())),
+        (Some(multi), "exec") => multi.commands().any(|(_, args)| moves(&args)),
         _ => moves(args),
     }
 }

@@ -236,13 +236,17 @@ impl<'a> Resolved<'a> {
         mut report: impl FnMut(&mut Executor<'_>, Event<'a>),
     ) {
         let control = executor.control();
-        for &(ref step, args) in &self.steps[commands] {
+        let mut steps = &self.steps[commands];
+        while let [(step, args), rest @ ..] = steps {
+            let (args, consecutive) = (*args, steps.iter().map_while(command_of).count());
+            if consecutive > 0 {
+                let (commands, rest) = steps.split_at(consecutive);
+                perform(executor, client, &control, commands, meanwhile, &mut report);
+                steps = rest;
+                continue;
+            }
+            steps = rest;
             let refusal = match step {
-                Step::Run(id) => {
-                    let refusal = perform(executor, client, &control, *id, args, meanwhile);
-                    report(executor, Event::Ran(*id, args));
-                    refusal
-                }
                 Step::Frame(id) | Step::Note(id, _) => {
                     if self.source == Source::Primary && !control.monitors.is_empty() {
                         executor.feed_monitors(&control, client, executor.server.registry.row(*id), args);
@@ -259,7 +263,7 @@ impl<'a> Resolved<'a> {
                     None
                 }
                 Step::Select => select(client, &control, args).err().map(|e| Refused::Failed(e.text().to_vec())),
-                Step::Skip => None,
+                Step::Run(_) | Step::Skip => None,
                 Step::Unknown(_) | Step::BadRecord(_) => step.error().map(Refused::Unknown),
             };
             if let Some(refusal) = refusal {
@@ -275,19 +279,39 @@ impl<'a> Resolved<'a> {
     }
 }
 
-fn perform(
+fn command_of<'a>(step: &(Step, Args<'a>)) -> Option<(RowId, Args<'a>)> {
+    if let (Step::Run(id), args) = step { Some((*id, *args)) } else { None }
+}
+
+/// Runs consecutive commands, and reports each.
+fn perform<'a>(
     executor: &mut Executor<'_>,
     client: &mut Client,
     control: &Control,
-    id: RowId,
-    args: Args<'_>,
+    steps: &[(Step, Args<'a>)],
     meanwhile: &mut dyn Meanwhile,
-) -> Option<Refused> {
-    let (ready, mark, start) = (executor.ready(id, args), client.out.mark(), client.out.len());
-    executor.perform(client, control, &ready, meanwhile);
-    let refusal = client.out.error_at(start).map(|error| Refused::Failed(error.to_vec()));
-    client.out.truncate(mark);
-    refusal
+    report: &mut impl FnMut(&mut Executor<'_>, Event<'a>),
+) {
+    let (mark, start, mut unreported) = (client.out.mark(), client.out.len(), steps.iter().filter_map(command_of));
+    let mut after = |executor: &mut Executor<'_>, client: &mut Client, count: usize, from: usize| {
+        let refusal = client.out.error_at(from).map(|error| Refused::Failed(error.to_vec()));
+        client.out.truncate(mark);
+        let mut last = None;
+        for (id, args) in unreported.by_ref().take(count) {
+            report(executor, Event::Ran(id, args));
+            last = Some(args);
+        }
+        if let Some((args, refusal)) = last.zip(refusal) {
+            report(executor, Event::Refused(args, refusal));
+        }
+    };
+    if let [(Step::Run(id), args)] = steps {
+        // A plan saves nothing for one command.
+        executor.perform(client, control, &executor.ready(*id, *args), meanwhile);
+        after(executor, client, 1, start);
+    } else {
+        executor.perform_all(client, &mut steps.iter().filter_map(command_of), meanwhile, &mut after);
+    }
 }
 
 fn record_of<'a>(args: &Args<'a>) -> Option<Record<'a>> {

@@ -62,9 +62,9 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// One call that has succeeded.
-    pub fn one(nanos: u64) -> Self {
-        Tally { calls: 1, nanos, failed: 0 }
+    /// One call.
+    pub fn one(nanos: u64, failed: bool) -> Self {
+        Tally { calls: 1, nanos, failed: u64::from(failed) }
     }
 
     #[inline(always)]
@@ -110,7 +110,7 @@ impl Executor<'_> {
         }
         let is_exec = row.is(Traits::RUNS_QUEUE);
         let slot = match &client.multi {
-            Some(multi) if is_exec => multi.queue.iter().find_map(|queued| queued.slot),
+            Some(multi) if is_exec => multi.slot(),
             _ => route::slot_of(row, args).ok()?,
         };
         Some((Slot::new(slot?)?, is_exec))
@@ -190,6 +190,11 @@ impl Executor<'_> {
         now
     }
 
+    /// When the latest command of this event loop iteration ended, in nanoseconds.
+    pub(crate) fn latest_end(&self) -> u64 {
+        self.turn.end
+    }
+
     /// A turn of the loop is over.
     pub(crate) fn account_turn(&mut self) {
         let next = TurnAccount { last_end: self.turn.last_end, ..TurnAccount::default() };
@@ -227,7 +232,7 @@ impl Executor<'_> {
             let now = self.server.engine.now();
             self.report(0, move |executor| executor.server.stats.latency.note(event, nanos, now));
         }
-        let tally = Tally { calls: 1, nanos, failed: u64::from(failed) };
+        let tally = Tally::one(nanos, failed);
         if self.scripts.withheld.is_on {
             self.scripts.withheld.count(id, tally);
         } else {
@@ -286,9 +291,8 @@ impl Executor<'_> {
         self.report(args.heap_bytes(), move |executor| count(executor.server, &args.as_args()));
     }
 
-    /// Counts and logs a slow or large command that has run on another thread.
-    pub(super) fn account_notable(&mut self, client: &Client, id: RowId, args: &Args<'_>, nanos: u64, reply: usize) {
-        Tally::one(nanos).add_to(self.counters, id);
+    /// Logs a slow or large command that could not be logged when it ended.
+    pub(super) fn log_notable(&mut self, client: &Client, id: RowId, args: &Args<'_>, nanos: u64, reply: usize) {
         if nanos >= LONG_NANOS {
             let event = if self.server.registry.row(id).has(Flags::FAST) { "fast-command" } else { "command" };
             self.server.stats.latency.note(event, nanos, self.server.engine.now());

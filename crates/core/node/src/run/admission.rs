@@ -275,9 +275,7 @@ pub(crate) fn reveals_data(row: &Row) -> bool {
 pub(crate) fn is_on_data(server: &Server, client: &Client, row: &Row) -> bool {
     match &client.multi {
         // Any transaction reveals whether its watched keys have changed.
-        Some(multi) if is_exec(row) => {
-            client.watch.is_some() || multi.queue.iter().any(|queued| reveals_data(server.registry.row(queued.row)))
-        }
+        Some(multi) if is_exec(row) => client.watch.is_some() || multi.reveals_data,
         Some(_) => false,
         None if row.fullname.starts_with("function|") && is_copying_functions(server, row) => false,
         None => reveals_data(row),

@@ -7,7 +7,7 @@
 use std::sync::atomic::Ordering;
 
 use command::binding::Class;
-use command::keyspec::Databases;
+
 use command::registry::{Lookup, RowId};
 use command::row::{Flags, Row};
 use command::traits::Traits;
@@ -15,10 +15,10 @@ use command::traits::Traits;
 use keyspace::Key;
 use resp::args::Args;
 use resp::error::{self, Error};
-use session::{Client, Flag, Obstacle, Queued, Wait};
+use session::{Client, Flag, Obstacle, Wait};
 
 use super::accounts::Cost;
-use super::admission::{Admission, Circumstances, judge, may_enter, may_write};
+use super::admission::{Admission, Circumstances, judge, may_enter};
 use super::busy::Meanwhile;
 use super::locks::ascending;
 use super::plan::{Cursor, Plan, Planned};
@@ -280,7 +280,8 @@ impl Executor<'_> {
             self.take_shards(client, control, ready, class, cursor.current_keys())?;
         }
         self.form_group(client, control, cursor);
-        self.perform_for(Purpose::Client, client, control, ready, cursor, meanwhile);
+        let first = if cursor.followers > 0 { self.lead_transaction(client, cursor) } else { None };
+        self.perform_for(Purpose::Client, client, control, first.as_ref().unwrap_or(ready), cursor, meanwhile);
         self.op.interruption.take().map_or(Ok(()), Err)
     }
 
@@ -331,30 +332,6 @@ impl Executor<'_> {
         Ok(())
     }
 
-    #[inline(never)]
-    fn enqueue(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) {
-        let Ready { id, row, args, .. } = *ready;
-        let flags = self.flags_of(row, &args);
-        let databases = u32::from(control.env.databases);
-        let Some(multi) = &mut client.multi else { return };
-        // That they are of one slot was found out when the command was admitted.
-        let slot = control.cluster.as_ref().and_then(|_| route::slot_of(row, &args).ok().flatten());
-        let args = args.to_owned_args();
-        multi.bytes += args.heap_bytes();
-        multi.flags = multi.flags.union(flags);
-        multi.may_write |= may_write(row, flags);
-        multi.common = multi.common.intersection(flags);
-        if row.databases == Databases::Select
-            && let Some(db) = row.databases.among(&args.as_args(), databases).first()
-        {
-            multi.db = keyspace::DbIndex(*db as u16);
-        }
-        multi.queue.push(Queued { row: id, args, slot });
-        client.info.multi.store(multi.queue.len() as i64, Ordering::Relaxed);
-        client.info.multi_bytes.store(multi.bytes as u64, Ordering::Relaxed);
-        client.out.queued();
-    }
-
     #[cold]
     pub(crate) fn refuse(&mut self, client: &mut Client, id: Option<RowId>, e: Error) -> Outcome {
         if let Some(id) = id {
@@ -377,9 +354,7 @@ impl Executor<'_> {
             client.out.error(&error::multi::execabort_because(text));
             return Outcome::Done;
         }
-        if let Some(multi) = &mut client.multi {
-            multi.aborted = true;
-        }
+        transaction::abort(client);
         client.out.error(&e);
         Outcome::Done
     }
@@ -391,8 +366,8 @@ impl Executor<'_> {
         self.note_error(e.code());
         if self.server.registry.row(id).is(Traits::RUNS_QUEUE) {
             transaction::discard(self, client);
-        } else if let Some(multi) = &mut client.multi {
-            multi.aborted = true;
+        } else {
+            transaction::abort(client);
         }
         client.out.error(e);
         Outcome::Done

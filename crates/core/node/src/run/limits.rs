@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `maxclients`, `maxclients-per-address`, `protected-mode` | when it connects | an error, then the connection is closed |
 //! | `maxclients-per-user` | when it authenticates | an error |
-//! | `client-query-buffer-limit` | when its request is long, or not complete yet | closed at once |
+//! | `client-query-buffer-limit` | when a request is long, incomplete, or queued in a transaction | closed at once |
 //! | `client-output-buffer-limit` | after each command (hard limit), each turn, each message, and by the clock (soft limit) | closed at once |
 //! | `timeout` | by the clock | closed at once |
 //!
@@ -164,7 +164,7 @@ pub fn exceeds(control: &Control, client: &mut Client, used: u64, now: UnixMilli
 
 /// Closes a client whose request has grown beyond the limit.
 pub fn check_input(executor: &mut Executor<'_>, control: &Control, client: &mut Client) {
-    let queued = client.multi.as_ref().map_or(0, |multi| multi.bytes);
+    let queued = client.multi.as_ref().map_or(0, |multi| multi.request_bytes());
     let used = (client.input.len() + queued) as u64;
     // A slot migration sends a value of a module as one command, whatever its size.
     if (used <= control.config.clients.client_query_buffer_limit || client.info.is(Flag::SlotImport))
@@ -184,7 +184,7 @@ pub fn check_idle(executor: &Executor<'_>, control: &Control, client: &mut Clien
     let timeout = i64::from(control.config.network.timeout);
     let exempt = [Flag::Replica, Flag::Monitor, Flag::Primary, Flag::Blocked, Flag::PubSub];
     let waits_for_server =
-        !client.replies.is_empty() || matches!(client.wait(), Some(Wait::Parked(..) | Wait::HotLock));
+        !client.replies.is_empty() || matches!(client.wait(), Some(Wait::Parked(..) | Wait::HotLock | Wait::Turn));
     if timeout == 0 || waits_for_server || exempt.iter().any(|flag| client.info.is(*flag)) {
         return;
     }

@@ -27,8 +27,6 @@
 //! Whoever begins an operation says what it is for (`Purpose`). All that differs between the five follows from that one word, here:
 //! which surroundings a command has, whether its log is kept, and whether it ends the operation.
 
-use std::sync::atomic::Ordering;
-
 use command::binding::Class;
 use command::context::{Env, Handler};
 use command::registry::RowId;
@@ -83,6 +81,7 @@ mod reach;
 pub(crate) mod reserve;
 mod scan;
 pub mod script;
+mod sequence;
 pub mod slot_keys;
 pub mod subscriptions;
 pub mod task;
@@ -90,6 +89,7 @@ mod throttle;
 pub mod tracking;
 pub mod transaction;
 mod unpack;
+pub mod watch;
 pub(crate) mod write_check;
 
 pub(crate) use self::client::show_command;
@@ -204,19 +204,19 @@ impl<'s> Executor<'s> {
         self.op.purpose.obeys()
     }
 
-    /// Runs a command. Its reply, or its error, is in the client's output, unless the client waits now. True if it has failed.
+    /// Runs a command. Its reply, or its error, is in the client's output, unless the client waits now.
     pub(crate) fn perform(
         &mut self,
         client: &mut Client,
         control: &Control,
         ready: &Ready<'_>,
         meanwhile: &mut dyn Meanwhile,
-    ) -> bool {
-        self.perform_for(self.op.purpose, client, control, ready, &mut Cursor::default(), meanwhile)
+    ) {
+        self.perform_for(self.op.purpose, client, control, ready, &mut Cursor::default(), meanwhile);
     }
 
-    /// The same with its followers, for a caller that knows the purpose, so that only its steps are compiled in. The cursor is left at
-    /// the last command that has run.
+    /// The same with its followers. Leaves the cursor at the last command that has run, and returns where its reply begins.
+    /// It is inlined, so that a caller with a constant purpose or cursor gets only its own steps.
     #[inline(always)]
     fn perform_for<'c>(
         &mut self,
@@ -226,7 +226,7 @@ impl<'s> Executor<'s> {
         ready: &Ready<'c>,
         cursor: &mut Cursor<'c>,
         meanwhile: &mut dyn Meanwhile,
-    ) -> bool {
+    ) -> usize {
         debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;
         if !control.monitors.is_empty() && purpose != Purpose::Replay && task::began(client).is_none() {
@@ -252,7 +252,7 @@ impl<'s> Executor<'s> {
                 let result = handler.run(Call { executor: self, client, args: ready.args, row, meanwhile });
                 if self.op.interruption.is_some() {
                     client.out.truncate(mark);
-                    return false;
+                    return last.from;
                 }
                 if let Err(e) = &result {
                     client.out.truncate(mark);
@@ -271,7 +271,7 @@ impl<'s> Executor<'s> {
             self.flush_catalog(control, row, client.db);
         }
         if purpose == Purpose::Replay {
-            return failed;
+            return last.from;
         }
         if let Some(tracks) = &client.tracks
             && row.has(Flags::READONLY)
@@ -286,7 +286,7 @@ impl<'s> Executor<'s> {
             let alone = purpose == Purpose::Client && !control.is_replica();
             self.follow_flush(control, row, client.db, alone);
         }
-        failed
+        last.from
     }
 
     /// Runs a data command and its followers, and commits unless it is part of a larger operation.
@@ -315,7 +315,8 @@ impl<'s> Executor<'s> {
         // A command that ends its operation needs all shards of it, for blocked clients.
         let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys && !row.is(Traits::FOLLOWS_LINKS);
         let scope = match row.only_key(args) {
-            _ if cursor.followers > 0 => Scope::Group,
+            _ if cursor.followers > 0 && purpose == Purpose::Client => Scope::Group,
+            _ if cursor.followers > 0 => Scope::Operation,
             Some(key) if is_part => Scope::Key(key),
             _ => Scope::Operation,
         };
@@ -327,26 +328,29 @@ impl<'s> Executor<'s> {
         prepare(&mut operation.space, control, env, client, writes);
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         let mut finished = (cursor.followers > 0).then(|| Finished::new(control, running.from));
+        if let Some(finished) = &mut finished
+            && purpose == Purpose::Client
+        {
+            running.open_transaction(client, &hooks, cursor, finished);
+        }
         let result = loop {
             let Ready { row, args, .. } = running.ready;
+            let env =
+                if finished.as_ref().is_some_and(Finished::is_in_transaction) { &*control.env_no_block } else { env };
             let call = OperationCall { row, handler, args, env };
             let result = operation.call_with(&call, cursor.current_keys(), &mut client.out);
             if writes && !obeys && control.is_replica() {
                 note_local_write(self.server, &operation.space, row, args);
             }
-            let (Some(finished), [_, next, ..], 1.., Ok(())) =
-                (&mut finished, cursor.requests, cursor.followers, &result)
-            else {
-                break result;
+            let (Some(finished), 1.., Ok(())) = (&mut finished, cursor.followers, &result) else { break result };
+            let has_next = match purpose {
+                Purpose::Client => {
+                    running.hand_over(&mut operation, client, &mut hooks, &self.allowance, cursor, finished)
+                }
+                _ => running.hand_over_part(&mut operation, client, &hooks, cursor, finished),
             };
-            let (Role::Data(row, next_handler), Some(id)) = (next.role, next.id) else { break result };
-            if !running.hand_over(&mut operation, client, &mut hooks, &self.allowance, cursor, finished) {
-                break result;
-            }
-            cursor.advance();
-            cursor.followers -= 1;
-            (running.ready.id, running.ready.row, running.ready.args, handler) = (id, row, next.args, next_handler);
-            client.info.last_command.store(id.index() as u32, Ordering::Relaxed);
+            let (true, Role::Data(row, next_handler)) = (has_next, cursor.requests[0].role) else { break result };
+            handler = next_handler;
             if writes != row.has(Flags::WRITE) {
                 writes = !writes;
                 prepare(&mut operation.space, control, env, client, writes);
@@ -357,7 +361,9 @@ impl<'s> Executor<'s> {
             if self.scripts.withheld.is_on {
                 self.scripts.withheld.lookups += std::mem::take(&mut operation.space.stats);
             }
-            return operation.suspend(&mut hooks);
+            operation.suspend(&mut hooks);
+            drop(operation);
+            return finished.iter().for_each(|finished| self.count_finished(client, finished));
         }
         if row.has(Flags::TOUCHES_ARBITRARY_KEYS) {
             operation.unframed();

@@ -180,8 +180,8 @@ impl<'a> Plan<'a> {
                         continue;
                     }
                     match tallies.iter_mut().find(|(of, _)| *of == id) {
-                        Some((_, tally)) => *tally += Tally::one(nanos),
-                        None => tallies.push((id, Tally::one(nanos))),
+                        Some((_, tally)) => *tally += Tally::one(nanos, false),
+                        None => tallies.push((id, Tally::one(nanos, false))),
                     }
                 }
             }
@@ -250,7 +250,8 @@ impl Division<'_> {
         notable.sort_unstable();
         for (position, nanos, reply) in notable {
             let Command { id, args, .. } = &commands[position];
-            executor.account_notable(client, *id, args, nanos, reply);
+            Tally::one(nanos, false).add_to(executor.counters, *id);
+            executor.log_notable(client, *id, args, nanos, reply);
         }
         crate::clients::count(&client.info.commands, commands.len() as u64);
         stats::add(&executor.counters.applied_in_parallel, commands.len() as u64);

@@ -22,6 +22,8 @@ pub struct Pending {
     pub tombstones: Vec<Arc<WaitEntry>>,
     /// Ended watches that are still registered in shards.
     pub(crate) stale_watches: Vec<WatchSet>,
+    /// An empty set for the next `WATCH`.
+    pub(super) spare_watch: Option<Box<WatchSet>>,
     /// The AOF is flushed up to this offset.
     pub turn_hold: u64,
     /// The reply in progress depends on slot state that `nodes.conf` must record first.

@@ -14,11 +14,16 @@ use crate::server::Server;
 /// A group that has run for this long checks whether another operation waits for its locks, and again at this interval.
 const CHECK_NANOS: u64 = 250_000;
 
+/// So many requests are planned without an allocation.
+pub(super) const PLANNED: usize = 16;
+
 /// Requests in the order in which they run.
 #[derive(Default)]
 pub struct Plan<'i> {
-    requests: SmallVec<[Planned<'i>; 16]>,
+    requests: SmallVec<[Planned<'i>; PLANNED]>,
     keys: SmallVec<[Key<'i>; 128]>,
+    /// The position of a `MULTI` after which there are only data commands; 0 if there is none.
+    open_transaction: usize,
 }
 
 /// One request.
@@ -36,24 +41,40 @@ impl<'i> Plan<'i> {
     /// Adds a request.
     #[inline(always)]
     pub fn add(&mut self, server: &Server, args: Args<'i>) {
-        let (mut id, mut role) = match server.registry.lookup(&args) {
-            Lookup::Found(id) => (Some(id), server.handlers.roles[id.index()]),
-            _ => (None, Role::Alone),
-        };
+        let id = if let Lookup::Found(id) = server.registry.lookup(&args) { Some(id) } else { None };
+        self.add_command(server, id, args);
+    }
+
+    /// Adds a request whose command has been looked up.
+    #[inline(always)]
+    pub(super) fn add_command(&mut self, server: &Server, mut id: Option<RowId>, args: Args<'i>) {
+        let mut role = id.map_or(Role::Alone, |id| server.handlers.roles[id.index()]);
         let first = self.keys.len();
-        if let Role::Member(row) | Role::Data(row, _) = role {
+        if let Some(row) = role.row() {
             match row.only_key(args) {
                 _ if !row.accepts(args.len()) => role = Role::Alone,
                 Some(key) => self.keys.push(server.engine.map.key(key)),
-                None if !self.add_keys(server.engine.map, row, &args) && matches!(role, Role::Data(..)) => {
-                    role = Role::Alone;
-                }
+                None if row.has_keys() && self.add_keys(server.engine.map, row, &args) => {}
+                None if matches!(role, Role::Data(..)) => role = Role::Alone,
                 None => {}
             }
         } else {
             id = id.filter(|id| server.handlers.has(*id));
         }
+        match role {
+            Role::Data(..) => {}
+            Role::Multi(_) => self.open_transaction = self.requests.len(),
+            _ => self.open_transaction = 0,
+        }
         self.requests.push(Planned { args, id, role, keys: (first, self.keys.len()) });
+    }
+
+    /// Leaves a transaction whose `EXEC` is missing to the next plan, where it may be whole. It stays if it comes first.
+    #[inline]
+    pub fn postpone_open_transaction(&mut self) {
+        if self.open_transaction > 0 {
+            self.requests.truncate(self.open_transaction);
+        }
     }
 
     /// Returns whether the request has keys.

@@ -81,8 +81,7 @@ fn waits_for_index(server: &Server, client: &Client, row: &Row, args: Args<'_>) 
     match &client.multi {
         _ if client.db.0 != 0 || client.request.attempt.is_queued() || client.request.rerun().is_some() => false,
         Some(multi) => {
-            row.is(Traits::RUNS_QUEUE)
-                && multi.queue.iter().any(|it| is_delayed(server.registry.row(it.row), it.args.as_args()))
+            row.is(Traits::RUNS_QUEUE) && multi.commands().any(|(id, args)| is_delayed(server.registry.row(id), args))
         }
         None => is_delayed(row, args),
     }

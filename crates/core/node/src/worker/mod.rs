@@ -74,8 +74,9 @@ pub struct Worker<'s> {
     held: Held,
     spare_buffers: spare::SpareBuffers,
     care_due: Option<UnixMillis>,
-    /// Clients that have read enough for their further requests to run.
+    /// Clients whose input is executed at the next [`Worker::timeout`].
     resumed: VecDeque<usize>,
+    turn_usage: pipeline::TurnUsage,
     /// Memory of looks ahead.
     ahead: Ahead,
     /// Active expiry in the shards that the control thread has missed.
@@ -104,6 +105,7 @@ impl<'s> Worker<'s> {
             spare_buffers: spare::SpareBuffers::default(),
             care_due: None,
             resumed: VecDeque::new(),
+            turn_usage: pipeline::TurnUsage::default(),
             ahead: Ahead::default(),
             expiry: Sweep::default(),
         }
@@ -287,8 +289,15 @@ impl<'s> Worker<'s> {
         // What is left of this and of other lists is seen to in a turn within the turn, if one of them runs for long.
         for _ in 0..self.resumed.len() {
             let Some(token) = self.resumed.pop_front() else { break };
-            if self.peek(token).is_some_and(|client| client.is_ready() && !client.input.is_empty()) {
-                self.with(token, |worker, client| worker.process(client, Some(turn)));
+            let has_yielded = |client: &Client| matches!(client.wait(), Some(Wait::Turn));
+            if self
+                .peek(token)
+                .is_some_and(|client| has_yielded(client) || client.is_ready() && !client.input.is_empty())
+            {
+                self.with(token, |worker, client| {
+                    client.resume();
+                    worker.process(client, Some(turn));
+                });
             }
         }
         let now = self.executor.server.engine.now();
@@ -348,6 +357,7 @@ impl<'s> Worker<'s> {
         let _working = self.executor.server.life.activity[self.executor.me].begin(0);
         crate::replication::primary::ask_for_acks(&mut self.executor);
         self.executor.account_turn();
+        self.turn_usage = pipeline::TurnUsage::default();
         self.executor.lease.release();
         crate::migrate::end_migrations(&mut self.executor);
         let mut attempt = self.executor.new_attempt(OwnTask::InPassing);

@@ -27,6 +27,34 @@ use crate::run::plan::{Cursor, Plan, Planned};
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;
 
+/// A client's turn ends when it has taken this long, but not before so many requests: a short pipeline runs in one piece.
+const TURN_NANOS: u64 = 1_000_000;
+const TURN_REQUESTS: usize = 64;
+
+/// What the latest client has used of its turn, which may span several reads.
+#[derive(Default)]
+pub(super) struct TurnUsage {
+    client: u64,
+    began: u64,
+    requests: usize,
+}
+
+impl TurnUsage {
+    /// Counts requests that have ended at `now`. Returns whether the turn is over; then the next one starts.
+    #[inline]
+    fn is_over_after(&mut self, client: u64, requests: usize, now: u64) -> bool {
+        if self.client != client {
+            *self = TurnUsage { client, began: now, requests: 0 };
+        }
+        self.requests += requests;
+        let is_over = self.requests >= TURN_REQUESTS && now.saturating_sub(self.began) >= TURN_NANOS;
+        if is_over {
+            *self = TurnUsage::default();
+        }
+        is_over
+    }
+}
+
 /// A worker whose executor is at work, and its loop: what a running operation may use to serve others.
 struct Others<'w, 's> {
     worker: &'w mut Worker<'s>,
@@ -173,8 +201,12 @@ impl<'s> Worker<'s> {
                         long.as_ref().map_or_else(|| request.args(&input, &ranges), |it| Args::shared(it, &ranges));
                     plan.add(server, args);
                 }
+                if matches!(stop, Stop::Full) && requests.last().is_some_and(|last| last.end() < input.len()) {
+                    plan.postpone_open_transaction();
+                }
                 lent.as_deref_mut().unwrap_or(&mut self.executor).begin_run();
                 let mut cursor = plan.cursor();
+                let requests = &requests[..cursor.requests.len()];
                 while let [Planned { args, .. }, ..] = cursor.requests
                     && client.is_ready()
                 {
@@ -213,7 +245,15 @@ impl<'s> Worker<'s> {
                 at = 0;
             }
             match stop {
-                Stop::Full => {}
+                Stop::Full => {
+                    if let Some(executor) = &lent
+                        && self.turn_usage.is_over_after(client.id(), requests.len(), executor.latest_end())
+                        && client.is_ready()
+                    {
+                        client.suspend(Wait::Turn);
+                        self.resumed.extend(self.tokens.get(&client.id()));
+                    }
+                }
                 Stop::Incomplete { need_len } => {
                     // Only a long argument is read by itself; of short ones as many as there are.
                     let is_long = client.input.parser.pending().1.is_some_and(|len| len as usize >= LONG);

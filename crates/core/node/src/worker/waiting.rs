@@ -254,7 +254,7 @@ pub fn sweep(executor: &mut Executor<'_>) {
     });
     executor.pending.stale_watches.retain_mut(|set| {
         let flag = &set.flag;
-        set.keys.retain(|(db, name)| !with(name, &mut |shard| shard.watched.unwatch(*db, name, flag)));
+        set.keys.retain(|key| !with(&key.name, &mut |shard| shard.watched.unwatch(key.db, &key.name, flag)));
         !set.keys.is_empty()
     });
     executor.lease.release();

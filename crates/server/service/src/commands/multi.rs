@@ -1,10 +1,7 @@
 //! MULTI, EXEC, DISCARD, WATCH, UNWATCH.
 
-use std::sync::atomic::Ordering;
-
-use node::run::transaction;
+use node::run::{transaction, watch};
 use resp::error;
-use session::{Flag, Multi};
 
 use super::{Call, ControlBinding, Done, free, keys};
 
@@ -20,9 +17,7 @@ fn multi(call: &mut Call<'_, '_>) -> Done {
     if call.client.multi.is_some() {
         return Err(error::multi::not_in_multi(call.row.fullname));
     }
-    call.client.multi = Some(Box::new(Multi::begin(call.client.db)));
-    call.client.info.set(Flag::Multi, true);
-    call.client.info.multi.store(0, Ordering::Relaxed);
+    transaction::begin(call.client);
     call.client.out.ok();
     Ok(())
 }
@@ -46,14 +41,14 @@ fn watch(call: &mut Call<'_, '_>) -> Done {
         return Err(error::multi::not_in_multi(call.row.fullname));
     }
     for name in call.args.from(1).iter() {
-        transaction::watch(call.executor, call.client, name);
+        watch::watch(call.executor, call.client, name);
     }
     call.client.out.ok();
     Ok(())
 }
 
 fn unwatch(call: &mut Call<'_, '_>) -> Done {
-    transaction::unwatch(call.executor, call.client);
+    watch::unwatch(call.executor, call.client);
     call.client.out.ok();
     Ok(())
 }

@@ -121,6 +121,55 @@ fn a_group_cannot_be_told_from_requests_one_by_one() {
 }
 
 #[test]
+fn a_transaction_from_the_plan_cannot_be_told_from_a_queued_one() {
+    let mut random = Random::new(2);
+    let mut pipeline = || {
+        let mut requests = Vec::new();
+        for _ in 0..5 {
+            let among = if random.below(4) == 0 { REQUESTS.len() } else { 14 };
+            requests
+                .extend([REQUESTS[random.below(among)], ["WATCH b", "WATCH a c", "DEL b", "SET a 1"][random.below(4)]]);
+            requests.extend(["INCR a", "MULTI"].into_iter().skip(random.below(2)));
+            for _ in 0..random.below(6) {
+                requests.push(REQUESTS[random.below(among)]);
+            }
+            requests.push("EXEC");
+        }
+        encode(requests)
+    };
+    let pipelines: Vec<Vec<u8>> = (0..30).map(|_| pipeline()).collect();
+    for (config, shards) in [("notify-keyspace-events EA", 1), ("", 8)] {
+        let planned = outcome(&pipelines, config, shards);
+        let queued = outcome(&pipelines, &format!("{config}\nprefetch-batch-max-size 1"), shards);
+        planned.iter().zip(&queued).for_each(|(a, b)| assert_eq!(a, b, "{config}, {shards} shards"));
+        assert_eq!(planned.len(), queued.len());
+        ["*-1", "WRONGTYPE", "MULTI"].iter().for_each(|word| assert!(planned.concat().contains(word), "{word}"));
+    }
+}
+
+#[test]
+fn a_slow_or_failing_command_does_not_end_the_commit_of_its_transaction() {
+    let mut node = Node::with_threads("slowlog-log-slower-than 0", 2, 8);
+    node.server.journal.wake(ReplId::parse(&[b'a'; 40]).expect("an id"));
+    let (client, replies) = ask(&mut node, &["MULTI", "SET a x", "INCR a", "BLPOP c 0", "SET b y", "EXEC"]);
+    let results = "*4\r\n+OK\r\n-ERR value is not an integer or out of range\r\n*-1\r\n+OK\r\n";
+    assert_eq!(replies, format!("+OK\r\n{}{results}", "+QUEUED\r\n".repeat(4)));
+    let journal = node.server.journal.read(ReplOffset(0), usize::MAX).expect("the backlog has everything");
+    assert!(journal.pieces.concat().ends_with(&encode(["SET a x", "SET b y", "EXEC"])));
+    let log = node.say(client, "SLOWLOG GET");
+    let names: Vec<_> = log.lines().filter(|line| ["MULTI", "SET", "INCR", "BLPOP"].contains(line)).collect();
+    assert_eq!(names, ["SET", "BLPOP", "INCR", "SET", "MULTI"]);
+}
+
+#[test]
+fn a_transaction_over_two_slots_is_refused_although_it_arrives_whole() {
+    let mut node = Node::start("cluster-enabled yes");
+    node.restart_in_cluster("");
+    let (_, replies) = ask(&mut node, &["MULTI", "SET a 1", "SET b 1", "EXEC"]);
+    assert!(replies.starts_with("+OK\r\n+QUEUED\r\n+QUEUED\r\n-CROSSSLOT"), "{replies}");
+}
+
+#[test]
 fn a_group_appends_once_whatever_the_settings() {
     for (config, setup) in [
         ("", "PING"),

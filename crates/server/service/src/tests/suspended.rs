@@ -25,6 +25,7 @@ enum Reason {
     Step,
     Output,
     HotLock,
+    Turn,
     Replicated,
     Keys,
     Replicas,
@@ -55,6 +56,7 @@ const REPLIES: &[(Reason, [&str; 4])] = {
         (Reason::Step, NOT_RUN),
         (Reason::Output, NOT_RUN),
         (Reason::HotLock, NOT_RUN),
+        (Reason::Turn, NOT_RUN),
         (Reason::Replicated, ["+OK", "-LOADING", "+OK", "-READONLY"]),
         (Reason::Keys, ["*2", "-CLUSTERDOWN", "*2", "-UNBLOCKED"]),
         (Reason::Replicas, [":0", "-CLUSTERDOWN", ":0", "-UNBLOCKED"]),
@@ -98,6 +100,7 @@ fn check(reason: Reason, ending: Ending, expected: &str) {
         Reason::Replicated => {
             (Some(Wait::Replicated { args: args(SET), wanted: 0, offset: u64::MAX, deadline: None }), "")
         }
+        Reason::Turn => (None, ""),
         Reason::Keys => (None, "BLPOP list 0"),
         Reason::Replicas => (None, "WAIT 1 0"),
         Reason::Durable => (None, "WAITAOF 0 1 0"),
@@ -108,6 +111,13 @@ fn check(reason: Reason, ending: Ending, expected: &str) {
         Reason::Lock => lock_all(&mut other),
         Reason::Pause => assert_eq!(node.say(admin, "CLIENT PAUSE 100000 WRITE"), "+OK\r\n"),
         Reason::Migration => assert_eq!(node.say(admin, MIGRATE), ""),
+        Reason::Turn => {
+            node.looks_take(1);
+            let slow = format!("CLIENT REPLY OFF\r\n{}CLIENT REPLY ON\r\n{SET}\r\n", "PING\r\n".repeat(62));
+            node.send(client, slow.as_bytes());
+            node.looks_take(0);
+            node.client(client).expect("it is connected").out.bytes.clear();
+        }
         _ => {}
     }
     if let (Some(wait), Some(client)) = (wait, node.client(client)) {

@@ -89,3 +89,24 @@ fn messages_stand_in_the_order_of_their_commands() {
     assert_eq!(node.heard(b), message(1) + &message(2));
     assert!(node.say(b, "GET k").starts_with("-ERR Can't execute 'get'"));
 }
+
+#[test]
+fn the_queue_is_counted_limited_and_freed_by_an_abort() {
+    let mut node = Node::start("client-query-buffer-limit 1mb");
+    let (a, b, request) = (node.connect(), node.connect(), format!("SET k {}", "x".repeat(10_000)));
+    let memory = |node: &mut Node| {
+        node.client(a).map_or(0, |client| client.info.multi_bytes.load(std::sync::atomic::Ordering::Relaxed))
+    };
+    node.say(a, "MULTI");
+    (0..50).for_each(|_| drop(node.say(a, &request)));
+    assert!(memory(&mut node) > 500_000);
+    node.say(a, "NOTHING");
+    assert_eq!((node.say(a, &request).as_str(), memory(&mut node)), ("+QUEUED\r\n", 0));
+    assert!(node.say(a, "EXEC").starts_with("-EXECABORT"));
+    node.say(b, "MULTI");
+    let closed_at = (0..200).position(|_| {
+        node.say(b, &request);
+        node.is_closing(b)
+    });
+    assert_eq!(closed_at, Some(104));
+}
