@@ -5,6 +5,7 @@
 //! | a crate uses only its own layer and earlier ones | `layers.rs` |
 //! | no core crate names a type or a command of a family | `core_names.rs` |
 //! | the modules of `node` and `service` form a strict order | `module_order.rs` |
+//! | so do the stages of a request in `node::run` | `stages.rs` |
 //! | features use handles, only drivers use `node`, and the command path names no roster type | `features.rs` |
 //! | every dependency from outside has a reason and a user | `dependencies.rs` |
 //! | files, sockets, threads, clocks and chance only in the crates made for them | `purity.rs` |
@@ -33,6 +34,7 @@ mod links;
 mod module_order;
 mod programs;
 mod purity;
+mod stages;
 mod targets;
 mod text;
 mod unused;
@@ -93,6 +95,7 @@ pub fn run(root: &Path) -> Vec<Finding> {
     core_names::check(&members, &mut findings);
     dependencies::check(root, &members, &mut findings);
     module_order::check(&members, &mut findings);
+    stages::check(&members, &mut findings);
     features::check(&members, &mut findings);
     purity::check(&members, &mut findings);
     errors::check(&members, &mut findings);

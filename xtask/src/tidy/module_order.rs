@@ -58,12 +58,12 @@ fn check_crate(src: &Path, sources: &[Source], findings: &mut Vec<Finding>) {
 }
 
 /// The modules that start the rows of the table in the crate's documentation.
-fn order(lib: &str) -> Vec<&str> {
+pub(super) fn order(lib: &str) -> Vec<&str> {
     lib.lines().filter_map(|line| line.strip_prefix("//! | [`")?.split('`').next()).collect()
 }
 
 /// `["run", "script"]` for `run/script/mod.rs` and `run/script.rs`.
-fn module_path(file: &Path) -> Vec<String> {
+pub(super) fn module_path(file: &Path) -> Vec<String> {
     let file = file.with_extension("");
     file.iter().map(|part| part.to_string_lossy().into_owned()).filter(|part| part != "mod").collect()
 }

@@ -65,7 +65,7 @@ impl Bound {
     }
 }
 
-/// What a command can be in a group of pipelined requests (`run/group.rs`).
+/// What a command can be in a group of pipelined requests (`run/execution/group.rs`).
 #[derive(Clone, Copy)]
 pub(crate) enum Role {
     /// Nothing: it may take long, or needs locks that its keys do not name. Its keys are not hashed.

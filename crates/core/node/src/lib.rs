@@ -30,7 +30,8 @@
 //! | [`handle`] | The parts that a feature may use |
 //! | [`feature`] | The events that a feature receives |
 //! | [`server`] | Composes the subsystems |
-//! | [`run`] | The executor: admission, lock planning, transactions, scripts, eviction, side effects of a commit |
+//! | [`run`] | The path of a request, in stages: admission, locking, execution, effects, waiting |
+//! | [`slot_keys`] | The keys of a hash slot: counting, deleting, setting aside |
 //! | [`import`] | Applies the commands and snapshots of other servers and of files |
 //! | **Tasks** | Use an executor on behalf of a subsystem |
 //! | [`expiry`] | Active expiry |
@@ -64,6 +65,7 @@ pub mod persistence;
 pub mod replication;
 pub mod run;
 pub mod server;
+pub mod slot_keys;
 pub mod users;
 pub mod watched;
 pub mod worker;

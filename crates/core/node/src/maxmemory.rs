@@ -1,4 +1,4 @@
-//! The state that all threads share to enforce `maxmemory`. `run/eviction.rs` evicts.
+//! The state that all threads share to enforce `maxmemory`. `run/eviction/mod.rs` evicts.
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 

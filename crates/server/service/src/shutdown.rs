@@ -255,7 +255,7 @@ fn last_look(server: &Server, control: &Control, wish: Wish) {
 fn leave(server: &Server) {
     // The last executor has no connections, and so no end of a turn to wait for.
     if let Some(by) = server.stats.counters.last().filter(|_| !server.is_sentinel()) {
-        node::run::hooks::publish(server, by, authority::hello::HELLO_CHANNEL, authority::hello::GOODBYE, 0);
+        node::run::effects::hooks::publish(server, by, authority::hello::HELLO_CHANNEL, authority::hello::GOODBYE, 0);
     }
     if let Some(node) = &server.cluster {
         node.with(|machine, out| machine.announce_shutdown(node.now(), out));

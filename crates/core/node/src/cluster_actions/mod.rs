@@ -19,9 +19,10 @@ use crate::cluster::{ClusterNode, route};
 use crate::control::{Control, Pause, PauseReason, Role, UnsavedSlots};
 use crate::replication::role::change_role;
 use crate::run::Executor;
-use crate::run::subscriptions::deliver_shard;
+use crate::run::effects::subscriptions::deliver_shard;
 use crate::server::counted_memory::counted;
 use crate::server::{LogLevel, Server};
+use crate::slot_keys;
 use platform::replication_id;
 
 /// Carries out what the cluster's machine has asked for, up to the first action for which the lease would need the
@@ -49,7 +50,7 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
         Action::DeliverPublish { channel, message, sharded } => {
             match sharded {
                 true => deliver_shard(server, executor.counters, &channel, &message, 0),
-                false => crate::run::hooks::publish(server, executor.counters, &channel, &message, 0),
+                false => crate::run::effects::hooks::publish(server, executor.counters, &channel, &message, 0),
             };
         }
         Action::ViewChanged(view) => take_view(executor, node, view),
@@ -69,8 +70,8 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
             }
             server.replication.with(|state| state.set_hollow(false));
             let view = node.view();
-            executor.bring_back(|slot| view.is_mine(slot));
-            let held = executor.held_slots();
+            slot_keys::bring_back(executor, |slot| view.is_mine(slot));
+            let held = slot_keys::held_slots(executor);
             node.with(|machine, out| machine.adopt(node.now(), &held, out));
         }
         Action::PauseWrites { until } => {
@@ -79,11 +80,13 @@ fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {
             node.tell(Event::WritesPaused { offset });
         }
         Action::Unpause => executor.publish_control(|control| control.end_pause(PauseReason::Failover)),
-        Action::DropSlotKeys { slots } => executor.discard_slots(&slots, true),
-        Action::Migration(Task::Propagate(record)) => executor.propagate_note(&Note::Migration(Box::new(record))),
+        Action::DropSlotKeys { slots } => slot_keys::discard_slots(executor, &slots, true),
+        Action::Migration(Task::Propagate(record)) => {
+            slot_keys::propagate_note(executor, &Note::Migration(Box::new(record)))
+        }
         Action::SetAside { slots, owner } => {
             for slot in slots.iter() {
-                let keys = executor.set_aside(slot, owner, true);
+                let keys = slot_keys::set_aside(executor, slot, owner, true);
                 if keys > 0 {
                     server.host.log(LogLevel::Notice, &log_text::cluster_node::dirty_slot(slot.number()));
                     server.host.log(LogLevel::Warning, &log_text::cluster_node::set_aside(slot.number(), keys));
@@ -136,8 +139,8 @@ fn flush_all(executor: &mut Executor<'_>) {
     if executor.control().is_replica() {
         change_role(executor, Role::Primary);
     }
-    executor.drop_aside();
-    executor.propagate_flush(keys);
+    slot_keys::drop_aside(executor);
+    slot_keys::propagate_flush(executor, keys);
 }
 
 fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
@@ -151,7 +154,7 @@ fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
     node.view_installed();
     // What a replica writes into its journal, its primary has not written: keys come back when it leads.
     if node.aside.slots() > 0 && !executor.control().is_replica() {
-        executor.bring_back(|slot| view.is_mine(slot));
+        slot_keys::bring_back(executor, |slot| view.is_mine(slot));
     }
     node.stats.keep(|slot| view.is_my_shards(slot));
     for info in server.clients.connected.all() {
@@ -200,9 +203,9 @@ fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
     };
     if is_primary && node.aside.slots() > 0 {
         let view = node.view();
-        executor.bring_back(|slot| view.is_mine(slot));
+        slot_keys::bring_back(executor, |slot| view.is_mine(slot));
     }
-    let held = executor.held_slots();
+    let held = slot_keys::held_slots(executor);
     let saved_at = UnixMillis(server.persistence.loading.figures().saved_at.saturating_mul(1000));
     let saved_at = (!executor.control().config.aof.appendonly).then_some(saved_at);
     let now = node.now();

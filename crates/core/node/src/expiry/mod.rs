@@ -25,7 +25,7 @@ use resp::reply::{Proto, Reply};
 use smallvec::smallvec;
 
 use crate::run::Executor;
-use crate::run::hooks::NodeHooks;
+use crate::run::effects::hooks::NodeHooks;
 use crate::server::Server;
 use stats::Counters;
 

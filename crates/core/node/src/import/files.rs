@@ -19,7 +19,7 @@ use script::Library;
 use value::Limits;
 
 use super::{Replay, inherit_origin};
-use crate::run::busy::Meanwhile;
+use crate::run::execution::busy::Meanwhile;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 

@@ -15,9 +15,11 @@ use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::cluster::route;
 use crate::control::{Control, Pause};
 use crate::run::admission::asked;
-use crate::run::busy::Meanwhile;
-use crate::run::write_check::check_disk;
-use crate::run::{Executor, Outcome, denials, show_command};
+use crate::run::admission::write_check::check_disk;
+use crate::run::effects::accounts::show_command;
+use crate::run::effects::denials;
+use crate::run::execution::busy::Meanwhile;
+use crate::run::{Executor, Outcome};
 use crate::server::Server;
 
 /// Why a command is not applied now.

@@ -11,6 +11,7 @@
 
 mod files;
 pub(crate) mod migration;
+pub mod parallel;
 mod replay;
 mod resolve;
 mod snapshot;
@@ -36,10 +37,11 @@ use self::resolve::Step;
 pub use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
 use crate::handlers::Bound;
-use crate::run::busy::Meanwhile;
-use crate::run::conflicts::hashes_of;
+use crate::run::execution::busy::Meanwhile;
+use crate::run::locking::conflicts::hashes_of;
 use crate::run::{Executor, Purpose, Shards};
 use crate::server::{LogLevel, Server};
+use crate::slot_keys;
 
 /// Where imported commands come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -252,7 +254,7 @@ impl<'a> Resolved<'a> {
                         executor.feed_monitors(&control, client, executor.server.registry.row(*id), args);
                     }
                     if let Step::Note(_, note) = step {
-                        executor.obey_note(note.clone());
+                        slot_keys::obey_note(executor, note.clone());
                     }
                     report(executor, Event::Ran(*id, args));
                     None

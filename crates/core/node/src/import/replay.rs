@@ -11,7 +11,7 @@ use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::handlers::Commands;
 use crate::handlers::bind;
 use crate::run::Executor;
-use crate::run::busy::{Meanwhile, Nobody};
+use crate::run::execution::busy::{Meanwhile, Nobody};
 
 /// The position of a replay in its file.
 pub struct Replay {

@@ -6,7 +6,7 @@ use resp::reply::Reply;
 use session::Wait;
 
 use crate::run::Executor;
-use crate::run::call::Call;
+use crate::run::execution::call::Call;
 use crate::server::Server;
 
 type Poll = Box<dyn Fn(&Server, &mut Reply, bool) -> Result<bool, Error> + Send>;

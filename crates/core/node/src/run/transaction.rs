@@ -1,4 +1,4 @@
-//! A transaction that is queued, and `EXEC`. One that arrives whole may run from its pipeline's plan instead (`group.rs`).
+//! A transaction that is queued, and `EXEC`. One that arrives whole may run from its pipeline's plan instead (`execution/group.rs`).
 //!
 //! `EXEC` locks the keys of all queued commands *and* all watched keys: two transactions that each watch what the other
 //! writes must not both commit.
@@ -16,12 +16,13 @@ use smallvec::SmallVec;
 
 use crate::cluster::route;
 use crate::control::Control;
+use crate::run::admission::limits;
 use crate::run::admission::{may_write, reveals_data};
-use crate::run::busy::Meanwhile;
-use crate::run::locks::{ascending, needs_global_lock};
+use crate::run::execution::busy::Meanwhile;
+use crate::run::locking::watch::{self, unwatch};
+use crate::run::locking::{ascending, needs_global_lock};
 use crate::run::script::provisional;
-use crate::run::watch::{self, unwatch};
-use crate::run::{Executor, Outcome, Purpose, Ready, limits};
+use crate::run::{Executor, Outcome, Purpose, Ready};
 
 /// Opens a transaction.
 pub fn begin(client: &mut Client) {

@@ -8,7 +8,8 @@ use resp::error;
 use session::Client;
 
 use crate::run::Executor;
-use crate::run::{denials, limits};
+use crate::run::admission::limits;
+use crate::run::effects::denials;
 
 /// Lets a new client in as the first user that its certificate names and that is on. If there is none, it is told by `ACL LOG`,
 /// and the client begins as everybody does.

@@ -25,9 +25,11 @@ use self::ahead::Ahead;
 use self::hot::Hot;
 use self::release::Held;
 use crate::expiry::Sweep;
-use crate::run::call::ControlTable;
+use crate::run::admission::limits;
+use crate::run::admission::reserve;
+use crate::run::effects::subscriptions;
+use crate::run::execution::call::ControlTable;
 use crate::run::{Executor, OwnTask};
-use crate::run::{limits, reserve, subscriptions};
 use crate::server::Server;
 use stats::add;
 

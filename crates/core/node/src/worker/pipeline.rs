@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   input ─► look ahead ─►    plan    ─► execute ─ execute ─ execute ─► the rest waits: for more bytes, for a shard, for keys,
-//!              ▲                                                  │      or until the client has read what it was sent
+//!              ▲                                                  │      for its next turn, or until its output is read
 //!              └──────────────────────────────────────────────────┘
 //! ```
 //!
@@ -20,9 +20,10 @@ use super::{Turn, Worker};
 use crate::import::migration;
 use crate::run::Executor;
 use crate::run::Pending;
-use crate::run::busy::{self, Meanwhile};
-use crate::run::limits;
-use crate::run::plan::{Cursor, Plan, Planned};
+use crate::run::admission::limits;
+use crate::run::dispatch::busy::answer_busy;
+use crate::run::execution::busy::Meanwhile;
+use crate::run::locking::plan::{Cursor, Plan, Planned};
 
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;
@@ -113,10 +114,10 @@ impl<'s> Worker<'s> {
     fn answer(&mut self, client: &mut Client, args: Args<'_>) {
         let start = client.out.len();
         if self.lent > 0 {
-            busy::answer(&mut self.executor, client, args);
+            answer_busy(&mut self.executor, client, args);
         } else {
             let mut spare = self.take_spare();
-            busy::answer(&mut spare, client, args);
+            answer_busy(&mut spare, client, args);
             self.executor.pending.absorb(&mut spare.pending);
             self.spares[0] = Some(spare);
         }

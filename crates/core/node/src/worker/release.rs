@@ -11,7 +11,7 @@ use structures::trim::Trim;
 
 use super::{Turn, Worker};
 
-use crate::run::limits;
+use crate::run::admission::limits;
 use stats::add;
 
 /// What waits for the journal on one thread.

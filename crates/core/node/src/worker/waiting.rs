@@ -14,8 +14,10 @@ use stats::add;
 
 use super::{Turn, Worker};
 use crate::replication::wait;
-use crate::run::subscriptions::Served;
-use crate::run::{Executor, OwnTask, limits, subscriptions};
+use crate::run::admission::limits;
+use crate::run::effects::subscriptions;
+use crate::run::effects::subscriptions::Served;
+use crate::run::{Executor, OwnTask};
 
 impl<'s> Worker<'s> {
     /// Registers a client that may have been suspended with whatever will resume it.

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A data command knows no client, so the names are put between the values before the command runs, or is queued
-//! (`run/fieldsets.rs`).
+//! (`run/dispatch/fieldsets.rs`).
 
 use resp::error;
 

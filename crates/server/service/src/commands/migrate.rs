@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use keyspace::UnixMillis;
 use node::migrate::{Order, Prepared};
-use node::run::prepare;
+use node::run::execution::prepare;
 use rdb::encode::Form;
 use rdb::{Version, dump};
 use resp::args::Args;

@@ -1,6 +1,7 @@
 //! MULTI, EXEC, DISCARD, WATCH, UNWATCH.
 
-use node::run::{transaction, watch};
+use node::run::locking::watch;
+use node::run::transaction;
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free, keys};

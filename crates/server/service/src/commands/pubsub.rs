@@ -1,7 +1,7 @@
 //! SUBSCRIBE and its kin, PUBLISH, PUBSUB.
 
-use node::run::publication::{Publication, send_queued};
-use node::run::subscriptions::{confirm, hear_last, index, note};
+use node::run::effects::publication::{Publication, send_queued};
+use node::run::effects::subscriptions::{confirm, hear_last, index, note};
 use resp::error;
 use session::pubsub::Kind;
 

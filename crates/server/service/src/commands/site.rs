@@ -8,7 +8,7 @@ use keyspace::DbIndex;
 use node::handlers::Bound;
 use node::replication::wait::{answer_or_suspend, until};
 use node::run::admission::asked;
-use node::run::denials;
+use node::run::effects::denials;
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use config::directives::aof::AppendFsync;
-use node::run::durability::flush_aof;
+use node::run::effects::durability::flush_aof;
 use node::server::Server;
 use platform::event_loop::{self, Exemption};
 

@@ -6,6 +6,7 @@ use journal::History;
 use keyspace::DbIndex;
 use node::import::{Snapshot, Staged, flush, inherit_origin};
 use node::server::{LogLevel, Server};
+use node::slot_keys;
 use persistence::aof::received::{Received, Receiving};
 use persistence::load::SnapshotError;
 use persistence::save::Kind;
@@ -124,7 +125,7 @@ impl Applier<'_> {
         self.go_online();
         if let Some(node) = &server.cluster {
             let open = node::cluster::parse_open_slots(told.open_slots.as_deref().unwrap_or_default());
-            let held = self.executor.held_slots();
+            let held = slot_keys::held_slots(&mut self.executor);
             node.with(|machine, out| machine.open_slots(node.now(), &open, &held, out));
             node.load_imports(&told.slot_imports);
             node.finish_loading_imports();

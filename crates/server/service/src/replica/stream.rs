@@ -19,7 +19,7 @@ use node::control::{Control, Pause, PauseReason};
 use node::import::{self, Event, Refused, Renamed, Resolved, Source};
 use node::replication::gate;
 use node::run::Executor;
-use node::run::busy::Nobody;
+use node::run::execution::busy::Nobody;
 use node::server::LogLevel;
 use platform::process::Crash;
 use platform::replication_id;

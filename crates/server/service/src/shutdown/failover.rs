@@ -19,7 +19,8 @@ use keyspace::UnixMillis;
 use node::control::{Control, Pause, PauseReason};
 use node::life::shutdown::{Handover, Progress};
 use node::replication::primary;
-use node::run::{Executor, OwnTask, hooks};
+use node::run::effects::hooks;
+use node::run::{Executor, OwnTask};
 use node::server::{LogLevel, Server};
 use replication::Replica;
 

@@ -1,4 +1,4 @@
-//! Tests of `node::run::accounts`.
+//! Tests of `node::run::effects::accounts`.
 
 use crate::testing::Node;
 

@@ -1,8 +1,8 @@
-//! Tests of `node::run::busy`.
+//! Tests of `node::run::execution::busy`.
 
 use node::busy::About;
 use node::run::Executor;
-use node::run::busy::*;
+use node::run::execution::busy::*;
 use resp::error;
 
 use crate::testing::Node;

@@ -8,8 +8,9 @@ use keyspace::feed::{Change, Subscriber};
 use keyspace::{DbIndex, Expiry, Shard, UnixMillis, View};
 use newtypes::Slot;
 use node::import::{Renamed, Resolved, Snapshot, Source};
-use node::run::busy::Nobody;
+use node::run::execution::busy::Nobody;
 use node::run::{Executor, OwnTask};
+use node::slot_keys;
 use parking_lot::Mutex;
 use rdb::{Form, Version};
 use resp::args::OwnedArgs;
@@ -218,13 +219,13 @@ fn slot_migration() {
         resolved.commit(executor, &mut client);
     });
     it.has_followed();
-    it.locked(|executor| executor.discard_slots(&[Slot::of(b"a")].into_iter().collect(), false));
+    it.locked(|executor| slot_keys::discard_slots(executor, &[Slot::of(b"a")].into_iter().collect(), false));
     it.has_followed();
-    it.locked(|executor| executor.set_aside(Slot::of(b"b"), None, false));
+    it.locked(|executor| slot_keys::set_aside(executor, Slot::of(b"b"), None, false));
     it.has_followed();
-    it.locked(|executor| executor.bring_back(|_| true));
+    it.locked(|executor| slot_keys::bring_back(executor, |_| true));
     it.has_followed();
-    it.locked(|executor| executor.drop_slot(Slot::of(b"c")));
+    it.locked(|executor| slot_keys::drop_slot(executor, Slot::of(b"c")));
     it.has_followed();
 }
 

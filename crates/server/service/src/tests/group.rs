@@ -1,4 +1,4 @@
-//! Tests of `node::run::group`. Inline requests run one by one, so these send RESP arrays.
+//! Tests of `node::run::execution::group`. Inline requests run one by one, so these send RESP arrays.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -6,7 +6,7 @@ use engine::lease::Taken;
 use journal::ReplId;
 use node::import::*;
 use node::run::Executor;
-use node::run::busy::Nobody;
+use node::run::execution::busy::Nobody;
 pub use persistence::load::Refused;
 use resp::args::OwnedArgs;
 use session::{Client, ClientInfo};

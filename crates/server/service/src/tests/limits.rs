@@ -1,4 +1,4 @@
-//! Tests of `node::run::limits`.
+//! Tests of `node::run::admission::limits`.
 
 use crate::testing::Node;
 
@@ -59,7 +59,8 @@ fn a_pipeline_of_large_replies_goes_on_as_they_are_read() {
     node.send(client, "GET big\r\n".repeat(30).as_bytes());
     let waiting = node.client(client).map_or(0, |client| client.out.len());
     assert!(
-        (node::run::limits::ENOUGH_SHARED..node::run::limits::ENOUGH_SHARED + 100_020).contains(&waiting),
+        (node::run::admission::limits::ENOUGH_SHARED..node::run::admission::limits::ENOUGH_SHARED + 100_020)
+            .contains(&waiting),
         "{waiting}"
     );
     assert_eq!(node.heard(client).len(), 30 * (value.len() + 11));
@@ -69,13 +70,13 @@ fn a_pipeline_of_large_replies_goes_on_as_they_are_read() {
     let all = format!("${}\r\n{value}\r\n", value.len()).repeat(30);
     let waits = |node: &mut Node| node.client(client).map(|client| client.out.len()).expect("it is there");
     node.send(client, "GET big\r\n".repeat(30).as_bytes());
-    assert!(waits(&mut node) < node::run::limits::ENOUGH_OUTPUT + all.len() / 30);
+    assert!(waits(&mut node) < node::run::admission::limits::ENOUGH_OUTPUT + all.len() / 30);
     assert!(node.client(client).is_some_and(|client| !client.waits_long()), "what it sends stays in its socket");
     assert!(node.heard(client) == all);
 
     // Who reads nothing may be one who sends everything first: it is not waited for.
     node.send(client, "GET big\r\n".repeat(30).as_bytes());
-    node.pass(node::run::limits::PATIENCE_MS);
+    node.pass(node::run::admission::limits::PATIENCE_MS);
     assert_eq!(waits(&mut node), all.len());
     assert!(node.heard(client) == all);
 }
@@ -86,7 +87,8 @@ fn a_soft_limit_counts_whole_seconds() {
     let who = node.connect();
     let control = node.server.control.load();
     let client = node.client(who).expect("it is connected");
-    let mut exceeds = |used, now| node::run::limits::exceeds(&control, client, used, keyspace::UnixMillis(now));
+    let mut exceeds =
+        |used, now| node::run::admission::limits::exceeds(&control, client, used, keyspace::UnixMillis(now));
     assert!(!exceeds(200_000, 10_100) && !exceeds(200_000, 13_999));
     assert!(exceeds(200_000, 14_000));
     assert!(!exceeds(0, 14_000) && !exceeds(200_000, 15_000), "who has read begins anew");

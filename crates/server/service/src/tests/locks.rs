@@ -1,4 +1,4 @@
-//! Tests of `node::run::locks`.
+//! Tests of `node::run::locking`.
 
 use crate::testing::Node;
 

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use journal::{History, ReplId, ReplOffset};
-use node::run::limits::{ENOUGH_OUTPUT, PATIENCE_MS};
+use node::run::admission::limits::{ENOUGH_OUTPUT, PATIENCE_MS};
 
 use crate::drive::flush;
 use crate::testing::{Node, Peer};

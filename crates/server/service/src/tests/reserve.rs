@@ -1,4 +1,4 @@
-//! Tests of `node::run::reserve`.
+//! Tests of `node::run::admission::reserve`.
 
 use crate::testing::{Node, Peer};
 

@@ -1,4 +1,4 @@
-//! Tests of `node::run::scan`.
+//! Tests of `node::run::dispatch::scan`.
 
 use crate::testing::Node;
 

@@ -1,4 +1,4 @@
-//! Tests of `node::run::slot_keys`.
+//! Tests of `node::slot_keys`.
 
 use ::cluster::Slot;
 use engine::lease::Taken;
@@ -6,6 +6,7 @@ use journal::{ReplId, ReplOffset};
 use node::control::Role;
 use node::import::Replay;
 use node::run::{Executor, OwnTask};
+use node::slot_keys;
 use replication::stream::Cutter;
 
 use crate::testing::{Node, args};
@@ -30,7 +31,7 @@ fn who_was_robbed_keeps_its_keys_as_a_replica() {
     let mut executor = executor(&node);
     let slot = Slot::of(b"{k}old");
     Replay::default().execute(&mut executor, args("SET {k}old 1").as_args()).expect("it is set");
-    assert_eq!(executor.set_aside(slot, None, false), 1);
+    assert_eq!(slot_keys::set_aside(&mut executor, slot, None, false), 1);
     let role = Role::Replica { host: "primary".to_owned(), port: 6379, online: true };
     executor.publish_control(move |control| control.role = role.clone());
     Replay::default().execute(&mut executor, args("SET {k}new 1").as_args()).expect("it is set");
@@ -56,7 +57,7 @@ fn what_is_aside_goes_with_what_a_command_deletes() {
         for line in ["SET k 1", "SELECT 1", "SET k 1"] {
             replay.execute(&mut executor, args(line).as_args()).expect("it is done");
         }
-        assert_eq!(executor.set_aside(Slot::of(b"k"), None, true), 2);
+        assert_eq!(slot_keys::set_aside(&mut executor, Slot::of(b"k"), None, true), 2);
         executor.lease.release();
         assert_eq!(aside(&node), 2);
         let client = node.connect();
@@ -102,12 +103,12 @@ fn a_replica_sets_aside_what_its_primary_does() {
     let journal = &nodes[0].server.journal;
     journal.wake(ReplId::NONE);
     let mut at = journal.end();
-    assert_eq!(primary.set_aside(slot, None, true), 1);
+    assert_eq!(slot_keys::set_aside(&mut primary, slot, None, true), 1);
     follow(&mut replica, &nodes[0], &mut at);
-    assert!(replica.held_slots().is_empty(), "both have the same data");
+    assert!(slot_keys::held_slots(&mut replica).is_empty(), "both have the same data");
     assert_eq!(aside(&nodes[1]), 1, "and neither has lost the key");
-    primary.bring_back(|_| true);
-    assert!(primary.held_slots().contains(slot));
+    slot_keys::bring_back(&mut primary, |_| true);
+    assert!(slot_keys::held_slots(&mut primary).contains(slot));
     follow(&mut replica, &nodes[0], &mut at);
     assert_eq!(aside(&nodes[1]), 0, "what is deleted from now on must not come back some day");
     [primary, replica].iter_mut().for_each(|executor| executor.lease.release());

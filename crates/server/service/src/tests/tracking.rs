@@ -1,4 +1,4 @@
-//! Tests of `node::run::tracking`.
+//! Tests of `node::run::effects::tracking`.
 
 use crate::testing::{Node, Peer};
 
@@ -125,7 +125,7 @@ fn who_does_not_read_is_told_that_all_is_old() {
         node.send(writer, format!("SET {name}{n} 1\r\n").as_bytes());
     }
     let unread = node.client(client).map_or(0, |client| client.out.len());
-    assert!(unread < node::run::tracking::MOST_UNREAD + (2 << 20), "{unread}");
+    assert!(unread < node::run::effects::tracking::MOST_UNREAD + (2 << 20), "{unread}");
     assert!(node.heard(client).ends_with(">2\r\n$10\r\ninvalidate\r\n_\r\n"));
     node.say(writer, "SET k 1");
     assert_eq!(node.heard(client), invalidates(&["k"]), "it hears again when it has read");

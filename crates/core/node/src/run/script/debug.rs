@@ -20,7 +20,7 @@ use super::{Calls, End};
 use crate::busy::About;
 use crate::control::{Change, Pause, PauseReason};
 use crate::run::Executor;
-use crate::run::call::{Call, Done};
+use crate::run::execution::call::{Call, Done};
 
 /// A client that debugs its scripts.
 pub(crate) struct Debugging {

@@ -10,8 +10,8 @@ use super::Calls;
 use crate::cluster::route;
 use crate::control::{Control, Role};
 use crate::run::admission::asked;
-use crate::run::denials;
-use crate::run::write_check::check_write;
+use crate::run::admission::write_check::check_write;
+use crate::run::effects::denials;
 
 impl Calls<'_, '_> {
     /// Why a command may not run.

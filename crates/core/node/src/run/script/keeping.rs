@@ -30,7 +30,7 @@ use script::Ended;
 use session::Rerun;
 
 use super::{Calls, End};
-use crate::run::conflicts::hashes_of;
+use crate::run::locking::conflicts::hashes_of;
 use crate::run::{Purpose, Ready};
 
 /// After so many looks, which are half a millisecond apart or more, a script runs for long.

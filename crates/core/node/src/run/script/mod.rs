@@ -24,7 +24,6 @@ pub(crate) mod provisional;
 pub(crate) mod recent;
 pub mod rules;
 mod shards;
-pub(crate) mod withheld;
 
 use command::binding::Class;
 use command::row::Flags;
@@ -40,13 +39,13 @@ use self::client::{Lent, Spare};
 use self::keeping::Keeping;
 use self::provisional::Provisional;
 use self::recent::Recent;
-use self::withheld::Withheld;
-use super::admission::asked;
-use super::busy::{Meanwhile, Stopwatch};
-use super::{Executor, Purpose};
 use crate::busy::About;
 use crate::handlers::Bound;
-use crate::run::publication::forward_unsent;
+use crate::run::admission::asked;
+use crate::run::effects::publication::forward_unsent;
+use crate::run::effects::withheld::Withheld;
+use crate::run::execution::busy::{Meanwhile, Stopwatch};
+use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
 use stats::add;
 

@@ -22,7 +22,7 @@ use super::keeping::LONG;
 use super::{Calls, End};
 use crate::handlers::Bound;
 use crate::run::Executor;
-use crate::run::publication::forward_unsent;
+use crate::run::effects::publication::forward_unsent;
 
 /// What one script of a provisional transaction passes on to the next.
 #[derive(Clone, Copy)]

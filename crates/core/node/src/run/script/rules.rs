@@ -9,8 +9,8 @@ use script::Flags;
 use super::Rules;
 use crate::control::Role;
 use crate::run::Executor;
-use crate::run::call::Call;
-use crate::run::write_check::check_write;
+use crate::run::admission::write_check::check_write;
+use crate::run::execution::call::Call;
 
 /// What a script is called with, so many keys first, and its limits. One that is obeyed has run elsewhere within the limits there.
 #[inline]

@@ -25,7 +25,9 @@ use session::{Client, Rerun};
 use super::recent::Program;
 use super::{Calls, End};
 use crate::handlers::Bound;
+use crate::run::locking::conflicts::hashes_of;
 use crate::run::{Executor, Ready, Shards};
+use engine::wait_queue::{Cause, Conflict, Resource};
 
 /// A script that has begun so often has everything for itself.
 const MOST_BEGINNINGS: u32 = 3;
@@ -148,5 +150,30 @@ impl Calls<'_, '_> {
             return self.begin_again(&Shards::new(), true);
         }
         self.settle().or_else(|_| self.look())
+    }
+}
+
+impl Executor<'_> {
+    /// Why a script cannot start now, if it is expected to be long.
+    pub(crate) fn long_script_conflict(&mut self, client: &Client, ready: &Ready<'_>) -> Option<Conflict> {
+        let queue = &self.server.busy.queue;
+        if queue.is_idle() || self.lease.global().is_some() {
+            return None;
+        }
+        let is_long = client.request.rerun().is_some_and(|rerun| rerun.keeps)
+            || self.find_program(ready.row, &ready.args).is_some_and(|program| program.habits().runs_long());
+        if !is_long {
+            return None;
+        }
+        let mut claims: Vec<_> = hashes_of(self.server.engine.map, ready.row, ready.args).map(Resource::Key).collect();
+        let obstacle = |needs: &[Resource]| queue.obstacle(client.id(), queue.now(), needs.iter().copied());
+        if let Some(cause) = obstacle(&claims) {
+            return Some(Conflict { cause, claims });
+        }
+        // The thread is claimed only by a script that has found it taken, so as not to delay scripts on other keys.
+        let thread = Resource::Thread(self.me);
+        let cause = if self.scripts.beside == 0 { obstacle(&[thread])? } else { Cause::Script(self.scripts.beside) };
+        claims.push(thread);
+        Some(Conflict { cause, claims })
     }
 }

@@ -2,6 +2,7 @@
 
 use ::cluster::{FailoverMode, Slot};
 use node::server::LogLevel;
+use node::slot_keys;
 use resp::error;
 use session::Flag;
 use structures::number;
@@ -129,7 +130,7 @@ pub(super) fn reset(call: &mut Call<'_, '_>) -> Done {
     }
     change(call, |machine, now, keys, out| machine.reset(now, hard, keys, out))?;
     // Slots that this node gets in another life are not to begin with keys of this one.
-    call.executor.drop_aside();
+    slot_keys::drop_aside(call.executor);
     note(call, log_text::cluster_node::reset);
     call.client.out.ok();
     Ok(())

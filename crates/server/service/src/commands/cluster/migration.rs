@@ -1,6 +1,7 @@
 //! The commands of atomic slot migration. The protocol is in `cluster::migration`.
 
 use ::cluster::{CAPABILITY, JobInfo, Record, Report, Slot, SlotSet, TYPES_CAPABILITY};
+use node::slot_keys;
 use resp::error;
 use resp::reply::Reply;
 use session::Flag;
@@ -114,7 +115,7 @@ pub(super) fn trimslots(call: &mut Call<'_, '_>) -> Done {
         return Err(error::cluster::trim_served(served.number()));
     }
     let propagates = !call.executor.obeys();
-    call.executor.discard_slots(&slots, propagates);
+    slot_keys::discard_slots(call.executor, &slots, propagates);
     call.executor.server.report_migration(Report::Flushed { slots: Some(&slots) });
     call.client.out.ok();
     Ok(())

@@ -14,7 +14,7 @@ mod slots;
 
 use ::cluster::{Cluster, Outbox, Slot};
 use node::cluster::ClusterNode;
-use node::run::slot_keys::HeldKeys;
+use node::slot_keys::HeldKeys;
 use resp::error::{self, Error};
 use session::Flag;
 use structures::number;
@@ -64,7 +64,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
     global("trimslots", migration::trimslots),
 ];
 
-/// Within a transaction or a script; elsewhere it goes from shard to shard (`run/scan.rs`).
+/// Within a transaction or a script; elsewhere it goes from shard to shard (`run/dispatch/scan.rs`).
 fn clusterscan(call: &mut Call<'_, '_>) -> Done {
     call.executor.scan_cluster_at_once(call.client, &call.args)
 }

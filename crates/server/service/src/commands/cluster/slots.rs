@@ -4,6 +4,7 @@
 //! what the primary knew. The command waits for their acknowledgements like WAIT does, and is then run.
 
 use ::cluster::{Report, SetSlot, Slot};
+use node::slot_keys;
 use resp::error::{self, Error};
 use session::{Flag, Wait};
 use structures::number;
@@ -84,9 +85,9 @@ pub(super) fn flushslot(call: &mut Call<'_, '_>) -> Done {
     let slots = [slot].into_iter().collect();
     // A primary propagates this for every slot that it has handed over.
     if call.executor.obeys() && call.executor.control().env.notify == 0 {
-        call.executor.discard_slots(&slots, false);
+        slot_keys::discard_slots(call.executor, &slots, false);
     } else {
-        call.executor.drop_slot(slot);
+        slot_keys::drop_slot(call.executor, slot);
     }
     call.executor.server.report_migration(Report::Flushed { slots: Some(&slots) });
     let words: Vec<&[u8]> = call.args.iter().collect();
@@ -109,7 +110,7 @@ pub(super) fn countkeysinslot(call: &mut Call<'_, '_>) -> Done {
     require_current_keys(call)?;
     let slot = number::parse_i64(call.args.at(2)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT)?;
-    let count = call.executor.slot_len(call.client.db, slot);
+    let count = slot_keys::slot_len(call.executor, call.client.db, slot);
     call.client.out.integer(count as i64);
     Ok(())
 }
@@ -120,7 +121,7 @@ pub(super) fn getkeysinslot(call: &mut Call<'_, '_>) -> Done {
     let most = number::parse_i64(call.args.at(3)).ok_or(error::common::NOT_INTEGER)?;
     let slot = u16::try_from(slot).ok().and_then(Slot::new).ok_or(error::cluster::INVALID_SLOT_OR_COUNT)?;
     let most = usize::try_from(most).map_err(|_| error::cluster::INVALID_SLOT_OR_COUNT)?;
-    let names: Vec<&[u8]> = call.executor.slot_names(call.client.db, slot).take(most).collect();
+    let names: Vec<&[u8]> = slot_keys::slot_names(call.executor, call.client.db, slot).take(most).collect();
     call.client.out.array(names.len());
     names.iter().for_each(|name| call.client.out.bulk(name));
     Ok(())
@@ -135,7 +136,7 @@ pub(super) fn setslot(call: &mut Call<'_, '_>) -> Done {
     let slot = slot_at(call, 2)?;
     let (what, options) = meant(call)?;
     {
-        let keys = node::run::slot_keys::HeldKeys::of(call.executor);
+        let keys = slot_keys::HeldKeys::of(call.executor);
         node.ask(|machine| machine.check_set_slot(slot, what, &keys, from_primary))?;
     }
     if !from_primary && matches!(what, SetSlot::Migrating(to) if node.ask(|machine| machine.would_downgrade(&to))) {

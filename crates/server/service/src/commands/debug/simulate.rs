@@ -6,7 +6,7 @@ use journal::History;
 use keyspace::Expiry;
 use node::busy::About;
 use node::life::shutdown::Wish;
-use node::run::busy::Stopwatch;
+use node::run::execution::busy::Stopwatch;
 use node::server::LogLevel;
 use platform::process::Crash;
 use platform::replication_id;

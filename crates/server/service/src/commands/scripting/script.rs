@@ -1,4 +1,4 @@
-//! SCRIPT: the cache of scripts, and the end of one that runs for long (see [`node::run::busy`]).
+//! SCRIPT: the cache of scripts, and the end of one that runs for long (see [`node::run::execution::busy`]).
 
 use resp::error::script as text;
 

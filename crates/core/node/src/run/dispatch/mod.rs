@@ -1,0 +1,377 @@
+//! Dispatch: takes one request of a client through the stages, and refuses or suspends it.
+//!
+//! Every check stands between entering the gate and leaving it, so what it found still holds when the command runs
+//! (`engine::gate`, invariant 2). A request that cannot run yet is parked: its arguments are copied out of the query
+//! buffer, and it starts again from here when it is resumed.
+
+pub(crate) mod busy;
+mod fieldsets;
+mod scan;
+
+use std::sync::atomic::Ordering;
+
+use command::binding::Class;
+
+use command::registry::{Lookup, RowId};
+use command::row::{Flags, Row};
+use command::traits::Traits;
+
+use keyspace::Key;
+use resp::args::Args;
+use resp::error::{self, Error};
+use session::{Client, Flag, Obstacle, Wait};
+
+use crate::cluster::route;
+use crate::control::Control;
+use crate::handlers::Bound;
+use crate::run::admission::reserve;
+use crate::run::admission::{Admission, Circumstances, judge, may_enter};
+use crate::run::effects::accounts::Cost;
+use crate::run::effects::accounts::show_command;
+use crate::run::effects::denials;
+use crate::run::eviction;
+use crate::run::execution::busy::Meanwhile;
+use crate::run::locking::ascending;
+use crate::run::locking::plan::{Cursor, Plan, Planned};
+use crate::run::{Executor, Outcome, Purpose, Ready, Shards, transaction};
+use crate::server::LogLevel;
+use stats::add;
+
+impl Executor<'_> {
+    /// Executes the request at the cursor, and its followers. The replies are in the client's output, unless the last one waits.
+    pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) {
+        let args = cursor.requests[0].args;
+        let debugged = if client.debugs { self.give_to_debugger(client, &args) } else { None };
+        match debugged.or_else(|| self::fieldsets::with_names(client.fieldsets.as_deref()?, &args)) {
+            None => self.execute_planned(client, cursor, meanwhile),
+            Some(rewritten) => {
+                let mut plan = Plan::default();
+                plan.add(self.server, rewritten.as_args());
+                self.execute_planned(client, &mut plan.cursor(), meanwhile);
+            }
+        }
+    }
+
+    fn execute_planned(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) {
+        let args = cursor.requests[0].args;
+        let start = client.out.len();
+        let was_replica = client.info.is(Flag::Replica);
+
+        let asked = client.asking;
+        let slot = self.slot_to_charge(client, &args);
+        (self.op.cost, self.op.reply_offset, self.op.skips_commit) = (Cost::default(), 0, false);
+        self.op.needs_committed_data = None;
+        self.op.actor = client.id();
+        let outcome = self.dispatch(client, cursor, meanwhile);
+        self.op.actor = 0;
+        if let Outcome::Park(obstacle) = outcome {
+            return client.suspend(Wait::Parked(obstacle, args.to_owned_args()));
+        }
+        self.queue_reply(client, start);
+
+        if let Some((slot, is_exec)) = slot.or_else(|| self.slot_of_script()) {
+            self.charge(client, slot, &args, is_exec, client.out.len().saturating_sub(start));
+        }
+        if asked && client.multi.is_none() {
+            // ASKING applies to one command, or to one transaction.
+            let last = client.info.last_command.load(Ordering::Relaxed) as usize;
+            client.asking = self.server.registry.row(RowId(last as u16)).name() == "asking";
+        }
+        if was_replica && client.out.len() > start {
+            self.close_replica(client, start, &args);
+        }
+        client.end_request(start);
+        if client.tracks.is_some() {
+            self.end_tracked(client);
+        }
+    }
+
+    /// A replica has caused a reply. Its link may carry only the replication stream, so it is closed.
+    #[cold]
+    fn close_replica(&mut self, client: &mut Client, start: usize, args: &Args<'_>) {
+        let name = match self.server.registry.lookup(args) {
+            Lookup::Found(id) => self.server.registry.row(id).fullname,
+            _ => "<unknown>",
+        };
+        if let Some(text) = client.out.error_at(start) {
+            let text = String::from_utf8_lossy(text);
+            add(&self.counters.unexpected_errors, 1);
+            self.server.host.log(LogLevel::Warning, &log_text::primary::error_to_replica(&text, name));
+        }
+        client.out.bytes.cut(start);
+        client.close_asap = true;
+        client.info.set(Flag::CloseAsap, true);
+        let who = self.server.describe(&client.info);
+        self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
+    }
+
+    fn dispatch(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) -> Outcome {
+        let Planned { id, args, .. } = cursor.requests[0];
+        let id = match self.identify(client, id, &args) {
+            Ok(id) => id,
+            Err(outcome) => return outcome,
+        };
+        let ready = self.ready(id, args);
+        loop {
+            let outcome = match self.try_request(client, &ready, cursor, meanwhile) {
+                Err(Outcome::Restart) => self.restart(client),
+                result => result.err().unwrap_or(Outcome::Done),
+            };
+            if outcome != Outcome::Retry {
+                self.lease.end_operation();
+                return outcome;
+            }
+        }
+    }
+
+    /// Takes a request through its stages once: the gate, admission, its shards, execution.
+    #[inline(always)]
+    fn try_request<'c>(
+        &mut self,
+        client: &mut Client,
+        ready: &Ready<'c>,
+        cursor: &mut Cursor<'c>,
+        meanwhile: &mut dyn Meanwhile,
+    ) -> Result<(), Outcome> {
+        let Ready { row, args, .. } = *ready;
+        let queues = client.multi.is_some() && !runs_in_multi(row);
+        let runs_queue = row.is(Traits::RUNS_QUEUE);
+        let class = match () {
+            () if queues => Class::Free,
+            () if client.request.rerun().is_some_and(|rerun| rerun.alone) => Class::Global,
+            () if runs_queue && self.exec_needs_global_lock(client) => Class::Global,
+            () if row.is(Traits::RUNS_SCRIPT) && self.script_needs_global_lock(client, row, &args) => Class::Global,
+            () if runs_queue || row.is(Traits::RUNS_SCRIPT) => Class::Keys,
+            () => commands::class_of(ready.bound.class(), &args),
+        };
+        // Opening a transaction and queueing its commands take no time, and so do not end a batch.
+        let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
+        let taken = if class == Class::Global || stays {
+            self.lease.take_global_lock(&mut client.request.attempt)
+        } else {
+            self.lease.enter(&mut client.request.attempt)
+        };
+        Outcome::unless_taken(taken, client)?;
+        let control = self.control();
+        self.admit(client, &control, ready)?;
+        self.op.skips_commit =
+            self.server.durability.is_on() && !crate::run::admission::is_on_data(self.server, client, row);
+        if queues {
+            self.form_group(client, &control, cursor);
+            self.enqueue(client, &control, ready);
+            return Ok(());
+        }
+        if !self.is_unpacked(client, row, &args, &control.env)
+            || class == Class::Global && !self.has_file_input(client, row, &args)
+        {
+            client.request.attempt.reset();
+            return Err(Outcome::Park(Obstacle::Preparation));
+        }
+        match class {
+            _ if runs_queue => self.run_exec(client, &control, ready, meanwhile),
+            Class::Cursor if self::scan::is_walk(ready) => self.run_scan(client, &control, ready),
+            _ => self.run_alone(client, &control, ready, class, cursor, meanwhile),
+        }
+    }
+
+    /// The command of a request. Refuses an unknown one, a wrong arity, and a client that may not run any yet.
+    fn identify(&mut self, client: &mut Client, row: Option<RowId>, args: &Args<'_>) -> Result<RowId, Outcome> {
+        let id = match row.map_or_else(|| self.find(args), Ok) {
+            Ok(id) => id,
+            Err(_) if is_browser(args.at(0)) => {
+                self.server.host.log(LogLevel::Warning, log_text::client::BROWSER);
+                client.close_asap = true;
+                return Err(Outcome::Done);
+            }
+            // An unauthenticated client does not learn which commands exist.
+            Err(_) if !may_enter(&self.control().users, client) => {
+                return Err(self.refuse(client, None, error::common::NOAUTH));
+            }
+            Err(e) => return Err(self.refuse(client, None, e)),
+        };
+        let row = self.server.registry.row(id);
+        if client.info.is(Flag::Surplus)
+            && let Err(e) = reserve::check(self, client, id, *args)
+        {
+            return Err(self.refuse(client, Some(id), e));
+        }
+        if !row.has(Flags::NO_AUTH) && !may_enter(&self.present().users, client) {
+            return Err(self.refuse(client, Some(id), error::common::NOAUTH));
+        }
+        if !row.accepts(args.len()) {
+            return Err(self.refuse(client, Some(id), error::common::wrong_arity(row.fullname)));
+        }
+        show_command(client, id, args);
+        Ok(id)
+    }
+
+    /// Decides whether a command may run now. The lease has entered the gate.
+    fn admit(&mut self, client: &mut Client, control: &Control, ready: &Ready<'_>) -> Result<(), Outcome> {
+        let Ready { id, row, args, .. } = *ready;
+        let room = self.make_room(control);
+        let how = Circumstances {
+            out_of_memory: room == eviction::Room::None,
+            lease_has_expired: (row.has(Flags::WRITE) || client.multi.is_some())
+                && self.server.lease_has_expired(control),
+            in_exec: false,
+            flags: row.is(Traits::RUNS_SCRIPT).then(|| self.flags_of(row, &args)),
+        };
+        self.op.lacks_memory = how.out_of_memory;
+        if client.tracks.is_some() && self.server.clients.owed(self.counters).has_any() {
+            // That a key was evicted is told before the reply to whatever comes for it now.
+            crate::run::effects::subscriptions::hear_last(self, client);
+        }
+        // A request that was parked before gives up its place in the queue of a lock.
+        let postpone = |client: &mut Client, obstacle| {
+            client.request.attempt.reset();
+            Err(Outcome::Park(obstacle))
+        };
+        match judge(self.server, control, client, id, row, args, &how) {
+            Admission::Run => {
+                if let Some(at) = self.wait_for_memory(room, client, row, how.flags) {
+                    return Err(Outcome::Park(Obstacle::Memory(at)));
+                }
+                match crate::run::admission::throttle::retry_at(self.server, client, row, args, how.flags) {
+                    None => Ok(()),
+                    Some(at) => postpone(client, Obstacle::Throttle(at)),
+                }
+            }
+            Admission::Pause => postpone(client, Obstacle::Pause),
+            Admission::ReadCommitted(reason) => {
+                self.op.needs_committed_data = Some((client.out.len(), reason));
+                Ok(())
+            }
+            Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
+            Admission::Deny(denied) => {
+                let e = denials::note(self, client, row, &args, denied);
+                Err(self.refuse(client, Some(id), e))
+            }
+            Admission::Redirect(e) => Err(self.redirect(client, id, &e)),
+        }
+    }
+
+    /// Runs a command as an operation of its own, once it has the shards that it names.
+    pub(super) fn run_alone<'c>(
+        &mut self,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'c>,
+        class: Class,
+        cursor: &mut Cursor<'c>,
+        meanwhile: &mut dyn Meanwhile,
+    ) -> Result<(), Outcome> {
+        let Ready { row, bound, .. } = *ready;
+        if row.is(Traits::RUNS_SCRIPT)
+            && let Some(conflict) = self.long_script_conflict(client, ready)
+        {
+            self.wait(client, conflict);
+            return Err(Outcome::Park(Obstacle::Lock));
+        }
+        let touches_keys = matches!(bound, Bound::Data(..)) || row.is(Traits::RUNS_SCRIPT);
+        if touches_keys || matches!(class, Class::Keys | Class::Slot) {
+            self.take_shards(client, control, ready, class, cursor.current_keys())?;
+        }
+        self.form_group(client, control, cursor);
+        let first = if cursor.followers > 0 { self.lead_transaction(client, cursor) } else { None };
+        self.perform_for(Purpose::Client, client, control, first.as_ref().unwrap_or(ready), cursor, meanwhile);
+        self.op.interruption.take().map_or(Ok(()), Err)
+    }
+
+    /// The request was rolled back. It starts again at once, or waits for the conflict in its `Rerun`.
+    #[cold]
+    fn restart(&mut self, client: &mut Client) -> Outcome {
+        self.lease.release();
+        // Other clients may use its keys before it has them again, and at a later time.
+        self.lease.renew_now();
+        self.turn.last_end = None;
+        let rerun = client.request.progress_mut().rerun.as_mut();
+        let Some(conflict) = rerun.and_then(|rerun| rerun.conflict.take()) else { return Outcome::Retry };
+        self.wait(client, conflict);
+        Outcome::Park(Obstacle::Lock)
+    }
+
+    /// Takes the shards of a command that is an operation of its own.
+    #[inline(always)]
+    fn take_shards(
+        &mut self,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'_>,
+        class: Class,
+        keys: &[Key<'_>],
+    ) -> Result<(), Outcome> {
+        let commands = [(ready.row, ready.args)];
+        let map = self.server.engine.map;
+        let mut shards = match (class, keys) {
+            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); 8], 1),
+            (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
+            _ => self.plan(ready.row, class, ready.args),
+        };
+        if let Some(rerun) = client.request.rerun() {
+            shards.extend(rerun.shards.iter().copied());
+            shards.sort_unstable();
+            shards.dedup();
+        }
+        Outcome::unless_taken(self.take(client, &mut shards, &commands), client)?;
+        if control.cluster.is_some()
+            && let Err(e) =
+                route::open_slot(&mut self.lease, control, client, &commands, &mut self.pending.rests_on_nodes)
+        {
+            // ASK and TRYAGAIN reveal that a key is gone.
+            self.hold(self.server.journal.end().0);
+            return Err(self.redirect(client, ready.id, &e));
+        }
+        Ok(())
+    }
+
+    #[cold]
+    pub(crate) fn refuse(&mut self, client: &mut Client, id: Option<RowId>, e: Error) -> Outcome {
+        if let Some(id) = id {
+            add(&self.counters.commands[id.index()].rejected, 1);
+        }
+        self.note_error(e.code());
+        if e.code() == b"OOM" {
+            eviction::tell_refusal(self.server, &self.control());
+        }
+        let is_exec = id.is_some_and(|id| self.server.registry.row(id).is(Traits::RUNS_QUEUE));
+        if is_exec {
+            // EXEC itself was refused: the transaction is over, and its error says why.
+            transaction::discard(self, client);
+            if e.code() == b"REDIRECT" {
+                client.out.error(&e);
+                return Outcome::Done;
+            }
+            let text = e.text();
+            let text = text.strip_prefix(b"ERR ").unwrap_or(text);
+            client.out.error(&error::multi::execabort_because(text));
+            return Outcome::Done;
+        }
+        transaction::abort(client);
+        client.out.error(&e);
+        Outcome::Done
+    }
+
+    /// Answers with a redirection of the cluster, which ends or aborts an open transaction.
+    #[cold]
+    pub(crate) fn redirect(&mut self, client: &mut Client, id: RowId, e: &Error) -> Outcome {
+        add(&self.counters.commands[id.index()].rejected, 1);
+        self.note_error(e.code());
+        if self.server.registry.row(id).is(Traits::RUNS_QUEUE) {
+            transaction::discard(self, client);
+        } else {
+            transaction::abort(client);
+        }
+        client.out.error(e);
+        Outcome::Done
+    }
+}
+
+/// Whether this is an HTTP request. A web page must not reach the server through its reader's browser.
+fn is_browser(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
+
+/// Commands that are executed although a transaction is open.
+fn runs_in_multi(row: &Row) -> bool {
+    matches!(row.fullname, "exec" | "discard" | "multi" | "watch" | "quit" | "reset")
+}

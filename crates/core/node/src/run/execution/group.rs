@@ -1,0 +1,563 @@
+//! A group: consecutive requests of a pipeline whose shards are locked together, and whose keys are prefetched under those locks.
+//!
+//! ```text
+//!   GET a │ SET b │ INCR c │ EVAL … d │ GET e │ SET f │ PUBLISH …
+//!   ├────────────────── locked together ──────────────┤
+//!   ├───── one commit ─────┤          ├── one commit ─┤
+//!   leader  followers        leader    leader  follower
+//! ```
+//!
+//! A *leader* is admitted and locked like any command, and may be refused or parked (`dispatch`). Then the shards of the next
+//! requests are tried, in request order, up to the first that is taken. Data commands right after a data command are its
+//! *followers* if they can run at once. They share its view of the keyspace and its append to the journal. Any other request is
+//! simply the next leader, so nothing here refuses or waits.
+//!
+//! A transaction of data commands leads or follows like one command, if it is whole in the plan and all of it can run at once.
+//! It is then never queued. Otherwise its `MULTI` is an ordinary leader (`transaction.rs`).
+//!
+//! Invariants
+//! 1. Each command or transaction is its own atomic operation for the journal's readers and for subscribers.
+//! 2. No shard is unlocked before the commit, which appends.
+//! 3. A command that fails, blocks, serves a blocked client, is slow or fills the output is the last of its commit.
+//!    Nothing ends a commit inside a transaction.
+//! 4. An operation that waits for a group's shard waits for at most one check interval (`locking/plan.rs`) and one command
+//!    or transaction.
+
+use std::sync::atomic::Ordering;
+
+use command::registry::RowId;
+use command::row::{Flags, Row};
+use engine::lease::Taken;
+use engine::operation::Operation;
+use keyspace::shadow::shadows_of;
+use keyspace::{DbIndex, Key};
+use resp::args::Args;
+use session::{Client, Flag, ReplyMode};
+use smallvec::SmallVec;
+use stats::add;
+use stats::commandlog::Thresholds;
+
+use super::Running;
+use crate::cluster::route;
+use crate::control::Control;
+use crate::handlers::Role;
+use crate::run::admission::limits;
+use crate::run::admission::throttle;
+use crate::run::admission::{Admission, Circumstances, asked, judge};
+use crate::run::effects::accounts::{LONG_NANOS, Tally};
+use crate::run::effects::hooks::NodeHooks;
+use crate::run::eviction::allowance::Allowance;
+use crate::run::locking::ascending;
+use crate::run::locking::plan::{Cursor, Planned};
+use crate::run::locking::watch;
+use crate::run::{Executor, Ready};
+use crate::server::Server;
+
+/// A group has at most this many keys, unless its first request has more. Each locked shard may stop another thread's group.
+const MOST_KEYS: usize = 32;
+
+/// A database with at most this many keys stays in the CPU cache.
+const CACHED_KEYS: usize = 1024;
+
+impl Executor<'_> {
+    /// Locks the shards of the requests after the one in progress, which is admitted and has its own, and finds its followers.
+    #[inline(always)]
+    pub(crate) fn form_group(&mut self, client: &mut Client, control: &Control, cursor: &mut Cursor<'_>) {
+        cursor.followers = 0;
+        let is_worth = match cursor.requests {
+            [] | [Planned { role: Role::Alone, .. }, ..] => false,
+            [only] => cursor.keys_of(only).len() > 1,
+            [Planned { role, .. }, ..] => cursor.in_group == 0 || matches!(role, Role::Data(..) | Role::Multi(_)),
+        };
+        if is_worth && self.lease.global().is_none() {
+            self.lock_group(client, control, cursor);
+        }
+    }
+
+    #[inline(never)]
+    fn lock_group(&mut self, client: &mut Client, control: &Control, cursor: &mut Cursor<'_>) {
+        let (server, map, leader) = (self.server, self.server.engine.map, &cursor.requests[0]);
+        let (is_new, first_key) = (cursor.in_group == 0, leader.keys.0);
+        let fits = |next: &&Planned<'_>| !matches!(next.role, Role::Alone) && next.keys.1 - first_key <= MOST_KEYS;
+        let most = if is_new { 1 + cursor.requests[1..].iter().take_while(fits).count() } else { cursor.in_group };
+        let requests = &cursor.requests[..most];
+        if is_new {
+            let keys = &cursor.keys[leader.keys.1..requests[most - 1].keys.1];
+            keys.iter().for_each(|key| server.engine.shards.prefetch_lock(map.of(key.hash)));
+        }
+        let mut admission = self.admission_of_followers(client, control, leader);
+        // A command that is queued in a transaction has not locked its own shards.
+        let (mut locked, mut followers) = (usize::from(client.multi.is_none()), 0);
+        'requests: for next in &requests[locked..] {
+            if admission.is_none() && !is_new {
+                break;
+            }
+            let mut is_awaited = false;
+            for key in cursor.keys_of(next) {
+                let Some(shard) = self.lease.lock_ahead(map.of(key.hash), &mut client.request.attempt) else {
+                    break 'requests;
+                };
+                is_awaited |= !shard.waiting.is_empty();
+            }
+            locked += 1;
+            let Some(admitted) = &mut admission else { continue };
+            if !admitted.admits(self, client, control, next, is_awaited) {
+                admission = None;
+            } else if admitted.transaction == Stage::Outside {
+                followers = locked - 1;
+            }
+        }
+        // Keys are frozen, or kept by a long script, under their shard's lock.
+        if server.frozen.is_empty() && server.busy.queue.is_idle() {
+            cursor.followers = followers;
+        }
+        if is_new && locked > 0 {
+            let keys = &cursor.keys[first_key..requests[locked - 1].keys.1];
+            self.prefetch(client.db, keys);
+            if server.features.shadows.is_some() && requests[..locked].iter().any(may_write) {
+                self.prefetch(shadows_of(client.db), keys);
+            }
+            self.begin_run();
+            let now = self.start_clock();
+            self.turn.last_end = Some(now);
+            cursor.begin_group(locked, now);
+        }
+    }
+
+    /// `None` if the commands after this leader need more than a look at their row.
+    fn admission_of_followers(&self, client: &Client, control: &Control, leader: &Planned<'_>) -> Option<Admitted> {
+        let server = self.server;
+        // The watched keys are checked before the first command. A site may hold `EXEC` back although its commands could run.
+        let may_open =
+            server.features.shadows.is_none() && (client.watch.is_none() || matches!(leader.role, Role::Multi(_)));
+        let transaction = match leader.role {
+            Role::Data(..) => Stage::Outside,
+            Role::Multi(_) if may_open => Stage::Opened,
+            _ => return None,
+        };
+        let is_plain = is_ordinary(client)
+            && self.op.needs_committed_data.is_none()
+            && !observes_each_command(server, control)
+            && !route::has_open_slots(control);
+        leader.id.filter(|_| is_plain).map(|id| Admitted {
+            rows: [id; 8],
+            transaction,
+            may_open,
+            how: Circumstances { out_of_memory: self.op.lacks_memory, ..Circumstances::default() },
+            may_write: None,
+            goes_by_row: control.cluster.is_none() && server.features.shadows.is_none(),
+            is_free: control.users.is_free(client.user),
+        })
+    }
+
+    /// If the leader is a `MULTI` whose transaction follows, ends the client's `WATCH` and returns the first command. If a
+    /// watched key has changed or its shard is taken, the transaction is queued after all.
+    #[inline]
+    pub(crate) fn lead_transaction<'c>(&mut self, client: &mut Client, cursor: &mut Cursor<'c>) -> Option<Ready<'c>> {
+        let [Planned { role: Role::Multi(_), .. }, first @ Planned { id: Some(id), .. }, ..] = cursor.requests else {
+            return None;
+        };
+        let map = self.server.engine.map;
+        let mut shards = watch::shards(map, client);
+        match shards.len() {
+            0 => shards.push(map.of(cursor.keys_of(first)[0].hash)),
+            1 => {}
+            _ => shards = ascending(shards.iter().copied()),
+        }
+        let attempt = &mut client.request.attempt;
+        // Taking shards that are locked ahead only makes them the operation's own, and fixes its time.
+        let is_locked = shards.iter().all(|id| self.lease.lock_ahead(*id, attempt).is_some())
+            && self.lease.take(&shards, attempt) == Taken::Yes;
+        if !is_locked || watch::has_changed(self, client) {
+            cursor.followers = 0;
+            return None;
+        }
+        watch::unwatch(self, client);
+        Some(self.ready(*id, first.args))
+    }
+
+    fn prefetch(&self, db: DbIndex, keys: &[Key<'_>]) {
+        let map = self.server.engine.map;
+        let place = |key: &Key<'_>| Some((self.lease.shard_of_group(map.of(key.hash))?.db(db), key.hash));
+        // Keys are spread evenly, so one shard shows the size of all.
+        if keys.len() > 1 && place(&keys[0]).is_some_and(|(part, _)| part.len() * map.shards() > CACHED_KEYS) {
+            keyspace::prefetch(keys.iter().filter_map(place));
+        }
+    }
+
+    /// Goes to the next request, and unlocks the group's shards if that is not part of it.
+    #[inline]
+    pub(crate) fn advance(&mut self, cursor: &mut Cursor<'_>) {
+        cursor.advance();
+        if cursor.in_group == 0 || cursor.gives_way(self.turn.end, || self.lease.is_contended()) {
+            self.lease.end_group();
+        }
+    }
+}
+
+/// Whether a feature is on that needs work between two commands.
+#[inline]
+pub(super) fn observes_each_command(server: &Server, control: &Control) -> bool {
+    !control.monitors.is_empty()
+        || server.stats.hot_keys.runs()
+        || control.config.cluster.slot_stats_enabled && control.cluster.is_some()
+}
+
+fn may_write(request: &Planned<'_>) -> bool {
+    !matches!(request.role, Role::Data(row, _) if !row.has(Flags::WRITE))
+}
+
+/// Where the admission of followers is with regard to a transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Outside,
+    /// After `MULTI`.
+    Opened,
+    /// After commands with this hash slot, which is `None` outside of a cluster.
+    Filled(Option<u16>),
+}
+
+/// What is known about the followers of one leader. The gate is not left between them, and a data command does not change its client.
+struct Admitted {
+    /// The latest commands that were admitted.
+    rows: [RowId; 8],
+    transaction: Stage,
+    /// Whether a transaction may follow.
+    may_open: bool,
+    how: Circumstances,
+    /// Whether no write has to wait; `None` before the first.
+    may_write: Option<bool>,
+    /// Only the ACL check depends on a command's arguments.
+    goes_by_row: bool,
+    /// The user passes every ACL check.
+    is_free: bool,
+}
+
+impl Admitted {
+    /// Whether a request can run at once. `is_awaited`: clients are blocked on keys of its shards, which are locked.
+    #[inline(always)]
+    fn admits(
+        &mut self,
+        executor: &Executor<'_>,
+        client: &Client,
+        control: &Control,
+        next: &Planned<'_>,
+        is_awaited: bool,
+    ) -> bool {
+        let row = match (next.role, self.transaction) {
+            (Role::Data(row, _), Stage::Outside) => Some(row),
+            _ => self.step_transaction(control, next),
+        };
+        let (Some(row), Some(id)) = (row, next.id) else { return false };
+        // Serving blocked clients may need their other shards.
+        let needs_more = is_awaited && executor.server.engine.map.shards() > 1;
+        if row.has(Flags::WRITE) && (needs_more || !self.may_write(executor, control)) {
+            return false;
+        }
+        let is_known = self.goes_by_row && (self.rows[0] == id || self.rows.contains(&id));
+        is_known && self.is_free || self.judge(executor, client, control, (id, row), next, is_known)
+    }
+
+    /// Returns the command if it can be the next part of a transaction. Each part is then admitted as if it stood alone.
+    #[inline]
+    fn step_transaction(&mut self, control: &Control, next: &Planned<'_>) -> Option<&'static Row> {
+        self.transaction = match (next.role, self.transaction) {
+            (Role::Multi(_), Stage::Outside) if self.may_open => Stage::Opened,
+            (Role::Data(row, _), stage) if !row.has(Flags::NO_MULTI) => {
+                let slot = if control.cluster.is_some() { route::slot_of(row, &next.args).ok()? } else { None };
+                Some(Stage::Filled(slot)).filter(|filled| stage == Stage::Opened || stage == *filled)?
+            }
+            (Role::Exec(_), Stage::Filled(_)) => Stage::Outside,
+            _ => return None,
+        };
+        next.role.row()
+    }
+
+    #[inline(always)]
+    fn may_write(&mut self, executor: &Executor<'_>, control: &Control) -> bool {
+        *self.may_write.get_or_insert_with(|| {
+            self.how.lease_has_expired = executor.server.lease_has_expired(control);
+            executor.allowance.is_granted(control) && !throttle::is_on(executor.server)
+        })
+    }
+
+    #[inline(never)]
+    fn judge(
+        &mut self,
+        executor: &Executor<'_>,
+        client: &Client,
+        control: &Control,
+        (id, row): (RowId, &'static Row),
+        next: &Planned<'_>,
+        is_known: bool,
+    ) -> bool {
+        if is_known {
+            return control.users.check(client.user, &asked(control, client, id, row, next.args)).is_ok();
+        }
+        self.rows.copy_within(..7, 1);
+        self.rows[0] = id;
+        matches!(judge(executor.server, control, client, id, row, next.args, &self.how), Admission::Run)
+    }
+}
+
+/// The commands of one view of the keyspace that have handed over to a follower.
+pub(super) struct Finished<'c> {
+    commands: u64,
+    nanos: u64,
+    /// Where the reads before the first write begin that reveal a later journal offset than those before them, and that offset.
+    holds: SmallVec<[(usize, u64); 4]>,
+    /// The replies from here on wait for the commit.
+    rest: usize,
+    /// A command that reaches one of these needs more than counting.
+    logged: Thresholds,
+    /// Such commands inside transactions, with their time and the size of their reply. They are logged after the commit.
+    notable: Vec<(RowId, Args<'c>, u64, usize)>,
+    transaction: Option<Transaction>,
+}
+
+/// A transaction that runs from the plan.
+struct Transaction {
+    /// The time and the place in the output at which its `EXEC` begins.
+    start: u64,
+    from: usize,
+    first_key: usize,
+    writes: bool,
+}
+
+impl Finished<'_> {
+    /// None yet; the first reply begins at `from`.
+    #[inline(always)]
+    pub fn new(control: &Control, from: usize) -> Self {
+        let logged = Thresholds::of(&control.config);
+        let logged = Thresholds { nanos: logged.nanos.min(LONG_NANOS), ..logged };
+        Finished {
+            commands: 0,
+            nanos: 0,
+            holds: SmallVec::new(),
+            rest: from,
+            logged,
+            notable: Vec::new(),
+            transaction: None,
+        }
+    }
+
+    #[inline(always)]
+    pub fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
+    }
+}
+
+impl Executor<'_> {
+    /// Counts the commands that have handed over.
+    #[inline]
+    pub(super) fn count_finished(&mut self, client: &Client, finished: &Finished<'_>) {
+        add(&self.counters.processed, finished.commands);
+        add(&self.counters.command_nanos, finished.nanos);
+        crate::clients::count(&client.info.commands, finished.commands);
+        self.turn.commands += finished.commands;
+        for (id, args, nanos, reply) in &finished.notable {
+            self.log_notable(client, *id, args, *nanos, *reply);
+        }
+    }
+
+    /// The same after their commit. All replies are held until what they reveal is durable.
+    #[inline(never)]
+    pub(super) fn settle_group(&mut self, client: &mut Client, finished: &Finished<'_>, hold: u64) {
+        self.count_finished(client, finished);
+        self.lease.renew_now();
+        for &(start, offset) in finished.holds.iter().chain(&[(finished.rest, hold)]).filter(|hold| hold.1 != 0) {
+            self.hold_output(client, start, offset);
+        }
+    }
+}
+
+impl<'c> Running<'c> {
+    /// Finishes a data command of a pipeline without a commit, and goes to the next. Returns false if this command, or the
+    /// `EXEC` that it has gone to, has to be the last.
+    #[inline(always)]
+    pub(super) fn hand_over<'u>(
+        &mut self,
+        operation: &mut Operation<'u>,
+        client: &mut Client,
+        hooks: &mut NodeHooks<'_>,
+        allowance: &Allowance,
+        cursor: &mut Cursor<'c>,
+        finished: &mut Finished<'c>,
+    ) -> bool
+    where
+        'c: 'u,
+    {
+        let NodeHooks { server, control, .. } = *hooks;
+        let (engine, mut writes) = (&server.engine, self.ready.row.has(Flags::WRITE));
+        let end = if let Some(transaction) = &mut finished.transaction {
+            transaction.writes |= writes;
+            answer_later(operation, client);
+            let end = self.finish_in_transaction(client, hooks, cursor, finished);
+            let is_exec = matches!(cursor.requests[0].role, Role::Exec(_));
+            let Some(transaction) = finished.transaction.take_if(|_| is_exec) else { return true };
+            // From here on `EXEC` stands for all of it.
+            (self.start, self.from, writes) = (transaction.start, transaction.from, transaction.writes);
+            operation.space.begin_command(&cursor.keys[transaction.first_key..cursor.requests[0].keys.0]);
+            if cursor.followers == 0 {
+                return false;
+            }
+            end
+        } else {
+            engine.clock().nanos()
+        };
+        if self.is_notable(end, client, finished)
+            || client.out.error_at(self.from).is_some()
+            || limits::has_enough(client)
+            || limits::may_have_too_much(server, client)
+            || client.info.is(Flag::CloseAsap)
+            || cursor.gives_way(end, || engine.is_wanted(operation.space.shard_ids()))
+            || !operation.end_command(writes, hooks)
+            || writes && !allowance.lasts(control, &engine.ledger)
+        {
+            return false;
+        }
+        if let Some(offset) = operation.revealed() {
+            if offset > finished.holds.last().map_or(0, |(_, offset)| *offset) {
+                finished.holds.push((finished.rest, offset));
+            }
+            finished.rest = client.out.len();
+        }
+        self.count_and_advance(end, false, client, hooks, cursor, finished);
+        client.info.last_command.store(self.ready.id.index() as u32, Ordering::Relaxed);
+        self.open_transaction(client, hooks, cursor, finished);
+        true
+    }
+
+    /// The same inside a larger operation (`sequence.rs`), which continues whatever this returns.
+    #[inline(always)]
+    pub(super) fn hand_over_part(
+        &mut self,
+        operation: &mut Operation<'_>,
+        client: &mut Client,
+        hooks: &NodeHooks<'_>,
+        cursor: &mut Cursor<'c>,
+        finished: &mut Finished<'c>,
+    ) -> bool {
+        answer_later(operation, client);
+        let end = hooks.server.engine.clock().nanos();
+        if self.is_notable(end, client, finished) || client.out.error_at(self.from).is_some() || client.out.overflows()
+        {
+            return false;
+        }
+        self.count_and_advance(end, false, client, hooks, cursor, finished);
+        true
+    }
+
+    /// If the cursor is at a `MULTI`, answers that and the queueing of its commands, and goes to the first of them.
+    #[inline(always)]
+    pub(super) fn open_transaction(
+        &mut self,
+        client: &mut Client,
+        hooks: &NodeHooks<'_>,
+        cursor: &mut Cursor<'c>,
+        finished: &mut Finished<'c>,
+    ) {
+        let [Planned { role: Role::Multi(row), id: Some(id), args, keys }, rest @ ..] = cursor.requests else { return };
+        (self.ready.id, self.ready.row, self.ready.args) = (*id, *row, *args);
+        let is_unheld = finished.rest == self.from;
+        client.out.ok();
+        let start = self.finish_in_transaction(client, hooks, cursor, finished);
+        let count = rest.iter().take_while(|next| matches!(next.role, Role::Data(..))).count();
+        (0..count).for_each(|_| client.out.queued());
+        let from = client.out.len();
+        if is_unheld {
+            finished.rest = from;
+        }
+        finished.transaction = Some(Transaction { start, from, first_key: keys.1, writes: false });
+        client.out.array(count);
+        self.from = client.out.len();
+    }
+
+    /// Counts a command of a transaction, however it has ended, and goes to the next. Returns the time.
+    #[inline(always)]
+    fn finish_in_transaction(
+        &mut self,
+        client: &mut Client,
+        hooks: &NodeHooks<'_>,
+        cursor: &mut Cursor<'c>,
+        finished: &mut Finished<'c>,
+    ) -> u64 {
+        let end = hooks.server.engine.clock().nanos();
+        let failed =
+            client.out.error_at(self.from).map(|text| hooks.counters.note_error(stats::code_of(text))).is_some();
+        if self.is_notable(end, client, finished) {
+            let (nanos, reply) = (end.saturating_sub(self.start), client.out.len() - self.from);
+            finished.notable.push((self.ready.id, self.ready.args, nanos, reply));
+        }
+        if client.out.overflows() {
+            client.out.bytes.cut(self.from);
+        }
+        self.count_and_advance(end, failed, client, hooks, cursor, finished);
+        end
+    }
+
+    /// Whether the command, which has ended at `end`, may belong in a command log or the latency monitor.
+    #[inline(always)]
+    fn is_notable(&self, end: u64, client: &Client, finished: &Finished<'_>) -> bool {
+        end.saturating_sub(self.start) >= finished.logged.nanos
+            || client.out.len() - self.from >= finished.logged.reply
+            || self.ready.args.raw().is_none_or(|request| request.len() >= finished.logged.request)
+    }
+
+    #[inline(always)]
+    fn count_and_advance(
+        &mut self,
+        end: u64,
+        failed: bool,
+        client: &Client,
+        hooks: &NodeHooks<'_>,
+        cursor: &mut Cursor<'c>,
+        finished: &mut Finished<'_>,
+    ) {
+        let nanos = end.saturating_sub(self.start);
+        Tally::one(nanos, failed).add_to_command(hooks.counters, self.ready.id);
+        finished.commands += 1;
+        finished.nanos += nanos;
+        (self.start, self.from) = (end, client.out.len());
+        cursor.advance();
+        cursor.followers -= 1;
+        let next = &cursor.requests[0];
+        if let (Some(id), Some(row)) = (next.id, next.role.row()) {
+            (self.ready.id, self.ready.row, self.ready.args) = (id, row, next.args);
+        }
+    }
+}
+
+/// Completes a reply that its command has left for later.
+#[inline(always)]
+fn answer_later(operation: &mut Operation<'_>, client: &mut Client) {
+    if let Some(later) = operation.take_later() {
+        later.answer(&mut client.out);
+    }
+}
+
+/// Client flags that need no work between two commands.
+const HANDLED_FLAGS: u32 = Flag::Unix as u32
+    | Flag::Tls as u32
+    | Flag::PubSub as u32
+    | Flag::NoEvict as u32
+    | Flag::NoTouch as u32
+    | Flag::ReadOnly as u32
+    | Flag::CapaRedirect as u32
+    | Flag::ImportSource as u32;
+
+/// Whether the client uses no feature that needs work before or after each command.
+#[inline]
+fn is_ordinary(client: &Client) -> bool {
+    client.auth.is_valid()
+        && client.multi.is_none()
+        && client.tracks.is_none()
+        && client.fieldsets.is_none()
+        && client.reply_mode == ReplyMode::On
+        && !client.asking
+        && !client.debugs
+        && client.input.throttled.is_none()
+        && client.request.progress().is_none()
+        && !client.request.attempt.is_queued()
+        && client.info.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
+}
