@@ -8,7 +8,8 @@ use resp::error;
 use session::Client;
 
 use crate::run::Executor;
-use crate::run::{denials, limits};
+use crate::run::admission::limits;
+use crate::run::effects::denials;
 
 /// Lets a new client in as the first user that its certificate names and that is on. If there is none, it is told by `ACL LOG`,
 /// and the client begins as everybody does.
@@ -28,8 +29,7 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
             client.close_after_reply = true;
         }
         Some((id, name)) => {
-            client.authenticated = true;
-            client.known = true;
+            client.auth.set(true);
             executor.server.clients.become_user(client, id, name);
         }
         None => {

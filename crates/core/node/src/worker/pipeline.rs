@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   input ─► look ahead ─►    plan    ─► execute ─ execute ─ execute ─► the rest waits: for more bytes, for a shard, for keys,
-//!              ▲                                                  │      or until the client has read what it was sent
+//!              ▲                                                  │      for its next turn, or until its output is read
 //!              └──────────────────────────────────────────────────┘
 //! ```
 //!
@@ -13,19 +13,48 @@
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
 use resp::request::{Parser, RequestLimits};
-use session::{Client, Flag, Message, Waiting};
+use session::{Client, Flag, Message, Wait};
 
 use super::ahead::{LONG, Stop};
 use super::{Turn, Worker};
 use crate::import::migration;
 use crate::run::Executor;
 use crate::run::Pending;
-use crate::run::busy::{self, Meanwhile};
-use crate::run::limits;
-use crate::run::plan::{Cursor, Plan, Planned};
+use crate::run::admission::limits;
+use crate::run::dispatch::busy::answer_busy;
+use crate::run::execution::busy::Meanwhile;
+use crate::run::locking::plan::{Cursor, Plan, Planned};
 
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;
+
+/// A client's turn ends when it has taken this long, but not before so many requests: a short pipeline runs in one piece.
+const TURN_NANOS: u64 = 1_000_000;
+const TURN_REQUESTS: usize = 64;
+
+/// What the latest client has used of its turn, which may span several reads.
+#[derive(Default)]
+pub(super) struct TurnUsage {
+    client: u64,
+    began: u64,
+    requests: usize,
+}
+
+impl TurnUsage {
+    /// Counts requests that have ended at `now`. Returns whether the turn is over; then the next one starts.
+    #[inline]
+    fn is_over_after(&mut self, client: u64, requests: usize, now: u64) -> bool {
+        if self.client != client {
+            *self = TurnUsage { client, began: now, requests: 0 };
+        }
+        self.requests += requests;
+        let is_over = self.requests >= TURN_REQUESTS && now.saturating_sub(self.began) >= TURN_NANOS;
+        if is_over {
+            *self = TurnUsage::default();
+        }
+        is_over
+    }
+}
 
 /// A worker whose executor is at work, and its loop: what a running operation may use to serve others.
 struct Others<'w, 's> {
@@ -85,26 +114,23 @@ impl<'s> Worker<'s> {
     fn answer(&mut self, client: &mut Client, args: Args<'_>) {
         let start = client.out.len();
         if self.lent > 0 {
-            busy::answer(&mut self.executor, client, args);
+            answer_busy(&mut self.executor, client, args);
         } else {
             let mut spare = self.take_spare();
-            busy::answer(&mut spare, client, args);
+            answer_busy(&mut spare, client, args);
             self.executor.pending.absorb(&mut spare.pending);
             self.spares[0] = Some(spare);
         }
-        client.finish_reply(start);
+        client.end_request(start);
     }
 
     /// Answers the parked command of a client in the same way.
     pub(super) fn answer_parked_command(&mut self, client: &mut Client) {
         if !client.info.is(Flag::SlotImport)
-            && let Waiting::Parked(args) = std::mem::take(&mut client.waiting)
+            && client.is_parked()
+            && let Some(Wait::Parked(_, args)) = client.resume()
         {
-            client.attempt.reset();
-            client.info.set(Flag::Blocked, false);
-            client.info.set(Flag::Paused, false);
-            client.task = None;
-            (client.unpacked, client.file_input, client.rerun, client.retry_at) = (None, None, None, None);
+            client.request.finish();
             self.answer(client, args.as_args());
         }
     }
@@ -117,7 +143,7 @@ impl<'s> Worker<'s> {
             return self.executor.server.clients.mailboxes[client.info.thread]
                 .post(Message::Post { client: client.id() });
         }
-        if turn.is_none() && client.attempt.is_waiting() {
+        if turn.is_none() && client.request.attempt.is_waiting() {
             self.answer_parked_command(client);
         }
         // One read may bring megabytes, and with them the end of a request that is too long.
@@ -136,13 +162,13 @@ impl<'s> Worker<'s> {
     /// which had to wait for a shard does not have to again for each of its commands.
     pub(super) fn run(&mut self, client: &mut Client, parked: Option<OwnedArgs>, mut turn: Option<&mut dyn Turn<'s>>) {
         let (server, control) = (self.executor.server, self.executor.control());
-        let mut input = std::mem::take(&mut client.input);
-        let mut ranges = std::mem::take(&mut client.ranges);
+        let mut input = std::mem::take(&mut *client.input);
+        let mut ranges = std::mem::take(&mut client.input.ranges);
         let mut ahead = std::mem::take(&mut self.ahead);
         let mut at = 0;
-        client.want = 0;
+        client.input.want = 0;
         client.out.limit = limits::longest_output(&control, client);
-        if client.owns_input {
+        if client.input.is_owned() {
             client.note_input(input.len(), input.capacity());
         }
         let mut lent = turn.is_some().then(|| self.lend_core());
@@ -162,11 +188,11 @@ impl<'s> Worker<'s> {
             // A command before this one may have been AUTH, or RESET.
             let limits = RequestLimits {
                 max_bulk_len: control.config.clients.proto_max_bulk_len,
-                unauthenticated: !client.authenticated,
+                unauthenticated: !client.auth.is_valid(),
                 replicated: client.info.is(Flag::SlotImport),
             };
-            let most = if client.authenticated { control.config.threads.prefetch_batch_max_size as usize } else { 1 };
-            let stop = ahead.look(&mut client.parser, &mut input, at, &limits, &mut ranges, most.max(1));
+            let most = if client.auth.is_valid() { control.config.threads.prefetch_batch_max_size as usize } else { 1 };
+            let stop = ahead.look(&mut client.input.parser, &mut input, at, &limits, &mut ranges, most.max(1));
             let long = ahead.take_long(&mut input, &ranges);
             let requests = ahead.requests();
             let is_unfinished = {
@@ -176,8 +202,12 @@ impl<'s> Worker<'s> {
                         long.as_ref().map_or_else(|| request.args(&input, &ranges), |it| Args::shared(it, &ranges));
                     plan.add(server, args);
                 }
+                if matches!(stop, Stop::Full) && requests.last().is_some_and(|last| last.end() < input.len()) {
+                    plan.postpone_open_transaction();
+                }
                 lent.as_deref_mut().unwrap_or(&mut self.executor).begin_run();
                 let mut cursor = plan.cursor();
+                let requests = &requests[..cursor.requests.len()];
                 while let [Planned { args, .. }, ..] = cursor.requests
                     && client.is_ready()
                 {
@@ -206,7 +236,7 @@ impl<'s> Worker<'s> {
             };
             if is_unfinished || matches!(stop, Stop::Error(_)) && !client.is_ready() {
                 // The client waits: what was understood of its later requests is forgotten until they are due.
-                client.parser = Parser::new();
+                client.input.parser = Parser::new();
                 ranges.clear();
                 break;
             }
@@ -216,11 +246,19 @@ impl<'s> Worker<'s> {
                 at = 0;
             }
             match stop {
-                Stop::Full => {}
+                Stop::Full => {
+                    if let Some(executor) = &lent
+                        && self.turn_usage.is_over_after(client.id(), requests.len(), executor.latest_end())
+                        && client.is_ready()
+                    {
+                        client.suspend(Wait::Turn);
+                        self.resumed.extend(self.tokens.get(&client.id()));
+                    }
+                }
                 Stop::Incomplete { need_len } => {
                     // Only a long argument is read by itself; of short ones as many as there are.
-                    let is_long = client.parser.pending().1.is_some_and(|len| len as usize >= LONG);
-                    client.want = if is_long { need_len.saturating_sub(input.len() - at) } else { 0 };
+                    let is_long = client.input.parser.pending().1.is_some_and(|len| len as usize >= LONG);
+                    client.input.want = if is_long { need_len.saturating_sub(input.len() - at) } else { 0 };
                     break;
                 }
                 Stop::Error(e) => {
@@ -236,18 +274,13 @@ impl<'s> Worker<'s> {
             executor.lease.end_run();
             self.return_core(executor);
         }
-        if at == input.len() {
-            input.clear();
-        } else {
-            input.drain(..at);
-        }
+
         // A request with very many arguments is rare: what it took is not kept for the next one.
         ranges.shrink_to(LARGE_REQUEST);
         self.ahead = ahead;
-        client.input = input;
-        client.counted = client.input.len();
-        client.ranges = ranges;
-        if !client.input.is_empty() && matches!(client.waiting, Waiting::No) {
+        client.input.put_back(input, at);
+        client.input.ranges = ranges;
+        if !client.input.is_empty() && client.wait().is_none() {
             limits::check_input(&mut self.executor, &control, client);
         }
         self.note_wait(client);
@@ -259,14 +292,16 @@ impl<'s> Worker<'s> {
         if limits::may_have_too_much(self.executor.server, client) {
             limits::check_output(&mut self.executor, client);
         }
-        if (limits::has_enough(client) && !client.is_heedless || limits::holds_too_much(client)) && client.is_ready() {
+        if (limits::has_enough(client) && !client.backlog.is_stalled || limits::holds_too_much(client))
+            && client.is_ready()
+        {
             let now = self.executor.server.engine.now();
-            client.waiting = Waiting::Reader(UnixMillis(now.0 + limits::PATIENCE_MS));
+            client.suspend(Wait::Output(UnixMillis(now.0 + limits::PATIENCE_MS)));
         }
     }
 
     /// Whether a client's command has parked behind an operation that runs for long.
     fn is_behind_a_busy_operation(&self, client: &Client) -> bool {
-        matches!(client.waiting, Waiting::Parked(_)) && self.executor.server.busy.holds_up(&client.attempt)
+        client.is_parked() && self.executor.server.busy.holds_up(&client.request.attempt)
     }
 }

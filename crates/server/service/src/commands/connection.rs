@@ -5,8 +5,10 @@ use std::sync::atomic::Ordering;
 use acl::UserId;
 use keyspace::DbIndex;
 use node::run::Executor;
+use node::run::admission::limits;
+use node::run::effects::denials;
+use node::run::effects::subscriptions;
 use node::run::transaction;
-use node::run::{denials, limits, subscriptions};
 use resp::error::{self, Error};
 use resp::reply::Proto;
 use session::{Client, Flag, ReplyMode};
@@ -70,8 +72,7 @@ fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], p
     match executor.control().users.authenticate(user, password) {
         Some(_) if !limits::has_room(executor, &client.info, user) => Err(error::client::MAX_CLIENTS_OF_USER),
         Some(id) => {
-            client.authenticated = true;
-            client.known = true;
+            client.auth.set(true);
             executor.server.clients.become_user(client, id, user);
             Ok(())
         }
@@ -127,7 +128,7 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
     if let Some((user, password)) = credentials {
         authenticate(call.executor, call.client, user, password, call.args.at(0))?;
     }
-    if !call.client.authenticated {
+    if !call.client.auth.is_valid() {
         return Err(error::client::HELLO_NOAUTH);
     }
     if let Some(name) = name {
@@ -185,7 +186,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     transaction::discard(executor, client);
     subscriptions::hear_last(executor, client);
     subscriptions::unsubscribe_all(executor, client);
-    node::run::subscriptions::leave_monitor(executor, client);
+    node::run::effects::subscriptions::leave_monitor(executor, client);
     executor.server.tracker(executor.counters).end(client);
     set_db(client, DbIndex(0));
     client.out.proto = Proto::Resp2;
@@ -198,7 +199,7 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     }
     client.info.texts.lock().name.clear();
     executor.server.clients.become_user(client, UserId::DEFAULT, acl::DEFAULT_USER);
-    client.authenticated = executor.control().users.open();
+    client.auth.set(executor.control().users.open());
     client.out.status("RESET");
     Ok(())
 }

@@ -19,7 +19,7 @@ use node::control::{Control, Pause, PauseReason};
 use node::import::{self, Event, Refused, Renamed, Resolved, Source};
 use node::replication::gate;
 use node::run::Executor;
-use node::run::busy::Nobody;
+use node::run::execution::busy::Nobody;
 use node::server::LogLevel;
 use platform::process::Crash;
 use platform::replication_id;
@@ -76,7 +76,7 @@ impl Applier<'_> {
         }
         match run.lock(&mut self.executor, &mut self.client) {
             Taken::Yes if self.executor.lease.all_shards().all(|shard| shard.waiting.is_empty()) => {
-                self.client.attempt.reset();
+                self.client.request.attempt.reset();
                 run.prefetch(&self.executor, &self.client);
                 return Some((run, operations));
             }

@@ -37,6 +37,7 @@ mod saving;
 mod scan;
 mod scripts;
 mod slot_keys;
+mod suspended;
 mod tracking;
 mod transaction;
 mod ttl_sampling;

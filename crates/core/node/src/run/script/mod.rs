@@ -24,7 +24,6 @@ pub(crate) mod provisional;
 pub(crate) mod recent;
 pub mod rules;
 mod shards;
-pub(crate) mod withheld;
 
 use command::binding::Class;
 use command::row::Flags;
@@ -34,19 +33,19 @@ use resp::args::Args;
 use resp::error::{Error, script as text};
 use resp::reply::Reply;
 use script::{Ended, Habits, Host, Runner};
-use session::{Client, Rerun, Waiting};
+use session::{Client, Rerun};
 
 use self::client::{Lent, Spare};
 use self::keeping::Keeping;
 use self::provisional::Provisional;
 use self::recent::Recent;
-use self::withheld::Withheld;
-use super::admission::asked;
-use super::busy::{Meanwhile, Stopwatch};
-use super::{Executor, Purpose};
 use crate::busy::About;
 use crate::handlers::Bound;
-use crate::run::publication::forward_unsent;
+use crate::run::admission::asked;
+use crate::run::effects::publication::forward_unsent;
+use crate::run::effects::withheld::Withheld;
+use crate::run::execution::busy::{Meanwhile, Stopwatch};
+use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
 use stats::add;
 
@@ -62,8 +61,6 @@ pub struct ScriptState {
     client: Spare,
     /// The transaction in progress, while it can be rolled back as a whole.
     pub(super) provisional: Option<Provisional>,
-    /// The script that has just ended was rolled back, and runs again as its client's `rerun` says.
-    pub begins_again: bool,
     /// Messages of the running script that go to other nodes once it can no longer be rolled back.
     pub(super) unsent: Vec<Published>,
     /// What the running script reports once it can no longer run again.
@@ -181,7 +178,7 @@ impl<'c, 's> Calls<'c, 's> {
             has_written: false,
             is_final,
             is_trial: false,
-            lines: (0, caller.rerun.as_ref().map_or(0, |rerun| rerun.lines)),
+            lines: (0, caller.request.rerun().map_or(0, |rerun| rerun.lines)),
             follows: provisional.map_or(i64::MIN, |transaction| transaction.follows),
             client,
             is_logged: true,
@@ -335,7 +332,7 @@ impl<'c, 's> Calls<'c, 's> {
         self.client.is_clean &= matches!(ready.bound, Bound::Data(..));
         self.executor.perform(&mut self.client, &control, &ready, self.meanwhile);
         // Nothing waits in a script: a command that would has answered as after its time.
-        self.client.waiting = Waiting::No;
+        self.client.resume();
         if !self.is_logged {
             self.executor.scratch.withhold(records);
         }
