@@ -212,13 +212,22 @@ impl Server {
 
     /// The most memory that the process has had resident, without its code. Only on Linux.
     pub fn peak_resident_bytes(&self) -> usize {
+        self.bytes_without_code("VmHWM:")
+    }
+
+    /// The memory that the process has resident now, without its code. Only on Linux.
+    pub fn resident_bytes(&self) -> usize {
+        self.bytes_without_code("VmRSS:")
+    }
+
+    fn bytes_without_code(&self, field: &str) -> usize {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process_id())).expect("a process");
         let kilobytes = |name| {
             let value = status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
             value.and_then(|value| value.parse::<usize>().ok()).expect("a field")
         };
         // Code on a memory file system counts as shared memory.
-        kilobytes("VmHWM:").saturating_sub(kilobytes("RssFile:") + kilobytes("RssShmem:")) << 10
+        kilobytes(field).saturating_sub(kilobytes("RssFile:") + kilobytes("RssShmem:")) << 10
     }
 
     /// Sets an environment variable for the next start.

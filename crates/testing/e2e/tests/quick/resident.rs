@@ -60,21 +60,32 @@ fn a_set_that_is_overwritten_again_and_again_does_not_pile_up() {
     }
 }
 
+/// Writes new strings of one size, `bytes` in all.
+fn write_strings(server: &Server, size: usize, bytes: usize) {
+    let (mut client, value) = (server.connect(), "v".repeat(size));
+    for first in (0..bytes / size).step_by(50) {
+        run_all(&mut client, (first..first + 50).map(|n| format!("SET {size}:{n} {value} EX 900")));
+    }
+}
+
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn strings_of_each_size_that_are_evicted_do_not_pile_up() {
+    for (threads, size) in THREADS.into_iter().flat_map(|threads| repeat(threads).zip(VALUE_SIZES)) {
+        let server = cache(threads, false);
+        write_strings(&server, size, MAXMEMORY + ALLOWANCE);
+        assert_near_maxmemory(&server, &format!("values of {size} bytes with {threads} threads"));
+    }
+}
+
+/// Larger values do not fit into the gaps that smaller ones leave. The allocator returns those pages within seconds.
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_memory_of_evicted_strings_is_returned_when_larger_ones_replace_them() {
     for threads in THREADS {
         let server = cache(threads, false);
-        let mut client = server.connect();
-        // Each size replaces the one before it.
-        for size in VALUE_SIZES {
-            let value = "v".repeat(size);
-            let set = |n: usize| format!("SET {size}:{n} {value} EX 900");
-            for first in (0..MAXMEMORY / size).step_by(50) {
-                run_all(&mut client, (first..first + 50).map(set));
-            }
-            assert_near_maxmemory(&server, &format!("values of {size} bytes with {threads} threads"));
-        }
+        VALUE_SIZES.into_iter().for_each(|size| write_strings(&server, size, MAXMEMORY));
+        e2e::wait::until("the free pages to be returned", || server.resident_bytes() < 2 * MAXMEMORY);
     }
 }
 
