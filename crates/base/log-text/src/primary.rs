@@ -123,3 +123,7 @@ pub fn timed_out(what: &str, replica: &str) -> String {
 pub fn backlog_created(id: &str, second: &str) -> String {
     format!("Replication backlog created, my new replication IDs are '{id}' and '{second}'")
 }
+
+/// `repl-sync-guard`.
+pub const SYNC_GUARDED: &str = "Refusing a full sync: this primary has restarted without the data that a replica may \
+     have. To replace the replica's data, set repl-sync-guard no";

@@ -160,3 +160,10 @@ pub fn sync_refused(why: &str) -> String {
         "Refusing a full sync: {why}. Waiting for the Sentinels to decide. To sync anyway, repeat REPLICAOF on this replica"
     )
 }
+
+pub const PRIMARY_LOADING: &str = "the primary is still loading its data";
+
+/// A replica with `repl-sync-guard` keeps its data.
+pub fn sync_guarded(why: &str) -> String {
+    format!("Refusing a full sync: {why}. To discard this replica's data, set repl-sync-guard no")
+}

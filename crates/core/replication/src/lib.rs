@@ -14,6 +14,7 @@
 //! - [`feed`] sends each replica its snapshot and the stream. A [`Screen`] ends the stream before a write that the replica cannot store.
 //! - [`follower`] runs one connection to a primary after another. It uses [`link`] for the protocol and [`stream`] to split the
 //!   command stream into atomic operations.
+//! - [`SyncGuard`] refuses a full sync that would destroy the data of a migration.
 //! - [`durability`] shares the machines of the crate `roster` between threads, and keeps their files.
 //!
 //! The driver owns sockets and files, runs commands, and takes the global lock.
@@ -28,6 +29,7 @@ mod screen;
 mod shared;
 mod state;
 pub mod stream;
+mod sync_guard;
 
 pub use announced::{Announced, NEWER_DATA, Version, Wants};
 pub use screen::Screen;
@@ -36,3 +38,4 @@ pub use state::{
     Action, FailoverRequest, FailoverStep, LinkStage, LinkStatus, Replica, Role, Stage, State, Target, Tick,
     backlog_info,
 };
+pub use sync_guard::SyncGuard;

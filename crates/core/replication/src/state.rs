@@ -33,7 +33,7 @@ pub use self::replicas::{Action, Replica, Stage, Tick};
 use self::upstream::Upstream;
 pub use self::upstream::{LinkStage, LinkStatus};
 use self::withheld::Withheld;
-use crate::Announced;
+use crate::{Announced, SyncGuard};
 
 /// The role as commands see it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -69,6 +69,8 @@ pub struct State {
     primary: Option<(String, u16)>,
     generation: u64,
     upstream: Upstream,
+    /// The state of `repl-sync-guard`.
+    pub guard: SyncGuard,
     failover: Option<Failover>,
     /// `REPLCONF` options by client ID, until the client sends `PSYNC`.
     announced: HashMap<u64, Announced>,
@@ -94,6 +96,7 @@ impl State {
     pub fn set_role(&mut self, role: &Role, now: i64) {
         self.primary = primary_of(role);
         self.generation += 1;
+        self.guard.role_changed();
         self.upstream.reset(now, self.primary.is_none());
         if self.primary.is_none() {
             self.alone_since = Some(now);

@@ -256,6 +256,9 @@ pub struct Migration {
     /// Compare the data, make the source refuse writes, and take over.
     #[serde(default)]
     pub cut_over: bool,
+    /// With cutOver: take over even if the source is down or has lost its data. Writes that have not arrived are lost.
+    #[serde(default)]
+    pub force: bool,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]

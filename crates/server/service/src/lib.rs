@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`features`] | What is attached to the core |
 //! | [`sync_checks`] | What a cluster node checks at both ends of a replication link |
+//! | [`sync_guard`] | What `repl-sync-guard` checks there |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
@@ -25,6 +26,7 @@ pub mod info;
 pub mod replica;
 pub mod shutdown;
 pub mod sync_checks;
+pub mod sync_guard;
 pub mod takeover;
 pub mod testing;
 #[cfg(test)]

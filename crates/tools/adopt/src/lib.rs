@@ -18,6 +18,7 @@
 //!    a crash or Ctrl-C.
 //! 4. Steps derive from the record, never from a new survey, so they do not depend on earlier progress.
 //! 5. An old server is stopped only when the user asks for it.
+//! 6. A server that has lost the data never replaces those of the other in its pair, and no command reports success over it.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -27,6 +28,7 @@
 //! | `config_file`, `renames` | an old server's files with their includes; its renamed commands |
 //! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
 //! | `work`, `ours`, `compare` | connections and waiting; the new servers; data comparison |
+//! | `guard`, `last_copy` | `repl-sync-guard` on the new servers; what happens when one side has lost the data |
 //! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
 //! | `cluster/` | clusters: new nodes join as replicas and are promoted |
 //! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
@@ -44,6 +46,8 @@ mod deployment;
 mod error;
 mod finding;
 mod grow;
+mod guard;
+mod last_copy;
 mod ours;
 mod place;
 mod recipe;

@@ -17,7 +17,7 @@ use crate::screen::{self, Screen};
 use crate::step::{self, Step};
 use crate::words::{Request, Verb};
 use crate::work::Work;
-use crate::{grow, ours};
+use crate::{grow, last_copy, ours};
 
 pub fn run(request: &Request) -> Result<()> {
     let record = match (Record::open(&request.folder)?, request.verb) {
@@ -123,8 +123,15 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
     let steps = (record.kind.recipe().steps)(&record);
     let mut work = work(&request.access, record)?;
     let words = format!("{}{}", same_folder(&work.record), request.access.flags);
-    let result = (work.record.kind.recipe().revive)(&mut work).and_then(|()| step::forward(&mut work, &steps));
-    result.map_err(|cause| Error::Stopped { cause: cause.into(), flags: words.clone() })?;
+    let result = (work.record.kind.recipe().revive)(&mut work)
+        .and_then(|()| last_copy::before_apply(&mut work, request.force))
+        .and_then(|()| last_copy::check_ours(&mut work))
+        .and_then(|()| step::forward(&mut work, &steps))
+        .and_then(|()| last_copy::check_ours(&mut work));
+    result.map_err(|cause| match cause {
+        Error::SourceLost(_) | Error::DataLost(_) => cause,
+        cause => Error::Stopped { cause: cause.into(), flags: words.clone() },
+    })?;
     let is_primary = |pair: &Pair| {
         let port = ours::server(&work.record, pair).files.port().unwrap_or(pair.port);
         work.info(&Address::tcp(pair.host(), port)).is_ok_and(|info| info.is("role", "master"))
@@ -135,6 +142,9 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
         grow::proxy_address(&work.record)
     );
     let state = match work.record.kind {
+        _ if work.record.note(last_copy::SOURCE_DEAD).is_some() => {
+            "Rubellite is now the primary. The old server is down: disable its service, and run `finish`."
+        }
         Kind::Grow => grown.as_str(),
         _ if work.record.pairs.iter().any(is_primary) => {
             "Rubellite is now the primary, and the old servers are its replicas."
@@ -159,6 +169,7 @@ fn go_back(request: &Request, record: Record) -> Result<()> {
     if let Err(error) = (work.record.kind.recipe().revive)(&mut work) {
         work.screen.tell(&error.to_string());
     }
+    last_copy::before_back(&mut work, request.force)?;
     if work.record.kind == Kind::Grow {
         grow::before_back(&mut work, request.force)?;
     }
@@ -182,6 +193,7 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     if work.record.kind == Kind::Grow {
         (recipe.revive)(&mut work)?;
     }
+    last_copy::check_ours(&mut work)?;
     step::forward(&mut work, &prepare)?;
     screen::print("From here on there is no way back to the old servers.\n")?;
     work.record.set_state(FINISHED, State::Begun)?;

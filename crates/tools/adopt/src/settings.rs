@@ -53,6 +53,7 @@ const ITS_OWN: &[&str] = &[
     "cluster-announce-tls-port",
     "cluster-announce-client-port",
     "cluster-announce-client-tls-port",
+    crate::guard::DIRECTIVE,
     // Redis and Valkey pass over a command that has failed. A copy that is to be compared must not.
     "propagation-error-behavior",
 ];

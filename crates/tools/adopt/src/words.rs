@@ -38,7 +38,7 @@ pub struct Request {
     pub apply: bool,
     /// `finish`: end the old servers as well.
     pub stops_old: bool,
-    /// `back`: give up the writes that the old server cannot get.
+    /// Give up the writes that the server which becomes the primary cannot get.
     pub force: bool,
     /// Adopt a server although its Unix socket is not taken over.
     pub drops_socket: bool,
@@ -125,7 +125,8 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--force"],
         None,
-        "With back, after --shards: make the old server the primary even if it lacks writes.",
+        "With back: make the old server the primary even if it lacks writes. With --apply: take over from an old server that has died \
+         or lost its data since the sync.",
         Switch(|draft| draft.own.force = true),
     ),
     Flag::new(
@@ -268,8 +269,8 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
     if draft.own.stops_old && verb != Verb::Finish {
         return Err(usage("--stop-old belongs to `rubellite adopt finish`"));
     }
-    if draft.own.force && verb != Verb::Back {
-        return Err(usage("--force belongs to `rubellite adopt back`"));
+    if draft.own.force && verb != Verb::Back && !(verb == Verb::Adopt && draft.own.apply) {
+        return Err(usage("--force belongs to `rubellite adopt back` or --apply"));
     }
     let Growth { shards, replicas, nodes, .. } = &draft.own.growth;
     if *shards == 0 && draft.own.growth != Growth::default() {
@@ -320,6 +321,7 @@ mod tests {
             ("back db:7000", "give one server"),
             ("/run/redis.sock", "by host and port"),
             ("db --stop-old", "finish"),
+            ("db --force", "--apply"),
             ("db --base-port x", "1 to 65535"),
             ("--nosuch", "--nosuch"),
             ("db --shards 0", "1 to 500"),

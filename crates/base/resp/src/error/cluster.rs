@@ -10,6 +10,8 @@ pub const DOWN_READONLY: Error = Error::fixed("CLUSTERDOWN The cluster is down a
 /// Replicas keep their data and their offset after `LOADING` and `NOMASTERLINK`; other errors make them fall back to SYNC.
 pub const SYNC_WHILE_RECOVERING: Error =
     Error::fixed("LOADING This primary has restarted and is checking that no replica has newer data");
+pub const SYNC_OF_BLANK_NODE: Error =
+    Error::fixed("NOMASTERLINK This node has no slots and knows no other node; it may have lost its files");
 pub const SYNC_OF_OTHER_SHARD: Error =
     Error::fixed("NOMASTERLINK This node is not the primary of your shard; it may have taken its address");
 pub const NOT_SERVED: Error = Error::fixed("CLUSTERDOWN Hash slot not served");

@@ -82,6 +82,9 @@ pub const STALE_PRIMARY: Error =
 /// Replicas of every make retry after this code.
 pub const SYNC_WHILE_STALE: Error =
     Error::fixed("NOMASTERLINK Can't SYNC while this restarted primary may have less data than its replicas");
+/// `repl-sync-guard`. Replicas of every make retry after this code.
+pub const SYNC_GUARDED: Error =
+    Error::fixed("NOMASTERLINK Can't SYNC because this primary may lack the replica's data (repl-sync-guard)");
 
 // --- durability replicated
 pub const DURABILITY_OFF: Error = Error::fixed("ERR durability is not set to replicated");

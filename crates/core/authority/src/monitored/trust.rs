@@ -168,7 +168,8 @@ impl Monitored {
         Err(Refusal { why: text::PRIMARY_UNRELATED, claims: false })
     }
 
-    fn dataset(&self, own: Own) -> Dataset {
+    /// This server's data set, to compare with another.
+    pub fn dataset(&self, own: Own) -> Dataset {
         let ids = [own.history.id].into_iter().chain(own.history.second.map(|(id, _)| id));
         Dataset {
             history: ids.map(|id| id.as_bytes().to_vec()).collect(),

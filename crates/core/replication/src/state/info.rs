@@ -18,7 +18,8 @@ impl State {
                 put("role", "slave".to_owned());
                 put("master_host", host.clone());
                 put("master_port", port.to_string());
-                self.link_info(*online, now, end, distrusts_primary, put);
+                let is_guarding = config.replication.repl_sync_guard && self.guard.has_refused();
+                self.link_info(*online, now, end, distrusts_primary || is_guarding, put);
                 // Sentinels never promote a replica of priority 0.
                 let priority = if self.lacks_primary_data() { 0 } else { config.replication.replica_priority };
                 put("slave_priority", priority.to_string());

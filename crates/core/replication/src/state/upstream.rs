@@ -94,6 +94,7 @@ impl State {
         if stage == LinkStage::Connected {
             (upstream.status.was_up, upstream.is_id_shared) = (true, true);
             (upstream.failure, upstream.has_refused) = (None, false);
+            self.guard.link_up();
         }
     }
 

@@ -17,6 +17,8 @@ pub const ORIGIN: &str = "migration";
 
 /// The source's directives that the cutover changes.
 pub const LIMITS: [&str; 2] = ["min-replicas-to-write", "min-replicas-max-lag"];
+/// The directive with which the first server keeps its data if the source loses them.
+const GUARD: &str = "repl-sync-guard";
 /// A fence demands at least this many replicas.
 const FENCED: u64 = 1_000_000;
 
@@ -39,6 +41,22 @@ pub fn is_fenced(source: &Fields) -> bool {
 pub fn unfence_command(state: &State) -> String {
     let [replicas, lag] = state.source_limits.unwrap_or([0, 10]);
     format!("CONFIG SET {} {replicas} {} {lag}", LIMITS[0], LIMITS[1])
+}
+
+/// Whether the source has neither the history in which it had keys, nor has loaded any from a file.
+pub fn has_started_over(source: &Fields, state: &State) -> bool {
+    let has_loaded =
+        source.number("rdb_last_load_keys_loaded") > 0 || source.is("aof_enabled", "1") && source.keys() > 0;
+    let is_lost = |id: &String| !source.is("master_replid", id) && !source.is("master_replid2", id);
+    state.source_history.as_ref().is_some_and(is_lost) && !has_loaded
+}
+
+/// The next [`State::source_history`]. Redis chooses a new ID for its first replica, so one counts only once a server has it too.
+pub fn source_history(state: &State, observed: &Observed) -> Option<String> {
+    let source = observed.source.iter().flatten().find(|it| it.keys() > 0 && !has_started_over(it, state));
+    let is_copied = |id: &&str| observed.servers().any(|it| it.report.info.is("master_replid", id));
+    let current = source.and_then(|it| it.get("master_replid")).filter(is_copied);
+    current.map(str::to_owned).or(state.source_history.clone()).filter(|_| state.is_following)
 }
 
 /// The field of the source's report that says whether its Sentinels call their group as this resource is called.
@@ -98,7 +116,7 @@ pub struct Following {
     pub source: Source,
     /// The run-time directives in which the first server differs from the others.
     pub directives: BTreeMap<String, String>,
-    /// Those and `replicaof`, for its configuration file.
+    /// Those but [`GUARD`], and `replicaof`, for its configuration file.
     pub lines: String,
 }
 
@@ -114,7 +132,9 @@ impl Following {
         ];
         let mut file = Directives::default();
         values.iter().try_for_each(|(name, value)| file.set(name, value))?;
-        let directives = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        // An older image does not start with the guard in its file, so `pod-init` adds it there.
+        let directives = values.into_iter().chain([(GUARD, "yes")]);
+        let directives = directives.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let lines = format!("{}replicaof {} {}\n", file.text(), source.host, source.port);
         Ok(Following { source, directives, lines })
     }

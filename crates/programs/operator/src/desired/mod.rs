@@ -113,8 +113,9 @@ impl<'a> Desired<'a> {
         InvalidSpec.unless(
             following.is_some() || state.origin.is_some() || !state.is_following,
             format!(
-                "migrateFrom cannot be removed before the cutover. To give up, delete the resource and its volumes. If a cutover \
-                 has begun, also send the source {}",
+                "migrateFrom cannot be removed before the cutover. If the source is lost, set migrateFrom.cutOver and \
+                 migrateFrom.force. To give up, delete the resource and its volumes. If a cutover has begun, also send the \
+                 source {}",
                 migration::unfence_command(&state)
             ),
         )?;
@@ -122,6 +123,7 @@ impl<'a> Desired<'a> {
         state.is_following = following.is_some();
         let unfenced = observed.source.iter().flatten().find(|it| state.is_following && !migration::is_fenced(it));
         state.source_limits = unfenced.map(migration::limits).or(state.source_limits);
+        state.source_history = migration::source_history(&state, observed);
         let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
         restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
 

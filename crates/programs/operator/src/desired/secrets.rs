@@ -52,6 +52,9 @@ pub struct State {
     pub is_following: bool,
     /// The [limits](super::migration::LIMITS) that the source of the migration had before any fence.
     pub source_limits: Option<[u64; 2]>,
+    /// The replication ID under which the source of the migration last had keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_history: Option<String>,
     /// The pods' memory limit from which the default `maxmemory` follows.
     pub pod_limit: Option<u64>,
 }

@@ -2,11 +2,15 @@
 //!
 //! The cutover fences the source: it stays a primary, so that its own Sentinels do not replace it, but demands more replicas than
 //! it can have. It then refuses writes, and one command undoes that.
+//!
+//! If the source dies or loses its data first, the first server has the last copy. It keeps it, and takes over only with `force`.
 
 use super::step::{Action, Next, send, step};
 use super::{pods, trial};
 use crate::desired::Desired;
-use crate::desired::migration::{Following, fence, fenced_earlier, is_fenced, is_promoted, limits, unfence_command};
+use crate::desired::migration::{
+    Following, fence, fenced_earlier, has_started_over, is_fenced, is_promoted, limits, unfence_command,
+};
 use crate::desired::secrets::State;
 use crate::names::{Group, pod_of};
 use crate::observed::{Member, Observed};
@@ -59,23 +63,54 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
         );
     }
     let first = follower(desired, observed)?;
+    let (host, port, own) = (&address.host, address.port.to_string(), &first.report.info);
+    let report = observed.source.as_ref().and_then(|it| it.as_ref().ok());
+    let has_lost_data =
+        own.is("master_sync_refused", "1") || report.is_some_and(|it| has_started_over(it, &desired.state));
     // While the source has the data, new settings need no rollout. They may be what the migration lacks, such as memory.
     let has_last_copy = observed.servers().any(|it| it.report.info.keys() > 0)
-        && !observed.source.iter().flatten().any(|it| it.is("role", "master") && it.keys() > 0);
+        && (has_lost_data || !report.is_some_and(|it| it.is("role", "master") && it.keys() > 0));
+    let (wants_cutover, is_forced) =
+        desired.spec.migrate_from.as_ref().map(|it| (it.cut_over, it.cut_over && it.force))?;
+    // An older image does not know every directive.
+    let known = directives.keys().filter(|name| first.report.config.get(name).is_some());
+    let own_values: Vec<String> =
+        known.filter_map(|name| Some([name.clone(), desired.directives.get(name)?.clone()])).flatten().collect();
+    let can_take_over =
+        own.keys() > 0 && own.is("loading", "0") && !own.is_linked() && !own.is("master_sync_in_progress", "1");
+    if is_forced && can_take_over && (has_lost_data || report.is_none()) {
+        return take_over(first, host, &own_values);
+    }
     let restart = pods::restart_outdated(desired, observed).filter(|_| !has_last_copy);
     if let Some(next) = restart.or_else(|| trial::wait(desired, observed)) {
         return Some(next);
     }
-    let (host, port, own) = (&address.host, address.port.to_string(), &first.report.info);
     if !own.is("master_host", host) || !own.is("master_port", &port) {
         let actions = [send(first, &["REPLICAOF", host, &port]), send(first, &["CONFIG", "REWRITE"])];
         return step("Migrating", format!("replicating {host}"), actions);
     }
+    let (name, force) = (&first.pod.name, "set migrateFrom.cutOver and migrateFrom.force");
     let source = match observed.source.as_ref()? {
         Ok(source) => source,
+        Err(cause) if can_take_over => {
+            return failing(format!(
+                "cannot use {host}: {cause}. If it is lost, {force} to continue with the keys of {name}"
+            ));
+        }
         Err(cause) => return failing(format!("cannot use {host}: {cause}")),
     };
-    let wants_cutover = desired.spec.migrate_from.as_ref().is_some_and(|it| it.cut_over);
+    if has_lost_data && can_take_over {
+        return Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
+            "{host} lacks data that {name} has copied from it. To continue with the {} keys of {name}, {force}. To copy {host} \
+             again, delete the resource and its volumes",
+            own.keys()
+        ))));
+    } else if has_lost_data && !is_forced {
+        return Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
+            "{host} has restarted without its data, and {name} has no copy of them. Restore {host}, or {force} to continue with \
+             what it has now"
+        ))));
+    }
     if source.is_cluster() {
         return refused(format!("{host} must not be a cluster node"));
     } else if !source.is("role", "master") {
@@ -109,12 +144,19 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     } else if !wants_cutover {
         return Some(Next::Wait(format!("in sync with {host}; set migrateFrom.cutOver to take over")));
     }
-    let own_values = directives.keys().filter_map(|name| Some([name.clone(), desired.directives.get(name)?.clone()]));
-    let action = Action::CutOver { pod: first.pod.name.clone(), directives: own_values.flatten().collect() };
+    let action = Action::CutOver { pod: first.pod.name.clone(), directives: own_values };
     let undo = unfence_command(&desired.state);
     let message =
         format!("comparing the data with {host}, and taking over from it ({undo} lets it accept writes again)");
     step("CuttingOver", message, [action])
+}
+
+/// Promotes the first server without the source, and gives it these names and values.
+fn take_over(first: &Member, host: &str, directives: &[String]) -> Option<Next> {
+    let settings: Vec<&str> = ["CONFIG", "SET"].into_iter().chain(directives.iter().map(String::as_str)).collect();
+    let actions = [&["REPLICAOF", "NO", "ONE"][..], &settings, &["CONFIG", "REWRITE"]].map(|words| send(first, words));
+    let (name, keys) = (&first.pod.name, first.report.info.keys());
+    step("TakingOver", format!("promoting {name} with its {keys} keys; any later writes to {host} are lost"), actions)
 }
 
 /// The source may have got Sentinels after [`check_source`](crate::desired::migration::check_source), or may hide its channels.

@@ -463,6 +463,65 @@ fn a_migration_is_cut_over_only_on_request_and_then_ends() {
     assert_eq!(completes(&mut model), [""; 0]);
 }
 
+fn primary_source(more: &str) -> Option<Result<discovery::Fields, String>> {
+    Some(Ok(discovery::Fields::of_lines(&format!("role:master\nredis_version:7.0.0\n{more}"))))
+}
+
+/// A single server without a volume that is in sync with a source that has keys.
+fn in_sync() -> Model {
+    let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
+    model.observed.source = primary_source("master_replid:old\ndb0:keys=16384");
+    model.run();
+    assert!(matches!(model.run().1, Next::Wait(text) if text.contains("cutOver")));
+    model
+}
+
+#[test]
+fn a_follower_takes_over_from_a_lost_source_only_when_forced() {
+    let (down, refuses) = (("master_link_status", "down"), ("master_sync_refused", "1"));
+    for (report, fields) in [
+        (Some(Err("refused".into())), vec![down]),
+        (primary_source("master_replid:new\ndb0:keys=1"), vec![down, refuses]),
+    ] {
+        let mut model = in_sync();
+        assert_eq!(model.member("db-shard-0-0").report.config.text("repl-sync-guard"), "yes");
+        model.observed.source = report;
+        model.spec["migrateFrom"]["cutOver"] = json!(true);
+        model.spec["migrateFrom"]["force"] = json!(true);
+        assert!(!matches!(planned(&mut model), Next::Step(_)), "the follower still reaches the source");
+
+        fields.iter().for_each(|(name, value)| model.member("db-shard-0-0").report.info.set(name, value));
+        assert!(matches!(planned(&mut model), Next::Step(step) if step.reason == "TakingOver"));
+
+        model.spec["migrateFrom"]["force"] = json!(false);
+        assert!(matches!(planned(&mut model), Next::Blocked(it) if it.message.contains("migrateFrom.force")));
+
+        model.spec["resources"] = json!({"limits": {"memory": "1Gi"}});
+        assert!(!model.run().0.iter().any(|step| step.starts_with("restarting")), "it has the last copy");
+        fields.iter().for_each(|(name, value)| model.member("db-shard-0-0").report.info.set(name, value));
+        model.member("db-shard-0-0").report.info.set("db0", "keys=0");
+        model.spec["migrateFrom"]["force"] = json!(true);
+        let takes_over = matches!(planned(&mut model), Next::Step(step) if step.reason != "Restarting");
+        assert!(!takes_over, "the follower has nothing to take over with");
+    }
+}
+
+#[test]
+fn a_cutover_does_not_complete_after_the_source_and_the_follower_have_lost_the_data() {
+    let mut model = in_sync();
+    model.observed.source = primary_source("master_replid:new");
+    model.spec["migrateFrom"]["cutOver"] = json!(true);
+    for (name, value) in [("master_replid", "new"), ("db0", "keys=0")] {
+        model.member("db-shard-0-0").report.info.set(name, value);
+    }
+    assert!(matches!(planned(&mut model), Next::Blocked(it) if it.cause == Cause::DataWouldBeLost));
+    // A failover, and restarts from a snapshot and from an AOF.
+    for intact in ["master_replid2:old", "rdb_last_load_keys_loaded:5", "aof_enabled:1\ndb0:keys=5"] {
+        model.observed.source = primary_source(&format!("master_replid:new\n{intact}"));
+        assert!(matches!(planned(&mut model), Next::Step(step) if step.reason == "CuttingOver"), "{intact}");
+    }
+}
+
 #[test]
 fn a_resource_with_data_does_not_become_a_replica() {
     let mut model = stored("standalone");

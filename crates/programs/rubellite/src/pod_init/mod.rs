@@ -101,7 +101,8 @@ fn run(host: &str, mount: &Path, directory: &Path) -> Result<(), Error> {
     if let Some(follow) = settings.follows(host)
         && (previous.is_none() || lines.iter().any(|line| line.starts_with("replicaof ")))
     {
-        lines = follow.lines().map(str::to_owned).collect();
+        // The operator leaves the guard out of its files, because an older image would not start with it.
+        lines = follow.lines().chain(["repl-sync-guard yes"]).map(str::to_owned).collect();
     }
     lines.extend(previous.iter().flat_map(|previous| kept_databases(previous, &template)));
     lines.push(format!("{announce} {host}\n"));
@@ -331,6 +332,7 @@ mod tests {
     fn the_source_of_a_migration_is_followed_only_until_the_cutover() {
         let follows = |host, file| {
             let text = start(host, r#""sentinels":[],"follow":"replicaof source 1\n""#, file).unwrap();
+            assert_eq!(text.contains("repl-sync-guard yes\n"), text.contains("replicaof source 1\n"));
             text.contains("replicaof source 1\n")
         };
         assert!(follows("a", ("other", "")) && follows("a", (CONFIG, "replicaof typo 1\n")));

@@ -279,6 +279,7 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         return Err(error::replication::SYNC_WHILE_STALE);
     }
     crate::sync_checks::may_serve_replica(server, &client.info, &announced)?;
+    crate::sync_guard::may_serve_replica(server, &announced, wish)?;
     if !client.out.is_empty() {
         return Err(error::replication::SYNC_PENDING_OUTPUT);
     }

@@ -22,6 +22,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
     let has_limit = control.config.clients.client_output_buffer_limit.replica_given;
     put("repl_output_limit_set", u8::from(has_limit).to_string());
+    if let Some(status) = crate::sync_guard::status(server) {
+        put("repl_sync_guard", status.to_owned());
+    }
     put("serving_state", verdict.name().to_owned());
     put("serving_reason", verdict.reason().map_or("none", |reason| reason.name()).to_owned());
     put("serving_lease_ms", lease_ms.map_or("-1".to_owned(), |ms| ms.to_string()));

@@ -7,7 +7,7 @@
 //! An error ends the link with the data and the offset untouched, and the next attempt follows after the usual pause.
 
 use authority::dataset::Dataset;
-use authority::monitored::{Own, Refusal};
+use authority::monitored::Refusal;
 use journal::{ReplId, ReplOffset};
 use node::control::Role;
 use node::server::Server;
@@ -15,13 +15,15 @@ use replication::follower::LinkError;
 use roster::{Greeting, Report, Upstream};
 
 use crate::sync_checks;
+use crate::sync_guard::{self, own};
 
 /// The rules that apply to one connection to a primary.
 pub(super) enum Check {
     /// Whatever answers at the address is the primary.
     None,
-    /// Sentinels monitor this replica: see [`authority::monitored`].
-    Sentinel,
+    /// The primary must have this replica's data: by the rules of [`authority::monitored`] if Sentinels monitor the replica, and by
+    /// those of [`replication::SyncGuard`] with `repl-sync-guard`.
+    Data { is_monitored: bool, is_guarded: bool },
     /// The primary must be the expected cluster node, and must not have lost data.
     Cluster,
 }
@@ -29,13 +31,15 @@ pub(super) enum Check {
 impl Check {
     /// Selects the rules for a connection that has just been established.
     pub fn of(server: &Server) -> Check {
-        if let Some(node) = &server.cluster {
-            // A node that is alone can only be replicating a standalone server, which has no node ID.
-            return if node.view().nodes().len() == 1 { Check::None } else { Check::Cluster };
+        // A node that is alone can only be replicating a standalone server, which has no node ID.
+        if server.cluster.as_ref().is_some_and(|node| node.view().nodes().len() > 1) {
+            return Check::Cluster;
         }
-        let is_monitored = server.watched.with(|monitored| monitored.verifies_primary(|| server.has_sentinel_client()));
-        if is_monitored && !server.replication.with(|state| state.is_handing_over()) {
-            Check::Sentinel
+        let is_monitored = server.cluster.is_none()
+            && server.watched.with(|monitored| monitored.verifies_primary(|| server.has_sentinel_client()));
+        let is_guarded = sync_guard::is_on(server);
+        if (is_monitored || is_guarded) && !server.replication.with(|state| state.is_handing_over()) {
+            Check::Data { is_monitored, is_guarded }
         } else {
             Check::None
         }
@@ -45,7 +49,7 @@ impl Check {
     pub fn probes(&self, greeting: Option<&Greeting>, report: Option<&Report>) -> Vec<Vec<String>> {
         let own: &[&[&str]] = match self {
             Check::None => &[],
-            Check::Sentinel => &[&["INFO"]],
+            Check::Data { .. } => &[&["INFO"]],
             Check::Cluster => &sync_checks::PROBES,
         };
         let report = greeting.map(|_| ("durability-copy", report.map(Report::to_string).unwrap_or_default()));
@@ -77,7 +81,7 @@ impl Check {
             Ok(Upstream::Unverified) => self.probed(server, others),
             Ok(Upstream::Leader) => match std::mem::replace(self, Check::None) {
                 Check::Cluster => sync_checks::verify_primary(server, others, true).map_err(untrusted),
-                Check::None | Check::Sentinel => Ok(()),
+                Check::None | Check::Data { .. } => Ok(()),
             },
         }
     }
@@ -86,15 +90,22 @@ impl Check {
     pub fn probed(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
         let now = server.sentinel_time();
         match (&*self, replies.first()) {
-            (Check::None, _) => Ok(()),
-            (Check::Sentinel, Some(Some(info))) => {
+            (&Check::Data { is_monitored, is_guarded }, Some(Some(info))) => {
                 let (own, primary) = (own(server), Dataset::parse(info));
-                server.watched.with(|monitored| monitored.judge(now, own, &primary)).map_err(refused)?;
+                // Both judge, so that the guard also learns of a primary that the other rules refuse only for a time.
+                let guarded = if is_guarded { sync_guard::verify_primary(server, &primary) } else { Ok(()) };
+                if is_monitored {
+                    server.watched.with(|monitored| monitored.judge(now, own, &primary)).map_err(refused)?;
+                }
+                guarded.map_err(untrusted)?;
                 *self = Check::None;
                 Ok(())
             }
-            (Check::Sentinel, _) => server.watched.with(|monitored| monitored.may_ask(now)).map_err(refused),
+            (Check::Data { is_monitored: true, .. }, _) => {
+                server.watched.with(|monitored| monitored.may_ask(now)).map_err(refused)
+            }
             (Check::Cluster, _) => sync_checks::verify_primary(server, replies, false).map_err(untrusted),
+            (Check::None | Check::Data { .. }, _) => Ok(()),
         }
     }
 
@@ -103,24 +114,15 @@ impl Check {
         match self {
             Check::None => Ok(()),
             Check::Cluster => sync_checks::verify_full_sync(server, offset.0).map_err(untrusted),
-            Check::Sentinel => {
+            &Check::Data { is_monitored, is_guarded } => {
                 let (now, own) = (server.sentinel_time(), own(server));
-                server.watched.with(|monitored| monitored.judge_position(now, own, id, offset)).map_err(refused)
+                if is_monitored {
+                    server.watched.with(|monitored| monitored.judge_position(now, own, id, offset)).map_err(refused)?;
+                }
+                // Each attempt may cost the primary a snapshot, and this error makes the pauses grow.
+                if is_guarded { sync_guard::verify_snapshot(server, id).map_err(LinkError::Refused) } else { Ok(()) }
             }
         }
-    }
-}
-
-fn own(server: &Server) -> Own {
-    let fresh_until = server.replication.with(|state| state.link().fresh_until);
-    Own {
-        history: server.journal.history(),
-        end: server.journal.end().0,
-        // Sentinels compare whole offsets, and must not promote a replica that has begun a full sync.
-        ignored_bytes: if server.has_sentinel_client() { 0 } else { server.replication.keepalive_bytes() },
-        keys: server.engine.counts().values().map(|tally| tally.keys as u64).sum(),
-        age_ms: (fresh_until != 0).then(|| server.engine.now().0 - fresh_until),
-        is_electable: server.control.load().config.replication.replica_priority != 0,
     }
 }
 

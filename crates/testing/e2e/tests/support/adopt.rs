@@ -52,6 +52,20 @@ impl Folder {
             }
         }
     }
+
+    /// Kills the processes, and deletes all their files but the configuration.
+    pub fn wipe_processes(&self) {
+        self.kill_processes();
+        let servers = std::fs::read_dir(self.path()).into_iter().flatten().flatten();
+        for file in servers.flat_map(|server| std::fs::read_dir(server.path())).flatten().flatten().map(|it| it.path())
+        {
+            if file.is_dir() {
+                std::fs::remove_dir_all(file).unwrap();
+            } else if file.extension().is_none_or(|it| it != "conf") || file.ends_with("nodes.conf") {
+                std::fs::remove_file(file).unwrap();
+            }
+        }
+    }
 }
 
 impl Drop for Folder {

@@ -12,6 +12,7 @@
 //!
 //! The record has one pair per node: first the primaries, then their replicas in turn.
 
+mod compare;
 mod nodes;
 mod plan;
 mod preflight;
@@ -25,8 +26,9 @@ use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
+pub use nodes::is_blank;
 pub use preflight::before_back;
-pub use switch::proxy_address;
+pub use switch::{NODE_LEADS, SWITCH, before_takeover, first_node, proxy_address};
 
 /// Notes in the record.
 const SHARDS: &str = "shards";
@@ -57,7 +59,7 @@ fn steps(record: &Record) -> Vec<Box<dyn Step>> {
     let Some(first) = record.pairs.first() else { return Vec::new() };
     let mut steps: Vec<Box<dyn Step>> = vec![
         Box::new(nodes::Start(first.clone())),
-        Box::new(nodes::Compare(first.clone())),
+        Box::new(compare::Compare(first.clone())),
         Box::new(switch::Switch(first.clone(), proxy_address(record))),
     ];
     steps.extend(record.addresses(OLD_REPLICAS).into_iter().map(|at| Box::new(switch::Repoint(at)) as Box<dyn Step>));

@@ -15,7 +15,7 @@ use crate::recipe::Pair;
 use crate::settings::{self, Settings};
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
-use crate::{config_file, ours};
+use crate::{config_file, guard, ours};
 
 /// A node of `--nodes` keeps its own values of the directives that begin so.
 const OF_ITS_HOST: [&str; 10] = [
@@ -32,16 +32,19 @@ const OF_ITS_HOST: [&str; 10] = [
 ];
 
 pub struct Start(pub Pair);
-pub struct Compare(pub Pair);
 
 pub fn replicate<'a>(host: &'a str, port: &'a str) -> [&'a str; 5] {
     ["CLUSTER", "REPLICATE", "STANDALONE", host, port]
 }
 
+/// Whether a node has no slots and knows no other node.
+pub fn is_blank(link: &mut Link) -> Result<bool> {
+    Ok(matches!(&members::nodes(link)?[..], [only] if only.slots.is_empty()))
+}
+
 pub fn check_empty(link: &mut Link) -> Result<()> {
-    let is_alone = matches!(&members::nodes(link)?[..], [only] if only.slots.is_empty());
     let has_keys = link.info()?.numbered("db").next().is_some();
-    if is_alone && !has_keys { Ok(()) } else { Err(Error::NotEmpty(link.address.clone())) }
+    if is_blank(link)? && !has_keys { Ok(()) } else { Err(Error::NotEmpty(link.address.clone())) }
 }
 
 impl Start {
@@ -51,11 +54,15 @@ impl Start {
     }
 
     /// Users and settings may have changed since the switchover, so later nodes get those of the first.
-    fn settings(&self, work: &Work) -> Result<Settings> {
-        match self.0.number {
-            1 => settings::take(work, &self.0.old, work.record.note(PROXY).is_none()),
-            _ => settings::take(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none()),
+    fn settings(&self, work: &mut Work) -> Result<Settings> {
+        if self.0.number > 1 {
+            return settings::take(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none());
         }
+        let info = work.info(&self.0.old)?;
+        guard::note_source(&mut work.record, &self.0, &info)?;
+        let mut settings = settings::take(work, &self.0.old, work.record.note(PROXY).is_none())?;
+        settings.text += &format!("{} yes\n", guard::DIRECTIVE);
+        Ok(settings)
     }
 }
 
@@ -114,6 +121,8 @@ impl Step for Start {
         let link = work.connect(&self.0.ours());
         if let Err(error) = link.and_then(|mut link| commands.iter().try_for_each(|words| link.ask(words).map(drop))) {
             work.screen.tell(&format!("{error}. This node still holds a copy of the data"));
+        } else {
+            guard::lift(work, &self.0.ours());
         }
         Ok(())
     }
@@ -136,25 +145,6 @@ fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()
         }
     }
     link.try_ask(&["ACL", "SAVE"]).map(drop)
-}
-
-impl Step for Compare {
-    fn name(&self) -> String {
-        "compare-1".to_owned()
-    }
-
-    fn plan(&self) -> String {
-        format!("give {} all slots, replicate {} into it, and compare the data", self.0.ours(), self.0.old)
-    }
-
-    fn run(&self, work: &mut Work) -> Result<()> {
-        sync(work, &self.0)?;
-        copy::Compare(self.0.clone()).run(work)
-    }
-
-    fn undo(&self, _: &mut Work) -> Result<()> {
-        Ok(())
-    }
 }
 
 /// Makes the first node a replica of the old server, and waits until it could take over at once.

@@ -18,6 +18,7 @@ use crate::cluster::members::digits;
 use crate::deployment::{Deployment, Kind, is_here};
 use crate::error::{Error, Result};
 use crate::finding::{Finding, Weight};
+use crate::guard;
 use crate::place::members;
 use crate::recipe::{self, Pair};
 use crate::record::Record;
@@ -206,8 +207,8 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
         let mut block =
             |what: String, remedy: &str| findings.push(Finding::blocker(format!("{address} {what}"), "", remedy));
         // This changes nothing on a primary.
-        if link.ask(&nodes::replicate("NO", "ONE")).is_err() {
-            block("cannot replicate a standalone server".to_owned(), "run this version of Rubellite on it");
+        if link.ask(&nodes::replicate("NO", "ONE")).is_err() || link.setting(guard::DIRECTIVE)?.is_none() {
+            block("cannot safely replicate a standalone server".to_owned(), "run this version of Rubellite on it");
         }
         if link.setting("cluster-databases")?.and_then(|count| count.parse::<u32>().ok()).unwrap_or(1) < needs.databases
         {

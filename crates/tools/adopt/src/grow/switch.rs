@@ -18,7 +18,7 @@ use crate::work::Work;
 const OF_THE_PROXY: [&str; 8] =
     ["bind", "protected-mode", "tls-", "tcp-", "timeout", "maxclients", "client-", "proto-max"];
 
-const SWITCH: &str = "switch";
+pub const SWITCH: &str = "switch";
 /// In the record: whether the first node has accepted writes that the old server gets only as its replica.
 pub const NODE_LEADS: &str = "node-leads";
 /// Its value after `back --force`: those writes are given up.
@@ -44,11 +44,25 @@ pub fn revive(work: &mut Work) -> Result<()> {
     }
 }
 
-/// Writes the proxy's configuration, with `port` choosing the port of each door.
-fn configure(work: &Work, pair: &Pair, doors: &[Door], port: fn(&Door) -> u16) -> Result<Address> {
-    let (server, (host, own_port)) = (&work.access.server, order(&proxy_address(&work.record)));
+/// Writes the proxy's configuration from the old server's current settings, and returns those.
+pub fn prepare_proxy(work: &Work, pair: &Pair, doors: &[Door]) -> Result<String> {
     let taken = settings::take(work, &pair.old, !doors.is_empty())?.text;
-    let taken = taken.lines().filter(|line| OF_THE_PROXY.iter().any(|name| line.starts_with(name)));
+    configure(work, pair, &taken, doors, |door| door.public).map(|_| taken)
+}
+
+/// The node is about to take over without the old server. An interrupted rehearsal may have left the proxy on other ports.
+pub fn before_takeover(work: &Work, pair: &Pair, doors: &[Door]) -> Result<()> {
+    let proxy = ours::proxy(&work.record);
+    proxy.stop()?;
+    let taken = std::fs::read_to_string(&proxy.files.config).map_err(Error::file(&proxy.files.config))?;
+    configure(work, pair, &taken, doors, |door| door.public).map(drop)
+}
+
+/// Writes the proxy's configuration from the lines `taken`, with `port` choosing the port of each door.
+fn configure(work: &Work, pair: &Pair, taken: &str, doors: &[Door], port: fn(&Door) -> u16) -> Result<Address> {
+    let (server, (host, own_port)) = (&work.access.server, order(&proxy_address(&work.record)));
+    let is_carried = |line: &&str| OF_THE_PROXY.iter().any(|name| line.starts_with(name));
+    let taken = taken.lines().filter(is_carried).filter(|line| !line.starts_with("tls-port "));
     let mut lines: Vec<String> = taken.chain(["port 0"]).map(str::to_owned).collect();
     lines.extend(doors.iter().map(|door| format!("{} {}", door.name, port(door))));
     if doors.is_empty() {
@@ -69,14 +83,16 @@ fn configure(work: &Work, pair: &Pair, doors: &[Door], port: fn(&Door) -> u16) -
 fn rehearse(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<()> {
     let proxy = ours::proxy(&work.record);
     proxy.stop()?;
-    let address = configure(work, pair, doors, |door| door.aside)?;
+    let taken = prepare_proxy(work, pair, doors)?;
+    let address = configure(work, pair, &taken, doors, |door| door.aside)?;
     proxy.start()?;
     let reply = work.connect(&address).and_then(|mut link| link.ask(&["EXISTS", "key"]));
     proxy.stop()?;
-    reply.and_then(|_| configure(work, pair, doors, |door| door.public)).map(drop)
+    reply.and_then(|_| configure(work, pair, &taken, doors, |door| door.public)).map(drop)
 }
 
-fn node(work: &mut Work, pair: &Pair) -> Result<Seated> {
+/// The first node, once it has loaded its data.
+pub fn first_node(work: &mut Work, pair: &Pair) -> Result<Seated> {
     nodes::wait_until_loaded(work, &pair.ours())?;
     Seated::behind(ours::proxy(&work.record), work.connect(&pair.ours())?)
 }
@@ -109,7 +125,7 @@ impl Step for Switch {
             work.record.set_note("tls-replication", &before)?;
             old.link.ask(&["CONFIG", "SET", "tls-replication", tls])?;
         }
-        let node = node(work, pair)?;
+        let node = first_node(work, pair)?;
         seat::exchange(work, pair, node, old)?;
         work.record.set_note(NODE_LEADS, "yes")
     }
@@ -132,7 +148,7 @@ impl Step for Switch {
             // A rehearsal may have been interrupted.
             proxy.stop()?;
         }
-        match (!discards).then(|| node(work, pair)) {
+        match (!discards).then(|| first_node(work, pair)) {
             Some(Ok(node)) => seat::exchange(work, pair, old, node)?,
             None | Some(Err(Error::Connect { .. })) => {
                 proxy.stop().and_then(|()| seat::alone(work, pair, old, true))?
@@ -144,7 +160,6 @@ impl Step for Switch {
             link.ask(&["CONFIG", "SET", "tls-replication", before])?;
             link.try_ask(&["CONFIG", "REWRITE"])?;
         }
-        let _ = std::fs::remove_file(&proxy.files.config);
         Ok(())
     }
 }

@@ -6,13 +6,12 @@ use discovery::Fields;
 use inspect::text;
 
 use super::doors::{self, Door};
-use crate::compare;
 use crate::error::{Error, Result};
-use crate::ours;
 use crate::recipe::Pair;
 use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
 use crate::work::{Seen, Work};
+use crate::{compare, guard, ours};
 
 /// How long the same refusal may come back before it counts.
 const REFUSED: Duration = Duration::from_secs(8);
@@ -71,7 +70,9 @@ fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Setting
     }
     let info = link.info()?;
     work.record.set_note(&format!("old-{}", pair.number), info.text("config_file"))?;
+    guard::note_source(&mut work.record, pair, &info)?;
     let text = &mut settings.text;
+    text.push_str(&format!("{} yes\n", guard::DIRECTIVE));
     for name in ["port", "tls-port"] {
         let port = doors.iter().find(|door| door.name == name).map_or(0, |door| door.ours);
         text.push_str(&format!("{name} {port}\n"));
@@ -124,12 +125,16 @@ impl Step for Compare {
 pub fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<()> {
     let (old, ours) = (pair.old.clone(), pair.ours());
     let mut refused: Option<(String, Instant)> = None;
-    work.wait("waiting for the full sync", move |work| {
+    let own = work.wait("waiting for the full sync", |work| {
         let info = work.info(&ours)?;
         if info.is_linked() && !info.is("master_sync_in_progress", "1") {
-            return Ok(Seen::Is(()));
+            return Ok(Seen::Is(info));
         }
-        match (info.get("master_link_down_reason"), &refused) {
+        if guard::is_refusing(&info) {
+            guard::overrule(work, pair)?;
+        }
+        // The reason is that of the last attempt, and stays during the next sync.
+        match (info.get("master_link_down_reason").filter(|_| !info.is("master_sync_in_progress", "1")), &refused) {
             (Some(why), Some((before, since))) if why == before && since.elapsed() > REFUSED => {
                 return Err(Error::SyncFailed { from: old.clone(), reason: why.to_owned() });
             }
@@ -139,7 +144,14 @@ pub fn wait_for_copy(work: &mut Work, pair: &Pair) -> Result<()> {
         // What the old one does meanwhile is a sign of life, too.
         let theirs = work.info(&old).unwrap_or_default();
         Ok(Seen::NotYet(progress(&info, &theirs)))
-    })
+    })?;
+    // A server that an earlier release has started does not know the directive.
+    work.connect(&ours)?.try_ask(&["CONFIG", "SET", guard::DIRECTIVE, "yes"])?;
+    let theirs = work.info(&old)?;
+    match own.is("master_replid", theirs.text("master_replid")) {
+        true => guard::note_source(&mut work.record, pair, &theirs),
+        false => Ok(()),
+    }
 }
 
 fn progress(ours: &Fields, old: &Fields) -> String {

@@ -8,6 +8,7 @@ use super::doors::{self, Who};
 use super::seat;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
+use crate::guard;
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::step::Step;
@@ -66,6 +67,15 @@ impl Step for Release {
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {
+        self.detach(work)?;
+        let ours = if work.record.kind == Kind::Grow { self.0.ours() } else { self.0.old.clone() };
+        guard::lift(work, &ours);
+        Ok(())
+    }
+}
+
+impl Release {
+    fn detach(&self, work: &mut Work) -> Result<()> {
         let doors = doors::noted(&work.record, &self.0).ok_or_else(|| Error::NoPorts(self.0.old.clone()))?;
         let Some(mut old) = seat::find(work, &self.0, &doors, Who::Old)? else {
             work.screen.tell("it is not running, or was detached before");

@@ -63,7 +63,8 @@ impl Step for Exchange {
 pub struct Seated {
     pub who: Who,
     pub link: Link,
-    info: Fields,
+    /// As it was when the server was found, or last got a primary.
+    pub info: Fields,
     pub is_public: bool,
     /// The ports that it changes itself.
     pub doors: Vec<Door>,
@@ -240,6 +241,21 @@ pub fn alone(work: &mut Work, pair: &Pair, mut old: Seated, follows_ours: bool) 
     announce(work, pair, &mut old, true)?;
     rewrite(work, &mut old);
     Ok(())
+}
+
+/// Promotes `heir` without waiting for the old server. If that runs, it becomes a replica, and [`exchange`] has the rest to do.
+pub fn take_over(work: &mut Work, pair: &Pair, mut heir: Seated, old: Option<Seated>) -> Result<()> {
+    heir.link.ask(&heir.replicaof(None))?;
+    let Some(mut old) = old else {
+        heir.open()?;
+        announce(work, pair, &mut heir, true)?;
+        rewrite(work, &mut heir);
+        return Ok(());
+    };
+    check_free(&old.doors, Who::Old)?;
+    know_password(work, pair, &mut heir.link, &mut old.link)?;
+    old.close()?;
+    old.follow(&heir.upstream)
 }
 
 /// Where the one who leaves goes, nobody may be.

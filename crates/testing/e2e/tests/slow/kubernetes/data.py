@@ -5,6 +5,7 @@ import datetime
 import os
 import secrets
 import shutil
+import ssl
 import subprocess
 import threading
 import time
@@ -20,6 +21,7 @@ SMALL: dict[str, Any] = {"config": {"threads": 1}, "proxy": {"replicas": 1, "con
 STORED = {**SMALL, "storage": {"size": "1Gi"}}
 DURABLE = {**STORED, "config": {"threads": 1, "durability": "replicated"}}
 KEYS = [f"key:{number}" for number in range(100)]
+SOURCE = "10.200.0.1"
 
 
 @contextlib.contextmanager
@@ -226,11 +228,57 @@ def lost_zone() -> None:
         db.check_keys(KEYS + writer.acknowledged)
 
 
-def move_in() -> None:
-    """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
-    host, password = "10.200.0.1", 'old "password"'
+def valkey() -> str:
     program = shutil.which("valkey-server", path=f"{os.environ.get('RUBELLITE_PEERS')}/bin:{os.environ['PATH']}")
     assert program, "this needs Valkey"
+    return program
+
+
+@contextlib.contextmanager
+def running_source(*arguments: str, tls: ssl.SSLContext | None = None) -> Iterator[Connection]:
+    """A Valkey without persistence at `SOURCE`, with the password `old`. It is killed afterwards."""
+    command = [valkey(), "--bind", SOURCE, "--requirepass", "old", "--save", "", "--repl-diskless-sync-delay", "0", *arguments]
+
+    def answers() -> bool:
+        with contextlib.suppress(OSError):
+            return bool(Connection(SOURCE, "default", "old", tls))
+        return False
+
+    with subprocess.Popen(command, cwd=WORK, stdout=subprocess.DEVNULL) as source:
+        try:
+            until("the source", answers)
+            yield Connection(SOURCE, "default", "old", tls)
+        finally:
+            source.kill()
+
+
+def lost_source() -> None:
+    """The source dies, and returns empty. The follower keeps the only copy, and takes over when a person says so."""
+    for spec, returns in ({"topology": "standalone", **SMALL}, True), ({"topology": "sentinel", **STORED}, False):
+        with namespace("orphan") as db, contextlib.ExitStack() as stack:
+            with running_source() as old:
+                for key in KEYS:
+                    old("SET", key, key)
+                db.put_secret("old", {"password": "old"})
+                db.create(**spec, migrateFrom={"host": SOURCE, "credentialsSecret": "old"})
+                until("the sync", lambda db=db: "cutOver" in db.condition("Progressing")["message"])
+            db.patch(migrateFrom={"cutOver": True})
+            db.reports("MigrationFailing", "migrateFrom.force")
+            if returns:
+                stack.enter_context(running_source())("SET", "newer", 1)
+                db.reports("DataWouldBeLost", f"the {len(KEYS)} keys")
+            assert db.condition("Ready")["reason"] == "Creating"
+            db.patch(migrateFrom={"force": True})
+            until("the Service", lambda db=db: db.condition("Ready")["reason"] == "Serving")
+            db.patch(migrateFrom=None)
+            db.settle()
+            db.check_keys(KEYS)
+            assert db.ask(db.primary(), "CONFIG", "GET", "repl-sync-guard")[1] == "no"
+
+
+def move_in() -> None:
+    """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
+    host, password, program = SOURCE, 'old "password"', valkey()
 
     def old(*words):
         return Connection(host, "default", password, None)(*words)
@@ -283,4 +331,15 @@ def move_in() -> None:
                     db.kubectl("delete", "pod", db.primary())
 
 
-ALL = [copied_group, copied_cluster, lost_sentinels, lost_witnesses, lost_primaries, lost_volume, own_archive, lost_zone, move_in]
+ALL = [
+    copied_group,
+    copied_cluster,
+    lost_sentinels,
+    lost_witnesses,
+    lost_primaries,
+    lost_volume,
+    own_archive,
+    lost_zone,
+    move_in,
+    lost_source,
+]

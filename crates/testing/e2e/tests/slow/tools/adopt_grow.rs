@@ -231,6 +231,7 @@ fn a_server_on_another_host_keeps_its_address_and_refuses_writes() {
 enum Victim {
     OnlyTheTool,
     Nodes,
+    NodesAndTheirDisks,
 }
 
 /// Runs the tool until its record has gained a line, and kills it. Returns that line, or `None` if the tool has succeeded.
@@ -243,8 +244,10 @@ fn interrupt(folder: &Folder, words: &[String], seen: &[String], victim: Victim)
             |line: &&str| (line.starts_with("begun") || line.starts_with("note pause")) && !seen.contains(&name(line));
         if let Some(line) = record().lines().skip(known).find(is_new) {
             tool.kill().and_then(|()| tool.wait()).unwrap();
-            if victim == Victim::Nodes {
-                folder.kill_processes();
+            match victim {
+                Victim::OnlyTheTool => {}
+                Victim::Nodes => folder.kill_processes(),
+                Victim::NodesAndTheirDisks => folder.wipe_processes(),
             }
             return Some(name(line));
         }
@@ -283,6 +286,110 @@ fn every_step_is_interrupted_and_no_acknowledged_write_is_lost() {
         assert!(steps.contains("join") && steps.contains("spread"), "{steps}");
         load.finish();
         has_all_items(&mut old.connect());
+    }
+}
+
+/// Runs the tool, which must fail with this text.
+#[track_caller]
+fn fails(folder: &Folder, words: &[impl AsRef<std::ffi::OsStr>], text: &str) {
+    let output = adopt(&folder.path(), words).unwrap();
+    assert!(output.status.code() == Some(1) && output.stderr.contains(text), "{text}: {output:?}");
+}
+
+/// A wiped node loses the writes that only it had, so there is no writer here.
+#[test]
+fn every_step_is_interrupted_with_a_wipe_and_the_old_server_keeps_the_data() {
+    let finish = ["finish".to_owned()];
+    let (mut seen, mut is_applied) = (Vec::new(), false);
+    loop {
+        let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+        let ((words, _), mut direct) = (apply(&old, "--shards 2"), old.connect());
+        let command = if is_applied { &finish[..] } else { &words };
+        if is_applied {
+            succeeds(&folder.path(), &words);
+            let node = Connection::open(words[5].parse().unwrap()).unwrap().run("INFO replication");
+            let text = node.text();
+            let aside = text.split("port=").nth(1).and_then(|rest| rest.split(',').next()).unwrap();
+            direct = Connection::open(aside.parse().unwrap()).unwrap();
+        }
+        let Some(step) = interrupt(&folder, command, &seen, Victim::NodesAndTheirDisks) else {
+            if std::mem::replace(&mut is_applied, true) {
+                break;
+            }
+            continue;
+        };
+        let rerun = adopt(&folder.path(), command).unwrap();
+        if rerun.status.success() {
+            has_all_items(&mut old.connect());
+        } else if adopt(&folder.path(), &["back", "--force"]).unwrap().status.success() {
+            assert!(rerun.stderr.contains("has restarted without the data"), "{step}: {rerun:?}");
+            has_all_items(&mut old.connect());
+        } else {
+            assert!(is_applied && rerun.stderr.contains("has restarted without the data"), "{step}: {rerun:?}");
+            has_all_items(&mut direct);
+        }
+        seen.push(step);
+    }
+    let seen = seen.join(", ");
+    assert!(["compare-1", "switch", "refresh", "join", "spread"].iter().all(|step| seen.contains(step)), "{seen}");
+}
+
+#[test]
+fn a_server_that_returns_empty_after_the_switchover_does_not_erase_the_old_one() {
+    for more in ["", "--shards 2"] {
+        let (old, folder) = (old_server(&Program::valkey(), "appendonly yes\n"), Folder::new());
+        let words = apply_any(&old, more);
+        succeeds(&folder.path(), &words);
+        folder.wipe_processes();
+        for command in [&words[..], &["finish".to_owned()], &["back".to_owned()]] {
+            fails(&folder, command, "back --force");
+        }
+        wait::until("a refused sync", || old.log().contains("NOMASTERLINK"));
+        succeeds(&folder.path(), &["back", "--force"]);
+        has_all_items(&mut old.connect());
+        old.connect().expect("SET again 1", "OK");
+    }
+}
+
+/// [`apply`], also without `--shards`.
+fn apply_any(old: &Server, more: &str) -> Vec<String> {
+    let (mut words, _) = apply(old, more);
+    if more.is_empty() {
+        words.drain(2..4);
+    }
+    words
+}
+
+#[test]
+fn a_follower_keeps_the_data_of_a_lost_source_and_takes_over_when_forced() {
+    for (more, returns_empty) in [("", false), ("", true), ("--shards 2", false), ("--shards 2", true)] {
+        let (mut old, folder) = (old_server(&Program::valkey(), "repl-diskless-sync-delay 1000\n"), Folder::new());
+        let mut words = apply_any(&old, more);
+        let port = words[words.iter().position(|word| word == "--base-port").unwrap() + 1].parse().unwrap();
+        let mut tool = Folder::command(&folder.path(), &words).stdout(Stdio::null()).spawn().unwrap();
+        wait::until("the request for a sync", || old.info("connected_slaves") == "1");
+        tool.kill().and_then(|()| tool.wait()).unwrap();
+        for port in [port, old.port()] {
+            Connection::open(port).unwrap().expect("CONFIG SET repl-diskless-sync-delay 0", "OK");
+        }
+        let has = |line: &str| Connection::open(port).unwrap().run("INFO replication").text().contains(line);
+        wait::until("the sync", || has("master_link_status:up"));
+        old.kill();
+        wait::until("the end of the link", || has("master_link_status:down"));
+        if returns_empty {
+            old.boot();
+            old.run("SET newer 1");
+            wait::until("a refused sync", || has("master_sync_refused:1"));
+        }
+        fails(&folder, &words, "--apply --force");
+        fails(&folder, &["back"], "--apply --force");
+        words.push("--force".to_owned());
+        succeeds(&folder.path(), &words);
+        succeeds(&folder.path(), &["finish"]);
+        let mut now = Connection::open(old.port()).unwrap();
+        has_all_items(&mut now);
+        now.expect("SET again 1", "OK");
+        now.expect("CONFIG GET repl-sync-guard", "1) \"repl-sync-guard\"\n2) \"no\"");
     }
 }
 

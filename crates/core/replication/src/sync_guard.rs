@@ -1,0 +1,188 @@
+//! `repl-sync-guard`: during a migration, an empty or unrelated data set never replaces the only full one.
+//!
+//! The other server may be Redis or Valkey, which accept any full sync, so this server judges at both ends of a link:
+//!
+//! ```text
+//!   as a replica, by the primary's INFO      it lacks this server's data ─► PSYNC is not sent
+//!   as a primary, by the position in PSYNC   this server has started empty, with unrelated files, or from an older snapshot
+//!                                            ─► -NOMASTERLINK, after which every replica keeps its data and retries
+//! ```
+//!
+//! Invariants
+//! 1. Neither time nor `REPLICAOF` ends a refusal. Only the data, a promotion, or turning the directive off do.
+//! 2. A primary that was found unrelated stays so, however many keys clients then write to it.
+//! 3. A process that has had a link to a primary holds that primary's data, so it refuses no replica.
+//!
+//! A server remembers only two replication IDs. After several restarts it is recognised by its offset, which continues.
+
+use authority::compare::Loss;
+use authority::dataset::{Dataset, Origin};
+use journal::{ReplId, ReplOffset};
+use log_text::replica as text;
+
+/// What the guard has seen in this process.
+#[derive(Default, Debug)]
+pub struct SyncGuard {
+    /// A link to a primary has been up.
+    has_synced: bool,
+    /// A replica has been allowed to sync.
+    has_admitted: bool,
+    /// A full sync has been refused in the current role, and no link has been up since.
+    has_refused: bool,
+    /// The run ID of the primary that was found unrelated.
+    unrelated: Option<Vec<u8>>,
+}
+
+impl SyncGuard {
+    pub(crate) fn link_up(&mut self) {
+        *self = SyncGuard { has_synced: true, ..SyncGuard::default() };
+    }
+
+    pub(crate) fn role_changed(&mut self) {
+        self.has_refused = false;
+    }
+
+    /// Whether a full sync has been refused in the current role, and no link has been up since.
+    pub fn has_refused(&self) -> bool {
+        self.has_refused
+    }
+
+    /// The value of `repl_sync_guard` in INFO.
+    pub fn status(&self, own: &Dataset, is_primary: bool) -> &'static str {
+        match () {
+            () if own.loading => "unverified",
+            () if self.has_refused || is_primary && self.has_started_over(own) => "refusing",
+            () if is_primary && !self.has_synced && !self.has_admitted => "unverified",
+            () => "on",
+        }
+    }
+
+    /// Judges a primary by its INFO. The last `keepalive_bytes` of this replica's stream have changed no data.
+    pub fn judge_primary(
+        &mut self,
+        own: &Dataset,
+        keepalive_bytes: u64,
+        primary: &Dataset,
+    ) -> Result<(), &'static str> {
+        if primary.loading {
+            return Err(text::PRIMARY_LOADING);
+        }
+        let is_shared = |id: &Vec<u8>| own.history.contains(id);
+        let was_unrelated = self.unrelated.is_some() && self.unrelated == primary.runid;
+        let why = match primary.lacks(own) {
+            // This server has been a primary since, but the other has never lost the history that both began with.
+            _ if own.keys == 0 || primary.history.first().is_some_and(is_shared) => return Ok(()),
+            Some(Loss::Behind) if primary.fork >= Some(own.end.saturating_sub(keepalive_bytes)) => return Ok(()),
+            Some(Loss::Behind) => text::PRIMARY_BEHIND,
+            None if !was_unrelated || primary.history.iter().any(is_shared) => return Ok(()),
+            Some(Loss::Unrelated) | None => {
+                self.unrelated.clone_from(&primary.runid);
+                text::PRIMARY_UNRELATED
+            }
+        };
+        self.has_refused = true;
+        Err(why)
+    }
+
+    /// Judges a primary that forbids INFO by the replication ID of its snapshot.
+    pub fn judge_snapshot(&mut self, own: &Dataset, id: ReplId) -> Result<(), &'static str> {
+        if own.keys == 0 || own.history.iter().any(|known| known == id.as_bytes()) {
+            return Ok(());
+        }
+        self.has_refused = true;
+        Err(text::PRIMARY_UNRELATED)
+    }
+
+    /// Whether this primary may serve a replica at this position.
+    ///
+    /// An AOF has every acknowledged write but no `PING`, so with one a replica may be ahead without having more data.
+    pub fn admits(&mut self, own: &Dataset, has_aof: bool, position: Option<(ReplId, ReplOffset)>) -> bool {
+        let covers =
+            |(id, offset): (ReplId, ReplOffset)| match own.history.iter().position(|known| known == id.as_bytes()) {
+                Some(0) => true,
+                Some(_) if has_aof => true,
+                _ => own.fork >= Some(offset.0),
+            };
+        let is_admitted = self.has_synced || !self.has_started_over(own) && position.is_none_or(covers);
+        self.has_admitted |= is_admitted;
+        self.has_refused |= !is_admitted;
+        is_admitted
+    }
+
+    fn has_started_over(&self, own: &Dataset) -> bool {
+        !self.has_synced && own.origin == Origin::Empty && own.fork.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(digit: char) -> ReplId {
+        ReplId::parse(digit.to_string().repeat(40).as_bytes()).expect("an id")
+    }
+
+    /// A data set with these replication IDs, one digit each.
+    fn data(ids: &str, fork: Option<u64>, end: u64, keys: u64, origin: Origin) -> Dataset {
+        let history = ids.chars().map(|digit| id(digit).as_bytes().to_vec()).collect();
+        Dataset { runid: Some(ids.into()), history, fork, end, keys, origin, ..Dataset::default() }
+    }
+
+    #[test]
+    fn a_replica_syncs_only_from_a_primary_that_has_its_data() {
+        let own = data("a", None, 900, 10, Origin::Empty);
+        for (primary, is_accepted) in [
+            (data("a", None, 950, 0, Origin::Empty), true),
+            (data("ba", Some(886), 886, 10, Origin::Loaded), true),
+            (data("c", None, 0, 10, Origin::Untracked), true),
+            (data("ba", Some(400), 400, 10, Origin::Loaded), false),
+            (data("c", None, 0, 0, Origin::Empty), false),
+            (data("c", None, 5000, 99, Origin::Loaded), false),
+        ] {
+            let mut guard = SyncGuard::default();
+            assert_eq!(guard.judge_primary(&own, 14, &primary).is_ok(), is_accepted, "{primary:?}");
+            assert_eq!(guard.status(&own, false), if is_accepted { "on" } else { "refusing" });
+            assert!(guard.judge_primary(&Dataset { keys: 0, ..own.clone() }, 0, &primary).is_ok());
+        }
+        assert!(SyncGuard::default().judge_snapshot(&own, id('a')).is_ok());
+        assert!(SyncGuard::default().judge_snapshot(&own, id('c')).is_err());
+    }
+
+    #[test]
+    fn a_primary_that_started_empty_stays_refused_while_clients_fill_it() {
+        let (mut guard, own) = (SyncGuard::default(), data("a", None, 900, 10, Origin::Empty));
+        let filled = data("c", None, 0, 99, Origin::Untracked);
+        assert!(guard.judge_primary(&own, 0, &Dataset { keys: 1, ..filled.clone() }).is_err());
+        guard.role_changed();
+        assert!(guard.judge_primary(&own, 0, &filled).is_err());
+        let refilled = Dataset { runid: filled.runid, ..data("da", Some(900), 900, 10, Origin::Empty) };
+        assert!(guard.judge_primary(&own, 0, &refilled).is_ok(), "it has replicated this server since");
+    }
+
+    #[test]
+    fn a_restarted_primary_serves_only_replicas_whose_data_it_has() {
+        let position = Some((id('a'), ReplOffset(900)));
+        for (own, has_aof, is_admitted) in [
+            (data("ba", Some(900), 900, 10, Origin::Loaded), false, true),
+            (data("ba", Some(886), 886, 10, Origin::Loaded), true, true),
+            (data("cb", Some(950), 950, 10, Origin::Loaded), true, true),
+            (data("ba", Some(400), 5000, 10, Origin::Loaded), false, false),
+            (data("cb", Some(400), 400, 10, Origin::Loaded), true, false),
+            (data("c", None, 0, 10, Origin::Untracked), true, false),
+        ] {
+            let mut guard = SyncGuard::default();
+            assert_eq!(guard.status(&own, true), "unverified");
+            assert_eq!(guard.admits(&own, has_aof, position), is_admitted, "{own:?}");
+            assert_eq!(guard.status(&own, true), if is_admitted { "on" } else { "refusing" });
+        }
+    }
+
+    #[test]
+    fn a_primary_that_started_empty_serves_no_replica_unless_it_has_synced() {
+        let (mut guard, own) = (SyncGuard::default(), data("c", None, 5000, 99, Origin::Empty));
+        assert_eq!(guard.status(&own, true), "refusing");
+        assert!(!guard.admits(&own, true, None));
+        guard.link_up();
+        assert!(guard.admits(&own, true, Some((id('a'), ReplOffset(900)))));
+    }
+}

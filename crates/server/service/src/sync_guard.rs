@@ -1,0 +1,77 @@
+//! Feeds [`replication::SyncGuard`] from both ends of a replication link.
+
+use authority::dataset::Dataset;
+use authority::monitored::Own;
+use journal::{ReplId, ReplOffset};
+use node::server::{LogLevel, Server};
+use replication::Announced;
+use resp::error::{self, Error};
+
+/// What this server knows of its data as a replica.
+pub fn own(server: &Server) -> Own {
+    let fresh_until = server.replication.with(|state| state.link().fresh_until);
+    Own {
+        history: server.journal.history(),
+        end: server.journal.end().0,
+        // Sentinels compare whole offsets, and must not promote a replica that has begun a full sync.
+        ignored_bytes: if server.has_sentinel_client() { 0 } else { server.replication.keepalive_bytes() },
+        keys: server.engine.counts().values().map(|tally| tally.keys as u64).sum(),
+        age_ms: (fresh_until != 0).then(|| server.engine.now().0 - fresh_until),
+        is_electable: server.control.load().config.replication.replica_priority != 0,
+    }
+}
+
+fn dataset(server: &Server) -> Dataset {
+    let (own, loading) = (own(server), server.control.load().loading);
+    Dataset { loading, ..server.watched.with(|monitored| monitored.dataset(own)) }
+}
+
+pub fn is_on(server: &Server) -> bool {
+    server.control.load().config.replication.repl_sync_guard
+}
+
+/// The value of `repl_sync_guard` in INFO.
+pub fn status(server: &Server) -> Option<&'static str> {
+    let (own, is_primary) = (is_on(server).then(|| dataset(server))?, !server.control.load().is_replica());
+    Some(server.replication.with(|state| state.guard.status(&own, is_primary)))
+}
+
+/// Judges a primary by its INFO. The error is for the log.
+pub fn verify_primary(server: &Server, primary: &Dataset) -> Result<(), String> {
+    let (own, keepalive_bytes) = (dataset(server), server.replication.keepalive_bytes());
+    let verdict = server.replication.with(|state| state.guard.judge_primary(&own, keepalive_bytes, primary));
+    verdict.map_err(log_text::replica::sync_guarded)
+}
+
+/// Judges a primary that forbids INFO by the ID that `+FULLRESYNC` announces. The error is for the log.
+pub fn verify_snapshot(server: &Server, id: ReplId) -> Result<(), String> {
+    let own = dataset(server);
+    server.replication.with(|state| state.guard.judge_snapshot(&own, id)).map_err(log_text::replica::sync_guarded)
+}
+
+/// Checks whether this server may serve the `PSYNC` of a replica at this position.
+pub fn may_serve_replica(
+    server: &Server,
+    announced: &Announced,
+    position: Option<(ReplId, ReplOffset)>,
+) -> Result<(), Error> {
+    // A backup replaces no data, and cluster nodes have their own checks.
+    if announced.old_sync || announced.rdb_only || announced.node_id.is_some() {
+        return Ok(());
+    }
+    // A node that has lost its files may have lost the directive with them.
+    let view = server.cluster.as_ref().map(|node| node.view());
+    if view.is_some_and(|view| view.nodes().len() == 1 && view.ranges().is_empty()) {
+        return Err(error::cluster::SYNC_OF_BLANK_NODE);
+    }
+    if !is_on(server) {
+        return Ok(());
+    }
+    let (own, has_aof) = (dataset(server), server.persistence.aof.is_on());
+    let (had_refused, is_admitted) =
+        server.replication.with(|state| (state.guard.has_refused(), state.guard.admits(&own, has_aof, position)));
+    if !is_admitted && !had_refused {
+        server.host.log(LogLevel::Warning, log_text::primary::SYNC_GUARDED);
+    }
+    if is_admitted { Ok(()) } else { Err(error::replication::SYNC_GUARDED) }
+}
