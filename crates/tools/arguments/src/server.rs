@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use client::{Address, Caller, Client, Error};
+use client::{Address, Caller, Client, Error, Security};
 use tls::Flags;
 
 use crate::flag::{Action, Flag, path};
@@ -24,12 +24,10 @@ pub struct Server {
     pub user: Option<Vec<u8>>,
     pub password: Option<Vec<u8>>,
     pub db: i64,
-    /// Speak TLS.
-    pub is_secure: bool,
-    /// What the flags say about that.
+    /// After `--tls`, no connection can be made until [`Server::prepare`] has succeeded.
+    pub security: Security,
+    /// The other flags of TLS.
     pub tls: Flags,
-    /// What has come of them.
-    pub caller: Option<Caller>,
 }
 
 /// What a server answers to who says who he is.
@@ -64,9 +62,8 @@ impl Default for Server {
             user: None,
             password: None,
             db: 0,
-            is_secure: false,
+            security: Security::Plain,
             tls: Flags::default(),
-            caller: None,
         }
     }
 }
@@ -79,13 +76,23 @@ impl Server {
         }
     }
 
+    /// Whether TLS was asked for.
+    pub fn is_secure(&self) -> bool {
+        self.security != Security::Plain
+    }
+
+    /// What `--tls` does.
+    pub fn require_tls(&mut self) {
+        self.security = Security::Unavailable("its files have not been read".to_owned());
+    }
+
     /// When all flags are known: reads the files that they name for TLS.
     pub fn prepare(&mut self) -> Result<(), String> {
-        if self.is_secure {
+        if self.is_secure() {
             if self.socket.is_some() {
                 return Err("Options --tls and -s are mutually exclusive.".to_owned());
             }
-            self.caller = Some(Caller::new(&self.tls)?);
+            self.security = Security::Tls(Caller::new(&self.tls)?);
         }
         Ok(())
     }
@@ -105,7 +112,7 @@ impl Server {
             }
         };
         add("--user", self.user.as_ref().map(|user| String::from_utf8_lossy(user).into_owned()));
-        if !self.is_secure {
+        if !self.is_secure() {
             return words;
         }
         let file = |path: &Option<PathBuf>| path.as_ref().map(|path| path.to_string_lossy().into_owned());
@@ -222,7 +229,9 @@ impl Server {
     /// What a connection string says takes the place of what was said before it.
     fn take_uri(&mut self, value: &[u8]) -> Result<(), String> {
         let uri = uri::parse(value)?;
-        self.is_secure |= uri.tls;
+        if uri.tls {
+            self.require_tls();
+        }
         if let Some(number) = uri.port {
             self.port = port(number).ok_or(INVALID_PORT)?;
         }
@@ -262,7 +271,7 @@ pub const fn tls<D: AsMut<Server>>() -> [Flag<D>; 9] {
             &["--tls"],
             None,
             "Connect with TLS, as a {scheme}s:// URI does.",
-            Switch(|draft| draft.as_mut().is_secure = true),
+            Switch(|draft| draft.as_mut().require_tls()),
         ),
         value!(
             "--cacert",
@@ -373,7 +382,7 @@ mod tests {
     fn tls_is_asked_for_by_a_flag_or_by_the_scheme() {
         for line in ["--tls --cacert ca --sni name", "-u rediss://h --cacert ca --sni name"] {
             let server = read(line).unwrap();
-            assert!(server.is_secure);
+            assert!(server.is_secure() && server.security.caller().is_err(), "it is not prepared");
             assert_eq!((server.tls.ca_file, server.tls.name.as_deref()), (Some(PathBuf::from("ca")), Some("name")));
         }
         let line = "--user me --cacert ca --sni name --tls --insecure";

@@ -146,8 +146,7 @@ impl Session<'_> {
         let options = client::Options {
             read_timeout: Some(PATIENCE),
             write_timeout: Some(PATIENCE),
-            secure: self.options.server.caller.clone(),
-            ..Default::default()
+            ..client::Options::new(self.options.server.security.clone())
         };
         let unreachable =
             |error: client::Error| failure(format!("Could not connect to server at {}: {error}", self.entry));

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use client::{Address, Caller, Client, Stream, Value};
+use client::{Address, Client, Security, Stream, Value};
 use mio::net::{TcpStream, UnixStream};
 #[cfg(target_os = "linux")]
 use socket2::{Domain, Protocol, Socket as RawSocket, Type};
@@ -19,7 +19,7 @@ pub struct Target {
     /// As the user or the cluster names it.
     pub name: Address,
     place: Place,
-    secure: Option<Caller>,
+    security: Security,
 }
 
 #[derive(Clone, Debug)]
@@ -42,8 +42,7 @@ impl Target {
             |error: &dyn std::fmt::Display| Failure::Line(format!("Could not connect to server at {name}: {error}"));
         let link = client::Options {
             multipath: options.server.multipath,
-            secure: options.server.caller.clone(),
-            ..client::Options::default()
+            ..client::Options::new(options.server.security.clone())
         };
         let mut client = Client::connect(name, &link).map_err(|error| unreachable(&error))?;
         let place = match (name, client.stream().peer_addr()) {
@@ -56,7 +55,7 @@ impl Target {
             let reply = client.call(&words).map_err(|error| unreachable(&error))?;
             refuse_error(name, &reply)?;
         }
-        Ok((Target { name: name.clone(), place, secure: options.server.caller.clone() }, client))
+        Ok((Target { name: name.clone(), place, security: link.security }, client))
     }
 
     /// Begins a connection; it becomes writable when it is made.
@@ -75,7 +74,7 @@ impl Target {
             }
             Place::Tcp { address, multipath: true } => Stream::Tcp(connect_multipath(*address)?),
         };
-        match &self.secure {
+        match self.security.caller()? {
             Some(caller) => stream.secure(caller.session().map_err(io::Error::other)?),
             None => Ok(stream),
         }

@@ -155,8 +155,7 @@ impl Session {
             keepalive: Some(KEEPALIVE),
             family: self.options.family,
             multipath: self.options.server.multipath,
-            secure: self.options.server.caller.clone(),
-            ..client::Options::default()
+            ..client::Options::new(self.options.server.security.clone())
         };
         match Client::connect(&self.address, &options) {
             Ok(link) => self.link = Some(link),

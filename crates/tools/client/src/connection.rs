@@ -7,10 +7,9 @@ use std::time::Duration;
 use resp::value::Limits;
 use resp::{Decoder, Value, encode};
 use runtime::Stream;
-use tls::Caller;
 
 use crate::error::Error;
-use crate::{Address, relay, stream};
+use crate::{Address, Security, relay, stream};
 
 /// Bytes asked of the socket at once.
 const READ_SIZE: usize = 64 * 1024;
@@ -26,8 +25,8 @@ pub enum Family {
     V6,
 }
 
-/// How to connect and how patient to be. The default waits for ever.
-#[derive(Clone, Debug, Default)]
+/// How to connect, and the timeouts.
+#[derive(Clone, Debug)]
 pub struct Options {
     pub connect_timeout: Option<Duration>,
     pub read_timeout: Option<Duration>,
@@ -38,10 +37,25 @@ pub struct Options {
     pub family: Option<Family>,
     /// Connect with Multipath TCP, where the system has it.
     pub multipath: bool,
-    /// Speak TLS, and how.
-    pub secure: Option<Caller>,
+    pub security: Security,
     /// What a reply may cost.
     pub limits: Limits,
+}
+
+impl Options {
+    /// Without timeouts.
+    pub fn new(security: Security) -> Options {
+        Options {
+            connect_timeout: None,
+            read_timeout: None,
+            write_timeout: None,
+            keepalive: None,
+            family: None,
+            multipath: false,
+            security,
+            limits: Limits::default(),
+        }
+    }
 }
 
 /// A connection to one server.
@@ -60,19 +74,12 @@ pub struct Client {
 impl Client {
     pub fn connect(address: &Address, options: &Options) -> Result<Client, Error> {
         let stream = stream::connect(address, options).map_err(Error::Connect)?;
-        Ok(Client::over(stream, options))
+        Ok(Client::over(stream, options.limits))
     }
 
     /// A client on a blocking connection that the caller has made.
-    pub fn over(stream: Stream, options: &Options) -> Client {
-        Client {
-            stream,
-            decoder: Decoder::new(options.limits),
-            input: Vec::new(),
-            used: 0,
-            output: Vec::new(),
-            sent: 0,
-        }
+    pub fn over(stream: Stream, limits: Limits) -> Client {
+        Client { stream, decoder: Decoder::new(limits), input: Vec::new(), used: 0, output: Vec::new(), sent: 0 }
     }
 
     /// Sends one command and returns its reply; an error reply is a value as well.
@@ -248,7 +255,7 @@ mod tests {
                 socket.write_all(answer).unwrap();
             }
         });
-        (Client::connect(&Address::tcp("127.0.0.1", port), &Options::default()).unwrap(), server)
+        (Client::connect(&Address::tcp("127.0.0.1", port), &Options::new(Security::Plain)).unwrap(), server)
     }
 
     #[test]
@@ -279,7 +286,7 @@ mod tests {
                 socket.write_all(format!(":{i}\r\n").as_bytes()).unwrap();
             }
         });
-        let mut client = Client::connect(&Address::tcp("127.0.0.1", port), &Options::default()).unwrap();
+        let mut client = Client::connect(&Address::tcp("127.0.0.1", port), &Options::new(Security::Plain)).unwrap();
         let replies = client.pipeline(&vec![vec!["PING"]; total]).unwrap();
         assert_eq!(replies, (0..total as i64).map(Value::Integer).collect::<Vec<_>>());
         server.join().unwrap();
@@ -289,7 +296,7 @@ mod tests {
     fn a_silent_server_times_out_and_the_call_can_be_repeated() {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
-        let options = Options { read_timeout: Some(Duration::from_millis(5)), ..Options::default() };
+        let options = Options { read_timeout: Some(Duration::from_millis(5)), ..Options::new(Security::Plain) };
         let mut client = Client::connect(&Address::tcp("127.0.0.1", port), &options).unwrap();
         let (mut socket, _) = listener.accept().unwrap();
         assert!(matches!(client.call(&["PING"]), Err(Error::TimedOut)));
@@ -317,7 +324,7 @@ mod tests {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         drop(listener);
-        let error = Client::connect(&Address::tcp("127.0.0.1", port), &Options::default()).unwrap_err();
+        let error = Client::connect(&Address::tcp("127.0.0.1", port), &Options::new(Security::Plain)).unwrap_err();
         assert_eq!(error.to_string(), "Connection refused");
     }
 }

@@ -10,6 +10,7 @@
 //! 1. [`Client::reply`] returns replies only. It discards RESP3 pushes; [`Client::next_value`] returns both.
 //! 2. In RESP2 a Pub/Sub message is an ordinary array, which the caller must distinguish from a reply.
 //! 3. The connection is unusable after any error except [`Error::TimedOut`], after which the call may be repeated.
+//! 4. A connection is in plain text only with [`Security::Plain`].
 //!
 //! Costs: one system call per [`Client::flush`] and one per 64 KiB received. A value owns its bytes.
 
@@ -18,11 +19,14 @@
 mod connection;
 mod error;
 mod relay;
+mod security;
 mod stream;
 
 pub use connection::{Client, Family, Options};
 pub use discovery::Address;
 pub use error::{Error, os_text};
 pub use resp::Value;
+pub use resp::value::Limits;
 pub use runtime::Stream;
+pub use security::Security;
 pub use tls::Caller;

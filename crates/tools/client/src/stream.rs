@@ -15,6 +15,7 @@ use crate::{Address, Family};
 
 /// Connects, trying each address of a host name in turn; the error is the last one met.
 pub(crate) fn connect(address: &Address, options: &Options) -> io::Result<Stream> {
+    let caller = options.security.caller()?;
     let stream = match address {
         Address::Unix(path) => Stream::Unix(mio::net::UnixStream::from_std(UnixStream::connect(path)?)),
         Address::Tcp { host, port } => {
@@ -27,7 +28,7 @@ pub(crate) fn connect(address: &Address, options: &Options) -> io::Result<Stream
             Stream::Tcp(mio::net::TcpStream::from_std(stream))
         }
     };
-    let Some(caller) = &options.secure else {
+    let Some(caller) = caller else {
         stream.set_timeouts(options.read_timeout, options.write_timeout)?;
         return Ok(stream);
     };

@@ -129,9 +129,8 @@ impl Access {
             read_timeout: Some(self.patience),
             write_timeout: Some(self.patience),
             multipath: self.server.multipath,
-            secure: self.server.caller.clone(),
             limits,
-            ..Options::default()
+            ..Options::new(self.server.security.clone())
         };
         let mut client = Client::connect(address, &options)?;
         if self.server.password.is_some()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Address, Caller, Client, Options};
+use client::{Address, Caller, Client, Options, Security};
 use discovery::{Fields, sentinel};
 
 use crate::node::{Files, Node};
@@ -20,8 +20,7 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
         connect_timeout: Some(TIMEOUT),
         read_timeout: Some(TIMEOUT),
         write_timeout: Some(TIMEOUT),
-        secure: files.tls().map(|flags| Caller::new(&flags)).transpose().ok()?,
-        ..Options::default()
+        ..Options::new(files.tls().map_or(Security::Plain, |flags| Security::tls(Caller::new(&flags))))
     };
     let mut client = Client::connect(&Address::tcp("127.0.0.1", node.port), &options).ok()?;
     if let Some(password) = files.password() {

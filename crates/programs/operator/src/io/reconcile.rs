@@ -140,7 +140,7 @@ impl<'a> Pass<'a> {
         if let Some(tls) = &resource.spec.tls {
             secrets.certificates = certificates::next(tls, &secrets, is_mutual(&resource.spec), now);
         }
-        let servers = Servers::new(&secrets, context.pool.clone());
+        let servers = Servers::new(resource.spec.tls.is_some(), &secrets, context.pool.clone());
         let mut observed = Observed::new(names, resource.uid().unwrap_or_default(), resource.spec.topology, &existing);
         observed.had_volumes = secrets.state.had_volumes;
         context.zones.locate(&context.client, &mut observed).await;

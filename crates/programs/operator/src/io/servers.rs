@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use adopt::verify::Link;
-use client::{Address, Caller, Client, Options, Value};
+use client::{Address, Caller, Client, Options, Security, Value};
 use discovery::sentinel::{Instance, instances};
 use discovery::{Fields, Node};
 use futures_util::future::join_all;
@@ -17,7 +17,7 @@ use crate::desired::secrets::Secrets;
 use crate::names::{PORT, SYSTEM_USER};
 use crate::observed::{Observed, Pod, Report};
 use crate::problem::{Cause::StepFailed, Problem};
-use crate::resource::{Spec, Topology};
+use crate::resource::{Files, Spec, Topology};
 
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(3));
 
@@ -46,22 +46,38 @@ impl Pool {
 #[derive(Clone)]
 pub struct Servers {
     pool: Pool,
-    options: Options,
+    /// For the resource's pods.
+    security: Security,
+    /// For the source of a migration with `tls`.
+    source_tls: Security,
     password: Arc<str>,
 }
 
+/// TLS with these certificate files, which may be missing.
+fn tls(files: &Files) -> Security {
+    Security::tls(match certificates::read(files) {
+        Ok(Some(credentials)) => Ok(Caller::from(&credentials)),
+        Ok(None) => Err("the resource has no certificate".to_owned()),
+        Err(problem) => Err(problem.message),
+    })
+}
+
+fn options(security: Security) -> Options {
+    Options { connect_timeout: TIMEOUT, read_timeout: TIMEOUT, write_timeout: TIMEOUT, ..Options::new(security) }
+}
+
 impl Servers {
-    pub fn new(secrets: &Secrets, pool: Pool) -> Servers {
+    /// `has_tls` says whether the resource has `tls`.
+    pub fn new(has_tls: bool, secrets: &Secrets, pool: Pool) -> Servers {
         pool.lock().retain(|_, (used, _)| used.elapsed() < Pool::UNUSED);
-        let secure = certificates::read(&secrets.mounted).ok().flatten().as_ref().map(Caller::from);
-        let options = Options {
-            connect_timeout: TIMEOUT,
-            read_timeout: TIMEOUT,
-            write_timeout: TIMEOUT,
-            secure,
-            ..Options::default()
+        // The pods' Secret is created only after the source has answered, and a person may have deleted it.
+        let source_tls = tls(&secrets.certificates.files);
+        let security = match has_tls.then(|| tls(&secrets.mounted)) {
+            None => Security::Plain,
+            Some(Security::Unavailable(_)) => source_tls.clone(),
+            Some(mounted) => mounted,
         };
-        Servers { pool, options, password: secrets.system_password.as_str().into() }
+        Servers { pool, security, source_tls, password: secrets.system_password.as_str().into() }
     }
 
     /// Fills in the report of each running pod.
@@ -126,9 +142,8 @@ impl Servers {
     }
 
     fn connect_source(&self, source: &Source) -> Result<Client, Problem> {
-        let (address, secure) = (Address::tcp(&source.host, source.port), self.options.secure.clone());
-        let mut client =
-            Client::connect(&address, &Options { secure: secure.filter(|_| source.tls), ..self.options.clone() })?;
+        let security = if source.tls { self.source_tls.clone() } else { Security::Plain };
+        let mut client = Client::connect(&Address::tcp(&source.host, source.port), &options(security))?;
         if !source.password.is_empty() {
             log_in(&mut client, if source.user.is_empty() { "default" } else { &source.user }, &source.password)?;
         }
@@ -157,7 +172,7 @@ impl Servers {
         {
             return Ok(client);
         }
-        let mut client = Client::connect(&Address::tcp(&pod.ip, PORT), &self.options)?;
+        let mut client = Client::connect(&Address::tcp(&pod.ip, PORT), &options(self.security.clone()))?;
         log_in(&mut client, SYSTEM_USER, &self.password)?;
         Ok(client)
     }
@@ -212,4 +227,36 @@ fn report(client: &mut Client, group: &str, directives: &[String], is_leaving: b
         }
     }
     Ok(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::TcpListener;
+
+    use super::*;
+    use crate::desired::secrets::TLS_FILES;
+    use crate::names::Names;
+
+    #[test]
+    fn a_source_with_tls_gets_no_password_in_plain_text() {
+        let names = Names { resource: "db".into(), namespace: "test".into(), domain: "local".into() };
+        let mut secrets = Secrets::new(&names, BTreeMap::new(), [0; 32]);
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let source = Source { host: "127.0.0.1".into(), port, tls: true, user: String::new(), password: "word".into() };
+        let problem = Servers::new(true, &secrets, Pool::default()).connect_source(&source).unwrap_err();
+        assert!(problem.message.contains("no certificate"), "{problem:?}");
+
+        // No pod has these files yet.
+        let read = |name| std::fs::read(format!("../../server/tls/certificates/{name}")).unwrap();
+        let files = ["authority.crt", "server.crt", "server.key"].map(read);
+        secrets.certificates.files = TLS_FILES.map(String::from).into_iter().zip(files).collect();
+        let first_byte = std::thread::spawn(move || {
+            let mut byte = [0];
+            listener.accept().unwrap().0.read_exact(&mut byte).map(|()| byte[0]).unwrap()
+        });
+        assert!(Servers::new(true, &secrets, Pool::default()).connect_source(&source).is_err());
+        assert_eq!(first_byte.join().unwrap(), 22, "the first connection begins with a TLS handshake");
+    }
 }

@@ -199,8 +199,7 @@ fn connect(server: &Server, address: &Address) -> Result<Client, Failure> {
         connect_timeout: Some(CONNECT_TIMEOUT),
         read_timeout: Some(TIMEOUT),
         write_timeout: Some(TIMEOUT),
-        secure: server.caller.clone(),
-        ..client::Options::default()
+        ..client::Options::new(server.security.clone())
     };
     let mut client = Client::connect(address, &options).map_err(unavailable(address))?;
     if let Login::Refused(cause) = server.log_in(&mut client).map_err(unavailable(address))? {

@@ -22,7 +22,7 @@ use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{Address, Caller, Client, Options};
+use client::{Address, Caller, Client, Options, Security};
 use runtime::files;
 
 use self::error::Error;
@@ -220,15 +220,11 @@ fn with_peers<T>(
     let password = read(&mount.join("password"))?;
     let [ca_file, cert_file, key_file] = ["ca.crt", "tls.crt", "tls.key"].map(|name| Some(mount.join(name)));
     let flags = tls::Flags { ca_file, cert_file, key_file, ..tls::Flags::default() };
-    let secure = settings.tls.then(|| Caller::new(&flags)).transpose().map_err(Error::Settings)?;
+    let security =
+        if settings.tls { Security::Tls(Caller::new(&flags).map_err(Error::Settings)?) } else { Security::Plain };
     let timeout = Some(Duration::from_secs(2));
-    let options = Options {
-        connect_timeout: timeout,
-        read_timeout: timeout,
-        write_timeout: timeout,
-        secure,
-        ..Options::default()
-    };
+    let options =
+        Options { connect_timeout: timeout, read_timeout: timeout, write_timeout: timeout, ..Options::new(security) };
     let ask = |host: &str, command: &[&str]| {
         let silence = |error| match error {
             client::Error::Connect(error) if error.kind() == ErrorKind::ConnectionRefused => Silence::NotRunning,

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use arguments::Server;
+use client::Security;
 use command::Lookup;
 use config::directives::security::{DebugCommand, ProtectedAction};
 use config::{Config, directives};
@@ -52,13 +53,15 @@ impl RemoteRules for Rules {
 fn itself(config: &Config) -> Server {
     let network = &config.network;
     let socket = network.unixsocket.as_ref().filter(|_| config.main_port() == 0);
-    let caller = keys().for_itself().filter(|_| network.port == 0 && socket.is_none());
+    let security = match network.port == 0 && socket.is_none() {
+        true => Security::tls(keys().for_itself().map(|it| (*it).clone()).ok_or("this server has no certificate")),
+        false => Security::Plain,
+    };
     Server {
         host: host(&network.bind),
         port: config.main_port(),
         socket: socket.map(|path| PathBuf::from(String::from_utf8_lossy(path).into_owned())),
-        is_secure: caller.is_some(),
-        caller: caller.map(|caller| (*caller).clone()),
+        security,
         ..Server::default()
     }
 }

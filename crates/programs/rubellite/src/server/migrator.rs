@@ -15,7 +15,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::{Client, Options};
+use client::{Client, Limits};
 use node::migrate::conversation::{Delivered, Delivery, Lost, Way};
 use node::migrate::{Order, Sent};
 use parking_lot::{Condvar, Mutex};
@@ -168,7 +168,7 @@ impl Shared {
             ErrorKind::ConnectionRefused => error::keys::MIGRATE_WRITING,
             _ => error::keys::MIGRATE_CONNECT,
         })?;
-        Ok(Kept { client: Client::over(stream, &Options::default()), db: None, used: Instant::now() })
+        Ok(Kept { client: Client::over(stream, Limits::default()), db: None, used: Instant::now() })
     }
 
     fn keep(&self, order: &Order, mut kept: Kept) {

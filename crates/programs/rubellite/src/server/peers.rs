@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Client, Options};
+use client::{Client, Limits};
 use parking_lot::{Mutex, MutexGuard};
 use platform::sockets::{Peer, PeerReply, PeerRequest};
 use resp::value::Value;
@@ -104,7 +104,7 @@ fn reap(idle: &Mutex<Idle>) {
 fn connect(peer: &Peer) -> io::Result<Client> {
     let secure = keys().for_bus();
     let dial = Dial { secure: secure.as_deref(), ..Dial::new(peer.source.as_deref(), CONNECT_TIMEOUT) };
-    let mut client = Client::over(dial.connect(&peer.host, peer.port)?, &Options::default());
+    let mut client = Client::over(dial.connect(&peer.host, peer.port)?, Limits::default());
     if !peer.auth.is_empty()
         && let Value::Error(text) = exchange(&mut client, &peer.auth)?
     {

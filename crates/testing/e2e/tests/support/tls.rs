@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use client::{Address, Caller, Client, Options, Value};
+use client::{Address, Caller, Client, Options, Security, Value};
 use e2e::Server;
 pub use e2e::tls::file as text;
 use tls::Flags;
@@ -34,7 +34,7 @@ pub fn options(name: Option<&str>) -> Options {
         key_file: name.map(|name| certificate(&format!("{name}.key"))),
         ..Flags::default()
     };
-    Options { secure: Some(Caller::new(&flags).unwrap()), ..Options::default() }
+    Options::new(Security::Tls(Caller::new(&flags).unwrap()))
 }
 
 pub fn call(port: u16, name: Option<&str>, words: &[&str]) -> Result<Value, String> {

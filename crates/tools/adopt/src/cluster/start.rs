@@ -51,7 +51,7 @@ fn configuration(work: &Work, pair: &Pair) -> Result<Settings> {
 /// The lines that make a server a cluster node at this port.
 pub fn node_lines(work: &Work, port: u16) -> Result<String> {
     let bus = bus_port(port).ok_or(Error::NoFreePort(port.saturating_add(BUS_PORT_OFFSET)))?;
-    let port = if work.access.server.is_secure { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
+    let port = if work.access.server.is_secure() { format!("port 0\ntls-port {port}") } else { format!("port {port}") };
     Ok(format!("{port}\ncluster-enabled yes\ncluster-config-file nodes.conf\ncluster-port {bus}\n"))
 }
 

@@ -68,7 +68,7 @@ impl Start {
 
 /// What every node needs, whatever the old server has.
 fn required(work: &Work) -> String {
-    let tls = if work.access.server.is_secure { "yes" } else { "no" };
+    let tls = if work.access.server.is_secure() { "yes" } else { "no" };
     format!("appendonly yes\ntls-cluster {tls}\ntls-replication {tls}\n")
 }
 

@@ -148,7 +148,7 @@ fn elsewhere(server: &Server, own: IpAddr, proxy: &Address, access: &Access) -> 
         );
     }
     let certificate = std::path::Path::new(server.config.text("dir")).join(server.config.text("tls-cert-file"));
-    if access.server.is_secure && !certificate.is_file() {
+    if access.server.is_secure() && !certificate.is_file() {
         let remedy = format!("put certificates for this host at the same paths, or {remedy}");
         return Finding::blocker(
             what,

@@ -66,11 +66,11 @@ fn configure(work: &Work, pair: &Pair, taken: &str, doors: &[Door], port: fn(&Do
     let mut lines: Vec<String> = taken.chain(["port 0"]).map(str::to_owned).collect();
     lines.extend(doors.iter().map(|door| format!("{} {}", door.name, port(door))));
     if doors.is_empty() {
-        lines.push(format!("bind {host}\n{} {own_port}", if server.is_secure { "tls-port" } else { "port" }));
+        lines.push(format!("bind {host}\n{} {own_port}", if server.is_secure() { "tls-port" } else { "port" }));
     }
     // Nodes that have not joined yet are not seeds: each is a cluster of its own.
     lines.push(format!("upstream {}", pair.ours()));
-    lines.push(format!("upstream-tls {}", if server.is_secure { "yes" } else { "no" }));
+    lines.push(format!("upstream-tls {}", if server.is_secure() { "yes" } else { "no" }));
     lines.extend(server.user.as_ref().map(|user| format!("upstream-user {}", quoted(user))));
     lines.extend(server.password.as_ref().map(|password| format!("upstream-password {}", quoted(password))));
     lines.push(format!("cross-slot {}\n", work.record.note(CROSS_SLOT).unwrap_or("refuse")));
@@ -120,7 +120,7 @@ impl Step for Switch {
             rehearse(work, pair, &doors)?;
         }
         // The node has one port, with or without TLS.
-        let tls = if work.access.server.is_secure { "yes" } else { "no" };
+        let tls = if work.access.server.is_secure() { "yes" } else { "no" };
         if let Some(before) = old.link.setting("tls-replication")?.filter(|before| before != tls) {
             work.record.set_note("tls-replication", &before)?;
             old.link.ask(&["CONFIG", "SET", "tls-replication", tls])?;

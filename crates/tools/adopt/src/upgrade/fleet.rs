@@ -110,7 +110,8 @@ impl Fleet {
 fn access(node: &Node, files: &Files) -> Result<Access> {
     let mut server = arguments::Server { port: node.port, password: files.password(), ..arguments::Server::default() };
     if let Some(flags) = files.tls() {
-        (server.is_secure, server.tls) = (true, flags);
+        server.tls = flags;
+        server.require_tls();
     }
     server.prepare().map_err(Common::process)?;
     Ok(Access::new(server, TIMEOUT))

@@ -47,8 +47,7 @@ impl Manager {
             keepalive: Some(KEEPALIVE),
             family: self.options.family,
             multipath: self.options.server.multipath,
-            secure: self.options.server.caller.clone(),
-            ..client::Options::default()
+            ..client::Options::new(self.options.server.security.clone())
         };
         let mut link = match Client::connect(&Address::tcp(host, port), &options) {
             Ok(link) => link,

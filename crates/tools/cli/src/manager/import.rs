@@ -70,8 +70,7 @@ fn connect(manager: &Manager, host: &str, port: u16) -> Result<Client, Failure> 
     let options = client::Options {
         connect_timeout: manager.options.connect_timeout,
         family: manager.options.family,
-        secure: manager.options.server.caller.clone(),
-        ..client::Options::default()
+        ..client::Options::new(manager.options.server.security.clone())
     };
     let mut link = Client::connect(&Address::tcp(host, port), &options).map_err(|error| {
         fatal(format_args!("Could not connect to {} at {host}:{port}: {error}.", manager.words.server))

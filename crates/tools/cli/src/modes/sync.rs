@@ -243,7 +243,7 @@ mod tests {
     fn received(header: &str, body: &[u8], piece: usize) -> Vec<u8> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let address = client::Address::tcp("127.0.0.1", listener.local_addr().unwrap().port());
-        let mut link = Client::connect(&address, &client::Options::default()).unwrap();
+        let mut link = Client::connect(&address, &client::Options::new(client::Security::Plain)).unwrap();
         let (mut socket, _) = listener.accept().unwrap();
         let (header, body) = (header.to_owned(), body.to_vec());
         let server = thread::spawn(move || {

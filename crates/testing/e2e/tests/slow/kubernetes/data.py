@@ -5,6 +5,7 @@ import datetime
 import os
 import secrets
 import shutil
+import socket
 import ssl
 import subprocess
 import threading
@@ -16,6 +17,7 @@ import s3
 from deployment import Deployment
 from kube import WORK, get, kubectl, restricted_namespace, run, until
 from load import Connection, Refused, Writer
+from operation import Issuer
 
 SMALL: dict[str, Any] = {"config": {"threads": 1}, "proxy": {"replicas": 1, "config": {"threads": 1}}}
 STORED = {**SMALL, "storage": {"size": "1Gi"}}
@@ -276,6 +278,29 @@ def lost_source() -> None:
             assert db.ask(db.primary(), "CONFIG", "GET", "repl-sync-guard")[1] == "no"
 
 
+def move_in_with_tls() -> None:
+    """The source's password is never sent in plain text, and a source with TLS is followed."""
+    issuer = Issuer()
+    with namespace("secure") as db:
+        db.tls = ssl.create_default_context(cadata=issuer.certificate)
+        db.put_secret("tls", issuer.issue(1))
+        db.put_secret("old", {"password": "old"})
+        with socket.create_server((SOURCE, 6379)) as listener:
+            listener.settimeout(120)
+            migration = {"host": SOURCE, "credentialsSecret": "old", "tls": True}
+            db.create(topology="standalone", tls={"secretName": "tls"}, migrateFrom=migration, **SMALL)
+            with listener.accept()[0] as connection:
+                assert connection.recv(1) == b"\x16", "this is no TLS handshake"
+        files = {"--tls-cert-file": "tls.crt", "--tls-key-file": "tls.key", "--tls-ca-cert-file": "ca.crt"}
+        arguments = [word for flag, name in files.items() for word in (flag, str(issuer.home / name))]
+        with running_source("--port", "0", "--tls-port", "6379", "--tls-auth-clients", "no", *arguments, tls=db.tls) as old:
+            for key in KEYS:
+                old("SET", key, key)
+            db.patch(migrateFrom={"cutOver": True})
+            db.settle()
+        db.check_keys(KEYS)
+
+
 def move_in() -> None:
     """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
     host, password, program = SOURCE, 'old "password"', valkey()
@@ -341,5 +366,6 @@ ALL = [
     own_archive,
     lost_zone,
     move_in,
+    move_in_with_tls,
     lost_source,
 ]
