@@ -84,13 +84,11 @@ pub struct Options {
     pub replace: bool,
     /// Assign a slot without an owner to the target, so that its keys can move.
     pub assign_unserved: bool,
-    /// Stop between batches before the target reaches its `maxmemory`.
-    pub watch_memory: bool,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options { batch: 10, timeout_ms: 60_000, replace: false, assign_unserved: false, watch_memory: false }
+        Options { batch: 10, timeout_ms: 60_000, replace: false, assign_unserved: false }
     }
 }
 

@@ -35,8 +35,7 @@ const FORMING: Duration = Duration::from_secs(60);
 /// How often it looks again when the cluster is changing.
 const ROUNDS: usize = 20;
 /// As with `--cluster-replace`: if both nodes have a key, the source's value is the one that was served.
-const OPTIONS: Options =
-    Options { batch: 4, timeout_ms: 2_000, replace: true, assign_unserved: false, watch_memory: false };
+const OPTIONS: Options = Options { batch: 4, timeout_ms: 2_000, replace: true, assign_unserved: false };
 
 /// What it does of its own accord, and how often in proportion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -167,8 +167,6 @@ impl Cluster<'_> {
             timeout_ms: request.timeout_ms,
             replace: request.replace,
             assign_unserved: is_fix,
-            // A full cache must still be able to close its open slots.
-            watch_memory: !is_fix,
         };
         let transport =
             Links { manager, picture, links: &mut self.links, began: Instant::now(), voice, output: Ok(()) };

@@ -1,8 +1,9 @@
 //! `--cluster import`: the keys of a standalone server into a cluster, which the server itself sends, key by key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Address, Client, Value};
+use cluster_admin::capacity::BRIM;
 use cluster_admin::{Node, Slot};
 use discovery::Fields;
 
@@ -44,7 +45,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         return manager.print("Nothing is imported in a dry run.\n");
     }
     let owners = owners(&cluster);
-    let mut cursor = b"0".to_vec();
+    let (mut cursor, mut unlimited) = (b"0".to_vec(), BTreeSet::new());
     loop {
         let reply = call(&mut source, &[b"SCAN".as_slice(), &cursor, b"COUNT", SCAN_COUNT]).map_err(told)?;
         let Some([next, keys]) = reply.as_array() else { return Err(fatal("Error: invalid SCAN reply")) };
@@ -54,6 +55,19 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         };
         for key in keys.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes) {
             let Some(target) = owners.get(&Slot::of(key)) else { continue };
+            // A full target would evict keys to make room. One that refuses `INFO` cannot be checked.
+            if !unlimited.contains(&target.id) {
+                let memory = cluster.memory(&target.id).unwrap_or_default();
+                let size = call(&mut source, &[b"MEMORY".as_slice(), b"USAGE", key]).ok().and_then(|it| it.as_int());
+                if memory.admit(&target.id, size.unwrap_or(1).unsigned_abs(), BRIM).is_err() {
+                    return manager.fail(&format!(
+                        "[ERR] Node {} has no room for more keys. The others are still on the source. Raise the node's \
+                         maxmemory, and run the command again.\n",
+                        target.address()
+                    ));
+                }
+                unlimited.extend((memory.limit == 0).then_some(&target.id));
+            }
             screen::print(b"Migrating ")?;
             screen::print(key)?;
             manager.print(&format!(" to {}: ", target.address()))?;

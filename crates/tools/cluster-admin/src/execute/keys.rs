@@ -1,6 +1,7 @@
 //! Counts the keys of slots, and moves them in batches of one `MIGRATE` each.
 //!
 //! A key that the target already has stops the move, unless both values are equal or [`Options::replace`](super::Options) is set.
+//! So does a batch for which the target would have to evict keys.
 
 use discovery::Fields;
 use resp::Value;
@@ -62,17 +63,21 @@ impl<T: Transport> Executor<'_, T> {
         Ok(counts)
     }
 
-    /// The memory of a target, if it is watched and has a limit.
+    /// The memory of a target, if it has a limit.
     pub(super) async fn room(&mut self, at: &NodeId) -> Result<Option<Memory>, NodeError> {
-        if !self.options.watch_memory {
-            return Ok(None);
-        }
         let reply = self.send(at, &[vec!["INFO", "memory"]]).await?;
         Ok(Some(Memory::of(&Fields::of_info(&reply[0]))).filter(|memory| memory.limit > 0))
     }
 
-    /// A key is expected to take as much of `room` as those of the previous batch did. That includes search indexes, which no
-    /// estimate on the source can assign to a slot.
+    /// The bytes that the keys take on the source; 0 if it does not say.
+    async fn size(&mut self, batch: &Batch<'_>) -> u64 {
+        let usage: Vec<_> = batch.keys.iter().map(|key| vec![&b"MEMORY"[..], b"USAGE", key]).collect();
+        let replies = self.send_in(batch.from, batch.db, &usage).await.unwrap_or_default();
+        replies.iter().filter_map(Value::as_int).fold(0, |sum, bytes| sum.saturating_add(bytes.unsigned_abs()))
+    }
+
+    /// A key is expected to take at least as much of `room` as those of the previous batch did. That includes search indexes, which
+    /// no estimate on the source can assign to a slot.
     pub(super) async fn move_keys(
         &mut self,
         slot: Slot,
@@ -95,6 +100,7 @@ impl<T: Transport> Executor<'_, T> {
                 if let Some(memory) = room {
                     batch.keys.truncate(bytes_per_key.map_or(FIRST_BATCH, |_| usize::MAX));
                     let bytes = bytes_per_key.unwrap_or(0_u64).max(1).saturating_mul(batch.keys.len() as u64);
+                    let bytes = bytes.max(self.size(&batch).await);
                     memory.admit(to, bytes, BRIM).map_err(|_| Error::Full { node: self.picture.address(to), slot })?;
                 }
                 self.move_batch(slot, &batch).await?;

@@ -58,6 +58,7 @@ fn a_move_empties_every_database_and_informs_the_new_owner_first() {
         #1: CLUSTER SETSLOT 7 IMPORTING #0 -> -NOREPLICAS late
         #1: CLUSTER SETSLOT 7 IMPORTING #0
         #0: CLUSTER SETSLOT 7 MIGRATING #1
+        #1: INFO memory
         #0: CLUSTER COUNTKEYSINSLOT 7 -> :0
         #0: SELECT 1
         #0: CLUSTER COUNTKEYSINSLOT 7 -> :1
@@ -88,6 +89,7 @@ fn a_slot_that_clients_were_redirected_for_is_moved_instead_of_closed() {
     let answers = "#0 :7000 myself,master - 0 0 1 connected 7 [7->-#1]
         #0: CLUSTER SETSLOT 8 STABLE
         #1: CLUSTER SETSLOT 8 STABLE
+        #1: INFO memory
         #0: CLUSTER COUNTKEYSINSLOT 7 -> :0
         #1: CLUSTER SETSLOT 7 NODE #1
         #0: CLUSTER SETSLOT 7 NODE #1";
@@ -101,6 +103,7 @@ fn a_slot_that_clients_were_redirected_for_is_moved_instead_of_closed() {
 #[test]
 fn a_different_value_on_the_target_is_not_overwritten() {
     let script = "#0: CONFIG GET cluster-databases -> *
+        #1: INFO memory
         #0: CLUSTER GETKEYSINSLOT 7 10 -> *a b
         #0: MIGRATE 10.0.0.0 7001  0 60000 KEYS a b -> -ERR Target instance replied with error: BUSYKEY
         #0: DEBUG DIGEST-VALUE a b -> *1 2
@@ -110,9 +113,21 @@ fn a_different_value_on_the_target_is_not_overwritten() {
 }
 
 #[test]
+fn keys_for_which_the_target_would_evict_stay_on_the_source() {
+    let script = "#0: CONFIG GET cluster-databases -> *
+        #1: INFO memory -> maxmemory:1000
+        #0: CLUSTER GETKEYSINSLOT 7 10 -> *a b
+        #0: MEMORY USAGE a -> :500
+        #0: MEMORY USAGE b -> :500";
+    let result = step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, script);
+    assert!(matches!(result, Err(Error::Full { .. })), "{result:?}");
+}
+
+#[test]
 fn a_user_without_config_still_empties_every_database() {
     let script = "#0: CONFIG GET cluster-databases -> -NOPERM
         #0: INFO keyspace -> db1:keys=1
+        #1: INFO memory
         #0: CLUSTER GETKEYSINSLOT 7 10 -> *
         #0: SELECT 1
         #0: CLUSTER GETKEYSINSLOT 7 10 -> *
@@ -125,6 +140,7 @@ fn a_bystander_that_migrates_other_slots_does_not_fail_a_move() {
     let script = "#0: CONFIG GET cluster-databases -> *
         #1: CLUSTER SETSLOT 7 IMPORTING #0
         #0: CLUSTER SETSLOT 7 MIGRATING #1
+        #1: INFO memory
         #0: CLUSTER COUNTKEYSINSLOT 7 -> :0
         #1: CLUSTER SETSLOT 7 NODE #1
         #0: CLUSTER SETSLOT 7 NODE #1
