@@ -80,14 +80,32 @@ const FILES: &[&str] = &[
 ];
 
 /// What was taken over.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Settings {
     /// Lines, without port and without whom it follows.
     pub text: String,
     /// The content of [`ACL_FILE`], if the old server has an ACL file.
     pub acl_file: Option<Vec<u8>>,
+    /// Every value that is taken over, also those that `text` omits because they are the default.
+    pub values: Vec<(&'static Directive, Vec<u8>)>,
     /// What the user must know about them.
     pub findings: Vec<Finding>,
+}
+
+impl Settings {
+    /// The values that a running server, with this reply to `CONFIG GET *`, has changed from the default to something else.
+    pub fn conflicts<'a>(&'a self, own: &'a Fields) -> impl Iterator<Item = (&'static Directive, &'a [u8])> {
+        let default = Config::default();
+        let conflicts = move |(directive, wanted): &&(&Directive, Vec<u8>)| {
+            let mut config = default.clone();
+            let current = own.get(directive.name).filter(|it| it.as_bytes() != directive.show(&default));
+            let is_set = current.is_some_and(|current| set(&mut config, directive, current.as_bytes()).is_ok());
+            let before = directive.show(&config);
+            is_set && set(&mut config, directive, wanted).is_ok() && directive.show(&config) != before
+        };
+        let has_effect = |(directive, _): &&(&Directive, Vec<u8>)| !matches!(directive.effect, Effect::None(_));
+        self.values.iter().filter(has_effect).filter(conflicts).map(|(directive, value)| (*directive, value.as_slice()))
+    }
 }
 
 /// What a server tells of itself.
@@ -201,7 +219,7 @@ pub fn quoted(word: &[u8]) -> String {
 /// From their words to ours.
 pub fn translate(told: &Told) -> Settings {
     let mut config = Config::default();
-    let mut findings = Vec::new();
+    let (mut findings, mut values) = (Vec::new(), Vec::new());
     let written: BTreeSet<String> =
         told.file.lines.iter().map(|words| shown_bytes(&words[0]).to_ascii_lowercase()).collect();
     let folder = told.setting("dir");
@@ -220,7 +238,10 @@ pub fn translate(told: &Told) -> Settings {
             _ => value.clone(),
         };
         let value = if directive.name == BUFFER_LIMITS { buffer_limits(&value, &mut findings) } else { value };
-        let Err(reason) = set(&mut config, directive, &value) else { continue };
+        let Err(reason) = set(&mut config, directive, &value) else {
+            values.push((directive, value));
+            continue;
+        };
         if modules::is_of_module(name) {
             findings.push(unsupported(format!("{name} {}", shown_bytes(&value)), reason.as_str()));
         } else {
@@ -264,7 +285,7 @@ pub fn translate(told: &Told) -> Settings {
     let (renames, about_renames) = renames::translate(&told.file, told.hidden.as_ref());
     text.push_str(&renames);
     findings.extend(about_renames);
-    Settings { text, acl_file, findings }
+    Settings { text, acl_file, values, findings }
 }
 
 /// The directives for the settings of modules that `CONFIG GET` does not show, as on Redis Stack. Later ones win.
@@ -474,6 +495,16 @@ mod tests {
                 "renamed or disabled commands are carried over: FLUSHALL"
             ]
         );
+    }
+
+    #[test]
+    fn a_default_of_the_old_server_conflicts_with_another_value_of_a_node() {
+        let old =
+            [("maxmemory-policy", "noeviction"), ("timeout", "9"), ("hz", "20"), ("maxclients", "7"), ("port", "1")];
+        let taken = translate(&told(&old, &[], ""));
+        let node = Fields::of_lines("maxmemory-policy:allkeys-lru\ntimeout:0\nhz:20\nmaxclients:8\nport:2");
+        let conflicts: Vec<_> = taken.conflicts(&node).map(|(directive, value)| (directive.name, value)).collect();
+        assert_eq!(conflicts, [("maxmemory-policy", &b"noeviction"[..]), ("maxclients", b"7")]);
     }
 
     #[test]

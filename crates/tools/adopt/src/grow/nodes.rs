@@ -3,6 +3,7 @@
 use client::Address;
 use cluster_admin::capacity::{BRIM, Memory};
 use cluster_admin::{NodeId, Slot};
+use config::Directive;
 use discovery::Fields;
 use inspect::text::shown_bytes;
 
@@ -18,7 +19,8 @@ use crate::work::{Link, Seen, Work};
 use crate::{config_file, guard, ours};
 
 /// A node of `--nodes` keeps its own values of the directives that begin so.
-const OF_ITS_HOST: [&str; 10] = [
+const OF_ITS_HOST: [&str; 11] = [
+    "archive-",
     "bind",
     "protected-mode",
     "tls-",
@@ -128,9 +130,45 @@ impl Step for Start {
     }
 }
 
-/// Applies the lines of a configuration to a running node.
+fn is_of_host(line: &str) -> bool {
+    OF_ITS_HOST.iter().any(|name| line.starts_with(name))
+}
+
+/// A setting that a node of `--nodes` was given, and the old server does not have.
+pub struct Conflict {
+    name: &'static str,
+    wanted: Vec<u8>,
+    is_mutable: bool,
+    /// What happens to it, as a clause after the node's address.
+    pub effect: String,
+}
+
+pub fn conflicts(link: &mut Link, settings: &Settings) -> Result<Vec<Conflict>> {
+    let own = Fields::of_reply(&link.ask(&["CONFIG", "GET", "*"])?);
+    let is_carried = |name: &str| name != "appendonly" && !is_of_host(&format!("{name} "));
+    let conflict = |(directive, wanted): (&'static Directive, &[u8])| {
+        let (name, is_mutable) = (directive.name, !directive.flags.immutable);
+        let show =
+            |value: &[u8]| if directive.flags.sensitive { "(hidden)".to_owned() } else { settings::quoted(value) };
+        let (theirs, ours) = (show(wanted), show(own.text(name).as_bytes()));
+        let effect = match is_mutable {
+            true => format!("gets {name} {theirs} in place of its own {ours}"),
+            false => format!("keeps {name} {ours} in place of {theirs}, because only a restart can change it"),
+        };
+        Conflict { name, wanted: wanted.to_vec(), is_mutable, effect }
+    };
+    Ok(settings.conflicts(&own).filter(|(directive, _)| is_carried(directive.name)).map(conflict).collect())
+}
+
+/// Applies the lines of a configuration to a running node, and the defaults that they imply.
 fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()> {
-    let carried = settings.text.lines().filter(|line| !OF_ITS_HOST.iter().any(|name| line.starts_with(name)));
+    for Conflict { name, wanted, is_mutable, effect } in conflicts(link, settings)? {
+        if is_mutable {
+            link.ask(&[&b"CONFIG"[..], b"SET", name.as_bytes(), &wanted])?;
+        }
+        work.screen.tell(&format!("{} {effect}", link.address));
+    }
+    let carried = settings.text.lines().filter(|line| !is_of_host(line));
     let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
     for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
         let [name, first, rest @ ..] = &words[..] else { continue };

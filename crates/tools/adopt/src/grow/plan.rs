@@ -22,6 +22,7 @@ use crate::guard;
 use crate::place::members;
 use crate::recipe::{self, Pair};
 use crate::record::Record;
+use crate::settings::{self, Settings};
 use crate::words::{Growth, Request};
 use crate::work::Link;
 
@@ -71,7 +72,8 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
         recipe::pair(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
     let spare_port = pairs.pop().map_or(request.base_port, |pair| pair.port);
     if !growth.nodes.is_empty() {
-        let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server };
+        let settings = settings::translate(&settings::ask(&mut link, !is_elsewhere)?);
+        let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server, settings };
         let pair = |(number, (host, port))| Pair { number, old: old.clone(), host: Some(host), port };
         pairs = (1..).zip(external(access, growth, &needs, findings)?.iter().map(order)).map(pair).collect();
     } else if is_elsewhere {
@@ -169,6 +171,7 @@ struct Needs<'a> {
     sizes: Vec<u64>,
     databases: u32,
     server: &'a Server,
+    settings: Settings,
 }
 
 /// Checks the nodes of `--nodes`, and orders them as the record does, by the layout of `--cluster create`.
@@ -203,6 +206,17 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
                     .to_owned(),
                 remedy: "restart it with a configuration file, or with --appendonly yes".to_owned(),
             });
+        }
+        for conflict in nodes::conflicts(&mut link, &needs.settings)? {
+            let why = "the application must find the old server's settings on every node";
+            findings.push(Finding::warning(format!("{address} {}", conflict.effect), why, ""));
+        }
+        if link.setting("durability")?.as_deref() == Some("replicated") {
+            findings.push(Finding::blocker(
+                format!("{address} has durability replicated"),
+                "until `finish` the first node is alone, and would refuse reads and writes",
+                "set it to async, and turn it on in the cluster after `finish`",
+            ));
         }
         let mut block =
             |what: String, remedy: &str| findings.push(Finding::blocker(format!("{address} {what}"), "", remedy));

@@ -74,7 +74,7 @@ fn configure(work: &Work, pair: &Pair, taken: &str, doors: &[Door], port: fn(&Do
     lines.extend(server.user.as_ref().map(|user| format!("upstream-user {}", quoted(user))));
     lines.extend(server.password.as_ref().map(|password| format!("upstream-password {}", quoted(password))));
     lines.push(format!("cross-slot {}\n", work.record.note(CROSS_SLOT).unwrap_or("refuse")));
-    let settings = Settings { text: lines.join("\n"), acl_file: None, findings: Vec::new() };
+    let settings = Settings { text: lines.join("\n"), ..Settings::default() };
     ours::write_config(&ours::proxy(&work.record).files, &settings)?;
     Ok(Address::tcp(host, doors.iter().find(|door| door.public == own_port).map_or(own_port, port)))
 }

@@ -153,6 +153,8 @@ fn bad_input_is_a_blocker_before_anything_changes() {
     blocks(&old, &with_nodes, &format!("BLOCKER  {} has neither a configuration file", nodes[1].address()));
     blocks(&old, "--shards 2", "BLOCKER  min-replicas-to-write");
     old.connect().expect("CONFIG SET min-replicas-to-write 0", "OK");
+    let durable = [cluster_node(&["--durability", "replicated"])];
+    blocks(&old, &format!("--shards 1 --nodes {}", listed(&durable)), "has durability replicated");
     nodes[1].run("CLUSTER ADDSLOTS 1");
     blocks(&old, &with_nodes, "Use an empty node");
     blocks(&old, &format!("--shards 1 --nodes 127.0.0.1:{}", ports::claim()), "BLOCKER");
@@ -167,10 +169,12 @@ fn bad_input_is_a_blocker_before_anything_changes() {
 fn running_nodes_get_the_users_and_are_placed_by_zone() {
     let (old, folder) = (old_server(&Program::valkey(), "user shop on >secret ~item:* +@all\n"), Folder::new());
     let zones = ["a", "a", "b", "b", "c", "c"];
-    let nodes = zones.map(|zone| cluster_node(&["--availability-zone", zone]));
+    let nodes = zones.map(|zone| cluster_node(&["--availability-zone", zone, "--maxmemory-policy", "allkeys-lru"]));
     let (words, _) = apply(&old, &format!("--shards 3 --replicas 1 --nodes {}", listed(&nodes)));
     let mut load = writer(&old);
-    succeeds(&folder.path(), &words);
+    assert!(
+        succeeds(&folder.path(), &words).contains("gets maxmemory-policy noeviction in place of its own allkeys-lru")
+    );
     succeeds(&folder.path(), &["back"]);
     assert!(nodes.iter().all(|node| node.run("DBSIZE").to_string() == "(integer) 0"));
     succeeds(&folder.path(), &words);
@@ -179,6 +183,7 @@ fn running_nodes_get_the_users_and_are_placed_by_zone() {
     let mut shop = old.connect();
     shop.expect("AUTH shop secret", "OK");
     has_all_items(&mut shop);
+    assert!(nodes.iter().all(|node| node.info("maxmemory_policy") == "noeviction"));
     let zone_of = |port: String| zones[nodes.iter().position(|node| node.port().to_string() == port).unwrap()];
     let replicas = nodes.iter().zip(zones).filter(|(node, _)| node.info("role") == "slave");
     let mut shards: Vec<_> = replicas.map(|(node, zone)| (zone_of(node.info("master_port")), zone)).collect();
