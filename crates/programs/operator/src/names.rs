@@ -7,6 +7,8 @@ pub const SENTINELS: usize = 3;
 pub const SYSTEM_USER: &str = "system";
 /// Where each pod has the Secret with its configuration.
 pub const MOUNT: &str = "/etc/rubellite";
+/// The name of a StatefulSet's claim template.
+pub const CLAIM: &str = "data";
 
 pub const INSTANCE: &str = "rubellite.io/instance";
 pub const COMPONENT: &str = "app.kubernetes.io/component";
@@ -55,6 +57,19 @@ impl Names {
 
     pub fn pod(&self, group: Group, ordinal: usize) -> String {
         format!("{}-{ordinal}", self.set(group))
+    }
+
+    /// A StatefulSet finds the claim of a pod by this name alone, whoever has created it.
+    pub fn claim(&self, group: Group, ordinal: usize) -> String {
+        format!("{CLAIM}-{}", self.pod(group, ordinal))
+    }
+
+    /// The inverse of [`Names::claim`].
+    pub fn owner_of_claim(&self, name: &str) -> Option<(Group, usize)> {
+        let mut numbers = name.rsplit('-').map(|word| word.parse::<u8>().ok().map(usize::from));
+        let ordinal = numbers.next()??;
+        let group = numbers.next()?.map_or(Group::Sentinels, Group::Shard);
+        (self.claim(group, ordinal) == name).then_some((group, ordinal))
     }
 
     pub fn service_host(&self, service: &str) -> String {

@@ -112,6 +112,7 @@ pub struct Claim {
     pub name: String,
     pub group: Group,
     pub ordinal: usize,
+    /// Unknown for a claim that a person has created.
     pub topology: Option<Topology>,
     /// What it requests.
     pub size: String,
@@ -176,6 +177,7 @@ impl Observed {
         let deployment = |component: &str| of("Deployment").find(|it| label(it, names::COMPONENT) == component);
         let refusal = |it: &Value| condition(it, "ReplicaFailure")["message"].as_str().map(str::to_owned);
         let services = [names.resource.clone(), names.with("pods")];
+        let claims = of("PersistentVolumeClaim").filter_map(|object| claim(&names, object)).collect();
         Observed {
             missing_service: services.into_iter().find(|wanted| of("Service").all(|it| name(it) != wanted)),
             names,
@@ -189,7 +191,7 @@ impl Observed {
             proxies: pods("proxy"),
             proxy_failure: deployment("proxy").and_then(refusal),
             trial: deployment("trial").map(|it| Trial { pods: pods("trial"), failure: refusal(it) }),
-            claims: of("PersistentVolumeClaim").filter_map(claim).collect(),
+            claims,
             refusal: None,
             expiry: None,
             had_volumes: false,
@@ -335,11 +337,23 @@ fn failure(container: &Value) -> Option<String> {
     Some(format!("{}: {}", text(&cause["reason"]), message[start..].trim()))
 }
 
-fn claim(object: &Value) -> Option<Claim> {
+/// The claims that the StatefulSets use and that are not among `objects`, which were found by their label. A person may have created
+/// them, as to restore a VolumeSnapshot.
+pub fn unlisted_claims(names: &Names, objects: &[Value]) -> Vec<String> {
+    let sets =
+        objects.iter().filter(|it| it["kind"] == "StatefulSet" && it["spec"]["volumeClaimTemplates"][0].is_object());
+    let sizes = sets.filter_map(|set| Some((group(set)?, set["spec"]["replicas"].as_u64()? as usize)));
+    let used = sizes.flat_map(|(group, size)| (0..size).map(move |ordinal| names.claim(group, ordinal)));
+    used.filter(|wanted| !objects.iter().any(|it| it["kind"] == "PersistentVolumeClaim" && name(it) == wanted))
+        .collect()
+}
+
+fn claim(names: &Names, object: &Value) -> Option<Claim> {
+    let (group, ordinal) = names.owner_of_claim(name(object))?;
     Some(Claim {
         name: name(object).to_owned(),
-        group: group(object)?,
-        ordinal: ordinal(object)?,
+        group,
+        ordinal,
         topology: serde_json::from_value(label(object, names::TOPOLOGY).into()).ok(),
         size: text(&object["spec"]["resources"]["requests"]["storage"]).to_owned(),
         capacity: object["status"]["capacity"]["storage"].as_str().map(str::to_owned),
@@ -347,4 +361,31 @@ fn claim(object: &Value) -> Option<Claim> {
         origin: object["metadata"]["annotations"][names::ORIGIN].as_str().map(str::to_owned),
         is_terminating: is_terminating(object),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_the_claims_that_pods_use_are_looked_up_by_name() {
+        let names = Names { resource: "db-1".into(), namespace: "test".into(), domain: "local".into() };
+        let set = |labels: Value, templates: Value| {
+            let spec = json!({"replicas": 2, "volumeClaimTemplates": templates});
+            json!({"kind": "StatefulSet", "metadata": {"labels": labels}, "spec": spec})
+        };
+        let objects = [
+            set(json!({names::SHARD: "3"}), json!([{}])),
+            set(json!({names::COMPONENT: "sentinel"}), json!(null)),
+            json!({"kind": "PersistentVolumeClaim", "metadata": {"name": "data-db-1-shard-3-0"}}),
+        ];
+        assert_eq!(unlisted_claims(&names, &objects), ["data-db-1-shard-3-1"]);
+        let owners = ["data-db-1-shard-3-1", "data-db-1-sentinel-2", "data-db-2-shard-3-1", "data-db-1-0"];
+        assert_eq!(
+            owners.map(|name| names.owner_of_claim(name)),
+            [Some((Group::Shard(3), 1)), Some((Group::Sentinels, 2)), None, None]
+        );
+    }
 }

@@ -305,8 +305,10 @@ fn check_volumes(spec: &Spec, observed: &Observed) -> Result<(), Problem> {
     InvalidSpec.unless(size.is_some() == spec.storage.is_some(), "storage.size must be a quantity such as 20Gi")?;
     for claim in observed.live_claims() {
         let name = &claim.name;
-        InvalidSpec
-            .unless(claim.topology == Some(spec.topology), format!("the volume {name} is from another topology"))?;
+        InvalidSpec.unless(
+            claim.topology.is_none_or(|it| it == spec.topology),
+            format!("the volume {name} is from another topology"),
+        )?;
         // A request that has not been met can be withdrawn.
         let least =
             claim.capacity.iter().chain([&claim.size]).min_by_key(|it| quantity::bytes(it)).unwrap_or(&claim.size);

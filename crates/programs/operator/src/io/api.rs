@@ -9,7 +9,7 @@ use kube::api::{DeleteParams, GetParams, ListParams, Patch, PatchParams, Precond
 use kube::core::{Request, request};
 use serde_json::Value;
 
-use crate::names;
+use crate::names::{self, Names};
 use crate::observed::{self, items};
 use crate::problem::{Cause, Problem};
 use crate::resource::Files;
@@ -53,16 +53,24 @@ impl Api {
         (Request::new(format!("/{root}/{version}/namespaces/{}/{plural}", self.namespace)), version)
     }
 
-    /// Everything with a resource's label. It is not cached, because a step must see the effect of the one before it.
-    pub async fn objects_of(&self, resource: &str) -> Result<Vec<Value>, Problem> {
-        let params = &ListParams::default().labels(&format!("{}={resource}", names::INSTANCE));
-        let lists = KINDS.map(|(kind, ..)| async move {
-            let list: Value = self.client.request(self.collection(kind).0.list(params)?).await?;
-            let mut objects: Vec<Value> = items(&list["items"]).cloned().collect();
-            objects.iter_mut().for_each(|object| object["kind"] = kind.into());
-            Ok::<_, Problem>(objects)
-        });
-        Ok(try_join_all(lists).await?.into_iter().flatten().collect())
+    /// Everything with a resource's label, and the other claims of its pods. It is not cached, because a step must see the effect of
+    /// the one before it.
+    pub async fn objects_of(&self, names: &Names) -> Result<Vec<Value>, Problem> {
+        let labelled = ListParams::default().labels(&format!("{}={}", names::INSTANCE, names.resource));
+        let mut objects = try_join_all(KINDS.map(|(kind, ..)| self.list(kind, labelled.clone()))).await?.concat();
+        // The operator's role may list claims, but not get them.
+        let named =
+            |name| self.list("PersistentVolumeClaim", ListParams::default().fields(&format!("metadata.name={name}")));
+        let claims = try_join_all(observed::unlisted_claims(names, &objects).into_iter().map(named)).await?;
+        objects.extend(claims.into_iter().flatten());
+        Ok(objects)
+    }
+
+    async fn list(&self, kind: &str, params: ListParams) -> Result<Vec<Value>, Problem> {
+        let list: Value = self.client.request(self.collection(kind).0.list(&params)?).await?;
+        let mut objects: Vec<Value> = items(&list["items"]).cloned().collect();
+        objects.iter_mut().for_each(|object| object["kind"] = kind.into());
+        Ok(objects)
     }
 
     pub async fn get(&self, kind: &str, name: &str) -> Result<Option<Value>, Problem> {

@@ -128,7 +128,7 @@ impl<'a> Pass<'a> {
     async fn observe(context: &'a Context, resource: &'a Rubellite, names: Names) -> Result<Self, Problem> {
         let api = Api { client: context.client.clone(), namespace: names.namespace.clone() };
         // A longer name is no valid label, and is reported as an invalid spec.
-        let existing = if names.resource.len() < 64 { api.objects_of(&names.resource).await? } else { Vec::new() };
+        let existing = if names.resource.len() < 64 { api.objects_of(&names).await? } else { Vec::new() };
         let mut found: BTreeMap<_, _> = existing.iter().filter(|it| it["kind"] == "Secret").map(api::decode).collect();
         for name in Vec::from_iter(resource.spec.secrets()) {
             let secret = api.get("Secret", name).await?;
@@ -185,7 +185,7 @@ impl<'a> Pass<'a> {
         if self.apply(wanted).await? {
             return Ok(Next::Wait("the objects are being updated".to_owned()));
         }
-        for (object, patch) in objects::relabel(&resource.spec, &self.existing) {
+        for (object, patch) in objects::relabel(&resource.spec, &observed.names, &self.existing) {
             self.api.merge(observed::text(&object["kind"]), observed::name(object), patch).await?;
         }
         let policy = objects::find(&self.existing, "NetworkPolicy", &observed.names.resource);

@@ -97,11 +97,20 @@ pub fn build(
     objects
 }
 
-/// The merge patches that give pods and claims the common labels and annotations without a restart, each with its object.
-pub fn relabel<'a>(spec: &Spec, existing: &'a [Value]) -> impl Iterator<Item = (&'a Value, Value)> {
-    let patch = json!({"metadata": spec.common_metadata.clone().unwrap_or_default()});
+/// The merge patches that give pods and claims the common labels and annotations without a restart, each with its object. A claim
+/// that a person has created also gets the labels of the StatefulSet's own, by which it is found when that is gone.
+pub fn relabel<'a>(spec: &Spec, names: &Names, existing: &'a [Value]) -> Vec<(&'a Value, Value)> {
+    let patch = |object: &'a Value| {
+        let mut metadata = json!(spec.common_metadata.clone().unwrap_or_default());
+        if let Some((group, _)) = names.owner_of_claim(name(object)) {
+            let mut labels = selector(names, Some(group));
+            labels[names::TOPOLOGY] = json!(spec.topology);
+            merge(&mut metadata, &json!({"labels": labels}));
+        }
+        (object, json!({"metadata": metadata}))
+    };
     let indirect = existing.iter().filter(|it| it["kind"] == "Pod" || it["kind"] == "PersistentVolumeClaim");
-    indirect.map(move |object| (object, patch.clone())).filter(|(object, patch)| !contains(object, patch))
+    indirect.map(patch).filter(|(object, patch)| !contains(object, patch)).collect()
 }
 
 pub fn secret_data(files: &Files) -> Value {
@@ -178,7 +187,7 @@ fn stateful_set(
             .and_then(|set| set.pointer("/spec/volumeClaimTemplates/0/spec/resources/requests/storage")?.as_str());
         let size = fixed.unwrap_or(if group == Group::Sentinels { "1Gi" } else { &storage.size });
         set["volumeClaimTemplates"] = json!([{
-            "metadata": {"name": "data", "labels": {names::TOPOLOGY: desired.spec.topology}},
+            "metadata": {"name": names::CLAIM, "labels": {names::TOPOLOGY: desired.spec.topology}},
             "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": storage.storage_class_name, "resources": {"requests": {"storage": size}}},
         }]);
     }

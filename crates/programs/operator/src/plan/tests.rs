@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{Next, health, zones};
 use crate::desired::migration::{SAME_GROUP, fence, limits};
+use crate::observed::Observed;
 use crate::problem::Cause;
 use crate::testing::Model;
 
@@ -631,6 +632,24 @@ fn a_promotion_does_not_wait_for_a_step_that_keeps_failing() {
         super::steps(Some(super::next(desired, observed)), desired.spec, &desired.access.acl_marker, observed)
     });
     assert_eq!(steps.unwrap().map(|step| Some(step?.reason)), [Some("Promoting"), Some("GrowingVolumes"), None]);
+}
+
+#[test]
+fn a_claim_without_labels_is_grown_and_marked() {
+    let mut model = stored("standalone");
+    let claim = |name: &str, labels| {
+        let spec = json!({"resources": {"requests": {"storage": "1Gi"}}});
+        json!({"kind": "PersistentVolumeClaim", "metadata": {"name": name, "labels": labels}, "spec": spec})
+    };
+    // The second is a clone with the labels of its original.
+    let objects = [claim("data-db-shard-0-0", json!({})), claim("clone-1", json!({"rubellite.io/shard": "0"}))];
+    let Observed { names, uid, topology, .. } = model.observed.clone();
+    model.secrets.get_mut("db-config").unwrap().remove("state.json");
+    model.observed.claims = Observed::new(names, uid, topology, &objects).claims;
+    model.spec["storage"]["size"] = json!("2Gi");
+    completes(&mut model);
+    let claims: Vec<_> = model.observed.claims.iter().map(|it| (&*it.name, &*it.size, it.origin.is_some())).collect();
+    assert_eq!(claims, [("data-db-shard-0-0", "2Gi", true)]);
 }
 
 #[test]

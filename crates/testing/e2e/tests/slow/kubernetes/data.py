@@ -15,7 +15,7 @@ from typing import Any
 
 import s3
 from deployment import Deployment
-from kube import WORK, get, kubectl, restricted_namespace, run, until
+from kube import NEXT_IMAGE, WORK, get, kubectl, restricted_namespace, run, until
 from load import Connection, Refused, Writer
 from operation import Issuer
 
@@ -162,6 +162,22 @@ def lost_volume() -> None:
         db.kubectl("annotate", "pvc/data-db-shard-0-0", "rubellite.io/start-empty=true")
         db.settle()
         assert db.connect()("DBSIZE") == "0"
+
+
+def own_claim() -> None:
+    """A claim that a person has created, as to restore a VolumeSnapshot, counts like the StatefulSet's own."""
+    with namespace("claim") as db:
+        name, request = "data-db-shard-0-0", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        db.kubectl("create", "-f-", stdin={"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": request})
+        fill(db, topology="standalone", **STORED)
+        assert name in db.objects("persistentvolumeclaims")
+        before = db.processes()
+        db.patch(image=NEXT_IMAGE)
+        db.settle()
+        assert not before & db.processes()
+        serves_keys(db)
+        lose(db, "db-shard-0-0")
+        db.reports("ShardLost", "no volume has the data")
 
 
 def own_archive() -> None:
@@ -363,6 +379,7 @@ ALL = [
     lost_witnesses,
     lost_primaries,
     lost_volume,
+    own_claim,
     own_archive,
     lost_zone,
     move_in,
