@@ -13,9 +13,11 @@
 #![forbid(unsafe_code)]
 
 mod layout;
+mod memory;
 mod spread;
 mod survival;
 
 pub use layout::{Distance, Domain, Layout, Place, Replica, Shard, Voters};
+pub use memory::is_too_full;
 pub use spread::Failover;
 pub use survival::Loss;

@@ -37,10 +37,6 @@ const POLL_MS: i64 = 2000;
 const WITHDRAWN_PERIODS: i64 = 4;
 /// The longest backoff, in quiet periods. Setbacks that are twice as far apart do not add up.
 const LONGEST_PERIODS: i64 = 256;
-/// How full a replica may be, in percent of its `maxmemory`.
-const FULL_PERCENT: u64 = 90;
-/// The same if its primary has the same limit and policy. A cache is always at its limit, and a replica's tables differ slightly.
-const FULL_LIKE_PRIMARY_PERCENT: u64 = 102;
 
 #[derive(Default, Debug)]
 pub(crate) struct Spread {
@@ -167,12 +163,9 @@ impl Cluster {
     fn defect(&self, primary: Key) -> Option<&'static str> {
         let fitness = self.replication.fitness;
         let is_alike = self.spread.primary_memory == Some((primary, self.memory_digest()));
-        let percent = if is_alike { FULL_LIKE_PRIMARY_PERCENT } else { FULL_PERCENT };
         if ![0, self.users_digest()].contains(&self.nodes[primary].users) {
             Some("its ACL users differ from its primary's")
-        } else if fitness.memory_limit != 0
-            && fitness.memory_used > (fitness.memory_limit / 100).saturating_mul(percent)
-        {
+        } else if placement::is_too_full(fitness.memory_used, fitness.memory_limit, is_alike) {
             Some("its maxmemory is too low for its data")
         } else if fitness.has_disk_error {
             Some("it cannot write its snapshot or AOF")

@@ -403,6 +403,23 @@ fn primaries_are_spread_over_zones() {
 }
 
 #[test]
+fn spreading_promotes_no_replica_that_would_evict_keys() {
+    // The primaries have a limit of 1000 bytes.
+    for (limit, used, spreads) in
+        [(0, 999, true), (1100, 900, true), (900, 850, false), (1000, 1010, true), (1000, 1030, false)]
+    {
+        let mut model = stored("cluster");
+        for (member, zone) in model.observed.members.iter_mut().zip("abacbc".chars()) {
+            member.pod.zone = zone.into();
+            let limit = if member.is_primary() { 1000 } else { limit };
+            member.report.info.set("maxmemory", limit);
+            member.report.info.set("mem_counted_for_evict", used);
+        }
+        assert_eq!(zones::spread_primaries(&model.observed).is_some(), spreads, "{used} of {limit}");
+    }
+}
+
+#[test]
 fn manual_balance_moves_no_slots() {
     let mut model =
         Model::settled(json!({"topology": "cluster", "shards": 4, "balance": "manual", "storage": {"size": "1Gi"}}));

@@ -27,14 +27,17 @@ fn place(member: &Member) -> Place<'_> {
 }
 
 /// The layout of a settled deployment, and the members of each of its shards, the primary first.
-fn layout(observed: &Observed) -> (Layout<'_>, Vec<Vec<&Member>>) {
+fn layout(observed: &Observed, can_take_over: impl Fn(&[&Member], &Member) -> bool) -> (Layout<'_>, Vec<Vec<&Member>>) {
     let primaries = observed.primaries().filter(|primary| primary.node().is_none() || primary.slots() > 0);
     let members: Vec<Vec<&Member>> = primaries
         .map(|primary| [primary].into_iter().chain(observed.of(primary.group).filter(|it| !it.is_primary())).collect())
         .collect();
     let shards = members.iter().map(|members| Shard {
         primary: place(members[0]),
-        replicas: members[1..].iter().map(|it| Replica { place: place(it), can_take_over: true }).collect(),
+        replicas: members[1..]
+            .iter()
+            .map(|it| Replica { place: place(it), can_take_over: can_take_over(members, it) })
+            .collect(),
     });
     let voters = match observed.topology {
         Topology::Standalone => Voters::None,
@@ -46,8 +49,19 @@ fn layout(observed: &Observed) -> (Layout<'_>, Vec<Vec<&Member>>) {
     (Layout { shards: shards.collect(), voters }, members)
 }
 
+/// Whether a replica could replace its primary without evicting keys, by the rule of `cluster-spread-primaries`.
+fn has_room(primary: &Member, replica: &Member) -> bool {
+    let (theirs, own) = (&primary.report.info, &replica.report.info);
+    let is_alike = ["maxmemory", "maxmemory_policy"].iter().all(|name| own.get(name) == theirs.get(name));
+    !placement::is_too_full(own.number("mem_counted_for_evict"), own.number("maxmemory"), is_alike)
+}
+
 pub fn spread_primaries(observed: &Observed) -> Option<Next> {
-    let (layout, members) = layout(observed);
+    let (layout, members) = layout(observed, |shard, replica| match observed.topology {
+        Topology::Cluster => has_room(shard[0], replica),
+        // Sentinels choose the replica themselves.
+        _ => shard[1..].iter().all(|it| has_room(shard[0], it)),
+    });
     let failover = *layout.spread_primaries().first()?;
     let shard = &members[failover.shard];
     hand_over(observed, shard[0], shard[1 + failover.replica])
@@ -55,7 +69,7 @@ pub fn spread_primaries(observed: &Observed) -> Option<Next> {
 
 /// A zone or node whose failure would stop a replicated deployment.
 pub fn critical_domain(observed: &Observed) -> Option<String> {
-    let (layout, members) = layout(observed);
+    let (layout, members) = layout(observed, |_, _| true);
     layout.losses().into_iter().find_map(|loss| {
         let whole = loss.shards.iter().map(|at| &members[*at]).find(|members| members.len() > 1);
         let what = match (whole, observed.topology) {
