@@ -2,17 +2,19 @@
 //!
 //! ```text
 //!   leader  CLIENT PAUSE WRITE ─► offsets equal? keys the same?
+//!   leader  leaves its port, and disconnects its clients           the pause may have ended, so offsets are compared again
 //!   heir    REPLICAOF NO ONE                                       at a port that no client knows
-//!   leader  leaves its port, sends its clients away, REPLICAOF     in one piece, so that nobody sees half of it
+//!   leader  REPLICAOF ─► does it end where the heir was promoted?  it may have a Unix socket, or be on another host
 //!   heir    takes the port                                         clients come back, and write
 //! ```
 //!
-//! Before the heir can be reached the leader takes no writes any more, so none can get lost between them. After an error everything
+//! The heir can be reached only when the leader is a replica and has nothing that the heir lacks, however long the pause has lasted. After an error everything
 //! is put back, and writes go on where they were. Should this program die in the middle, the pause ends by itself: either the leader goes
 //! on, or nobody listens until somebody goes on here.
 
 use std::time::{Duration, Instant};
 
+use client::Value;
 use discovery::Fields;
 
 use super::seat::{SEND_AWAY, Seated};
@@ -74,26 +76,31 @@ impl Succession<'_> {
     }
 
     fn change_places(&mut self) -> Result<()> {
-        let before = replication(&mut self.leader.link)?.int("master_repl_offset");
-        self.heir.link.ask(&self.heir.replicaof(None))?;
+        let [clients @ .., replicas] =
+            SEND_AWAY.map(|kind| ["CLIENT", "KILL", "TYPE", kind].map(str::to_owned).to_vec());
         let who = self.leader.who;
-        let leave = self.leader.doors.iter().map(|door| door.command(door.private(who)));
-        let mut commands: Vec<Vec<String>> = leave.collect();
-        commands.extend(SEND_AWAY.map(|kind| ["CLIENT", "KILL", "TYPE", kind].map(str::to_owned).to_vec()));
-        commands.push(self.leader.replicaof(Some(&self.heir.upstream)));
-        commands.push(["INFO", "replication"].map(str::to_owned).to_vec());
-        let replies = self.leader.link.pipeline(&commands)?;
-        if let Some((words, refusal)) =
-            commands.iter().zip(&replies).find_map(|(words, reply)| Some((words, reply.as_error()?)))
-        {
-            return Err(self.leader.link.refused(words, refusal));
-        }
-        let after = replies.last().and_then(|info| Fields::of_info(info).int("master_repl_offset"));
-        // This program may have been held up for longer than the pause.
-        if !matches!((before, after), (Some(before), Some(after)) if [0, PING].contains(&(after - before))) {
+        let leave: Vec<_> =
+            self.leader.doors.iter().map(|door| door.command(door.private(who))).chain(clients).collect();
+        self.send_to_leader(&leave)?;
+        self.catch_up(Instant::now())?;
+        self.heir.link.ask(&self.heir.replicaof(None))?;
+        let fork = replication(&mut self.heir.link)?.int("second_repl_offset").map(|next| next - 1);
+        let follow = self.leader.replicaof(Some(&self.heir.upstream));
+        let replies = self.send_to_leader(&[replicas, follow, ["INFO", "replication"].map(str::to_owned).to_vec()])?;
+        let end = replies.last().and_then(|info| Fields::of_info(info).int("master_repl_offset"));
+        if !matches!((fork, end), (Some(fork), Some(end)) if [0, PING].contains(&(end - fork))) {
             return Err(Error::LateWrite);
         }
         self.heir.open()
+    }
+
+    /// Sends a pipeline, and fails on any error reply.
+    fn send_to_leader(&mut self, commands: &[Vec<String>]) -> Result<Vec<Value>> {
+        let replies = self.leader.link.pipeline(commands)?;
+        match commands.iter().zip(&replies).find_map(|(words, reply)| Some((words, reply.as_error()?))) {
+            Some((words, refusal)) => Err(self.leader.link.refused(words, refusal)),
+            None => Ok(replies),
+        }
     }
 
     /// Nobody has written to the heir, whose port no client knows.
@@ -145,4 +152,64 @@ impl Succession<'_> {
 
 pub fn replication(link: &mut Link) -> Result<Fields> {
     Ok(Fields::of_info(&link.ask(&["INFO", "replication"])?))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+    use std::sync::mpsc;
+
+    use client::{Address, Client, Options, Security};
+
+    use super::*;
+    use crate::place::doors::Who;
+
+    /// A server that replies to each command with the text that `answer` returns for its name.
+    fn server(who: Who, mut answer: impl FnMut(&str) -> String + Send + 'static) -> Seated {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let upstream = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+        std::thread::spawn(move || {
+            let (stream, _) = listener.accept().unwrap();
+            let mut lines = BufReader::new(&stream).lines().map_while(std::io::Result::ok);
+            while let Some(head) = lines.next() {
+                let words: Vec<String> = lines.by_ref().take(2 * head[1..].parse::<usize>().unwrap()).collect();
+                let text = answer(&words[1]);
+                (&stream).write_all(format!("${}\r\n{text}\r\n", text.len()).as_bytes()).unwrap();
+            }
+        });
+        let address = Address::tcp(&upstream.0, upstream.1);
+        let link = Link::over(address.clone(), Client::connect(&address, &Options::new(Security::Plain)).unwrap());
+        Seated { who, link, info: Fields::default(), is_public: false, doors: Vec::new(), proxy: None, upstream }
+    }
+
+    /// The leader is at offset 200, or at `last` once it is a replica. The heir gains 50 bytes, from 100, each time that it is asked.
+    /// Returns the offset at which the heir was promoted.
+    fn change_places(last: i64) -> Result<i64> {
+        let mut end = 200;
+        let mut leader = server(Who::Old, move |command| {
+            end = if command == "REPLICAOF" { last } else { end };
+            format!("master_repl_offset:{end}")
+        });
+        let (mut offset, mut is_promoted, (promotions, promoted)) = (50, false, mpsc::channel());
+        let mut heir = server(Who::Ours, move |command| {
+            if command == "REPLICAOF" {
+                is_promoted = true;
+                promotions.send(offset).unwrap();
+            } else if !is_promoted {
+                offset = (offset + 50).min(200);
+            }
+            let fork = if is_promoted { offset + 1 } else { -1 };
+            format!("role:slave\nmaster_link_status:up\nslave_repl_offset:{offset}\nsecond_repl_offset:{fork}")
+        });
+        Succession { leader: &mut leader, heir: &mut heir, busy: Vec::new() }.change_places()?;
+        Ok(promoted.recv().unwrap())
+    }
+
+    #[test]
+    fn writes_that_arrived_after_the_pause_had_ended_are_not_lost() {
+        assert_eq!(change_places(200).unwrap(), 200);
+        assert_eq!(change_places(200 + PING).unwrap(), 200);
+        assert!(matches!(change_places(230), Err(Error::LateWrite)));
+    }
 }

@@ -25,7 +25,7 @@ use crate::work::{Link, Seen, Work};
 /// As whom a replica comes in.
 const LOGIN: [&str; 2] = ["masteruser", "masterauth"];
 
-/// Whose connections end with a change of places.
+/// The clients that are disconnected at a switchover. Replicas come last.
 pub const SEND_AWAY: [&str; 3] = ["normal", "pubsub", "replica"];
 
 /// The old one has everything, so that Sentinels may promote it; but after all others, whose addresses clients know.
