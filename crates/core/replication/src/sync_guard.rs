@@ -4,8 +4,8 @@
 //!
 //! ```text
 //!   as a replica, by the primary's INFO      it lacks this server's data ─► PSYNC is not sent
-//!   as a primary, by the position in PSYNC   this server has started empty, with unrelated files, or from an older snapshot
-//!                                            ─► -NOMASTERLINK, after which every replica keeps its data and retries
+//!   as a primary, by the position in PSYNC   this server has started empty, or from unrelated or older files
+//!                                            ─► -NOMASTERLINK, after which a replica keeps its data and retries
 //! ```
 //!
 //! Invariants

@@ -337,8 +337,8 @@ fn failure(container: &Value) -> Option<String> {
     Some(format!("{}: {}", text(&cause["reason"]), message[start..].trim()))
 }
 
-/// The claims that the StatefulSets use and that are not among `objects`, which were found by their label. A person may have created
-/// them, as to restore a VolumeSnapshot.
+/// The claims that the StatefulSets use and that are not among `objects`, which were found by their label. A person may
+/// have created them, as to restore a VolumeSnapshot.
 pub fn unlisted_claims(names: &Names, objects: &[Value]) -> Vec<String> {
     let sets =
         objects.iter().filter(|it| it["kind"] == "StatefulSet" && it["spec"]["volumeClaimTemplates"][0].is_object());

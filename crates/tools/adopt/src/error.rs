@@ -113,13 +113,13 @@ pub enum Error {
     )]
     SentinelsPromoted(Address),
     #[error(
-        "{0} is down or has lost its data, so Rubellite may have the last copy. Start it with its data, or let Rubellite take over \
-         with `--apply --force`. `back --force` gives that copy up"
+        "{0} is down or has lost its data, so Rubellite may have the last copy. Start it with its data, or let \
+         Rubellite take over with `--apply --force`. `back --force` gives that copy up"
     )]
     SourceLost(Address),
     #[error(
-        "{0} has restarted without the data, so the old server has the last copy. Start it with its files, or let the old server \
-         take over with `rubellite adopt back --force`, which loses the writes that only Rubellite has"
+        "{0} has restarted without the data, so the old server has the last copy. Start it with its files, or let the \
+         old server take over with `rubellite adopt back --force`, which loses the writes that only Rubellite has"
     )]
     DataLost(String),
     #[error("{0} is still the old server")]

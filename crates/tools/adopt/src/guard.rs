@@ -1,4 +1,5 @@
-//! Keeps `repl-sync-guard` on in the new servers from their first start until `finish`, so that neither side of a pair erases the other.
+//! Keeps `repl-sync-guard` on in the new servers from their first start until `finish`, so that neither side of a pair
+//! erases the other.
 
 use client::Address;
 use discovery::Fields;
@@ -38,8 +39,8 @@ pub fn is_source(record: &Record, pair: &Pair, old: &Fields) -> bool {
     identity(old).is_some_and(|identity| record.note(&note(pair)) == Some(identity))
 }
 
-/// The new server refuses the old one's data. That is overruled if the old one cannot have lost any: the new one then holds the files
-/// of an earlier adoption, or has restarted as a primary. The configuration file keeps the guard.
+/// The new server refuses the old one's data. That is overruled if the old one cannot have lost any: the new one then
+/// holds the files of an earlier adoption, or has restarted as a primary. The configuration file keeps the guard.
 pub fn overrule(work: &Work, pair: &Pair) -> Result<()> {
     match is_source(&work.record, pair, &work.info(&pair.old)?) {
         true => set(&mut work.connect(&pair.ours())?, false),

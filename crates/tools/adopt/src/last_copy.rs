@@ -5,7 +5,8 @@
 //! | Before the switchover | the new server | fail | fails | `--apply --force` |
 //! | After it | the old server | fail | fails | `back --force` |
 //!
-//! The servers keep that copy by themselves: see [`crate::guard`]. Cluster nodes have their own failover, and are not checked here.
+//! The servers keep that copy by themselves: see [`crate::guard`]. Cluster nodes have their own failover, and are not
+//! checked here.
 
 use discovery::Fields;
 use inspect::text::several;

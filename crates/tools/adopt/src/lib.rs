@@ -18,7 +18,7 @@
 //!    a crash or Ctrl-C.
 //! 4. Steps derive from the record, never from a new survey, so they do not depend on earlier progress.
 //! 5. An old server is stopped only when the user asks for it.
-//! 6. A server that has lost the data never replaces those of the other in its pair, and no command reports success over it.
+//! 6. A server that has lost the data never replaces those of the other in its pair, and no command reports success.
 //!
 //! | module | responsibility |
 //! |---|---|

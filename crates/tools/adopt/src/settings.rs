@@ -93,7 +93,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The values that a running server, with this reply to `CONFIG GET *`, has changed from the default to something else.
+    /// The values that a running server, with this reply to `CONFIG GET *`, has changed from the default to something
+    /// else.
     pub fn conflicts<'a>(&'a self, own: &'a Fields) -> impl Iterator<Item = (&'static Directive, &'a [u8])> {
         let default = Config::default();
         let conflicts = move |(directive, wanted): &&(&Directive, Vec<u8>)| {

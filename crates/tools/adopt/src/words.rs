@@ -125,8 +125,8 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--force"],
         None,
-        "With back: make the old server the primary even if it lacks writes. With --apply: take over from an old server that has died \
-         or lost its data since the sync.",
+        "With back: make the old server the primary even if it lacks writes. With --apply: take over from an old \
+         server that has died or lost its data since the sync.",
         Switch(|draft| draft.own.force = true),
     ),
     Flag::new(

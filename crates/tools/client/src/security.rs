@@ -5,7 +5,8 @@ use std::io;
 
 use tls::Caller;
 
-/// How to connect. It has no default, and a missing certificate is a state of its own, so TLS never falls back to plain text.
+/// How to connect. It has no default, and a missing certificate is a state of its own, so TLS never falls back to plain
+/// text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Security {
     Plain,

@@ -97,8 +97,8 @@ section! {
     repl_backlog_ttl: u64 = 3600 => "repl-backlog-ttl", int(0, LONG_MAX);
     /// Maximum snapshot data buffered for the slowest replica during a diskless sync; at least 1 MB is used.
     repl_spool_limit: u64 = 16 * MB => "repl-spool-limit", memory(0, SIZE_MAX);
-    /// For a migration: refuse a full sync, as a replica or as a primary, that would replace the replica's data with an empty,
-    /// older or unrelated data set.
+    /// For a migration: refuse a full sync, as a replica or as a primary, that would replace the replica's data with an
+    /// empty, older or unrelated data set.
     repl_sync_guard: bool = false => "repl-sync-guard", YES_NO;
     /// Maximum replication stream that a replica buffers during a dual-channel sync; 0 uses the hard limit of
     /// `client-output-buffer-limit replica`.

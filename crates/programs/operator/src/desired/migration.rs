@@ -51,7 +51,8 @@ pub fn has_started_over(source: &Fields, state: &State) -> bool {
     state.source_history.as_ref().is_some_and(is_lost) && !has_loaded
 }
 
-/// The next [`State::source_history`]. Redis chooses a new ID for its first replica, so one counts only once a server has it too.
+/// The next [`State::source_history`]. Redis chooses a new ID for its first replica, so one counts only once a server
+/// has it too.
 pub fn source_history(state: &State, observed: &Observed) -> Option<String> {
     let source = observed.source.iter().flatten().find(|it| it.keys() > 0 && !has_started_over(it, state));
     let is_copied = |id: &&str| observed.servers().any(|it| it.report.info.is("master_replid", id));

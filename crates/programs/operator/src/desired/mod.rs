@@ -114,8 +114,8 @@ impl<'a> Desired<'a> {
             following.is_some() || state.origin.is_some() || !state.is_following,
             format!(
                 "migrateFrom cannot be removed before the cutover. If the source is lost, set migrateFrom.cutOver and \
-                 migrateFrom.force. To give up, delete the resource and its volumes. If a cutover has begun, also send the \
-                 source {}",
+                 migrateFrom.force. To give up, delete the resource and its volumes. If a cutover has begun, also send \
+                 the source {}",
                 migration::unfence_command(&state)
             ),
         )?;

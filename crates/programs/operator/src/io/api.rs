@@ -53,8 +53,8 @@ impl Api {
         (Request::new(format!("/{root}/{version}/namespaces/{}/{plural}", self.namespace)), version)
     }
 
-    /// Everything with a resource's label, and the other claims of its pods. It is not cached, because a step must see the effect of
-    /// the one before it.
+    /// Everything with a resource's label, and the other claims of its pods. It is not cached, because a step must see
+    /// the effect of the one before it.
     pub async fn objects_of(&self, names: &Names) -> Result<Vec<Value>, Problem> {
         let labelled = ListParams::default().labels(&format!("{}={}", names::INSTANCE, names.resource));
         let mut objects = try_join_all(KINDS.map(|(kind, ..)| self.list(kind, labelled.clone()))).await?.concat();

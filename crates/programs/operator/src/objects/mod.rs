@@ -97,8 +97,9 @@ pub fn build(
     objects
 }
 
-/// The merge patches that give pods and claims the common labels and annotations without a restart, each with its object. A claim
-/// that a person has created also gets the labels of the StatefulSet's own, by which it is found when that is gone.
+/// The merge patches that give pods and claims the common labels and annotations without a restart, each with its
+/// object. A claim that a person has created also gets the labels of the StatefulSet's own, by which it is found when
+/// that is gone.
 pub fn relabel<'a>(spec: &Spec, names: &Names, existing: &'a [Value]) -> Vec<(&'a Value, Value)> {
     let patch = |object: &'a Value| {
         let mut metadata = json!(spec.common_metadata.clone().unwrap_or_default());

@@ -3,7 +3,8 @@
 //! The cutover fences the source: it stays a primary, so that its own Sentinels do not replace it, but demands more replicas than
 //! it can have. It then refuses writes, and one command undoes that.
 //!
-//! If the source dies or loses its data first, the first server has the last copy. It keeps it, and takes over only with `force`.
+//! If the source dies or loses its data first, the first server has the last copy. It keeps it, and takes over only
+//! with `force`.
 
 use super::step::{Action, Next, send, step};
 use super::{pods, trial};
@@ -101,14 +102,14 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     };
     if has_lost_data && can_take_over {
         return Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
-            "{host} lacks data that {name} has copied from it. To continue with the {} keys of {name}, {force}. To copy {host} \
-             again, delete the resource and its volumes",
+            "{host} lacks data that {name} has copied from it. To continue with the {} keys of {name}, {force}. To \
+             copy {host} again, delete the resource and its volumes",
             own.keys()
         ))));
     } else if has_lost_data && !is_forced {
         return Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
-            "{host} has restarted without its data, and {name} has no copy of them. Restore {host}, or {force} to continue with \
-             what it has now"
+            "{host} has restarted without its data, and {name} has no copy of them. Restore {host}, or {force} to \
+             continue with what it has now"
         ))));
     }
     if source.is_cluster() {

@@ -190,8 +190,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("master_sync_refused",
             "Replica: 1 while it refuses a full sync from a primary that lacks its data."),
         ("repl_sync_guard",
-            "With `repl-sync-guard`: `refusing` if a full sync would destroy data, `unverified` on a restarted primary until a replica \
-             has connected, otherwise `on`."),
+            "With `repl-sync-guard`: `refusing` if a full sync would destroy data, `unverified` on a restarted primary \
+             until a replica has connected, otherwise `on`."),
         ("master_commands_missed",
             "Replica: commands skipped under `propagation-error-behavior ignore` since the last full sync."),
         ("slave_read_repl_offset slave_repl_offset", "Replica: replication offset received and applied."),

@@ -21,8 +21,8 @@ use crate::sync_guard::{self, own};
 pub(super) enum Check {
     /// Whatever answers at the address is the primary.
     None,
-    /// The primary must have this replica's data: by the rules of [`authority::monitored`] if Sentinels monitor the replica, and by
-    /// those of [`replication::SyncGuard`] with `repl-sync-guard`.
+    /// The primary must have this replica's data: by the rules of [`authority::monitored`] if Sentinels monitor the
+    /// replica, and by those of [`replication::SyncGuard`] with `repl-sync-guard`.
     Data { is_monitored: bool, is_guarded: bool },
     /// The primary must be the expected cluster node, and must not have lost data.
     Cluster,

@@ -50,7 +50,8 @@ pub fn prepare_proxy(work: &Work, pair: &Pair, doors: &[Door]) -> Result<String>
     configure(work, pair, &taken, doors, |door| door.public).map(|_| taken)
 }
 
-/// The node is about to take over without the old server. An interrupted rehearsal may have left the proxy on other ports.
+/// The node is about to take over without the old server. An interrupted rehearsal may have left the proxy on other
+/// ports.
 pub fn before_takeover(work: &Work, pair: &Pair, doors: &[Door]) -> Result<()> {
     let proxy = ours::proxy(&work.record);
     proxy.stop()?;

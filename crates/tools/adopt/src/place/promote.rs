@@ -2,15 +2,15 @@
 //!
 //! ```text
 //!   leader  CLIENT PAUSE WRITE ─► offsets equal? keys the same?
-//!   leader  leaves its port, and disconnects its clients           the pause may have ended, so offsets are compared again
+//!   leader  leaves its port, and disconnects its clients           the pause may have ended: offsets equal?
 //!   heir    REPLICAOF NO ONE                                       at a port that no client knows
 //!   leader  REPLICAOF ─► does it end where the heir was promoted?  it may have a Unix socket, or be on another host
 //!   heir    takes the port                                         clients come back, and write
 //! ```
 //!
-//! The heir can be reached only when the leader is a replica and has nothing that the heir lacks, however long the pause has lasted. After an error everything
-//! is put back, and writes go on where they were. Should this program die in the middle, the pause ends by itself: either the leader goes
-//! on, or nobody listens until somebody goes on here.
+//! The heir can be reached only when the leader is a replica and has nothing that the heir lacks, however long the
+//! pause has lasted. After an error everything is put back, and writes go on where they were. Should this program die
+//! in the middle, the pause ends by itself: either the leader goes on, or nobody listens until somebody goes on here.
 
 use std::time::{Duration, Instant};
 
@@ -183,8 +183,8 @@ mod tests {
         Seated { who, link, info: Fields::default(), is_public: false, doors: Vec::new(), proxy: None, upstream }
     }
 
-    /// The leader is at offset 200, or at `last` once it is a replica. The heir gains 50 bytes, from 100, each time that it is asked.
-    /// Returns the offset at which the heir was promoted.
+    /// The leader is at offset 200, or at `last` once it is a replica. The heir gains 50 bytes, from 100, each time
+    /// that it is asked. Returns the offset at which the heir was promoted.
     fn change_places(last: i64) -> Result<i64> {
         let mut end = 200;
         let mut leader = server(Who::Old, move |command| {

@@ -243,7 +243,8 @@ pub fn alone(work: &mut Work, pair: &Pair, mut old: Seated, follows_ours: bool) 
     Ok(())
 }
 
-/// Promotes `heir` without waiting for the old server. If that runs, it becomes a replica, and [`exchange`] has the rest to do.
+/// Promotes `heir` without waiting for the old server. If that runs, it becomes a replica, and [`exchange`] has the
+/// rest to do.
 pub fn take_over(work: &mut Work, pair: &Pair, mut heir: Seated, old: Option<Seated>) -> Result<()> {
     heir.link.ask(&heir.replicaof(None))?;
     let Some(mut old) = old else {

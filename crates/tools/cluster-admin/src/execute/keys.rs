@@ -76,8 +76,8 @@ impl<T: Transport> Executor<'_, T> {
         replies.iter().filter_map(Value::as_int).fold(0, |sum, bytes| sum.saturating_add(bytes.unsigned_abs()))
     }
 
-    /// A key is expected to take at least as much of `room` as those of the previous batch did. That includes search indexes, which
-    /// no estimate on the source can assign to a slot.
+    /// A key is expected to take at least as much of `room` as those of the previous batch did. That includes search
+    /// indexes, which no estimate on the source can assign to a slot.
     pub(super) async fn move_keys(
         &mut self,
         slot: Slot,
