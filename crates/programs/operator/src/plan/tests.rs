@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{Next, health, zones};
 use crate::desired::migration::{SAME_GROUP, fence, limits};
+use crate::observed::Observed;
 use crate::problem::Cause;
 use crate::testing::Model;
 
@@ -402,6 +403,23 @@ fn primaries_are_spread_over_zones() {
 }
 
 #[test]
+fn spreading_promotes_no_replica_that_would_evict_keys() {
+    // The primaries have a limit of 1000 bytes.
+    for (limit, used, spreads) in
+        [(0, 999, true), (1100, 900, true), (900, 850, false), (1000, 1010, true), (1000, 1030, false)]
+    {
+        let mut model = stored("cluster");
+        for (member, zone) in model.observed.members.iter_mut().zip("abacbc".chars()) {
+            member.pod.zone = zone.into();
+            let limit = if member.is_primary() { 1000 } else { limit };
+            member.report.info.set("maxmemory", limit);
+            member.report.info.set("mem_counted_for_evict", used);
+        }
+        assert_eq!(zones::spread_primaries(&model.observed).is_some(), spreads, "{used} of {limit}");
+    }
+}
+
+#[test]
 fn manual_balance_moves_no_slots() {
     let mut model =
         Model::settled(json!({"topology": "cluster", "shards": 4, "balance": "manual", "storage": {"size": "1Gi"}}));
@@ -461,6 +479,65 @@ fn a_migration_is_cut_over_only_on_request_and_then_ends() {
     assert_eq!(blocked(&mut model), Cause::MigrationFailing);
     model.spec["migrateFrom"] = json!(null);
     assert_eq!(completes(&mut model), [""; 0]);
+}
+
+fn primary_source(more: &str) -> Option<Result<discovery::Fields, String>> {
+    Some(Ok(discovery::Fields::of_lines(&format!("role:master\nredis_version:7.0.0\n{more}"))))
+}
+
+/// A single server without a volume that is in sync with a source that has keys.
+fn in_sync() -> Model {
+    let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
+    model.observed.source = primary_source("master_replid:old\ndb0:keys=16384");
+    model.run();
+    assert!(matches!(model.run().1, Next::Wait(text) if text.contains("cutOver")));
+    model
+}
+
+#[test]
+fn a_follower_takes_over_from_a_lost_source_only_when_forced() {
+    let (down, refuses) = (("master_link_status", "down"), ("master_sync_refused", "1"));
+    for (report, fields) in [
+        (Some(Err("refused".into())), vec![down]),
+        (primary_source("master_replid:new\ndb0:keys=1"), vec![down, refuses]),
+    ] {
+        let mut model = in_sync();
+        assert_eq!(model.member("db-shard-0-0").report.config.text("repl-sync-guard"), "yes");
+        model.observed.source = report;
+        model.spec["migrateFrom"]["cutOver"] = json!(true);
+        model.spec["migrateFrom"]["force"] = json!(true);
+        assert!(!matches!(planned(&mut model), Next::Step(_)), "the follower still reaches the source");
+
+        fields.iter().for_each(|(name, value)| model.member("db-shard-0-0").report.info.set(name, value));
+        assert!(matches!(planned(&mut model), Next::Step(step) if step.reason == "TakingOver"));
+
+        model.spec["migrateFrom"]["force"] = json!(false);
+        assert!(matches!(planned(&mut model), Next::Blocked(it) if it.message.contains("migrateFrom.force")));
+
+        model.spec["resources"] = json!({"limits": {"memory": "1Gi"}});
+        assert!(!model.run().0.iter().any(|step| step.starts_with("restarting")), "it has the last copy");
+        fields.iter().for_each(|(name, value)| model.member("db-shard-0-0").report.info.set(name, value));
+        model.member("db-shard-0-0").report.info.set("db0", "keys=0");
+        model.spec["migrateFrom"]["force"] = json!(true);
+        let takes_over = matches!(planned(&mut model), Next::Step(step) if step.reason != "Restarting");
+        assert!(!takes_over, "the follower has nothing to take over with");
+    }
+}
+
+#[test]
+fn a_cutover_does_not_complete_after_the_source_and_the_follower_have_lost_the_data() {
+    let mut model = in_sync();
+    model.observed.source = primary_source("master_replid:new");
+    model.spec["migrateFrom"]["cutOver"] = json!(true);
+    for (name, value) in [("master_replid", "new"), ("db0", "keys=0")] {
+        model.member("db-shard-0-0").report.info.set(name, value);
+    }
+    assert!(matches!(planned(&mut model), Next::Blocked(it) if it.cause == Cause::DataWouldBeLost));
+    // A failover, and restarts from a snapshot and from an AOF.
+    for intact in ["master_replid2:old", "rdb_last_load_keys_loaded:5", "aof_enabled:1\ndb0:keys=5"] {
+        model.observed.source = primary_source(&format!("master_replid:new\n{intact}"));
+        assert!(matches!(planned(&mut model), Next::Step(step) if step.reason == "CuttingOver"), "{intact}");
+    }
 }
 
 #[test]
@@ -572,6 +649,24 @@ fn a_promotion_does_not_wait_for_a_step_that_keeps_failing() {
         super::steps(Some(super::next(desired, observed)), desired.spec, &desired.access.acl_marker, observed)
     });
     assert_eq!(steps.unwrap().map(|step| Some(step?.reason)), [Some("Promoting"), Some("GrowingVolumes"), None]);
+}
+
+#[test]
+fn a_claim_without_labels_is_grown_and_marked() {
+    let mut model = stored("standalone");
+    let claim = |name: &str, labels| {
+        let spec = json!({"resources": {"requests": {"storage": "1Gi"}}});
+        json!({"kind": "PersistentVolumeClaim", "metadata": {"name": name, "labels": labels}, "spec": spec})
+    };
+    // The second is a clone with the labels of its original.
+    let objects = [claim("data-db-shard-0-0", json!({})), claim("clone-1", json!({"rubellite.io/shard": "0"}))];
+    let Observed { names, uid, topology, .. } = model.observed.clone();
+    model.secrets.get_mut("db-config").unwrap().remove("state.json");
+    model.observed.claims = Observed::new(names, uid, topology, &objects).claims;
+    model.spec["storage"]["size"] = json!("2Gi");
+    completes(&mut model);
+    let claims: Vec<_> = model.observed.claims.iter().map(|it| (&*it.name, &*it.size, it.origin.is_some())).collect();
+    assert_eq!(claims, [("data-db-shard-0-0", "2Gi", true)]);
 }
 
 #[test]

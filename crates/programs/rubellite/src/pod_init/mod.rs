@@ -22,7 +22,7 @@ use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::{Address, Caller, Client, Options};
+use client::{Address, Caller, Client, Options, Security};
 use runtime::files;
 
 use self::error::Error;
@@ -101,7 +101,8 @@ fn run(host: &str, mount: &Path, directory: &Path) -> Result<(), Error> {
     if let Some(follow) = settings.follows(host)
         && (previous.is_none() || lines.iter().any(|line| line.starts_with("replicaof ")))
     {
-        lines = follow.lines().map(str::to_owned).collect();
+        // The operator leaves the guard out of its files, because an older image would not start with it.
+        lines = follow.lines().chain(["repl-sync-guard yes"]).map(str::to_owned).collect();
     }
     lines.extend(previous.iter().flat_map(|previous| kept_databases(previous, &template)));
     lines.push(format!("{announce} {host}\n"));
@@ -219,15 +220,11 @@ fn with_peers<T>(
     let password = read(&mount.join("password"))?;
     let [ca_file, cert_file, key_file] = ["ca.crt", "tls.crt", "tls.key"].map(|name| Some(mount.join(name)));
     let flags = tls::Flags { ca_file, cert_file, key_file, ..tls::Flags::default() };
-    let secure = settings.tls.then(|| Caller::new(&flags)).transpose().map_err(Error::Settings)?;
+    let security =
+        if settings.tls { Security::Tls(Caller::new(&flags).map_err(Error::Settings)?) } else { Security::Plain };
     let timeout = Some(Duration::from_secs(2));
-    let options = Options {
-        connect_timeout: timeout,
-        read_timeout: timeout,
-        write_timeout: timeout,
-        secure,
-        ..Options::default()
-    };
+    let options =
+        Options { connect_timeout: timeout, read_timeout: timeout, write_timeout: timeout, ..Options::new(security) };
     let ask = |host: &str, command: &[&str]| {
         let silence = |error| match error {
             client::Error::Connect(error) if error.kind() == ErrorKind::ConnectionRefused => Silence::NotRunning,
@@ -331,6 +328,7 @@ mod tests {
     fn the_source_of_a_migration_is_followed_only_until_the_cutover() {
         let follows = |host, file| {
             let text = start(host, r#""sentinels":[],"follow":"replicaof source 1\n""#, file).unwrap();
+            assert_eq!(text.contains("repl-sync-guard yes\n"), text.contains("replicaof source 1\n"));
             text.contains("replicaof source 1\n")
         };
         assert!(follows("a", ("other", "")) && follows("a", (CONFIG, "replicaof typo 1\n")));

@@ -3,6 +3,7 @@
 use client::Address;
 use cluster_admin::capacity::{BRIM, Memory};
 use cluster_admin::{NodeId, Slot};
+use config::Directive;
 use discovery::Fields;
 use inspect::text::shown_bytes;
 
@@ -15,10 +16,11 @@ use crate::recipe::Pair;
 use crate::settings::{self, Settings};
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
-use crate::{config_file, ours};
+use crate::{config_file, guard, ours};
 
 /// A node of `--nodes` keeps its own values of the directives that begin so.
-const OF_ITS_HOST: [&str; 10] = [
+const OF_ITS_HOST: [&str; 11] = [
+    "archive-",
     "bind",
     "protected-mode",
     "tls-",
@@ -32,16 +34,19 @@ const OF_ITS_HOST: [&str; 10] = [
 ];
 
 pub struct Start(pub Pair);
-pub struct Compare(pub Pair);
 
 pub fn replicate<'a>(host: &'a str, port: &'a str) -> [&'a str; 5] {
     ["CLUSTER", "REPLICATE", "STANDALONE", host, port]
 }
 
+/// Whether a node has no slots and knows no other node.
+pub fn is_blank(link: &mut Link) -> Result<bool> {
+    Ok(matches!(&members::nodes(link)?[..], [only] if only.slots.is_empty()))
+}
+
 pub fn check_empty(link: &mut Link) -> Result<()> {
-    let is_alone = matches!(&members::nodes(link)?[..], [only] if only.slots.is_empty());
     let has_keys = link.info()?.numbered("db").next().is_some();
-    if is_alone && !has_keys { Ok(()) } else { Err(Error::NotEmpty(link.address.clone())) }
+    if is_blank(link)? && !has_keys { Ok(()) } else { Err(Error::NotEmpty(link.address.clone())) }
 }
 
 impl Start {
@@ -51,17 +56,21 @@ impl Start {
     }
 
     /// Users and settings may have changed since the switchover, so later nodes get those of the first.
-    fn settings(&self, work: &Work) -> Result<Settings> {
-        match self.0.number {
-            1 => settings::take(work, &self.0.old, work.record.note(PROXY).is_none()),
-            _ => settings::take(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none()),
+    fn settings(&self, work: &mut Work) -> Result<Settings> {
+        if self.0.number > 1 {
+            return settings::take(work, &work.record.pairs[0].ours(), work.record.note(EXTERNAL).is_none());
         }
+        let info = work.info(&self.0.old)?;
+        guard::note_source(&mut work.record, &self.0, &info)?;
+        let mut settings = settings::take(work, &self.0.old, work.record.note(PROXY).is_none())?;
+        settings.text += &format!("{} yes\n", guard::DIRECTIVE);
+        Ok(settings)
     }
 }
 
 /// What every node needs, whatever the old server has.
 fn required(work: &Work) -> String {
-    let tls = if work.access.server.is_secure { "yes" } else { "no" };
+    let tls = if work.access.server.is_secure() { "yes" } else { "no" };
     format!("appendonly yes\ntls-cluster {tls}\ntls-replication {tls}\n")
 }
 
@@ -114,14 +123,52 @@ impl Step for Start {
         let link = work.connect(&self.0.ours());
         if let Err(error) = link.and_then(|mut link| commands.iter().try_for_each(|words| link.ask(words).map(drop))) {
             work.screen.tell(&format!("{error}. This node still holds a copy of the data"));
+        } else {
+            guard::lift(work, &self.0.ours());
         }
         Ok(())
     }
 }
 
-/// Applies the lines of a configuration to a running node.
+fn is_of_host(line: &str) -> bool {
+    OF_ITS_HOST.iter().any(|name| line.starts_with(name))
+}
+
+/// A setting that a node of `--nodes` was given, and the old server does not have.
+pub struct Conflict {
+    name: &'static str,
+    wanted: Vec<u8>,
+    is_mutable: bool,
+    /// What happens to it, as a clause after the node's address.
+    pub effect: String,
+}
+
+pub fn conflicts(link: &mut Link, settings: &Settings) -> Result<Vec<Conflict>> {
+    let own = Fields::of_reply(&link.ask(&["CONFIG", "GET", "*"])?);
+    let is_carried = |name: &str| name != "appendonly" && !is_of_host(&format!("{name} "));
+    let conflict = |(directive, wanted): (&'static Directive, &[u8])| {
+        let (name, is_mutable) = (directive.name, !directive.flags.immutable);
+        let show =
+            |value: &[u8]| if directive.flags.sensitive { "(hidden)".to_owned() } else { settings::quoted(value) };
+        let (theirs, ours) = (show(wanted), show(own.text(name).as_bytes()));
+        let effect = match is_mutable {
+            true => format!("gets {name} {theirs} in place of its own {ours}"),
+            false => format!("keeps {name} {ours} in place of {theirs}, because only a restart can change it"),
+        };
+        Conflict { name, wanted: wanted.to_vec(), is_mutable, effect }
+    };
+    Ok(settings.conflicts(&own).filter(|(directive, _)| is_carried(directive.name)).map(conflict).collect())
+}
+
+/// Applies the lines of a configuration to a running node, and the defaults that they imply.
 fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()> {
-    let carried = settings.text.lines().filter(|line| !OF_ITS_HOST.iter().any(|name| line.starts_with(name)));
+    for Conflict { name, wanted, is_mutable, effect } in conflicts(link, settings)? {
+        if is_mutable {
+            link.ask(&[&b"CONFIG"[..], b"SET", name.as_bytes(), &wanted])?;
+        }
+        work.screen.tell(&format!("{} {effect}", link.address));
+    }
+    let carried = settings.text.lines().filter(|line| !is_of_host(line));
     let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
     for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
         let [name, first, rest @ ..] = &words[..] else { continue };
@@ -136,25 +183,6 @@ fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()
         }
     }
     link.try_ask(&["ACL", "SAVE"]).map(drop)
-}
-
-impl Step for Compare {
-    fn name(&self) -> String {
-        "compare-1".to_owned()
-    }
-
-    fn plan(&self) -> String {
-        format!("give {} all slots, replicate {} into it, and compare the data", self.0.ours(), self.0.old)
-    }
-
-    fn run(&self, work: &mut Work) -> Result<()> {
-        sync(work, &self.0)?;
-        copy::Compare(self.0.clone()).run(work)
-    }
-
-    fn undo(&self, _: &mut Work) -> Result<()> {
-        Ok(())
-    }
 }
 
 /// Makes the first node a replica of the old server, and waits until it could take over at once.

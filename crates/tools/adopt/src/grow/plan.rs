@@ -18,9 +18,11 @@ use crate::cluster::members::digits;
 use crate::deployment::{Deployment, Kind, is_here};
 use crate::error::{Error, Result};
 use crate::finding::{Finding, Weight};
+use crate::guard;
 use crate::place::members;
 use crate::recipe::{self, Pair};
 use crate::record::Record;
+use crate::settings::{self, Settings};
 use crate::words::{Growth, Request};
 use crate::work::Link;
 
@@ -70,7 +72,8 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
         recipe::pair(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
     let spare_port = pairs.pop().map_or(request.base_port, |pair| pair.port);
     if !growth.nodes.is_empty() {
-        let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server };
+        let settings = settings::translate(&settings::ask(&mut link, !is_elsewhere)?);
+        let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server, settings };
         let pair = |(number, (host, port))| Pair { number, old: old.clone(), host: Some(host), port };
         pairs = (1..).zip(external(access, growth, &needs, findings)?.iter().map(order)).map(pair).collect();
     } else if is_elsewhere {
@@ -147,7 +150,7 @@ fn elsewhere(server: &Server, own: IpAddr, proxy: &Address, access: &Access) -> 
         );
     }
     let certificate = std::path::Path::new(server.config.text("dir")).join(server.config.text("tls-cert-file"));
-    if access.server.is_secure && !certificate.is_file() {
+    if access.server.is_secure() && !certificate.is_file() {
         let remedy = format!("put certificates for this host at the same paths, or {remedy}");
         return Finding::blocker(
             what,
@@ -168,6 +171,7 @@ struct Needs<'a> {
     sizes: Vec<u64>,
     databases: u32,
     server: &'a Server,
+    settings: Settings,
 }
 
 /// Checks the nodes of `--nodes`, and orders them as the record does, by the layout of `--cluster create`.
@@ -203,11 +207,22 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
                 remedy: "restart it with a configuration file, or with --appendonly yes".to_owned(),
             });
         }
+        for conflict in nodes::conflicts(&mut link, &needs.settings)? {
+            let why = "the application must find the old server's settings on every node";
+            findings.push(Finding::warning(format!("{address} {}", conflict.effect), why, ""));
+        }
+        if link.setting("durability")?.as_deref() == Some("replicated") {
+            findings.push(Finding::blocker(
+                format!("{address} has durability replicated"),
+                "until `finish` the first node is alone, and would refuse reads and writes",
+                "set it to async, and turn it on in the cluster after `finish`",
+            ));
+        }
         let mut block =
             |what: String, remedy: &str| findings.push(Finding::blocker(format!("{address} {what}"), "", remedy));
         // This changes nothing on a primary.
-        if link.ask(&nodes::replicate("NO", "ONE")).is_err() {
-            block("cannot replicate a standalone server".to_owned(), "run this version of Rubellite on it");
+        if link.ask(&nodes::replicate("NO", "ONE")).is_err() || link.setting(guard::DIRECTIVE)?.is_none() {
+            block("cannot safely replicate a standalone server".to_owned(), "run this version of Rubellite on it");
         }
         if link.setting("cluster-databases")?.and_then(|count| count.parse::<u32>().ok()).unwrap_or(1) < needs.databases
         {

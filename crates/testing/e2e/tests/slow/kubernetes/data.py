@@ -5,6 +5,8 @@ import datetime
 import os
 import secrets
 import shutil
+import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -13,13 +15,15 @@ from typing import Any
 
 import s3
 from deployment import Deployment
-from kube import WORK, get, kubectl, restricted_namespace, run, until
+from kube import NEXT_IMAGE, WORK, get, kubectl, restricted_namespace, run, until
 from load import Connection, Refused, Writer
+from operation import Issuer
 
 SMALL: dict[str, Any] = {"config": {"threads": 1}, "proxy": {"replicas": 1, "config": {"threads": 1}}}
 STORED = {**SMALL, "storage": {"size": "1Gi"}}
 DURABLE = {**STORED, "config": {"threads": 1, "durability": "replicated"}}
 KEYS = [f"key:{number}" for number in range(100)]
+SOURCE = "10.200.0.1"
 
 
 @contextlib.contextmanager
@@ -160,6 +164,22 @@ def lost_volume() -> None:
         assert db.connect()("DBSIZE") == "0"
 
 
+def own_claim() -> None:
+    """A claim that a person has created, as to restore a VolumeSnapshot, counts like the StatefulSet's own."""
+    with namespace("claim") as db:
+        name, request = "data-db-shard-0-0", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        db.kubectl("create", "-f-", stdin={"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": request})
+        fill(db, topology="standalone", **STORED)
+        assert name in db.objects("persistentvolumeclaims")
+        before = db.processes()
+        db.patch(image=NEXT_IMAGE)
+        db.settle()
+        assert not before & db.processes()
+        serves_keys(db)
+        lose(db, "db-shard-0-0")
+        db.reports("ShardLost", "no volume has the data")
+
+
 def own_archive() -> None:
     """After the loss of its volume, and of the whole resource, a server has the latest data of its archive."""
     s3.start()
@@ -226,11 +246,80 @@ def lost_zone() -> None:
         db.check_keys(KEYS + writer.acknowledged)
 
 
-def move_in() -> None:
-    """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
-    host, password = "10.200.0.1", 'old "password"'
+def valkey() -> str:
     program = shutil.which("valkey-server", path=f"{os.environ.get('RUBELLITE_PEERS')}/bin:{os.environ['PATH']}")
     assert program, "this needs Valkey"
+    return program
+
+
+@contextlib.contextmanager
+def running_source(*arguments: str, tls: ssl.SSLContext | None = None) -> Iterator[Connection]:
+    """A Valkey without persistence at `SOURCE`, with the password `old`. It is killed afterwards."""
+    command = [valkey(), "--bind", SOURCE, "--requirepass", "old", "--save", "", "--repl-diskless-sync-delay", "0", *arguments]
+
+    def answers() -> bool:
+        with contextlib.suppress(OSError):
+            return bool(Connection(SOURCE, "default", "old", tls))
+        return False
+
+    with subprocess.Popen(command, cwd=WORK, stdout=subprocess.DEVNULL) as source:
+        try:
+            until("the source", answers)
+            yield Connection(SOURCE, "default", "old", tls)
+        finally:
+            source.kill()
+
+
+def lost_source() -> None:
+    """The source dies, and returns empty. The follower keeps the only copy, and takes over when a person says so."""
+    for spec, returns in ({"topology": "standalone", **SMALL}, True), ({"topology": "sentinel", **STORED}, False):
+        with namespace("orphan") as db, contextlib.ExitStack() as stack:
+            with running_source() as old:
+                for key in KEYS:
+                    old("SET", key, key)
+                db.put_secret("old", {"password": "old"})
+                db.create(**spec, migrateFrom={"host": SOURCE, "credentialsSecret": "old"})
+                until("the sync", lambda db=db: "cutOver" in db.condition("Progressing")["message"])
+            db.patch(migrateFrom={"cutOver": True})
+            db.reports("MigrationFailing", "migrateFrom.force")
+            if returns:
+                stack.enter_context(running_source())("SET", "newer", 1)
+                db.reports("DataWouldBeLost", f"the {len(KEYS)} keys")
+            assert db.condition("Ready")["reason"] == "Creating"
+            db.patch(migrateFrom={"force": True})
+            until("the Service", lambda db=db: db.condition("Ready")["reason"] == "Serving")
+            db.patch(migrateFrom=None)
+            db.settle()
+            db.check_keys(KEYS)
+            assert db.ask(db.primary(), "CONFIG", "GET", "repl-sync-guard")[1] == "no"
+
+
+def move_in_with_tls() -> None:
+    """The source's password is never sent in plain text, and a source with TLS is followed."""
+    issuer = Issuer()
+    with namespace("secure") as db:
+        db.tls = ssl.create_default_context(cadata=issuer.certificate)
+        db.put_secret("tls", issuer.issue(1))
+        db.put_secret("old", {"password": "old"})
+        with socket.create_server((SOURCE, 6379)) as listener:
+            listener.settimeout(120)
+            migration = {"host": SOURCE, "credentialsSecret": "old", "tls": True}
+            db.create(topology="standalone", tls={"secretName": "tls"}, migrateFrom=migration, **SMALL)
+            with listener.accept()[0] as connection:
+                assert connection.recv(1) == b"\x16", "this is no TLS handshake"
+        files = {"--tls-cert-file": "tls.crt", "--tls-key-file": "tls.key", "--tls-ca-cert-file": "ca.crt"}
+        arguments = [word for flag, name in files.items() for word in (flag, str(issuer.home / name))]
+        with running_source("--port", "0", "--tls-port", "6379", "--tls-auth-clients", "no", *arguments, tls=db.tls) as old:
+            for key in KEYS:
+                old("SET", key, key)
+            db.patch(migrateFrom={"cutOver": True})
+            db.settle()
+        db.check_keys(KEYS)
+
+
+def move_in() -> None:
+    """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
+    host, password, program = SOURCE, 'old "password"', valkey()
 
     def old(*words):
         return Connection(host, "default", password, None)(*words)
@@ -283,4 +372,17 @@ def move_in() -> None:
                     db.kubectl("delete", "pod", db.primary())
 
 
-ALL = [copied_group, copied_cluster, lost_sentinels, lost_witnesses, lost_primaries, lost_volume, own_archive, lost_zone, move_in]
+ALL = [
+    copied_group,
+    copied_cluster,
+    lost_sentinels,
+    lost_witnesses,
+    lost_primaries,
+    lost_volume,
+    own_claim,
+    own_archive,
+    lost_zone,
+    move_in,
+    move_in_with_tls,
+    lost_source,
+]
