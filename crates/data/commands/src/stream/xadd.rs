@@ -33,6 +33,8 @@ pub(super) enum Wish {
     Auto,
     /// Of this millisecond.
     Within(u64),
+    /// The first of this millisecond. On an active-active site, its sequence number identifies the site's primary.
+    First(u64),
     This(StreamId),
 }
 
@@ -56,6 +58,7 @@ impl Wish {
             Self::Auto => last.next(),
             Self::Within(ms) if ms == last.ms => last.seq.checked_add(1).map(|seq| StreamId::new(ms, seq)),
             Self::Within(ms) => Some(StreamId::new(ms, 0)),
+            Self::First(ms) => Some(StreamId::new(ms, 0)).filter(|id| *id > last),
             Self::This(id) => Some(id),
         };
         let id = match (id, &env.interceptor) {
@@ -85,9 +88,12 @@ fn name_of(words: Args<'_>) -> [u8; 16] {
 
 pub(super) fn xadd(ctx: &mut Context<'_, '_>) -> Done {
     let options = Options::parse(ctx, true)?;
-    let wish = match ctx.args.get(options.end) {
-        Some(arg) => Wish::parse(arg)?,
-        None => return Err(error::common::wrong_arity(ctx.row.fullname).into()),
+    let Some(arg) = ctx.args.get(options.end) else {
+        return Err(error::common::wrong_arity(ctx.row.fullname).into());
+    };
+    let wish = match Wish::parse(arg)? {
+        Wish::This(id) if ctx.env.interceptor.is_some() && id.ms > 0 && !arg.contains(&b'-') => Wish::First(id.ms),
+        wish => wish,
     };
     if options.message.is_some() && !matches!(wish, Wish::Auto) && !ctx.env.obey {
         return Err(error::stream::IDMP_NEEDS_AUTO_ID.into());

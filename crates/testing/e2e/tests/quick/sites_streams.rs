@@ -44,23 +44,33 @@ fn concurrently(sites: &Sites, first: &str, second: &str) {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn concurrent_entries_all_stay_and_deletes_cancel_what_they_have_seen() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
-    run(&sites.servers[0], "XADD trimmed 1 f a; XADD deleted 1 f a; XGROUP CREATE deleted g 0; XADD again 9 f a");
+    run(&sites.servers[0], "XADD trimmed 1-0 f a; XADD deleted 1-0 f a; XGROUP CREATE deleted g 0; XADD again 9-0 f a");
     concurrently(
         &sites,
-        "XADD auto 5-* f a; XADD same 1 f a; XADD trimmed MAXLEN 1 3 f c; DEL deleted again; XADD again 1 f b",
-        "XADD auto 5-* f a; XADD same 1 f b; XADD trimmed 2 f b; XADD deleted 2 f b; XADD empty MAXLEN 0 7 f a",
+        "XADD auto 5-* f a; XADD same 1-0 f a; XADD trimmed MAXLEN 1 3-0 f c; DEL deleted again; XADD again 1-0 f b",
+        "XADD auto 5-* f a; XADD same 1-0 f b; XADD trimmed 2-0 f b; XADD deleted 2-0 f b; XADD empty MAXLEN 0 7-0 f a",
     );
     sites.settle();
     for server in &sites.servers {
         let found = ["auto", "same", "trimmed", "deleted", "again"].map(|key| range(server, key));
         assert_eq!(found, ["a a", "b", "b c", "b", "b"]);
         assert_eq!(["TYPE empty", "XINFO GROUPS deleted"].map(|line| words(server, line)), ["stream", ""]);
-        assert!(server.run("XADD empty 7 f a").is_error());
+        assert!(server.run("XADD empty 7-0 f a").is_error());
         assert_eq!(server.info("site_tombstones"), "0");
     }
-    run(&sites.servers[1], "XADD again 2 f c; DEL auto same trimmed deleted again empty");
+    run(&sites.servers[1], "XADD again 2-0 f c; DEL auto same trimmed deleted again empty");
     sites.sync();
     assert_eq!(words(&sites.servers[0], "DBSIZE"), "0");
+}
+
+#[test]
+fn entries_that_name_only_their_time_all_stay() {
+    let Some(sites) = Sites::start(2, &["--appendonly", "yes"]) else { return };
+    concurrently(&sites, "XADD s 110 f a", "XADD s 110 f a");
+    dataset::reload(&mut sites.servers[0].connect(), "LOADAOF");
+    dataset::assert_equal(&sites.servers[0], &sites.servers[1]);
+    assert_eq!(range(&sites.servers[0], "s"), "a a");
+    assert!(sites.servers[0].run("XADD s 110 f b").to_string().contains("equal or smaller"));
 }
 
 /// With so many keys, some share a keyspace shard, and the changes of one key then arrive in several merges.
@@ -68,9 +78,9 @@ fn concurrent_entries_all_stay_and_deletes_cancel_what_they_have_seen() {
 fn streams_that_are_created_again_take_their_new_last_id() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0", "--threads", "2"]) else { return };
     let for_all = |command: &str| Vec::from_iter((0..300).map(|n| command.replace('#', &n.to_string()))).join("; ");
-    run(&sites.servers[0], &for_all("XADD s# 9 f a"));
-    concurrently(&sites, &format!("DEL {}; {}", for_all("s#").replace(';', ""), for_all("XADD s# 1 f b")), "PING");
-    run(&sites.servers[1], &for_all("XADD s# 2 f c"));
+    run(&sites.servers[0], &for_all("XADD s# 9-0 f a"));
+    concurrently(&sites, &format!("DEL {}; {}", for_all("s#").replace(';', ""), for_all("XADD s# 1-0 f b")), "PING");
+    run(&sites.servers[1], &for_all("XADD s# 2-0 f c"));
 }
 
 #[test]
@@ -92,7 +102,7 @@ fn workers_that_move_to_the_other_site_get_exactly_what_is_not_acknowledged() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
     concurrently(&sites, "XGROUP CREATE s g $ MKSTREAM", "XGROUP CREATE s g $ MKSTREAM");
-    run(eu, "XADD s 1 f a; XADD s 2 f b; XADD s 3 f c; XADD s 4 f d; XADD s 5 f e");
+    run(eu, "XADD s 1-0 f a; XADD s 2-0 f b; XADD s 3-0 f c; XADD s 4-0 f d; XADD s 5-0 f e");
     assert_eq!([read(eu, "COUNT 3"), read(eu, "COUNT 1 NOACK")], ["a b c", "d"]);
     run(eu, "XACK s g 1 3");
     sites.sync();
@@ -120,12 +130,12 @@ fn a_late_entry_reaches_its_group_the_replicas_and_the_files() {
     let replicas = ["s0", ""].map(|name| Server::start(&["--site-name", name, "--replicaof", "127.0.0.1", &port]));
     replicas.iter().for_each(|replica| replica.wait_for_sync());
     sites.cut();
-    run(eu, "XADD s 9 f z; XGROUP CREATE s g 0");
+    run(eu, "XADD s 9-0 f z; XGROUP CREATE s g 0");
     assert_eq!(read(eu, "NOACK"), "z");
     let mut worker = eu.connect();
     worker.send(&["XREADGROUP", "GROUP", "g", "w", "COUNT", "1", "BLOCK", "0", "NOACK", "STREAMS", "s", ">"]).unwrap();
     eu.wait_for_info("blocked_clients", "1");
-    run(us, "XADD s 1 f a; XADD s 2 f b; XADD s 3 f c; XADD s 4 f d");
+    run(us, "XADD s 1-0 f a; XADD s 2-0 f b; XADD s 3-0 f c; XADD s 4-0 f d");
     sites.heal();
     assert_eq!(delivered(&worker.receive().unwrap()), "a");
     run(us, "XDEL s 3");
@@ -145,7 +155,7 @@ fn a_late_entry_reaches_its_group_the_replicas_and_the_files() {
 fn the_streams_and_field_deadlines_of_a_plain_dump_reach_the_peer() {
     let Some(mut sites) = Sites::start(2, &[]) else { return };
     let plain = Server::start(&[]);
-    run(&plain, "XADD s 1 f a; XADD s 2 f b; XADD s 3 f c; XGROUP CREATE s g 0; HSETEX h EX 900 FIELDS 1 f v");
+    run(&plain, "XADD s 1-0 f a; XADD s 2-0 f b; XADD s 3-0 f c; XGROUP CREATE s g 0; HSETEX h EX 900 FIELDS 1 f v");
     assert_eq!(read(&plain, "COUNT 2"), "a b");
     run(&plain, "XACK s g 2; SAVE");
     std::fs::copy(plain.file("dump.rdb"), sites.servers[0].file("dump.rdb")).unwrap();
