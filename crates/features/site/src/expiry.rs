@@ -11,7 +11,7 @@ use crate::crdt::{Root, Stamp, Stored};
 use keyspace::UnixMillis;
 use keyspace::shadow::{DueScan, ROOT};
 
-use crate::{BySlot, Site};
+use crate::{BySlot, Serving, Site};
 
 /// Keys that wait for an absent peer are visited again in each pass. So many of them delay the next pass by a millisecond.
 const WAITING_PER_MS: u64 = 50;
@@ -55,10 +55,13 @@ impl Site {
         let held = self.ledger.lock().settled();
         let mut expiry =
             Expiry { present: held.map(|it| if it.is_some() { now } else { UnixMillis(0) }), absent: Vec::new() };
+        // A node that does not serve yet needs no memory for writes, and a peer may be about to connect.
+        let is_short = self.is_memory_short.load(Ordering::Relaxed)
+            && matches!(self.serving(), Serving::Open | Serving::Unconfirmed);
         for (name, _) in &settings.peers {
             let heard = self.ledger.lock().heard_ms(name);
             match self.links.lock().get(name).and_then(|link| link.absent_since) {
-                Some(_) if self.is_memory_short.load(Ordering::Relaxed) => {}
+                Some(_) if is_short => {}
                 Some(since) => expiry.absent.push((since, heard)),
                 None => expiry.present = expiry.present.zip(&heard, |limit, heard| limit.min(UnixMillis(heard))),
             }

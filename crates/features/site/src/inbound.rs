@@ -26,6 +26,8 @@ pub struct Inbound {
     body: Vec<u8>,
     /// A complete round that has had to wait for its keys.
     postponed: Option<Round>,
+    /// The sender's backlog has arrived, so further rounds are no reason for a node that has just started to wait.
+    is_current: bool,
 }
 
 /// A complete round.
@@ -40,7 +42,12 @@ impl Inbound {
     /// round fails.
     pub fn receive(&mut self, site: &Site, args: &Args<'_>) -> Result<Option<Round>, Error> {
         let (mut body, postponed) = (std::mem::take(&mut self.body), self.postponed.take());
-        site.accept(&site.ledger.lock(), self.peer.as_bytes())?;
+        let mut ledger = site.ledger.lock();
+        site.accept(&ledger, self.peer.as_bytes())?;
+        if !self.is_current {
+            ledger.refill.note_progress(&self.peer, site.clock.monotonic_ms());
+        }
+        drop(ledger);
         let (sequence, remaining) =
             number::parse_u64(args.at(2)).zip(number::parse_u64(args.at(3))).ok_or(MALFORMED)?;
         if sequence != self.sequence {
@@ -84,6 +91,7 @@ impl Inbound {
             }
         }
         self.sequence += 1;
+        self.is_current |= round.cut.as_ref().is_some_and(|cut| cut.slots.any(|is_complete| is_complete));
         round.cut.iter().for_each(|cut| site.ledger.lock().note_cut(&self.peer, cut));
         Ok((!redirected.is_empty()).then(|| redirected.to_bytes()))
     }
@@ -129,7 +137,9 @@ impl Site {
         let ledger = self.ledger.lock();
         let peer = self.accept(&ledger, args.at(2))?;
         let status = self.status(&ledger, peer, u64::MAX, (protocol >= PROTOCOL.into()).then_some(keys));
-        Ok((status.to_bytes(), Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None }))
+        let inbound =
+            Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None, is_current: false };
+        Ok((status.to_bytes(), inbound))
     }
 
     /// Answers `SITE BEAT`.

@@ -25,7 +25,7 @@ section! {
     /// Memory for the changes and tombstones that a peer has not received; at most a tenth of `maxmemory`. A peer that falls
     /// further behind catches up by a full exchange.
     backlog_size: u64 = 256 << 20 => "site-backlog-size", memory(1024, i64::MAX as u64);
-    /// Whether a site that was emptied or restored serves clients before it has received its data from a peer.
+    /// Whether a site that has started serves clients before it has caught up with its peers.
     serve_stale_data: bool = false => "site-serve-stale-data", YES_NO;
 }
 

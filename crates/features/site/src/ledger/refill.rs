@@ -1,27 +1,34 @@
 //! Whether a node has the data of its site, or must first receive them from a peer.
 //!
 //! ```text
-//!   start ─► Waiting ─┬─ no peer that answers is ahead ──────────────────────────────► Open
-//!                     ├─ a peer is ahead ─► Waiting ─► Refilling ─ it has sent all ──► Open
+//!   start ─► Waiting ─┬─ no peer answers, or none was ever heard and none has data ──────────► Open
+//!                     ├─ a peer answers ─► Waiting ─► Refilling ─ its first heartbeat ───────► Open
 //!                     └─ no peer was ever heard, and one refuses us ─► Unconfirmed
 //! ```
 //!
-//! Only a node that is new, has gone back in time, or has just started is refilled. One that has served through a partition goes on
-//! serving: both sides of a partition are behind the other.
+//! | The node | Waits for | If that peer stops sending |
+//! |---|---|---|
+//! | lacks only recent changes | each peer that answers at its start | it serves |
+//! | is new, or lacks changes that have settled | one peer with data | it keeps waiting, also after a restart |
+//!
+//! A node that has served through a partition goes on serving: both sides of a partition are behind the other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::crdt::{Stamp, Writer};
 
 use super::Ledger;
-use crate::BySlot;
 use crate::message::Standing;
+use crate::{BySlot, Role};
 
-/// For how long commands wait for the first answers of the peers, and then for a refill.
+/// For how long commands wait for the first answers of unknown peers, and for a refill.
 const WAIT_MS: u64 = 2_000;
 
 /// For how long a node counts as just started.
 const STARTED_MS: u64 = 10_000;
+
+/// For how long a peer that has answered may send nothing. It needs that long to replace a connection that is half open.
+const STALLED_MS: u64 = 10_000;
 
 /// What a node does with commands on data. Only an open one is ready.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -49,8 +56,23 @@ impl Serving {
     }
 }
 
+/// A peer that has answered at the start, and has yet to send what this node has missed.
+#[derive(Default)]
+struct Awaited {
+    slots: BySlot<bool>,
+    answered_ms: u64,
+    progress_ms: u64,
+}
+
+impl Awaited {
+    fn is_pending(&self, now_ms: u64) -> bool {
+        now_ms < self.progress_ms + STALLED_MS && self.slots.any(|is_awaited| is_awaited)
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Refill {
+    awaited: BTreeMap<String, Awaited>,
     /// The slots in which no peer with data has found this node current, in this term.
     doubtful: BySlot<bool>,
     pub(super) missing: BySlot<bool>,
@@ -95,8 +117,18 @@ impl Refill {
         self.missing.any(|is_missing| is_missing)
     }
 
+    /// A part of a peer's backlog has arrived.
+    pub fn note_progress(&mut self, peer: &str, now_ms: u64) {
+        if let Some(awaited) = self.awaited.get_mut(peer).filter(|it| it.is_pending(now_ms)) {
+            awaited.progress_ms = now_ms;
+        }
+    }
+
     /// A peer has sent all that it has of some slots. Returns whether that ends a part of the refill.
     pub(super) fn hear(&mut self, peer: &str, slots: &BySlot<bool>, has_seen_ours: bool) -> bool {
+        if let Some(awaited) = self.awaited.get_mut(peer) {
+            awaited.slots = awaited.slots.zip(slots, |is_awaited, is_sent| is_awaited && !is_sent);
+        }
         if !self.sources.contains(peer) || self.is_restored && !has_seen_ours {
             return false;
         }
@@ -109,6 +141,15 @@ impl Refill {
 impl Ledger {
     /// Compares this node with one of a peer, by their standings and their numbers of keys. Protocol 1 reports no number.
     pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, Option<u64>), now_ms: u64) {
+        if self.is_asking(now_ms) {
+            // A slot that is being migrated gets no heartbeat.
+            let unheard = both.zip(&self.heard_ms(peer), |(mine, theirs), heard_ms| {
+                heard_ms == 0 && mine.heard.born != Stamp::NEVER && [mine.role, theirs.role] == [Role::Stable; 2]
+            });
+            let awaited = self.refill.awaited.entry(peer.to_owned()).or_default();
+            let slots = awaited.slots.zip(&unheard, |is_awaited, is_unheard| is_awaited || is_unheard);
+            *awaited = Awaited { slots, answered_ms: now_ms, progress_ms: now_ms };
+        }
         // If no peer has data, the refill ends with what they all have sent.
         let has_heard_all = self.contacts().all(|contacts| contacts.any(|it| it.heard_ms != 0));
         let has_heard = self.heard_ms(peer).any(|at| at != 0);
@@ -139,16 +180,74 @@ impl Ledger {
         self.peers.values().any(|contacts| contacts.any(|it| it.heard.born != Stamp::NEVER))
     }
 
+    /// Whether the node has just started, and waits until each peer has answered or failed.
+    fn is_asking(&self, now_ms: u64) -> bool {
+        let is_recent = |since: u64| now_ms < since + if self.has_met_any() { STARTED_MS } else { WAIT_MS };
+        let Refill { has_asked, started_ms, doubtful, .. } = &self.refill;
+        !has_asked && started_ms.is_some_and(is_recent) && doubtful.any(|is_doubtful| is_doubtful)
+    }
+
     pub fn serving(&self, now_ms: u64) -> Serving {
         let is_recent = |since: Option<u64>| since.is_some_and(|since| now_ms < since + WAIT_MS);
+        let pending = self.refill.awaited.iter().filter(|(peer, it)| self.is_peer(peer) && it.is_pending(now_ms));
+        let answered_ms = pending.map(|(_, it)| it.answered_ms).min();
         match &self.refill {
             _ if self.configured.is_empty() => Serving::Open,
             it if it.is_missing() && is_recent(it.missing_since_ms.or(it.started_ms)) => Serving::Waiting,
             it if it.is_missing() => Serving::Refilling,
-            it if self.writer == Writer::NONE || !it.doubtful.any(|is_doubtful| is_doubtful) => Serving::Open,
-            it if !it.has_asked && is_recent(it.started_ms) => Serving::Waiting,
+            _ if self.writer == Writer::NONE => Serving::Open,
+            _ if self.is_asking(now_ms) || is_recent(answered_ms) => Serving::Waiting,
+            _ if answered_ms.is_some() => Serving::Refilling,
+            it if !it.doubtful.any(|is_doubtful| is_doubtful) => Serving::Open,
             it if it.is_refused && !self.has_met_any() => Serving::Unconfirmed,
             _ => Serving::Open,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Layout;
+    use crate::crdt::Dot;
+    use crate::ledger::Contact;
+
+    /// A node that has heard from `us` before, and restarts at time 0.
+    fn restarted() -> Ledger {
+        let (mut ledger, dot) = (Ledger::default(), Dot { born: Stamp(9), writer: Writer(2) });
+        ledger.peers.insert("us".into(), BySlot::all(Contact { heard: dot, pushed: dot, ..Contact::default() }));
+        ledger.configure(vec!["us".into()]);
+        ledger.activate(Writer(1), Layout::standalone());
+        ledger.refill.start(0);
+        ledger
+    }
+
+    fn answer(ledger: &mut Ledger, now_ms: u64) {
+        let theirs = Standing { role: Role::Stable, ..Standing::default() };
+        let both = ledger.standing("us", u64::MAX).map(|mine| (mine, theirs));
+        ledger.compare("us", &both, (1, Some(1)), now_ms);
+        ledger.refill.has_asked = true;
+    }
+
+    #[test]
+    fn a_restarted_node_waits_for_a_peer_while_its_backlog_arrives() {
+        let mut ledger = restarted();
+        answer(&mut ledger, 3_000);
+        assert_eq!([4_000, 6_000].map(|at| ledger.serving(at)), [Serving::Waiting, Serving::Refilling]);
+        ledger.refill.note_progress("us", 12_000);
+        assert_eq!(ledger.serving(20_000), Serving::Refilling);
+        ledger.refill.hear("us", &BySlot::all(true), true);
+        assert_eq!(ledger.serving(20_000), Serving::Open);
+    }
+
+    #[test]
+    fn it_serves_for_good_if_the_peer_stalls_or_is_unreachable() {
+        let (mut stalled, mut alone) = (restarted(), restarted());
+        answer(&mut stalled, 0);
+        stalled.refill.note_progress("us", STALLED_MS);
+        assert_eq!([stalled.serving(STALLED_MS), alone.serving(STARTED_MS)], [Serving::Open; 2]);
+        alone.refill.has_asked = true;
+        answer(&mut alone, 500);
+        assert_eq!(alone.serving(500), Serving::Open);
     }
 }

@@ -127,6 +127,28 @@ fn an_emptied_site_is_not_ready_until_it_has_its_data() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_restarted_site_serves_only_when_it_has_caught_up_with_a_reachable_peer() {
+    let Some(mut sites) = Sites::start(2, &["--appendonly", "yes"]) else { return };
+    sites.servers[0].run("SET token valid");
+    sites.sync();
+    sites.servers[1].shut_down("SAVE");
+    sites.route(0, |_| true);
+    sites.servers[0].run("DEL token");
+    sites.servers[1].boot();
+    let us = &sites.servers[1];
+    us.wait_for_info("site_state", "refilling");
+    assert!(us.run("GET token").to_string().contains("LOADING"));
+    sites.route(0, |_| false);
+    us.wait_for_info("site_state", "serving");
+    assert_eq!(words(us, "EXISTS token"), "0");
+
+    sites.servers[0].kill();
+    sites.servers[1].kill_and_restart();
+    sites.servers[1].connect().expect("SET alone v", "OK");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn the_lag_of_a_hot_key_grows() {
     let Some(sites) = Sites::start(2, &[]) else { return };
     sites.cut();
