@@ -122,7 +122,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         shadow::fill(ctx.space, &key, name, &mut mine);
         let mut cell = theirs.clone();
         cell.cancel_unknown(&mine, &is_gone);
-        cell.reconcile(&mine);
+        cell.reconcile(&mine, now_ms);
         match Kind::split_name(name) {
             Some((its_kind, element)) if its_kind == kind => difference.add(kind, element, &mine, &cell),
             _ => cell.cancel(),

@@ -142,29 +142,6 @@ impl Cell {
         }
     }
 
-    /// Merges, and cancels what the meeting of the two states makes obsolete: a field that had expired before the other was
-    /// created, and the attributes of a deleted value.
-    pub fn reconcile(&mut self, other: &Cell) {
-        if self.expired_before(other) {
-            self.cancel();
-        } else if other.expired_before(self) {
-            let mut expired = other.clone();
-            expired.cancel();
-            self.merge(&expired);
-        }
-        self.merge(other);
-        if !self.is_live() {
-            self.cancel();
-        }
-    }
-
-    fn expired_before(&self, rival: &Cell) -> bool {
-        self.deadline().is_some_and(|at| {
-            let is_later = |dot: Dot| dot.born.millis() > at;
-            rival.is_live() && rival.live_dots().all(is_later) && !self.live_dots().any(is_later)
-        })
-    }
-
     /// The groups that have acknowledged the entry, each as a write of the group's cell.
     pub fn acks(&self) -> impl Iterator<Item = Dot> {
         let all = self.attributes.iter().flat_map(|attributes| &attributes.acks);

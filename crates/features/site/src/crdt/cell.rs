@@ -151,8 +151,7 @@ impl Cell {
 
     /// Whether a live entry may have been made after `deadline`, in a cell that has not changed since `changed`.
     pub fn may_be_after(&self, deadline: i64, changed: Stamp) -> bool {
-        self.live_dots().any(|dot| dot.born.millis() > deadline)
-            || self.counter.has_long_run() && changed.millis() > deadline
+        self.live_dots().any(|dot| dot.born.millis() > deadline) || self.counter.may_be_after(deadline, changed)
     }
 
     /// The same for what remains of a peer's cell if `known` is deleted.

@@ -1,18 +1,18 @@
 //! The increments of one cell: the newest run of each writer.
 //!
 //! ```text
-//!   run of writer A    total      5 increments, +12     what A has added
-//!                      cancelled  3 increments, +9      what a delete had seen of it
-//!                      remains                  +3
+//!   run of writer A    total      up to 12:00:05, +12     what A has added
+//!                      cancelled  up to 12:00:03, +9      what a delete had seen of it
+//!                      remains                    +3
 //! ```
 //!
-//! Both tallies only grow in their count, and merge by it. A delete that arrives twice therefore subtracts once.
+//! Both tallies only grow in their version, and merge by it. A delete that arrives twice therefore subtracts once.
 
 use structures::extended::Extended;
 use structures::number;
 
 use crate::crdt::codec::{Codec, Malformed, require};
-use crate::crdt::{Cancelled, Dot, Kind, Writer, codec, score_of};
+use crate::crdt::{Cancelled, Dot, Kind, Stamp, Writer, codec, score_of};
 
 /// A sum of increments. The integers are kept apart, so that their sum is exact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -93,11 +93,12 @@ impl Codec for Amount {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 struct Tally {
-    count: u64,
+    /// 1 after the first increment, and then the stamp of the latest. Releases up to 0.5.0 count the increments instead.
+    version: u64,
     amount: Amount,
 }
 
-codec!(Tally { count, amount });
+codec!(Tally { version, amount });
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Run {
@@ -111,7 +112,15 @@ codec!(Run { dot, total, cancelled });
 
 impl Run {
     fn is_live(&self) -> bool {
-        self.total.count > self.cancelled.count
+        self.total.version > self.cancelled.version
+    }
+
+    /// When its latest increment was made; `None` if an earlier release has only counted them.
+    fn last(&self) -> Option<Stamp> {
+        match self.total.version {
+            1 => Some(self.dot.born),
+            version => Some(Stamp(version)).filter(|last| *last >= self.dot.born),
+        }
     }
 
     fn cancel(&mut self) {
@@ -137,9 +146,9 @@ impl Counter {
         self.0.iter().filter(|run| run.is_live()).map(|run| run.dot)
     }
 
-    /// Whether a live run has several increments. Only the time of its first is known.
-    pub fn has_long_run(&self) -> bool {
-        self.0.iter().any(|run| run.is_live() && run.total.count > 1)
+    /// Whether a live run may have continued after `deadline`. None has changed since `changed`.
+    pub fn may_be_after(&self, deadline: i64, changed: Stamp) -> bool {
+        self.0.iter().any(|run| run.is_live() && run.last().unwrap_or(changed).millis() > deadline)
     }
 
     pub fn has_cancelled(&self) -> bool {
@@ -158,11 +167,12 @@ impl Counter {
 
     /// Extends the writer's live run, or begins one.
     pub fn increment(&mut self, dot: Dot, amount: Amount) {
-        let new = Run { dot, total: Tally { count: 1, amount }, cancelled: Tally::default() };
+        let new = Run { dot, total: Tally { version: 1, amount }, cancelled: Tally::default() };
         match self.find(dot.writer) {
             Ok(at) if self.0[at].is_live() => {
                 let total = &mut self.0[at].total;
-                *total = Tally { count: total.count.saturating_add(1), amount: total.amount.plus(amount) };
+                let version = total.version.saturating_add(1).max(dot.born.0);
+                *total = Tally { version, amount: total.amount.plus(amount) };
             }
             Ok(at) => self.0[at] = new,
             Err(at) => self.0.insert(at, new),
@@ -214,7 +224,7 @@ impl Codec for Counter {
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         let runs = Vec::<Run>::decode(input)?;
         require(runs.is_sorted_by(|one, next| one.dot.writer < next.dot.writer))?;
-        require(runs.iter().all(|run| run.total.count >= run.cancelled.count.max(1)))?;
+        require(runs.iter().all(|run| run.total.version >= run.cancelled.version.max(1)))?;
         Ok(Counter(runs))
     }
 }

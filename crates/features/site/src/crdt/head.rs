@@ -11,9 +11,6 @@ use crate::crdt::codec::{Codec, Malformed};
 use crate::crdt::register::{Content, Register, Write};
 use crate::crdt::{Cancelled, Cell, Dot, Stamp, codec};
 
-/// Within this time a deadline reaches every site whose link is up.
-const DELIVERY_MS: i64 = 1000;
-
 /// The types that can be merged. The number is the first byte of an element's name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Kind {
@@ -78,11 +75,11 @@ impl Content for KeyInfo {
 }
 
 impl Write<KeyInfo> {
-    fn created(&self) -> Stamp {
+    pub(super) fn created(&self) -> Stamp {
         self.content.created.unwrap_or(self.dot.born)
     }
 
-    fn states_deadline(&self) -> bool {
+    pub(super) fn states_deadline(&self) -> bool {
         self.content.deadline.is_some() || self.content.created != Some(self.dot.born)
     }
 }
@@ -113,53 +110,6 @@ impl Head {
     /// When the oldest part of the key was created.
     pub fn created(&self) -> Stamp {
         self.0.live().chain(self.leader()).map(Write::created).min().unwrap_or_default()
-    }
-
-    /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was created after
-    /// the deadline, or without any. The expiry then counts as a delete that came first.
-    pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
-        let Some(deadline) = self.deadline().filter(|deadline| *deadline < now_ms) else { return false };
-        let is_separate = |write: &Write<KeyInfo>| write.created().millis() > deadline || !write.states_deadline();
-        rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
-    }
-
-    /// Whether the deadline has passed without the site of `unaware` knowing, and would also end that site's key when they merge.
-    /// It must not end what was written there after the returned time: see [`Head::revive`].
-    pub fn missed_by(&self, unaware: &Head, now_ms: i64) -> Option<i64> {
-        let deadline = self.deadline().filter(|deadline| *deadline < now_ms)?;
-        let outlives = unaware.kind() == self.kind() && unaware.deadline().is_none_or(|at| at > deadline);
-        if !outlives || self.merged_with(unaware).deadline() != Some(deadline) || self.expires_before(unaware, now_ms) {
-            return None;
-        }
-        // Stamps follow the fastest clock. If that is ahead by more than the TTL, all of them are after the deadline.
-        let setters = self.0.all().iter().filter(|write| write.content.deadline == Some(deadline));
-        let set_at = setters.map(|write| write.dot.born.millis()).max()?;
-        Some(if set_at < deadline { deadline } else { set_at + DELIVERY_MS })
-    }
-
-    /// Turns a missed deadline into a delete. What survives it has the `deadline` that its writer knew, and any live write to the
-    /// head takes precedence.
-    pub fn revive(&mut self, dot: Dot, deadline: Option<i64>) {
-        if let Some(kind) = self.kind() {
-            self.create(dot, kind, deadline);
-            self.cancel();
-        }
-    }
-
-    /// Whether the key has expired, and `other` is the result of [`Head::revive`] at another site.
-    pub fn is_revived_by(&self, other: &Head, now_ms: i64) -> bool {
-        self.deadline().is_some_and(|deadline| {
-            deadline < now_ms && !other.is_live() && {
-                let merged = self.merged_with(other);
-                !merged.is_live() && merged.deadline().is_none_or(|at| at > deadline)
-            }
-        })
-    }
-
-    fn merged_with(&self, other: &Head) -> Head {
-        let mut merged = self.clone();
-        merged.0.merge(&other.0);
-        merged
     }
 
     /// Whether it has a live write.

@@ -21,6 +21,7 @@
 //! | Stamps, writers | `stamp.rs` |
 //! | Writes; increments | `register.rs`; `counter.rs` |
 //! | Values; types and deadlines | `cell.rs`; `head.rs` |
+//! | Deadlines that have passed | `expiry.rs` |
 //! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
 //! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
@@ -32,6 +33,7 @@ mod cell;
 pub mod codec;
 mod counter;
 mod delta;
+mod expiry;
 mod head;
 pub mod patch;
 pub mod position;

@@ -17,6 +17,11 @@ impl Stamp {
         Stamp(u64::try_from(unix_micros).unwrap_or(0).saturating_mul(PER_MICRO).min(Stamp::END.0 / 2))
     }
 
+    /// The last stamp of this millisecond.
+    pub fn from_millis(unix_millis: i64) -> Stamp {
+        Stamp(Stamp::from_micros(unix_millis.saturating_mul(1000)).0 + 1000 * PER_MICRO - 1)
+    }
+
     /// Milliseconds since the Unix epoch.
     pub fn millis(self) -> i64 {
         (self.0 / (1000 * PER_MICRO)) as i64

@@ -117,7 +117,7 @@ proptest! {
                 }
                 Op::Receive(index) => {
                     let (theirs, other) = index.get(&states);
-                    cell.reconcile(theirs);
+                    cell.reconcile(theirs, time as i64);
                     oracle.known.extend(&other.known);
                     oracle.cancelled.extend(&other.cancelled);
                     if !oracle.exists() {
@@ -140,7 +140,7 @@ fn a_field_that_expired_before_another_was_created_does_not_count() {
         old.set_deadline(dot(0, 2), Some(10));
         new.increment(dot(1, created), 1.into());
         for (mut cell, other) in [(old.clone(), &new), (new.clone(), &old)] {
-            cell.reconcile(other);
+            cell.reconcile(other, created as i64);
             assert_eq!((cell.shown(Kind::Hash).as_deref(), cell.deadline()), (Some(&value[..]), deadline));
         }
     }

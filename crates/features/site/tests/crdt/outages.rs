@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use site::crdt::{Cell, Dot, Kind, Root, Stamp, Writer};
+use site::crdt::codec::Codec;
+use site::crdt::{Amount, Cell, Dot, Kind, Root, Stamp, Writer};
 
 /// A site that collects its tombstones at will, beside one that keeps them all.
 #[derive(Clone, Default)]
@@ -79,29 +80,40 @@ fn dot(writer: u32, at_ms: i64) -> Dot {
 }
 
 proptest! {
-    /// The oracle is the same history with a `DEL` in place of the `EXPIRE`.
+    /// The oracle is the same history with a `DEL` in place of the `EXPIRE`. A key and a field end alike.
     #[test]
-    fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete(deadline in 3..20i64, written in 3..20i64, first in 0..2usize) {
+    fn increments_after_a_missed_deadline_survive_as_they_would_a_delete(
+        deadline in 3..20i64,
+        written in prop::collection::btree_set(3..20i64, 1..4),
+        first in 0..2usize,
+    ) {
         let [expired, deleted] = [true, false].map(|expires| {
-            let mut sites = [counter(1, 1, 100, None), counter(1, 1, 100, None)];
+            let mut keys = [counter(1, 1, 100, None), counter(1, 1, 100, None)];
+            let mut fields = keys.clone().map(|root| root.string);
             if expires {
-                sites[0].head.set_deadline(dot(1, 2), Some(deadline));
+                keys[0].head.set_deadline(dot(1, 2), Some(deadline));
+                fields[0].set_deadline(dot(1, 2), Some(deadline));
             } else {
-                sites[0].head.cancel();
-                sites[0].string.cancel();
+                keys[0].head.cancel();
+                [&mut keys[0].string, &mut fields[0]].into_iter().for_each(Cell::cancel);
             }
-            sites[1].string.increment(dot(2, written), 5.into());
+            for at in &written {
+                [&mut keys[1].string, &mut fields[1]].into_iter().for_each(|it| it.increment(dot(2, *at), 1.into()));
+            }
             for turn in first..first + 4 {
-                let theirs = sites[1 - turn % 2].clone();
-                receive(&mut sites[turn % 2], &theirs, dot(1 + turn as u32 % 2, 30 + turn as i64));
+                let (at, now_ms) = (turn % 2, 30 + turn as i64);
+                let (key, field) = (keys[1 - at].clone(), fields[1 - at].clone());
+                receive(&mut keys[at], &key, dot(1 + at as u32, now_ms));
+                fields[at].reconcile(&field, now_ms);
             }
-            sites.map(|root| {
-                let is_visible = root.head.deadline().is_none_or(|at| at > 40);
-                root.string.shown(Kind::String).filter(|_| is_visible).map(|value| value.to_vec())
-            })
+            let shown = |cell: &Cell, deadline: Option<i64>| {
+                cell.shown(Kind::String).filter(|_| deadline.is_none_or(|at| at > 40)).map(|value| value.to_vec())
+            };
+            let keys = keys.map(|root| shown(&root.string, root.head.deadline()));
+            [keys, fields.map(|cell| shown(&cell, cell.deadline()))].concat()
         });
-        prop_assert_eq!(&deleted, &[Some(b"5".to_vec()), Some(b"5".to_vec())]);
-        prop_assert_eq!(expired, if written > deadline { deleted } else { [None, None] });
+        prop_assert_eq!(&deleted, &vec![Some(written.len().to_string().into_bytes()); 4]);
+        prop_assert_eq!(expired, if written.last() > Some(&deadline) { deleted } else { vec![None; 4] });
     }
 
     #[test]
@@ -172,4 +184,12 @@ fn an_older_tombstone_does_not_let_a_deleted_entry_of_its_writer_return() {
     known.string.cancel();
     late.cancel_unknown(&known, &|_| true);
     assert!(!late.head.is_live() && !late.string.is_live());
+}
+
+#[test]
+fn a_run_whose_increments_an_earlier_release_has_counted_may_have_continued() {
+    let (total, cancelled) = ((20u64, Amount::from(20)), (0u64, Amount::default()));
+    let cell = Cell::from_bytes(&(0u8, vec![(dot(1, 5), (total, cancelled))]).to_bytes()).unwrap();
+    assert_eq!(cell.shown(Kind::String).as_deref(), Some(&b"20"[..]));
+    assert_eq!([9, 11].map(|changed| cell.may_be_after(10, dot(1, changed).born)), [false, true]);
 }

@@ -107,8 +107,8 @@ proptest! {
                 }
                 Op::Receive(index) => {
                     let other = index.get(&states);
-                    entry.reconcile(&other.0);
-                    group.reconcile(&other.1);
+                    entry.reconcile(&other.0, 0);
+                    group.reconcile(&other.1, 0);
                     oracle.known.extend(&other.2.known);
                     oracle.cancelled.extend(&other.2.cancelled);
                     if oracle.entry().is_none() {

@@ -91,6 +91,26 @@ fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete() {
 }
 
 #[test]
+fn increments_count_by_their_time_in_keys_and_in_fields() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    ["INCR early", "HSET h early 5 late 5"].iter().for_each(|line| drop(eu.run(line)));
+    sites.sync();
+    sites.cut();
+    for_each(us, 4, |n| ["INCR early", "HINCRBY h early 1"][n % 2].into());
+    ["PEXPIRE early 50", "HPEXPIRE h 50 FIELDS 2 early late"].iter().for_each(|line| drop(eu.run(line)));
+    wait::until("the deadlines", || words(eu, "HKEYS h").is_empty());
+    us.run("HINCRBY h late 30");
+    sites.route(1, |_| false);
+    us.run("SITE WAIT 0");
+    sites.route(0, |_| false);
+    for server in [eu, us] {
+        wait::until("only the late increment", || words(server, "HLEN h") == "1" && words(server, "DBSIZE") == "1");
+        assert_eq!(words(server, "HGETALL h"), "late 30");
+    }
+}
+
+#[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_peer_that_was_removed_brings_nothing_back() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
