@@ -117,12 +117,14 @@ impl<'e> Editor<'e> {
         self.change_cell(space, name, cell, Writer::NONE);
     }
 
-    /// A hash field was written, with the deadline that it has now.
-    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8]) {
+    /// A hash field was written. The command has stated the deadline that it has now, or has kept it.
+    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8], keeps_deadline: bool) {
         let mut cell = shadow::read::<Cell>(space, &self.key, name);
         cell.state.write(self.dot, Vec::new());
-        if let Some(at) = visible::field_deadline(space, &self.key, &name[1..]) {
-            cell.state.set_deadline(self.dot, Some(at));
+        match visible::field_deadline(space, &self.key, &name[1..]) {
+            Some(at) if keeps_deadline => cell.state.write_keeping(self.dot, Vec::new(), at),
+            Some(at) => cell.state.set_deadline(self.dot, Some(at)),
+            None => {}
         }
         self.change_cell(space, name, cell, Writer::NONE);
     }
@@ -173,8 +175,9 @@ impl<'e> Editor<'e> {
             Kind::String => root.string.write(dot, Vec::new()),
             _ => root.string.cancel(),
         }
-        let write = if kind == Kind::Hash { Self::write_field } else { Self::write_element };
-        names.iter().for_each(|name| write(self, space, name));
+        for name in &names {
+            if kind == Kind::Hash { self.write_field(space, name, false) } else { self.write_element(space, name) }
+        }
         if kind == Kind::Stream {
             crate::stream::record::write_metadata(self, space);
         }

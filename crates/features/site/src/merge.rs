@@ -98,8 +98,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     if patch.is_none() {
         shadow::fill(ctx.space, &key, ROOT, &mut mine.string);
     }
-    root.merge(&mine);
-    root.cancel_other_kinds();
+    root.reconcile(&mine);
     if let Some(deadline) = revived {
         root.head.revive(editor.dot, deadline);
     }

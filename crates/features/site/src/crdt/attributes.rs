@@ -4,13 +4,14 @@
 //! |---|---|
 //! | `HEXPIRE`, `HSETEX`, `HPERSIST` | a time, or "none". It cancels the statements that it has seen |
 //! | `HSET` | "none". That takes no entry: a write states it until `stated` has an entry of its writer that is at least as new |
-//! | `HINCRBY` | nothing. It notes the deadline in `kept`, so that an increment that survives a delete still expires |
+//! | `HINCRBY`, `HSETEX KEEPTTL` | nothing. It notes the deadline in `kept`, so that a value that survives a delete still expires |
 //!
-//! The longest live statement applies, and without one the longest live entry of `kept`.
+//! The longest live statement applies, and without one the longest live entry of `kept`. What was stated for a value that
+//! a later write has beaten does not count: see `Cell::yield_to`.
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
-use crate::crdt::{Cell, Dot, Kind};
+use crate::crdt::{Cell, Dot, Kind, Stamp};
 
 /// In milliseconds of Unix time; `None` is "never".
 type Deadline = Option<i64>;
@@ -133,6 +134,26 @@ impl Cell {
         }
         stated.write(dot, deadline.map(|at| at.max(0)));
         kept.cancel_if(|_| true);
+    }
+
+    /// Cancels all entries, and adds a write that keeps a deadline without stating it.
+    pub fn write_keeping(&mut self, dot: Dot, value: Vec<u8>, deadline: i64) {
+        self.write(dot, value);
+        let Attributes { stated, kept, .. } = &mut **self.attributes.get_or_insert_default();
+        stated.merge_write(&Write { dot, is_cancelled: true, content: None });
+        kept.write(dot, Some(deadline.max(0)));
+    }
+
+    /// If `other` has a later value with a stated deadline, cancels the writes and statements that it has not seen.
+    pub(super) fn yield_to(&mut self, other: &Cell) {
+        let Some(theirs) = other.attributes.as_deref().filter(|it| it.stated.live().next().is_some()) else { return };
+        let Some(winner) = other.writes.live().map(|write| write.dot).max() else { return };
+        let is_earlier =
+            self.live_dots().all(|dot| dot < winner) && !self.counter.may_be_after(winner.born.millis(), Stamp::END);
+        if is_earlier && !self.writes.knows(winner) {
+            self.writes.cancel_unknown(&other.writes, &|_| true);
+            self.attributes.iter_mut().for_each(|mine| mine.stated.cancel_unknown(&theirs.stated, &|_| true));
+        }
     }
 
     /// Notes the present deadline for an increment.

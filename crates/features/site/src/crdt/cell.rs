@@ -188,6 +188,16 @@ impl Cell {
         Some(may_unite.then(|| self.union(latest)).flatten().map_or(Cow::Borrowed(latest), Cow::Owned))
     }
 
+    /// Whether the string that it shows is known to be the one that was created at this stamp, and no union with others.
+    pub(super) fn descends_from(&self, created: Stamp) -> bool {
+        let mut later = self.writes.live().filter(|write| write.dot.born >= created);
+        match (later.next(), later.next()) {
+            (Some(write), None) if self.writes.live().count() == 1 => write.dot.born == created,
+            (Some(write), None) => !hyperloglog::is_one(&write.content),
+            _ => false,
+        }
+    }
+
     /// The union of the live writes that are HyperLogLogs; `None` if one is corrupt.
     fn union(&self, latest: &[u8]) -> Option<Vec<u8>> {
         let mut registers = Box::new([0; hyperloglog::REGISTERS]);

@@ -75,6 +75,8 @@ impl Cell {
         } else if other.expires_before(self, now_ms) {
             other.cancel();
         }
+        self.yield_to(&other);
+        other.yield_to(self);
         self.merge(&other);
         // The attributes of a deleted value.
         if !self.is_live() {

@@ -5,7 +5,7 @@
 //! cancelled write gives both: elements and increments that survive a delete keep them.
 //!
 //! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
-//! among the deadlines.
+//! among the deadlines. Nor do the deadlines of a string that a later `SET` has beaten: see [`Root::reconcile`].
 
 use crate::crdt::codec::{Codec, Malformed};
 use crate::crdt::register::{Content, Register, Write};
@@ -162,8 +162,25 @@ impl Root {
         self.string.merge(&other.string);
     }
 
-    /// Cancels what belongs to a type that has lost, as a delete would.
-    pub fn cancel_other_kinds(&mut self) {
+    /// Merges, and cancels what belongs to a type or a string that has lost.
+    pub fn reconcile(&mut self, other: &Root) {
+        self.merge(other);
+        self.cancel_other_kinds();
+        self.cancel_other_deadlines();
+    }
+
+    /// A string gets no deadline that was stated for an earlier one. That is cancelled too, or it could return without its own.
+    fn cancel_other_deadlines(&mut self) {
+        let stating = || self.head.0.live().filter(|write| write.states_deadline());
+        let Some(created) = stating().map(|write| write.created()).max() else { return };
+        let has_rival = stating().any(|write| write.created() < created);
+        if has_rival && stating().any(|it| it.content.deadline.is_some()) && self.string.descends_from(created) {
+            self.head.0.cancel_if(|write| write.created() < created);
+            self.string.writes.cancel_if(|write| write.dot.born < created);
+        }
+    }
+
+    fn cancel_other_kinds(&mut self) {
         let kind = self.head.kind();
         self.head.0.cancel_if(|write| Some(write.content.kind) != kind);
         if kind != Some(Kind::String) {

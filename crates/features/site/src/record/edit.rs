@@ -29,7 +29,7 @@ pub(super) enum Edit<'a> {
     Replace,
     /// It sets the deadline, perhaps to what it was.
     SetDeadline,
-    /// It changes a string in place.
+    /// It writes a string, and leaves its deadline alone.
     WriteString,
     /// It adds to a string or an element, which had this value.
     Increment {
@@ -47,7 +47,10 @@ pub(super) enum Edit<'a> {
     /// The same for the strings in its reply.
     RemoveReplied,
     /// It writes these fields with their deadlines, or removes them.
-    WriteFields(Names<'a>),
+    WriteFields {
+        fields: Names<'a>,
+        keeps_deadlines: bool,
+    },
     /// It changes the deadlines of some of these fields, or removes them.
     SetFieldDeadlines(Names<'a>),
     List(ListEdit),
@@ -122,7 +125,9 @@ impl Edit<'_> {
             }
             Edit::Remove(names) => names.iter().for_each(|name| remove(editor, ctx.space, kind, name)),
             Edit::RemoveReplied => for_each_string(reply, &mut |name| remove(editor, ctx.space, kind, name)),
-            Edit::WriteFields(fields) => fields.iter().for_each(|field| write_field(editor, ctx.space, field)),
+            Edit::WriteFields { fields, keeps_deadlines } => {
+                fields.iter().for_each(|field| write_field(editor, ctx.space, field, keeps_deadlines));
+            }
             Edit::SetFieldDeadlines(fields) => fields.iter().for_each(|it| set_field_deadline(editor, ctx.space, it)),
             Edit::Stream(edit) => edit.record(editor, ctx, reply),
             // A pop from several keys ends at the first list, so a later key may be anything.
@@ -148,16 +153,20 @@ fn remove(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &
     }
 }
 
-fn write_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
+fn write_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8], keeps_deadline: bool) {
     let name = Kind::Hash.cell_name(field);
-    if exists(editor, space, field) { editor.write_field(space, &name) } else { editor.cancel_element(space, &name) }
+    if exists(editor, space, field) {
+        editor.write_field(space, &name, keeps_deadline)
+    } else {
+        editor.cancel_element(space, &name)
+    }
 }
 
 fn set_field_deadline(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
     let (name, deadline) = (Kind::Hash.cell_name(field), visible::field_deadline(space, &editor.key, field));
     let mut cell = shadow::read::<Cell>(space, &editor.key, &name);
     if !cell.state.is_live() || !exists(editor, space, field) {
-        write_field(editor, space, field);
+        write_field(editor, space, field, false);
     } else if cell.state.deadline() != deadline {
         cell.state.set_deadline(editor.dot, deadline);
         editor.change_cell(space, &name, cell, Writer::NONE);

@@ -31,7 +31,9 @@ pub(super) type Intent = for<'a> fn(&Request<'a, '_>) -> Edit<'a>;
 /// The intent of a write command; `None` if a site does not support it.
 pub(super) fn of(row: &Row) -> Option<Intent> {
     Some(match row.fullname {
-        "set" | "setnx" | "setex" | "psetex" | "getset" | "mset" | "msetnx" | "msetex" | "bitop" => |_| Edit::Replace,
+        "set" => |it| it.set(2..3),
+        "msetex" => |it| it.set(2..it.number(1).map_or(0, |keys| 2 + 2 * keys.clamp(0, it.args.len() as i64) as usize)),
+        "setnx" | "setex" | "psetex" | "getset" | "mset" | "msetnx" | "bitop" => |_| Edit::Replace,
         "rename" | "renamenx" | "copy" | "move" | "restore" | "restore-asking" | "sort" | "himport|set" => {
             |_| Edit::Replace
         }
@@ -45,7 +47,10 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
         "incr" | "decr" | "incrby" | "decrby" | "incrbyfloat" | "increx" => |it| it.increment(Kind::String, b""),
 
         "hset" | "hmset" | "hsetnx" => |it| Edit::Write(it.names(2..it.args.len(), 2)),
-        "hsetex" => |it| Edit::WriteFields(it.names(split_fields(&it.args, 2), 2)),
+        "hsetex" => |it| {
+            let fields = split_fields(&it.args, 2);
+            Edit::WriteFields { fields: it.names(fields.clone(), 2), keeps_deadlines: it.keeps_ttl(fields) }
+        },
         "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hpersist" | "hgetex" => {
             |it| Edit::SetFieldDeadlines(it.names(split_fields(&it.args, 1), 1))
         }
@@ -118,6 +123,11 @@ impl<'a> Request<'a, '_> {
         self.args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
     }
 
+    /// Whether `KEEPTTL` follows the key, outside of `data`.
+    fn keeps_ttl(&self, data: Range<usize>) -> bool {
+        (2..self.args.len()).any(|at| !data.contains(&at) && self.is(at, "keepttl"))
+    }
+
     fn number(&self, at: usize) -> Option<i64> {
         number::parse_i64(self.args.get(at)?)
     }
@@ -144,6 +154,12 @@ impl<'a> Request<'a, '_> {
 
     fn stream(&self) -> Option<&Stream> {
         self.view?.collection().ok()
+    }
+
+    /// `SET` or `MSETEX`, whose keys and values are `data`.
+    fn set(&self, data: Range<usize>) -> Edit<'a> {
+        let keeps_ttl = self.keeps_ttl(data) && self.view.is_some_and(|view| view.string().is_ok());
+        if keeps_ttl { Edit::WriteString } else { Edit::Replace }
     }
 
     fn increment(&self, kind: Kind, element: &'a [u8]) -> Edit<'a> {

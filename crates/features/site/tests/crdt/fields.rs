@@ -51,6 +51,7 @@ pub fn check_laws([a, b, c]: [&Cell; 3]) {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fact {
+    Increment,
     Value,
     Stated,
     Kept,
@@ -70,11 +71,26 @@ impl Oracle {
     }
 
     fn exists(&self) -> bool {
-        self.longest(Fact::Value).is_some()
+        self.longest(Fact::Value).or(self.longest(Fact::Increment)).is_some()
     }
 
     fn deadline(&self) -> Option<i64> {
         self.longest(Fact::Stated).or(self.longest(Fact::Kept))?
+    }
+
+    /// A later value with a stated deadline gets none of the deadlines that were stated without knowing of it.
+    fn yield_to(&mut self, other: &Oracle) {
+        let theirs = || other.known.difference(&other.cancelled);
+        let is_implied = |time, at: Option<i64>| at.is_none() && other.known.contains(&(Fact::Value, time, None));
+        let Some(winner) = theirs().filter(|it| it.0 == Fact::Value).max() else { return };
+        let is_earlier = self.known.difference(&self.cancelled).all(|it| it.0 > Fact::Value || it.1 < winner.1);
+        if is_earlier
+            && !self.known.contains(winner)
+            && theirs().any(|it| it.0 == Fact::Stated && !is_implied(it.1, it.2))
+        {
+            let unseen = self.known.difference(&other.known);
+            self.cancelled.extend(unseen.filter(|it| matches!(it.0, Fact::Value | Fact::Stated)));
+        }
     }
 
     /// Cancels the facts of this sort and of the later ones.
@@ -94,7 +110,7 @@ proptest! {
                 Op::Set(at) => {
                     cell.write(dot, b"7".to_vec());
                     at.into_iter().for_each(|at| cell.set_deadline(dot, Some(at)));
-                    oracle.cancel(Fact::Value);
+                    oracle.cancel(Fact::Increment);
                     oracle.known.extend([(Fact::Value, time, None), (Fact::Stated, time, at)]);
                 }
                 Op::Increment => {
@@ -103,7 +119,7 @@ proptest! {
                         oracle.cancel(Fact::Kept);
                         oracle.known.insert((Fact::Kept, time, Some(at)));
                     }
-                    oracle.known.insert((Fact::Value, time, None));
+                    oracle.known.insert((Fact::Increment, time, None));
                 }
                 Op::Expire(at) if oracle.exists() => {
                     cell.set_deadline(dot, at);
@@ -113,15 +129,18 @@ proptest! {
                 Op::Expire(_) => {}
                 Op::Delete => {
                     cell.cancel();
-                    oracle.cancel(Fact::Value);
+                    oracle.cancel(Fact::Increment);
                 }
                 Op::Receive(index) => {
                     let (theirs, other) = index.get(&states);
                     cell.reconcile(theirs, time as i64);
+                    let mut other = other.clone();
+                    oracle.yield_to(&other);
+                    other.yield_to(oracle);
                     oracle.known.extend(&other.known);
                     oracle.cancelled.extend(&other.cancelled);
                     if !oracle.exists() {
-                        oracle.cancel(Fact::Value);
+                        oracle.cancel(Fact::Increment);
                     }
                 }
             }
@@ -143,5 +162,25 @@ fn a_field_that_expired_before_another_was_created_does_not_count() {
             cell.reconcile(other, created as i64);
             assert_eq!((cell.shown(Kind::Hash).as_deref(), cell.deadline()), (Some(&value[..]), deadline));
         }
+    }
+}
+
+proptest! {
+    /// Each site writes the field and perhaps changes its deadline, without seeing the others.
+    #[test]
+    fn the_value_that_wins_has_its_own_deadline(
+        sites in prop::collection::vec(prop::collection::vec(prop::option::of(1000..1005i64), 1..3), 2..4),
+        order in Just(vec![0usize, 1, 2]).prop_shuffle(),
+    ) {
+        let mut merged = Cell::default();
+        for (site, deadlines) in order.into_iter().filter_map(|site| Some((site, sites.get(site)?))) {
+            let mut cell = Cell::default();
+            cell.write(dot(site, site), vec![site as u8]);
+            deadlines[0].into_iter().for_each(|at| cell.set_deadline(dot(site, site), Some(at)));
+            deadlines[1..].iter().for_each(|at| cell.set_deadline(dot(site, 10 - site), *at));
+            merged.reconcile(&cell, 0);
+        }
+        prop_assert_eq!(merged.shown(Kind::Hash).map(Vec::from), Some(vec![sites.len() as u8 - 1]));
+        prop_assert_eq!(Some(&merged.deadline()), sites[sites.len() - 1].last());
     }
 }

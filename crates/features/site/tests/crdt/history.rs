@@ -89,10 +89,7 @@ impl History {
                 root.string.cancel();
             }
             Op::Restart => self.writers[site] = Writer(1000 - time as u32),
-            Op::Receive(index) => {
-                root.merge(index.get(&self.states));
-                root.cancel_other_kinds();
-            }
+            Op::Receive(index) => root.reconcile(index.get(&self.states)),
         }
         self.states.push(root.clone());
     }

@@ -56,6 +56,28 @@ impl Site {
         }
     }
 
+    /// When the key was created, as a command that sets its deadline sees it.
+    fn creation(&self, creations: &[usize]) -> usize {
+        let live = self.deadline.known.difference(&self.deadline.cancelled);
+        live.map(|time| creations[*time]).max().or(self.deadline.known.last().map(|time| creations[*time])).unwrap_or(0)
+    }
+
+    /// The value that wins has only the deadlines that were stated for it.
+    fn cancel_rivals(&mut self, ops: &[(usize, Op)], creations: &[usize]) {
+        let is_set = |time: &usize| matches!(ops[*time].1, Op::Set(..));
+        let live = self.deadline.known.difference(&self.deadline.cancelled).copied();
+        let stated: Vec<_> = live.filter(|time| !matches!(ops[*time].1, Op::Increment(_))).collect();
+        let winner = self.value.known.difference(&self.value.cancelled).copied().filter(is_set).max();
+        let Some(winner) = winner.filter(|it| stated.iter().map(|time| creations[*time]).max() == Some(*it)) else {
+            return;
+        };
+        let has_deadline = stated.iter().any(|time| matches!(ops[*time].1, Op::Set(_, Some(_)) | Op::Expire(Some(_))));
+        if has_deadline && stated.iter().any(|time| creations[*time] < winner) {
+            self.deadline.cancelled.extend(self.deadline.known.iter().filter(|time| creations[**time] < winner));
+            self.value.cancelled.extend(self.value.known.range(..winner).filter(|time| is_set(time)));
+        }
+    }
+
     fn deadline(&self, ops: &[(usize, Op)]) -> Option<i64> {
         let deadline = |op: &Op| if let Op::Set(_, at) | Op::Expire(at) = *op { at } else { None };
         let stated = self.deadline.live(ops).filter(|op| !matches!(op, Op::Increment(_)));
@@ -69,9 +91,11 @@ proptest! {
     #[test]
     fn values_and_deadlines_agree_with_the_oracle(ops in steps(exact_op())) {
         let (mut history, mut sites, mut states) = (History::new(), <[Site; SITES]>::default(), vec![Site::default()]);
+        let mut creations = Vec::new();
         for (time, (at, op)) in ops.iter().enumerate() {
             let site = &mut sites[*at];
             let exists = site.value(&ops).is_some();
+            creations.push(if matches!(op, Op::Expire(_)) { site.creation(&creations) } else { time });
             match op {
                 Op::Set(..) => {
                     site.value.overwrite(time);
@@ -92,6 +116,7 @@ proptest! {
                     let other = index.get(&states);
                     site.value.learn(&other.value);
                     site.deadline.learn(&other.deadline);
+                    site.cancel_rivals(&ops, &creations);
                 }
                 _ => {}
             }

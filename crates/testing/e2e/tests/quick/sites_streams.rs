@@ -185,6 +185,23 @@ fn the_longest_deadline_of_a_field_wins() {
 }
 
 #[test]
+fn a_field_gets_no_deadline_of_a_value_that_has_lost() {
+    const AT: i64 = 9_000_000_000;
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    run(&sites.servers[0], "HSETEX h EX 900 FIELDS 2 persisted old kept old");
+    concurrently(
+        &sites,
+        &format!("HSET h set denied; HPERSIST h FIELDS 1 persisted; HEXPIREAT h {AT} FIELDS 1 kept"),
+        &format!("HSETEX h EXAT {AT} FIELDS 2 set new persisted new; HSETEX h KEEPTTL FIELDS 1 kept new"),
+    );
+    for server in &sites.servers {
+        assert_eq!(words(server, "HVALS h"), "new new new");
+        let times = server.run("HEXPIRETIME h FIELDS 3 set persisted kept");
+        assert_eq!(times.items().iter().map(Reply::integer).collect::<Vec<_>>(), [AT; 3]);
+    }
+}
+
+#[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_field_expires_everywhere_unless_a_peer_has_extended_it() {
     let Some(sites) = Sites::start(2, &["--site-settle-time", "0"]) else { return };
