@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
-use crate::crdt::{Cancelled, Cell, Dot, Root, Stamp, Writer};
+use crate::crdt::{Cancelled, Cell, Root, Stamp, Writer};
 use keyspace::Space;
 use keyspace::shadow::ROOT;
 
@@ -15,6 +15,9 @@ use crate::{Site, shadow};
 
 /// For how long a change stays beyond the limit unless it is delivered, so that a burst causes no full exchange.
 const GRACE_MS: u64 = 3_000;
+
+/// For how long after its last heartbeat a peer may still have received changes.
+const REACH_MS: i64 = 5_000;
 
 /// The changes that exceed the limit.
 #[derive(Clone, Copy)]
@@ -54,14 +57,29 @@ impl Backlog {
     }
 }
 
+/// The primary of a peer that changes have settled without.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Behind {
+    pub writer: Writer,
+    /// It has everything up to this.
+    pub complete: Stamp,
+    /// Its changes up to this have arrived, perhaps through a third site.
+    pub heard: Stamp,
+    /// Our last heartbeat that it has accepted.
+    pub pushed: Stamp,
+}
+
 /// Tombstones that have settled without a peer, and that the version vector cannot stand in for. They stay until the peer is back.
 #[derive(Default)]
 pub(crate) struct Spared {
-    /// See `Ledger::left_behind`.
-    pub behind: Vec<Dot>,
+    pub behind: Vec<Behind>,
     changes: Vec<Change>,
     bytes: usize,
     pub limit: usize,
+    /// The node evicts keys, so it need not keep expired ones beyond the limit.
+    pub may_evict: bool,
+    /// Some have stayed in their shadows without a change, and only a scan finds them.
+    has_unlisted: bool,
 }
 
 impl Spared {
@@ -69,21 +87,39 @@ impl Spared {
         entries.any(|entry| match entry {
             Cancelled::Increments(dot) if self.behind.iter().any(|peer| peer.writer == dot.writer) => true,
             Cancelled::Increments(dot) | Cancelled::Write(dot) => {
-                self.behind.iter().any(|peer| peer.born <= dot.born) && !site.ledger.lock().vector.covers(key, dot)
+                self.behind.iter().any(|peer| peer.complete <= dot.born) && !site.ledger.lock().vector.covers(key, dot)
             }
         })
     }
 
     /// Keeps a change if it has such a tombstone and there is room, and otherwise returns it.
     pub fn offer(&mut self, site: &Site, space: &Space<'_>, change: Change) -> Option<Change> {
-        if self.behind.is_empty() || self.bytes >= self.limit {
+        if self.behind.is_empty() {
             return Some(change);
         }
         let key = space.key(change.key());
-        let is_needed = match change.name() {
-            ROOT => self.needs(site, key.bytes, shadow::read::<Root>(space, &key, ROOT).state.cancelled()),
-            name => self.needs(site, key.bytes, shadow::read::<Cell>(space, &key, name).state.cancelled()),
+        let root = shadow::read::<Root>(space, &key, ROOT).state;
+        let element = (change.name() != ROOT).then(|| shadow::read::<Cell>(space, &key, change.name()).state);
+        let cell = element.as_ref().unwrap_or(&root.string);
+        // The vector would cancel an expired entry that a peer has extended.
+        let may_return = |reached: fn(&Behind) -> Stamp| {
+            cell.expired().is_some_and(|(mark, oldest)| {
+                let may_have =
+                    |peer: &Behind| cell.is_live() || oldest.born.millis() <= reached(peer).millis() + REACH_MS;
+                self.behind.iter().any(|peer| may_have(peer) && (peer.heard < change.stamp || root.head.extends(mark)))
+            })
         };
+        // These need no limit: they take less memory than the data that the node had when the peer fell silent.
+        if !self.may_evict && may_return(|peer| peer.heard) {
+            self.has_unlisted = true;
+            return None;
+        }
+        let is_needed = self.bytes < self.limit
+            && (may_return(|peer| peer.heard.max(peer.pushed))
+                || match &element {
+                    None => self.needs(site, key.bytes, root.cancelled()),
+                    Some(cell) => self.needs(site, key.bytes, cell.cancelled()),
+                });
         if !is_needed {
             return Some(change);
         }
@@ -96,6 +132,9 @@ impl Spared {
     pub fn release(&mut self, site: &Site) {
         if self.behind.is_empty() {
             self.bytes = 0;
+            if std::mem::take(&mut self.has_unlisted) {
+                site.ledger.lock().rescan();
+            }
             for mut change in std::mem::take(&mut self.changes) {
                 (change.stamp, change.origin, change.is_direct) = (site.clock.tick(), Writer::NONE, false);
                 site.list(site.map.of_key(change.key()), change, Stamp::NEVER);

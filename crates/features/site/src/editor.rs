@@ -137,7 +137,7 @@ impl<'e> Editor<'e> {
     /// An element was removed.
     pub fn cancel_element(&mut self, space: &mut Space<'_>, name: &[u8]) {
         let mut cell = shadow::read::<Cell>(space, &self.key, name);
-        if cell.state.is_live() {
+        if cell.state.is_cancellable() {
             cell.state.cancel();
             self.change_cell(space, name, cell, Writer::NONE);
         }
@@ -145,9 +145,8 @@ impl<'e> Editor<'e> {
 
     /// All elements were removed. `O(elements)`, amortized.
     pub fn cancel_elements(&mut self, space: &mut Space<'_>) {
-        let mut names = live::take_names(space, &self.key);
-        // A peer removes the elements of a list fastest from one end.
-        names.sort_unstable();
+        let names = live::names(space, &self.key);
+        space.remove_live_set(&self.key);
         names.iter().for_each(|name| self.cancel_element(space, name));
         space.remove_index(&self.key);
         live::begin(space, &self.key, self.limits);
@@ -156,11 +155,34 @@ impl<'e> Editor<'e> {
     /// The key was deleted. Its elements are cancelled separately.
     pub fn cancel_root(&mut self) {
         let Root { head, string } = &self.root.state;
-        if head.is_live() || string.is_live() {
+        if head.is_live() || string.is_cancellable() {
             let root = self.edit_root();
             root.head.cancel();
             root.string.cancel();
         }
+    }
+
+    /// The key was removed after its deadline. That is final only if no peer can have extended it.
+    pub fn expire_key(&mut self, space: &mut Space<'_>) {
+        let head = &self.root.state.head;
+        let Some(mark) = head.expiry_mark().filter(|_| self.site.may_be_extended(head.deadline())) else {
+            self.cancel_elements(space);
+            return self.cancel_root();
+        };
+        for name in live::names(space, &self.key) {
+            let mut cell = shadow::read::<Cell>(space, &self.key, &name);
+            if cell.state.is_live() {
+                cell.state.expire(mark);
+                self.change_cell(space, &name, cell, Writer::NONE);
+            }
+        }
+        space.remove_index(&self.key);
+        self.edit_root().expire(mark);
+    }
+
+    /// The same for the cell of a hash field, which the caller stores.
+    pub fn expire_field(&self, cell: &mut Cell) {
+        if self.site.may_be_extended(cell.deadline()) { cell.expire_field() } else { cell.cancel() }
     }
 
     /// The key was created or overwritten with all that it holds now. Its former elements are cancelled already.

@@ -1,7 +1,8 @@
-//! When active expiry may delete something: once no peer can have extended its deadline.
+//! When active expiry drops a key or field, and whether that is final.
 //!
-//! That is so when the wall clock in each peer's last heartbeat has passed the deadline. An absent peer is not waited for if the
-//! key was created after its link broke, or if memory is short.
+//! It is final once the wall clock in each peer's last heartbeat has passed the deadline, so active expiry waits for that. It does
+//! not wait for an absent peer if the key was created after its link broke, or if memory is short. Then the peer can still bring
+//! the key back (`crdt/expiry.rs`).
 
 use std::cell::RefCell;
 use std::sync::atomic::Ordering;
@@ -50,6 +51,11 @@ impl Site {
         self.is_memory_short.store(is_short, Ordering::Relaxed);
     }
 
+    /// Whether a peer may have extended a deadline that has passed here.
+    pub(crate) fn may_be_extended(&self, deadline: Option<i64>) -> bool {
+        deadline.is_some_and(|at| at >= self.passed_ms.load(Ordering::Relaxed))
+    }
+
     pub(crate) fn expiry(&self, now: UnixMillis) -> Expiry {
         let settings = self.settings.lock().clone();
         let held = self.ledger.lock().settled();
@@ -58,18 +64,21 @@ impl Site {
         // A node that does not serve yet needs no memory for writes, and a peer may be about to connect.
         let is_short = self.is_memory_short.load(Ordering::Relaxed)
             && matches!(self.serving(), Serving::Open | Serving::Unconfirmed);
+        let mut passed = held.map(|it| it.map(|_| now.0));
         for (name, _) in &settings.peers {
             let heard = self.ledger.lock().heard_ms(name);
+            passed = passed.zip(&heard, |passed, heard| passed.map(|at| at.min(heard)));
             match self.links.lock().get(name).and_then(|link| link.absent_since) {
                 Some(_) if is_short => {}
                 Some(since) => expiry.absent.push((since, heard)),
                 None => expiry.present = expiry.present.zip(&heard, |limit, heard| limit.min(UnixMillis(heard))),
             }
         }
+        self.passed_ms.store(passed.values().flatten().min().unwrap_or(0), Ordering::Relaxed);
         expiry
     }
 
-    /// [`keyspace::Shard::due`] for the keys that may be deleted.
+    /// [`keyspace::Shard::due`] for the keys that may be dropped.
     pub fn due(&self, scan: DueScan<'_>, out: &mut Vec<Box<[u8]>>) -> u64 {
         let DueScan { shard, id, db, now, cursor, budget } = scan;
         let (expiry, now_ms) = (self.expiry(now), self.clock.monotonic_ms());

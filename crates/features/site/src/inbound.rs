@@ -136,7 +136,7 @@ impl Site {
         }
         let ledger = self.ledger.lock();
         let peer = self.accept(&ledger, args.at(2))?;
-        let status = self.status(&ledger, peer, u64::MAX, (protocol >= PROTOCOL.into()).then_some(keys));
+        let status = self.status(&ledger, peer, u64::MAX, (protocol >= 2).then_some(keys));
         let inbound =
             Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None, is_current: false };
         Ok((status.to_bytes(), inbound))

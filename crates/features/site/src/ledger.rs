@@ -23,7 +23,7 @@ use crate::crdt::{Dot, Stamp, Writer};
 use self::refill::Refill;
 pub use self::refill::Serving;
 pub use self::saved::is_valid_state;
-use crate::backlog::Overflow;
+use crate::backlog::{Behind, Overflow};
 use crate::message::{Beat, Claim, Standing};
 use crate::round::Cut;
 use crate::vector::VersionVector;
@@ -332,10 +332,16 @@ impl Ledger {
         }
     }
 
-    /// The primaries of peers that changes have settled without, each with the stamp up to which it is known to have everything.
-    pub fn left_behind(&self) -> Vec<Dot> {
+    /// The primaries of peers that changes have settled without.
+    pub fn left_behind(&self) -> Vec<Behind> {
         let behind = |it: Contact, own: Own| {
-            (it.met() < own.settled).then_some(Dot { born: it.met().min(it.reported), writer: it.heard.writer })
+            let relayed = self.vector.of(it.heard.writer).and_then(|stamps| stamps.values().max());
+            (it.met() < own.settled).then_some(Behind {
+                writer: it.heard.writer,
+                complete: it.met().min(it.reported),
+                heard: it.heard.born.max(relayed.unwrap_or_default()),
+                pushed: it.pushed.born,
+            })
         };
         self.contacts().flat_map(|it| it.zip(&self.own, behind).values().flatten().collect::<Vec<_>>()).collect()
     }

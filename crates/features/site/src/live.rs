@@ -1,4 +1,4 @@
-//! Finds the live cells of a key without visiting its tombstones.
+//! Finds the live cells of a key without visiting its tombstones. Cells that have only expired count as live.
 //!
 //! Deleting a collection scans its shadow. If that leaves many tombstones, the key gets a set of the cells that become live from
 //! then on, until most tombstones are collected. So a key that is filled and deleted again and again visits each tombstone once.
@@ -17,13 +17,13 @@ fn cell_count(space: &Space<'_>, key: &Key<'_>) -> usize {
     space.shadow(key).map_or(0, Shadow::element_count)
 }
 
-/// The names of the live cells, which the caller is about to cancel.
-pub(crate) fn take_names(space: &mut Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
-    let names = match space.live_set(key) {
+/// The names of the live cells, in order: a peer removes the elements of a list fastest from one end.
+pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
+    let mut names: Vec<_> = match space.live_set(key) {
         Some(set) => set.iter().map(|name| name.to_vec()).filter(|name| name != ROOT).collect(),
-        None => shadow::cells(space, key).filter(|it| it.1.state.is_live()).map(|it| it.0.to_vec()).collect(),
+        None => shadow::cells(space, key).filter(|it| it.1.state.is_cancellable()).map(|it| it.0.to_vec()).collect(),
     };
-    space.remove_live_set(key);
+    names.sort_unstable();
     names
 }
 
@@ -41,7 +41,8 @@ pub(crate) fn follow(space: &mut Space<'_>, key: &Key<'_>, name: &[u8], cell: &C
         None => {}
         Some(live) if cell_count(space, key) < 2 * live + FEW / 2 => space.remove_live_set(key),
         Some(_) => {
-            _ = space.edit_live_set(key, |set| if cell.is_live() { set.add(name, limits) } else { set.remove(name) })
+            _ = space
+                .edit_live_set(key, |set| if cell.is_cancellable() { set.add(name, limits) } else { set.remove(name) })
         }
     }
 }

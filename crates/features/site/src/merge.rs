@@ -75,30 +75,34 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
 fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'_>) {
     let (site, key, now_ms) = (editor.site, editor.key, ctx.now().0);
     let Header { sender, horizon, ref patch, .. } = delta.header;
-    let has_expired = patch.is_none() && delta.root.head.expires_before(&editor.root().state.head, now_ms);
+    let (own, theirs) = (&editor.root().state.head, &delta.root.head);
+    let mark = (patch.is_none() && theirs.expires_before(own, now_ms)).then(|| theirs.expiry_mark()).flatten();
     let is_gone = |dot: Dot| {
-        has_expired
-            || horizon.is_some_and(|horizon| dot.born < horizon)
-            || site.ledger.lock().vector.covers(key.bytes, dot)
+        horizon.is_some_and(|horizon| dot.born < horizon) || site.ledger.lock().vector.covers(key.bytes, dot)
+    };
+    let receive = |theirs: &Cell, known: &Cell| {
+        let mut cell = theirs.clone();
+        cell.cancel_unknown(known, &is_gone);
+        mark.into_iter().for_each(|mark| cell.expire(mark));
+        cell
     };
     let mut root = delta.root.clone();
     root.cancel_unknown(&editor.root().state, &is_gone);
-    let own = &editor.root().state.head;
+    mark.into_iter().for_each(|mark| root.expire(mark));
     let is_late_there =
-        own.missed_by(&root.head, now_ms).is_some_and(|at| adds_after(at, editor, ctx, delta, &is_gone));
+        own.missed_by(&root.head, now_ms).is_some_and(|at| adds_after(at, editor, ctx, delta, &receive));
     let is_late_here = root.head.missed_by(own, now_ms).is_some_and(|at| has_written_after(at, editor, ctx));
     let revived = is_late_there.then(|| root.head.deadline()).or(is_late_here.then(|| own.deadline()));
     let is_over = is_late_there || own.expires_before(&root.head, now_ms) || own.is_revived_by(&root.head, now_ms);
     if patch.is_none() && is_over && ctx.space.stored(&key).is_some() {
         apply::delete(ctx, &key);
-        editor.cancel_elements(ctx.space);
-        editor.cancel_root();
+        editor.expire_key(ctx.space);
     }
     let mut mine = editor.root().state.clone();
     if patch.is_none() {
         shadow::fill(ctx.space, &key, ROOT, &mut mine.string);
     }
-    root.reconcile(&mine);
+    root.reconcile(&mine, now_ms);
     if let Some(deadline) = revived {
         root.head.revive(editor.dot, deadline);
     }
@@ -119,9 +123,8 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     for (name, theirs) in &delta.elements {
         let Stored { state: mut mine, listed } = shadow::read::<Cell>(ctx.space, &key, name);
         shadow::fill(ctx.space, &key, name, &mut mine);
-        let mut cell = theirs.clone();
-        cell.cancel_unknown(&mine, &is_gone);
-        cell.reconcile(&mine, now_ms);
+        let mut cell = receive(theirs, &mine);
+        cell.reconcile(&mine, &editor.root().state.head, now_ms);
         match Kind::split_name(name) {
             Some((its_kind, element)) if its_kind == kind => difference.add(kind, element, &mine, &cell),
             _ => cell.cancel(),
@@ -140,13 +143,9 @@ fn adds_after(
     editor: &Editor<'_>,
     ctx: &Context<'_, '_>,
     delta: &Delta<'_>,
-    is_gone: &dyn Fn(Dot) -> bool,
+    receive: &dyn Fn(&Cell, &Cell) -> Cell,
 ) -> bool {
-    let adds = |theirs: &Cell, known: &Cell| {
-        let mut cell = theirs.clone();
-        cell.cancel_unknown(known, is_gone);
-        cell.may_add_after(deadline, known, editor.dot.born)
-    };
+    let adds = |theirs: &Cell, known: &Cell| receive(theirs, known).may_add_after(deadline, known, editor.dot.born);
     adds(&delta.root.string, &editor.root().state.string)
         || delta
             .elements

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! Protocol 1 has no argument for the protocol, sends each `SITE MERGE` on its own, and lacks the extensions of the messages.
+//! Protocol 2 lacks expiry marks, and gets expired entries as cancelled ones.
 
 use crate::crdt::codec::{Codec, Tail};
 use crate::crdt::{Dot, Malformed, Stamp, Writer, codec};
@@ -16,7 +17,7 @@ use crate::vector::VersionVector;
 use crate::{Address, BySlot};
 
 /// The version of the protocol, as `SITE HELLO` names it.
-pub(crate) const PROTOCOL: u8 = 2;
+pub(crate) const PROTOCOL: u8 = 3;
 
 /// What a primary is to a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -105,7 +106,7 @@ pub(crate) struct Status {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct StatusExtension {
-    /// The version that the link is to use.
+    /// The latest version that it speaks.
     pub protocol: u8,
     /// How many keys it could refill another node with.
     pub keys: u64,

@@ -1,7 +1,7 @@
 //! Records what a client's write has done, in the shadows of its keys.
 //!
 //! ```text
-//!   expired keys are deleted ─► intent: what may happen to each key ─► handler ─► edit: the shadow follows the key ─► notes
+//!   expired keys are dropped ─► intent: what may happen to each key ─► handler ─► edit: the shadow follows the key ─► notes
 //! ```
 //!
 //! Handlers do not know of sites. Shadows and notes are changed within the command's atomic operation, so a script that is rolled
@@ -54,8 +54,8 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         return Err(error::site::unsupported(ctx.row.fullname).into());
     };
     let policy = ctx.space.on_expired;
-    // To its caller this is a read, and a peer may have extended the deadline.
-    if ctx.row.fullname == "getex" && policy != OnExpired::Obey && ctx.space.is_expired(&ctx.key(1)) {
+    // It finds no key and changes nothing, so the value stays for a peer that may have extended the deadline.
+    if intent::sets_deadline(ctx.row.fullname) && policy != OnExpired::Obey && ctx.space.is_expired(&ctx.key(1)) {
         ctx.space.on_expired = OnExpired::Hide;
         let done = handler(ctx);
         ctx.space.on_expired = policy;
@@ -77,6 +77,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if hides {
         ctx.space.on_expired = OnExpired::Hide;
     }
+    let unanswered = ctx.reply.mark();
     let (done, reply) = match targets.iter().any(|target| target.edit.needs_reply()) {
         true => call_and_read_reply(handler, ctx),
         false => (handler(ctx), Value::Null),
@@ -97,10 +98,22 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         targets.iter().for_each(|target| ctx.in_db(target.db, |ctx| apply::journal_value(ctx, &target.key)));
     }
     record_expired(site, ctx, expired, &mut notes);
-    if done.is_ok() && (ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname)) {
+    if done.is_ok() {
+        // Active expiry and eviction run `DEL` and `HDEL` with handlers that do not reply.
+        let is_from_client = ctx.reply.mark() != unanswered;
+        let has_written = ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname);
         let limits = &ctx.env.limits;
         for Target { db, key, before, edit, string } in targets {
+            let edit = match edit {
+                Edit::Remove(fields) if !is_from_client && ctx.row.fullname == "hdel" => Edit::ExpireFields(fields),
+                edit => edit,
+            };
+            // A client also deletes what has expired here, which an extension would otherwise bring back.
+            let is_delete = is_from_client && matches!(edit, Edit::Delete | Edit::Remove(_));
             ctx.in_db(db, |ctx| {
+                if !(has_written || is_delete && ctx.space.shadow(&key).is_some()) {
+                    return;
+                }
                 let mut editor = Editor::open(site, ctx.space, key, limits);
                 string.into_iter().for_each(|string| string.record(&editor, ctx.space));
                 edit.record(&mut editor, ctx, before, &reply);
@@ -125,7 +138,7 @@ pub(crate) fn journal(ctx: &mut Context<'_, '_>, notes: &Notes) {
     notes.iter().for_each(|(db, note)| ctx.effects.rewrite(*db, &journal::Record::command(note)));
 }
 
-/// Looks at each key that the command may write, and deletes it if it has expired.
+/// Looks at each key that the command may write, and drops it if it has expired.
 fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>, keys: &[KeyAt]) -> SmallVec<[Target<'a>; 1]> {
     let (row, args, selected) = (ctx.row, ctx.args, ctx.space.db);
     let written = keys.iter().filter(|at| !at.flags.contains(KeyFlags::RO));
@@ -150,15 +163,14 @@ fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>, keys: &[KeyAt]) -> SmallV
     targets
 }
 
-/// Records the deletion of the expired keys from index `from` on, and returns how many there are.
+/// Records the expiry of the keys from index `from` on, and returns how many there are.
 fn record_expired(site: &Site, ctx: &mut Context<'_, '_>, from: usize, notes: &mut Notes) -> usize {
     let limits = &ctx.env.limits;
     for at in from..ctx.space.expired.len() {
         let (db, name) = ctx.space.expired[at].clone();
         ctx.in_db(db, |ctx| {
             let mut editor = Editor::open(site, ctx.space, ctx.space.key(&name), limits);
-            editor.cancel_elements(ctx.space);
-            editor.cancel_root();
+            editor.expire_key(ctx.space);
             editor.finish(ctx.space, notes);
         });
     }

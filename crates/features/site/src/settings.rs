@@ -32,6 +32,8 @@ pub struct Settings {
     pub settle_ms: u64,
     /// The limit of the backlog.
     pub backlog_bytes: usize,
+    /// Whether `maxmemory` and its policy evict keys.
+    pub may_evict: bool,
     /// `site-serve-stale-data`.
     pub serves_stale_data: bool,
 }

@@ -92,8 +92,8 @@ fn limit_horizon(horizon: Option<Stamp>, listed: Stamp, entries: impl FnOnce(&dy
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
     pub header: Header,
-    /// The receiver speaks protocol 1. Streams and field deadlines keep its link down, but what is left of deleted ones must not.
-    pub is_old: bool,
+    /// That of the receiver. In protocol 1, streams and field deadlines keep the link down, but deleted ones must not.
+    pub protocol: u8,
     /// Set if a long string may be sent as a patch.
     pub patcher: Option<Patcher<'e>>,
     /// A message takes no further element when it has this size.
@@ -119,7 +119,10 @@ impl Exporter<'_> {
         if patch.is_none() {
             fill(space, key, ROOT, &mut root.string);
         }
-        if self.is_old {
+        if self.protocol < 3 {
+            root.string.finalize();
+        }
+        if self.protocol == 1 {
             root.head.hide_deleted_streams();
         }
         let of_root = limit_horizon(self.header.horizon, listed, |visit| root.cancel_unknown(&Root::default(), visit));
@@ -137,7 +140,10 @@ impl Exporter<'_> {
                 return Some(at);
             }
             fill(space, key, name, &mut cell);
-            if self.is_old {
+            if self.protocol < 3 {
+                cell.finalize();
+            }
+            if self.protocol == 1 {
                 cell.hide_removed_deadline();
                 if !cell.is_live() && name.first() == Some(&(Kind::Stream as u8)) {
                     continue;
@@ -174,7 +180,7 @@ mod tests {
             space.set_shadow_field(&key, &Kind::Hash.cell_name(&[at as u8]), Some(&cell.to_bytes()), &limits);
         }
         let header = Header { horizon: Some(Stamp(100)), ..Header::default() };
-        let exporter = Exporter { header, is_old: false, patcher: None, max_bytes: usize::MAX, limits: &limits };
+        let exporter = Exporter { header, protocol: 3, patcher: None, max_bytes: usize::MAX, limits: &limits };
         let (names, mut sent, mut messages, mut out) = (names(space, &key), 0, Vec::new(), Vec::new());
         while sent < names.len() {
             sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crate::crdt::{Header, Root, Stamp, Writer};
@@ -20,6 +20,7 @@ use crate::check::Checks;
 use crate::clock::Clock;
 use crate::expiry::Pass;
 use crate::ledger::{Ledger, Serving};
+use crate::message::PROTOCOL;
 use crate::outbox::Outbox;
 use crate::patches::EditLog;
 use crate::receipts::Receipts;
@@ -55,6 +56,8 @@ pub struct Site {
     pub(crate) checks: Mutex<Checks>,
     pub(crate) expiry_passes: Mutex<BTreeMap<(ShardId, DbIndex), Pass>>,
     pub(crate) is_memory_short: AtomicBool,
+    /// No peer can extend an earlier deadline any more, as of the last step of active expiry.
+    pub(crate) passed_ms: AtomicI64,
     pub(crate) sent_bytes: AtomicU64,
     pub(crate) dropped_messages: AtomicU64,
     pub(crate) ledger: Mutex<Ledger>,
@@ -127,6 +130,7 @@ impl Site {
             checks: Mutex::default(),
             expiry_passes: Mutex::default(),
             is_memory_short: AtomicBool::new(false),
+            passed_ms: AtomicI64::new(0),
             sent_bytes: AtomicU64::new(0),
             dropped_messages: AtomicU64::new(0),
             unmergeable: Mutex::default(),
@@ -253,6 +257,7 @@ impl Site {
         if let Some(layout) = layout {
             ledger.activate(Writer((self.random.lock().draw() as u32).max(1)), layout);
         }
+        self.passed_ms.store(0, Ordering::Relaxed);
         self.writer.store(ledger.writer.0, Ordering::Release);
     }
 
@@ -314,7 +319,7 @@ impl Site {
         }
         self.ledger.lock().note_left(&BySlot::only(Slot::of(key.bytes)));
         let header = Header { sender: self.writer(), ..Header::default() };
-        let exporter = Exporter { header, is_old: false, patcher: None, max_bytes: usize::MAX, limits };
+        let exporter = Exporter { header, protocol: PROTOCOL, patcher: None, max_bytes: usize::MAX, limits };
         let (names, mut message) = (shadow::names(space, key), Vec::new());
         exporter.encode(space, key, &names, &mut message).map(|_| message)
     }

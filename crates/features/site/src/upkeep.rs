@@ -115,6 +115,7 @@ impl Upkeep {
             }
             ledger.settle(now, now_ms, settings.settle_ms, overflow);
             (self.spared.behind, self.spared.limit) = (ledger.left_behind(), settings.backlog_bytes);
+            self.spared.may_evict = settings.may_evict;
             let next_shard = self.collection.take().map_or(0, |(_, shard)| shard);
             self.collection = Some((ledger.settled(), next_shard));
             let must_journal = std::mem::take(&mut ledger.must_journal);

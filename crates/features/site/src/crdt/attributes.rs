@@ -59,6 +59,10 @@ impl Attributes {
         self.acks.iter_mut().for_each(|(_, is_cancelled)| *is_cancelled = true);
     }
 
+    pub fn deadlines(&mut self) -> [&mut Register<Deadline>; 2] {
+        [&mut self.stated, &mut self.kept]
+    }
+
     pub fn merge(&mut self, other: &Attributes) {
         self.stated.merge(&other.stated);
         self.kept.merge(&other.kept);
@@ -130,7 +134,7 @@ impl Cell {
     pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
         let Attributes { stated, kept, .. } = &mut **self.attributes.get_or_insert_default();
         for write in self.writes.live() {
-            stated.merge_write(&Write { dot: write.dot, is_cancelled: true, content: None });
+            stated.merge_write(&Write { dot: write.dot, is_cancelled: true, is_final: true, content: None });
         }
         stated.write(dot, deadline.map(|at| at.max(0)));
         kept.cancel_if(|_| true);
@@ -140,7 +144,7 @@ impl Cell {
     pub fn write_keeping(&mut self, dot: Dot, value: Vec<u8>, deadline: i64) {
         self.write(dot, value);
         let Attributes { stated, kept, .. } = &mut **self.attributes.get_or_insert_default();
-        stated.merge_write(&Write { dot, is_cancelled: true, content: None });
+        stated.merge_write(&Write { dot, is_cancelled: true, is_final: true, content: None });
         kept.write(dot, Some(deadline.max(0)));
     }
 

@@ -16,13 +16,16 @@ use crate::crdt::attributes::Attributes;
 use crate::crdt::codec::{self, Codec, Malformed, require};
 use crate::crdt::counter::Counter;
 use crate::crdt::register::{Content, Register, Write};
-use crate::crdt::{Amount, Cancelled, Dot, Kind, Stamp};
+use crate::crdt::{Amount, Cancelled, Dot, ExpiryMark, Kind, Stamp};
 
 /// The size up to which a union of HyperLogLogs stays sparse. It is fixed, because all sites must get the same bytes.
 const SPARSE_UNION: usize = 3000;
 
 /// Begins a cell that has attributes. Any other begins with its number of writes, and as a number this exceeds that of all writers.
 const WITH_ATTRIBUTES: &[u8] = b"\x80\x80\x80\x80\x20";
+
+/// Begins a cell that has an expiry mark, in the same way.
+const WITH_MARK: &[u8] = b"\x80\x80\x80\x80\x40";
 
 impl Content for Vec<u8> {
     fn discard(&mut self) {
@@ -48,6 +51,8 @@ pub struct Cell {
     pub(crate) counter: Counter,
     /// Never empty.
     pub(crate) attributes: Option<Box<Attributes>>,
+    /// Set while a write or a run has expired, but not finally.
+    pub(crate) mark: Option<ExpiryMark>,
 }
 
 impl Cell {
@@ -61,10 +66,16 @@ impl Cell {
         self.writes.live().next().is_some() || self.counter.is_live()
     }
 
+    /// Whether [`Cell::cancel`] would change it.
+    pub fn is_cancellable(&self) -> bool {
+        self.is_live() || self.mark.is_some()
+    }
+
     /// Whether [`Cell::collect`] would change it.
     pub fn has_cancelled(&self) -> bool {
         self.writes.all().iter().any(|write| write.is_cancelled)
             || self.counter.has_cancelled()
+            || self.mark.is_some()
             || self.attributes.as_ref().is_some_and(|it| it.has_cancelled(&self.writes))
     }
 
@@ -91,10 +102,12 @@ impl Cell {
     pub fn increment(&mut self, dot: Dot, amount: Amount) {
         self.keep_deadline(dot);
         self.counter.increment(dot, amount);
+        self.drop_unused_mark();
     }
 
-    /// Cancels all entries.
+    /// Cancels all entries, also those that have expired.
     pub fn cancel(&mut self) {
+        self.mark = None;
         self.writes.cancel_if(|_| true);
         self.counter.cancel();
         self.attributes.iter_mut().for_each(|attributes| attributes.cancel());
@@ -129,19 +142,23 @@ impl Cell {
         if let Some(theirs) = &other.attributes {
             self.attributes.get_or_insert_default().merge(theirs);
         }
+        self.mark = self.mark.max(other.mark);
+        self.drop_unused_mark();
     }
 
     /// Drops the cancelled entries. All sites must have them by then.
     pub fn collect(&mut self) {
+        self.finalize();
         self.writes.retain(|write| !write.is_cancelled);
         self.counter.collect();
         self.attributes.iter_mut().for_each(|attributes| attributes.collect(&self.writes));
         self.attributes.take_if(|attributes| attributes.is_empty());
     }
 
-    /// The stamp of its latest write.
+    /// The stamp of its latest write, increment or expiry.
     pub fn latest(&self) -> Stamp {
-        self.writes.all().iter().map(|write| write.dot.born).max().unwrap_or_default()
+        let writes = self.writes.all().iter().map(|write| write.dot.born);
+        writes.chain(self.mark.map(|mark| mark.at)).fold(self.counter.latest(), Stamp::max)
     }
 
     /// Its live writes, and the first increment of each live run.
@@ -221,6 +238,10 @@ impl Cell {
 
     /// Appends the cell, with or without the values of its live writes.
     pub(crate) fn encode_with(&self, out: &mut Vec<u8>, has_values: bool) {
+        if let Some(mark) = self.mark {
+            out.extend_from_slice(WITH_MARK);
+            mark.encode(out);
+        }
         if let Some(attributes) = &self.attributes {
             out.extend_from_slice(WITH_ATTRIBUTES);
             attributes.encode(out);
@@ -231,6 +252,9 @@ impl Cell {
             }
         });
         self.counter.encode(out);
+        if self.mark.is_some() {
+            self.counter.encode_deleted(out);
+        }
     }
 }
 
@@ -240,7 +264,11 @@ impl Codec for Cell {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
-        let mut attributes = None;
+        let (mut mark, mut attributes) = (None, None);
+        if let Some(rest) = input.strip_prefix(WITH_MARK) {
+            *input = rest;
+            mark = Some(ExpiryMark::decode(input)?);
+        }
         if let Some(rest) = input.strip_prefix(WITH_ATTRIBUTES) {
             *input = rest;
             attributes = Some(Box::new(Attributes::decode(input)?));
@@ -249,6 +277,13 @@ impl Codec for Cell {
             true => Ok(Vec::new()),
             false => codec::bytes(input).map(<[u8]>::to_vec),
         })?;
-        Ok(Cell { writes, counter: Counter::decode(input)?, attributes })
+        let mut cell = Cell { writes, counter: Counter::decode(input)?, attributes, mark };
+        if mark.is_some() {
+            cell.counter.decode_deleted(input)?;
+            cell.drop_unused_mark();
+        } else {
+            cell.finalize();
+        }
+        Ok(cell)
     }
 }

@@ -106,9 +106,21 @@ struct Run {
     dot: Dot,
     total: Tally,
     cancelled: Tally,
+    /// The part of `cancelled` that is final. The rest has only expired.
+    deleted: Tally,
 }
 
-codec!(Run { dot, total, cancelled });
+/// Without `deleted`, which only a cell with an expiry mark stores.
+impl Codec for Run {
+    fn encode(&self, out: &mut Vec<u8>) {
+        (self.dot, (self.total, self.cancelled)).encode(out);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let (dot, (total, cancelled)) = Codec::decode(input)?;
+        Ok(Run { dot, total, cancelled, deleted: cancelled })
+    }
+}
 
 impl Run {
     fn is_live(&self) -> bool {
@@ -119,12 +131,27 @@ impl Run {
     fn last(&self) -> Option<Stamp> {
         match self.total.version {
             1 => Some(self.dot.born),
-            version => Some(Stamp(version)).filter(|last| *last >= self.dot.born),
+            version => Some(Stamp(version)).filter(|last| (self.dot.born..Stamp::END).contains(last)),
         }
     }
 
     fn cancel(&mut self) {
         self.cancelled = self.cancelled.max(self.total);
+        self.deleted = self.cancelled;
+    }
+
+    fn has_expired(&self) -> bool {
+        self.deleted < self.cancelled
+    }
+
+    /// The run that replaces a cancelled one. It takes over an expired integer, which an extension can still bring back.
+    fn after(self, new: Run) -> Run {
+        if !self.has_expired() || self.cancelled.amount.float != 0 {
+            return new;
+        }
+        let amount = Amount { int: self.cancelled.amount.int.wrapping_sub(self.deleted.amount.int), float: 0 };
+        let total = Tally { version: new.dot.born.0.max(2), amount: amount.plus(new.total.amount) };
+        Run { total, cancelled: Tally { version: 1, amount }, ..new }
     }
 }
 
@@ -167,20 +194,62 @@ impl Counter {
 
     /// Extends the writer's live run, or begins one.
     pub fn increment(&mut self, dot: Dot, amount: Amount) {
-        let new = Run { dot, total: Tally { version: 1, amount }, cancelled: Tally::default() };
+        let new =
+            Run { dot, total: Tally { version: 1, amount }, cancelled: Tally::default(), deleted: Tally::default() };
         match self.find(dot.writer) {
             Ok(at) if self.0[at].is_live() => {
                 let total = &mut self.0[at].total;
                 let version = total.version.saturating_add(1).max(dot.born.0);
                 *total = Tally { version, amount: total.amount.plus(amount) };
             }
-            Ok(at) => self.0[at] = new,
+            Ok(at) => self.0[at] = self.0[at].after(new),
             Err(at) => self.0.insert(at, new),
         }
     }
 
     pub fn cancel(&mut self) {
         self.0.iter_mut().for_each(Run::cancel);
+    }
+
+    /// Cancels the live runs that have ended by `end`, but not finally.
+    pub fn expire(&mut self, end: Stamp) {
+        for run in self.0.iter_mut().filter(|run| run.is_live() && run.last().unwrap_or(Stamp::END) <= end) {
+            (run.deleted, run.cancelled) = (run.cancelled, run.total);
+        }
+    }
+
+    pub fn expired(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().filter(|run| run.has_expired()).map(|run| run.dot)
+    }
+
+    pub fn finalize(&mut self) {
+        self.0.iter_mut().for_each(|run| run.deleted = run.cancelled);
+    }
+
+    /// Takes back the expiry of the increments that are live in `other`.
+    pub fn restore(&mut self, other: &Counter) {
+        for run in &mut self.0 {
+            let Ok(theirs) = other.find(run.dot.writer).map(|at| other.0[at]) else { continue };
+            if theirs.is_live() && (theirs.dot, theirs.cancelled) < (run.dot, run.cancelled) {
+                run.cancelled = run.deleted;
+            }
+        }
+    }
+
+    /// The stamp of the latest increment that has one.
+    pub fn latest(&self) -> Stamp {
+        self.0.iter().map(|run| run.last().unwrap_or(run.dot.born)).max().unwrap_or_default()
+    }
+
+    pub fn encode_deleted(&self, out: &mut Vec<u8>) {
+        self.0.iter().for_each(|run| run.deleted.encode(out));
+    }
+
+    pub fn decode_deleted(&mut self, input: &mut &[u8]) -> Result<(), Malformed> {
+        self.0.iter_mut().try_for_each(|run| {
+            run.deleted = Tally::decode(input)?;
+            require(run.deleted <= run.cancelled)
+        })
     }
 
     pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
@@ -204,6 +273,7 @@ impl Counter {
                     } else if theirs.dot == mine.dot {
                         mine.total = mine.total.max(theirs.total);
                         mine.cancelled = mine.cancelled.max(theirs.cancelled);
+                        mine.deleted = mine.deleted.max(theirs.deleted);
                     }
                 }
                 Err(at) => self.0.insert(at, *theirs),

@@ -1,14 +1,45 @@
 //! What a deadline does once it has passed. Keys and hash fields follow one rule.
 //!
-//! **A passed deadline ends all that was written before it.** If a site that did not know of the deadline has written after it, the
-//! deadline counts as a delete instead: what that site has added survives, with the deadline that it knew.
+//! **A passed deadline ends all that was written before it, unless a site has extended it.** If a site that did not know of the
+//! deadline has written after it, the deadline counts as a delete instead: what that site has added survives, with the deadline that
+//! it knew.
+//!
+//! A site often has to drop an expired value before it has heard from every peer: to free memory, or because a client writes the
+//! key again. Its entries are then *expired*, and their cell has an [`ExpiryMark`].
+//!
+//! ```text
+//!   live ── its deadline passes ──► expired ── a delete, or it settles ──► cancelled
+//!    ▲                                 │
+//!    └─ a peer has it, and an extension ┘
+//! ```
+//!
+//! An expired entry is shown and merged like a cancelled one, except at a site that has an extension. That keeps its live entry,
+//! so its state differs from what it has received, and it sends the value back as any other correction.
 
+use crate::crdt::attributes::Attributes;
 use crate::crdt::head::KeyInfo;
-use crate::crdt::register::Write;
-use crate::crdt::{Cell, Dot, Head, Stamp};
+use crate::crdt::register::{Register, Write};
+use crate::crdt::{Cell, Dot, Head, Root, Stamp, codec};
 
 /// Within this time a deadline reaches every site whose link is up.
 const DELIVERY_MS: i64 = 1000;
+
+/// Which deadline the expired entries of a cell have passed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ExpiryMark {
+    /// The deadline, or later if the stamps ran ahead. A key or field that is created again has greater stamps.
+    pub(crate) at: Stamp,
+    /// It was that of the field, and not that of the key.
+    is_of_field: bool,
+}
+
+codec!(ExpiryMark { at, is_of_field });
+
+impl ExpiryMark {
+    fn is_before(self, deadline: Option<i64>) -> bool {
+        deadline.is_none_or(|deadline| deadline > self.at.millis())
+    }
+}
 
 /// The time after which a stamp proves that its write followed the deadline, which `setters` have stated.
 fn missed_from<'w, C: 'w>(deadline: i64, setters: impl Iterator<Item = &'w Write<C>>) -> Option<i64> {
@@ -17,7 +48,27 @@ fn missed_from<'w, C: 'w>(deadline: i64, setters: impl Iterator<Item = &'w Write
     Some(if set_at < deadline { deadline } else { set_at + DELIVERY_MS })
 }
 
+impl Root {
+    /// The key has expired. Its elements expire separately.
+    pub fn expire(&mut self, mark: ExpiryMark) {
+        self.head.cancel();
+        self.string.expire(mark);
+    }
+}
+
 impl Head {
+    /// The mark for the cells of the key when it expires; `None` if it has no deadline.
+    pub fn expiry_mark(&self) -> Option<ExpiryMark> {
+        let at = Stamp::from_millis(self.deadline()?).max(self.leader()?.created());
+        Some(ExpiryMark { at, is_of_field: false })
+    }
+
+    /// Whether the key that has expired with this mark has a later deadline from a site that did not see it expire.
+    pub fn extends(&self, mark: ExpiryMark) -> bool {
+        let mut of_that_key = self.0.live().filter(|write| write.states_deadline() && write.created() <= mark.at);
+        !mark.is_of_field && of_that_key.any(|write| mark.is_before(write.content.deadline))
+    }
+
     /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was created after
     /// the deadline, or without any. The expiry then counts as a delete that came first.
     pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
@@ -64,23 +115,89 @@ impl Head {
 }
 
 impl Cell {
-    /// Merges, and applies the rules that depend on what each side knew.
-    pub fn reconcile(&mut self, other: &Cell, now_ms: i64) {
-        if !self.has_attributes() && !other.has_attributes() {
+    /// Merges, and applies the rules that depend on what each side knew. `head` is the merged head of the key.
+    pub fn reconcile(&mut self, other: &Cell, head: &Head, now_ms: i64) {
+        if [&*self, other].iter().all(|cell| cell.attributes.is_none() && cell.mark.is_none()) {
             return self.merge(other);
         }
         let mut other = other.clone();
+        self.restore(&other, head);
+        other.restore(self, head);
         if self.expires_before(&other, now_ms) {
-            self.cancel();
+            self.expire_field();
         } else if other.expires_before(self, now_ms) {
-            other.cancel();
+            other.expire_field();
         }
         self.yield_to(&other);
         other.yield_to(self);
         self.merge(&other);
-        // The attributes of a deleted value.
-        if !self.is_live() {
-            self.cancel();
+        // Increments state no deadline, so that of the field also ends those that its site had not received.
+        let is_stated = self.writes.live().next().is_some() || self.statements().next().is_some();
+        if let Some(mark) = self.mark.filter(|mark| mark.is_of_field && !is_stated) {
+            self.counter.expire(mark.at);
+        }
+        match self.mark {
+            _ if self.is_live() => {}
+            Some(_) => self.change_deadlines(Register::expire),
+            None => self.cancel(),
+        }
+    }
+
+    /// The key has expired.
+    pub fn expire(&mut self, mark: ExpiryMark) {
+        if self.is_live() {
+            self.mark = self.mark.max(Some(mark));
+            self.writes.expire();
+            self.counter.expire(Stamp::END);
+            self.change_deadlines(Register::expire);
+        }
+    }
+
+    /// The field has expired.
+    pub fn expire_field(&mut self) {
+        let at = Stamp::from_millis(self.deadline().unwrap_or(0)).max(self.latest());
+        self.expire(ExpiryMark { at, is_of_field: true });
+    }
+
+    /// If it has expired entries: their mark, and the oldest of them.
+    pub fn expired(&self) -> Option<(ExpiryMark, Dot)> {
+        Some((self.mark?, self.writes.expired().chain(self.counter.expired()).min()?))
+    }
+
+    /// Cancels the expired entries for good. Protocols 1 and 2 cannot carry them.
+    pub fn finalize(&mut self) {
+        self.mark = None;
+        self.writes.finalize();
+        self.counter.finalize();
+        self.change_deadlines(Register::finalize);
+    }
+
+    pub(super) fn drop_unused_mark(&mut self) {
+        if self.mark.is_some() && self.expired().is_none() {
+            self.finalize();
+        }
+    }
+
+    fn change_deadlines(&mut self, change: fn(&mut Register<Option<i64>>)) {
+        self.attributes.as_deref_mut().into_iter().flat_map(Attributes::deadlines).for_each(change);
+    }
+
+    fn statements(&self) -> impl Iterator<Item = &Write<Option<i64>>> {
+        self.attributes.iter().flat_map(|attributes| attributes.stated.live())
+    }
+
+    /// If the deadline that has passed was extended, takes back the expiry of the entries that are live in `holder`.
+    fn restore(&mut self, holder: &Cell, head: &Head) {
+        let Some(mark) = self.mark else { return };
+        let is_new = |statement| self.attributes.as_ref().is_none_or(|mine| !mine.stated.overrides(statement));
+        let extends_field = mark.is_of_field && holder.statements().any(|it| mark.is_before(it.content) && is_new(it));
+        if extends_field || head.extends(mark) {
+            self.writes.restore(&holder.writes);
+            self.counter.restore(&holder.counter);
+            if let Some((mine, theirs)) = self.attributes.as_mut().zip(holder.attributes.as_ref()) {
+                mine.stated.restore(&theirs.stated);
+                mine.kept.restore(&theirs.kept);
+            }
         }
     }
 

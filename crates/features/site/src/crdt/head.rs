@@ -7,7 +7,7 @@
 //! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
 //! among the deadlines. Nor do the deadlines of a string that a later `SET` has beaten: see [`Root::reconcile`].
 
-use crate::crdt::codec::{Codec, Malformed};
+use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
 use crate::crdt::{Cancelled, Cell, Dot, Stamp, codec};
 
@@ -90,7 +90,7 @@ pub struct Head(pub(crate) Register<KeyInfo>);
 
 impl Head {
     /// The write that gives the type.
-    fn leader(&self) -> Option<&Write<KeyInfo>> {
+    pub(super) fn leader(&self) -> Option<&Write<KeyInfo>> {
         let latest = || self.0.all().iter().max_by_key(|write| write.dot);
         self.0.live().max_by_key(|write| (write.created(), write.dot)).or_else(latest)
     }
@@ -130,7 +130,9 @@ impl Head {
     /// The deadline of an existing key is set or removed.
     pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
         if let Some(leader) = self.leader() {
-            let created = Some(leader.created()).filter(|created| *created != dot.born);
+            // It replaces the deadlines of all parts of a collection, so it extends the oldest too.
+            let created = if leader.content.kind == Kind::String { leader.created() } else { self.created() };
+            let created = Some(created).filter(|created| *created != dot.born);
             self.0.write(dot, KeyInfo { kind: leader.content.kind, created, deadline });
         }
     }
@@ -162,9 +164,10 @@ impl Root {
         self.string.merge(&other.string);
     }
 
-    /// Merges, and cancels what belongs to a type or a string that has lost.
-    pub fn reconcile(&mut self, other: &Root) {
-        self.merge(other);
+    /// Merges, and cancels what belongs to a type or a string that has lost. See also [`Cell::reconcile`].
+    pub fn reconcile(&mut self, other: &Root, now_ms: i64) {
+        self.head.0.merge(&other.head.0);
+        self.string.reconcile(&other.string, &self.head, now_ms);
         self.cancel_other_kinds();
         self.cancel_other_deadlines();
     }
@@ -177,6 +180,7 @@ impl Root {
         if has_rival && stating().any(|it| it.content.deadline.is_some()) && self.string.descends_from(created) {
             self.head.0.cancel_if(|write| write.created() < created);
             self.string.writes.cancel_if(|write| write.dot.born < created);
+            self.string.drop_unused_mark();
         }
     }
 
@@ -229,6 +233,7 @@ impl Codec for Root {
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         let head = Head(Register::decode(input, |_, input| KeyInfo::decode(input))?);
+        require(head.0.expired().next().is_none())?;
         Ok(Root { head, string: Cell::decode(input)? })
     }
 }

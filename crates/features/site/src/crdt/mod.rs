@@ -8,7 +8,7 @@
 //!        │        └─ Cell    the value of a string
 //!        └─ Cell for each field, member or list element, by its name
 //!
-//!   Cell: for each writer, at most one write and one run of increments; each is live or cancelled
+//!   Cell: for each writer, at most one write and one run of increments; each is live, expired or cancelled
 //! ```
 //!
 //! Invariants
@@ -47,6 +47,7 @@ pub use codec::Malformed;
 pub(crate) use codec::codec_of as codec;
 pub use counter::Amount;
 pub use delta::{Delta, DeltaWriter, Header};
+pub use expiry::ExpiryMark;
 pub use head::{Head, Kind, Root};
 pub use stamp::{Cancelled, Dot, Stamp, Writer};
 pub use stored::Stored;

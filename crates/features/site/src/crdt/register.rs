@@ -19,13 +19,19 @@ pub(crate) trait Content: Clone + Ord {
 pub(crate) struct Write<C> {
     pub dot: Dot,
     pub is_cancelled: bool,
+    /// A cancelled write that is not final has only expired. See `expiry.rs`.
+    pub is_final: bool,
     pub content: C,
 }
 
 impl<C: Content> Write<C> {
-    fn cancel(&mut self) {
-        self.is_cancelled = true;
+    fn cancel(&mut self, is_final: bool) {
+        (self.is_cancelled, self.is_final) = (true, is_final);
         self.content.discard();
+    }
+
+    fn has_expired(&self) -> bool {
+        self.is_cancelled && !self.is_final
     }
 }
 
@@ -63,7 +69,7 @@ impl<C: Content> Register<C> {
     /// Cancels all writes, and adds one.
     pub fn write(&mut self, dot: Dot, content: C) {
         self.cancel_if(|_| true);
-        let write = Write { dot, is_cancelled: false, content };
+        let write = Write { dot, is_cancelled: false, is_final: false, content };
         match self.find(dot.writer) {
             Ok(at) => self.0[at] = write,
             Err(at) => self.0.insert(at, write),
@@ -71,12 +77,35 @@ impl<C: Content> Register<C> {
     }
 
     pub fn cancel_if(&mut self, condition: impl Fn(&Write<C>) -> bool) {
-        self.0.iter_mut().filter(|write| condition(write)).for_each(Write::cancel);
+        self.0.iter_mut().filter(|write| condition(write)).for_each(|write| write.cancel(true));
+    }
+
+    /// Cancels the live writes, but not finally.
+    pub fn expire(&mut self) {
+        self.0.iter_mut().filter(|write| !write.is_cancelled).for_each(|write| write.cancel(false));
+    }
+
+    pub fn expired(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().filter(|write| write.has_expired()).map(|write| write.dot)
+    }
+
+    pub fn finalize(&mut self) {
+        self.cancel_if(Write::has_expired);
+    }
+
+    /// Forgets that writes have expired if they are live in `other`, so that a merge brings them back.
+    pub fn restore(&mut self, other: &Self) {
+        self.retain(|write| !write.has_expired() || other.live().all(|theirs| theirs.dot != write.dot));
+    }
+
+    /// Whether it has cancelled or replaced a write.
+    pub fn overrides(&self, write: &Write<C>) -> bool {
+        self.find(write.dot.writer).is_ok_and(|at| self.0[at] > *write)
     }
 
     /// Cancels the writes that were `seen`, and that `known` lacks.
     pub fn cancel_unknown(&mut self, known: &Self, seen: &dyn Fn(Dot) -> bool) {
-        self.cancel_if(|write| !write.is_cancelled && !known.knows(write.dot) && seen(write.dot));
+        self.cancel_if(|write| !write.is_final && !known.knows(write.dot) && seen(write.dot));
     }
 
     /// Whether it has this write, or one that has replaced it.
@@ -108,7 +137,7 @@ impl<C: Content> Register<C> {
         self.0.len().encode(out);
         for write in &self.0 {
             write.dot.encode(out);
-            write.is_cancelled.encode(out);
+            out.push(u8::from(write.is_cancelled) + u8::from(write.has_expired()));
             content(write, out);
         }
     }
@@ -120,9 +149,10 @@ impl<C: Content> Register<C> {
     ) -> Result<Self, Malformed> {
         let mut writes = SmallVec::<[Write<C>; 1]>::new();
         for _ in 0..usize::decode(input)? {
-            let (dot, is_cancelled) = (Dot::decode(input)?, bool::decode(input)?);
-            require(writes.last().is_none_or(|last| last.dot.writer < dot.writer))?;
-            writes.push(Write { dot, is_cancelled, content: content(is_cancelled, input)? });
+            let (dot, state) = <(Dot, u8)>::decode(input)?;
+            let (is_cancelled, is_final) = (state > 0, state == 1);
+            require(state <= 2 && writes.last().is_none_or(|last| last.dot.writer < dot.writer))?;
+            writes.push(Write { dot, is_cancelled, is_final, content: content(is_cancelled, input)? });
         }
         Ok(Register(writes))
     }

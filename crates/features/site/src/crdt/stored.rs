@@ -79,7 +79,7 @@ impl Codec for Stored<Cell> {
 impl Codec for Stored<Root> {
     fn encode(&self, out: &mut Vec<u8>) {
         let Root { head, string } = &self.state;
-        if let [Write { dot, is_cancelled: false, content }] = head.0.all()
+        if let [Write { dot, is_cancelled: false, content, .. }] = head.0.all()
             && let KeyInfo { kind: Kind::String, created: None, deadline } = content
             && only_write(string, self.listed) == Some(*dot)
         {

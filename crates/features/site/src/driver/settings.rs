@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::{Address, BySlot, Layout, Role, Settings, Site};
 use cluster::View;
+use config::directives::memory::MaxmemoryPolicy;
 use config::{Config, Endpoint};
 use node::control::Control;
 
@@ -39,6 +40,7 @@ fn settings(config: &Config) -> Settings {
         login: site.auth.iter().flat_map(|password| site.user.iter().chain([password])).cloned().collect(),
         settle_ms: u64::from(site.settle_time) * 1000,
         backlog_bytes: site.backlog_size.min(share).try_into().unwrap_or(usize::MAX),
+        may_evict: memory.maxmemory > 0 && memory.maxmemory_policy != MaxmemoryPolicy::Noeviction,
         serves_stale_data: site.serve_stale_data,
     }
 }

@@ -53,8 +53,7 @@ pub(super) struct Outlet<'o> {
     pub flows: &'o BySlot<Flow>,
     pub sender: Writer,
     pub receiver: Writer,
-    /// It speaks protocol 1.
-    pub is_old: bool,
+    pub protocol: u8,
     /// Whether the receiver has a use for [`Header::direct`].
     pub marks_direct: bool,
     /// If patches may be sent: the stamp of the last cut.
@@ -79,7 +78,7 @@ impl Outlet<'_> {
         let exporter = Exporter {
             header: Header { sender: self.sender, horizon: flow.horizon, direct, patch: None },
             patcher: sent.map(|sent| Patcher { site, receiver: self.receiver, sent }),
-            is_old: self.is_old,
+            protocol: self.protocol,
             max_bytes: MESSAGE_BYTES,
             limits: &self.limits,
         };

@@ -68,7 +68,7 @@ impl Peer {
         for message in messages {
             // A cluster passes a message on to all of its nodes. Using the same one keeps the order.
             let takes = |it: &&mut Session| match message.is_sharded {
-                _ if it.is_duplicate || it.pipeline.is_old || !it.is_up() => false,
+                _ if it.is_duplicate || it.pipeline.is_old() || !it.is_up() => false,
                 true => it.owned.get(Slot::of(&message.channel)),
                 false => it.owned.any(|is_owned| is_owned),
             };
@@ -92,7 +92,7 @@ impl Peer {
             }
         }
         if self.sessions.iter().any(Session::is_up) {
-            let is_old = self.sessions.iter().any(|session| session.is_up() && session.pipeline.is_old);
+            let is_old = self.sessions.iter().any(|session| session.is_up() && session.pipeline.is_old());
             let mut ledger = turn.site.ledger.lock();
             ledger.set_old(&self.name, is_old);
             turn.site.publish_state(&ledger);
@@ -107,7 +107,7 @@ impl Peer {
         let mut checks = turn.site.checks.lock();
         let Some((id, _)) = checks.request(&self.name) else { return };
         let can_answer =
-            |it: &Session| it.is_sending() && !(it.pipeline.is_old || it.is_exchanging() || it.is_catching_up());
+            |it: &Session| it.is_sending() && !(it.pipeline.is_old() || it.is_exchanging() || it.is_catching_up());
         if !self.sessions.iter().any(|session| can_answer(session) && session.checked != id) {
             checks.answer(id, &self.name, None);
         }

@@ -12,7 +12,7 @@ use structures::number;
 use super::Down;
 use super::exchange::Exchange;
 use super::outlet::Body;
-use crate::message::Beat;
+use crate::message::{Beat, PROTOCOL};
 use crate::outbox::Message;
 use crate::round::{self, Item, PART_BYTES};
 use crate::vector::VersionVector;
@@ -122,8 +122,8 @@ pub(super) struct Pipeline {
     /// For how long the next reply had been awaited at `polled_ms`.
     waited_ms: u64,
     polled_ms: u64,
-    /// The receiver speaks protocol 1.
-    pub is_old: bool,
+    /// The latest version that both sides speak.
+    pub protocol: u8,
     /// Whether merges may be redirected.
     pub keeps_requests: bool,
 }
@@ -142,9 +142,13 @@ impl Pipeline {
             sequence: 0,
             waited_ms: 0,
             polled_ms: now_ms,
-            is_old: false,
+            protocol: PROTOCOL,
             keeps_requests: false,
         }
+    }
+
+    pub fn is_old(&self) -> bool {
+        self.protocol == 1
     }
 
     pub fn has_room(&self) -> bool {
@@ -192,7 +196,7 @@ impl Pipeline {
 
     /// Sends a round, in which these messages are.
     pub fn round(&mut self, body: Body, messages: Vec<Arc<Message>>) {
-        if self.is_old {
+        if self.is_old() {
             for request in round::items(&body.bytes).map_while(Result::ok).filter_map(|item| Request::of(&item)) {
                 self.select(request.db);
                 self.output.extend_from_slice(&request.bytes);

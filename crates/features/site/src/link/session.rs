@@ -215,9 +215,9 @@ impl Session {
             match (pending, reply) {
                 (Pending::Hello, Value::Bulk(status)) => self.begin(peer, check(&status, peer, turn)?, reached, turn),
                 (Pending::Hello, Value::Error(text))
-                    if !self.pipeline.is_old && text == error::common::wrong_arity("site|hello").text() =>
+                    if !self.pipeline.is_old() && text == error::common::wrong_arity("site|hello").text() =>
                 {
-                    self.pipeline.is_old = true;
+                    self.pipeline.protocol = 1;
                     self.hello(peer, turn);
                 }
                 (Pending::Beat { beat, is_complete }, Value::Bulk(status)) => {
@@ -335,7 +335,7 @@ impl Session {
             (self.exchange, self.walked) = (earlier.walked.clone(), earlier.walked);
         }
         self.feed.seek(self.oldest_base());
-        self.pipeline.is_old = status.extension.0.is_none();
+        self.pipeline.protocol = status.extension.0.as_ref().map_or(1, |it| it.protocol.clamp(2, PROTOCOL));
         self.note_status(peer, &status, &both, &mut ledger, turn);
         self.is_first_meeting = !both.any(|(mine, theirs)| mine.settled.max(theirs.settled) != Stamp::NEVER);
         (self.receiver, self.my_basis, self.their_basis) = (status.writer, ledger.generation, status.generation);
@@ -373,7 +373,7 @@ impl Session {
 
     fn hello(&mut self, peer: &str, turn: &Turn<'_>) {
         let words: [&[u8]; 5] = [b"SITE", b"HELLO", turn.site.name.as_bytes(), peer.as_bytes(), &[b'0' + PROTOCOL]];
-        self.pipeline.send(&words[..words.len() - usize::from(self.pipeline.is_old)], Pending::Hello);
+        self.pipeline.send(&words[..words.len() - usize::from(self.pipeline.is_old())], Pending::Hello);
     }
 }
 

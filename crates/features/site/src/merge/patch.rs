@@ -14,6 +14,10 @@ use crate::shadow;
 /// Whether the merge needs no value but the one that is here, with or without the patch.
 pub(crate) fn fits(space: &Space<'_>, key: &Key<'_>, theirs: &Root, patch: &Patch) -> bool {
     let mine = shadow::read::<Root>(space, key, ROOT).state;
+    // An extension can bring an expired value back.
+    if mine.string.expired().or(theirs.string.expired()).is_some() {
+        return false;
+    }
     let len = space.stored(key).and_then(|view| view.string().ok()).map(|string| string.len());
     let mut merged = theirs.string.clone();
     merged.merge(&mine.string);

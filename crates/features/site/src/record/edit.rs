@@ -25,6 +25,8 @@ pub(super) type Names<'a> = SmallVec<[Name<'a>; 2]>;
 /// What a command does to a key, apart from creating it, deleting it and changing its deadline, which are seen.
 pub(super) enum Edit<'a> {
     Nothing,
+    /// It deletes the key, whatever that holds.
+    Delete,
     /// It overwrites the whole key.
     Replace,
     /// It sets the deadline, perhaps to what it was.
@@ -46,6 +48,8 @@ pub(super) enum Edit<'a> {
     Remove(Names<'a>),
     /// The same for the strings in its reply.
     RemoveReplied,
+    /// It removes these fields, whose deadlines have passed.
+    ExpireFields(Names<'a>),
     /// It writes these fields with their deadlines, or removes them.
     WriteFields {
         fields: Names<'a>,
@@ -84,12 +88,13 @@ impl Edit<'_> {
     /// Records the edit. The command has run without an error.
     pub fn record(self, editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, before: Option<Before>, reply: &Value) {
         let after = ctx.space.stored(&editor.key).as_ref().map(Before::of);
-        let Some(Before { kind, .. }) = before.or(after) else { return };
+        let Some(Before { kind, .. }) = before.or(after) else { return self.record_on_absent_key(editor, ctx.space) };
         let is_described = before.is_none() || kind.is_some_and(|kind| shadow::describes(&editor.root().state, kind));
-        let removes_elements = matches!(self, Edit::Remove(_) | Edit::RemoveReplied | Edit::List(_));
+        let removes_elements =
+            matches!(self, Edit::Remove(_) | Edit::RemoveReplied | Edit::ExpireFields(_) | Edit::List(_));
         let is_whole = matches!(self, Edit::Replace) || after.is_none() && !removes_elements;
         let Some(kind) = kind.filter(|_| is_described && !is_whole) else {
-            if !is_described || before.is_some_and(|before| before.kind != Some(Kind::String)) {
+            if !is_described || editor.root().state.head.kind().is_some_and(|kind| kind != Kind::String) {
                 editor.cancel_elements(ctx.space);
             }
             return editor.write_key(ctx.space);
@@ -107,7 +112,7 @@ impl Edit<'_> {
             (Some(_), Some(_)) => {}
         }
         match self {
-            Edit::Nothing | Edit::Replace | Edit::SetDeadline => {}
+            Edit::Nothing | Edit::Delete | Edit::Replace | Edit::SetDeadline => {}
             Edit::WriteString => editor.edit_root().string.write(dot, Vec::new()),
             Edit::Increment { element, old } => increment(editor, ctx, kind, element, old),
             Edit::Write(names) => names.iter().for_each(|name| write(editor, ctx.space, kind, name)),
@@ -125,6 +130,7 @@ impl Edit<'_> {
             }
             Edit::Remove(names) => names.iter().for_each(|name| remove(editor, ctx.space, kind, name)),
             Edit::RemoveReplied => for_each_string(reply, &mut |name| remove(editor, ctx.space, kind, name)),
+            Edit::ExpireFields(fields) => fields.iter().for_each(|field| expire_field(editor, ctx.space, field)),
             Edit::WriteFields { fields, keeps_deadlines } => {
                 fields.iter().for_each(|field| write_field(editor, ctx.space, field, keeps_deadlines));
             }
@@ -133,6 +139,18 @@ impl Edit<'_> {
             // A pop from several keys ends at the first list, so a later key may be anything.
             Edit::List(_) if kind != Kind::List => {}
             Edit::List(edit) => edit.record(editor, ctx.space, before.is_some(), reply),
+        }
+    }
+
+    /// The key may have expired entries.
+    fn record_on_absent_key(self, editor: &mut Editor<'_>, space: &mut Space<'_>) {
+        match (self, editor.root().state.head.kind()) {
+            (Edit::Delete, Some(_)) => {
+                editor.cancel_elements(space);
+                editor.cancel_root();
+            }
+            (Edit::Remove(names), Some(kind)) => names.iter().for_each(|name| remove(editor, space, kind, name)),
+            _ => {}
         }
     }
 }
@@ -160,6 +178,13 @@ fn write_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8], kee
     } else {
         editor.cancel_element(space, &name)
     }
+}
+
+fn expire_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
+    let name = Kind::Hash.cell_name(field);
+    let mut cell = shadow::read::<Cell>(space, &editor.key, &name);
+    editor.expire_field(&mut cell.state);
+    editor.change_cell(space, &name, cell, Writer::NONE);
 }
 
 fn set_field_deadline(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
@@ -207,7 +232,7 @@ fn increment(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, kind: Kind, ele
     // The command has taken an expired field for absent.
     let has_expired = deadline.is_some_and(|at| at < ctx.space.moment());
     if has_expired {
-        cell.state.cancel();
+        editor.expire_field(&mut cell.state);
     }
     count(ctx, &mut cell.state, old.filter(|_| !has_expired));
     // Storing a float again, in the key or in the cell, has dropped the deadline there.

@@ -41,8 +41,9 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
             |_| Edit::Replace
         }
         "zrangestore" | "geosearchstore" | "georadius" | "georadiusbymember" => |_| Edit::Replace,
-        "del" | "unlink" | "getdel" | "delex" | "delifeq" => |_| Edit::Nothing,
-        "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" | "getex" => |_| Edit::SetDeadline,
+        "del" | "unlink" | "getdel" => |_| Edit::Delete,
+        "delex" | "delifeq" => |_| Edit::Nothing,
+        command if sets_deadline(command) => |_| Edit::SetDeadline,
         "append" | "setrange" | "setbit" | "bitfield" | "pfadd" | "pfmerge" | "pfdebug" => |_| Edit::WriteString,
         "incr" | "decr" | "incrby" | "decrby" | "incrbyfloat" | "increx" => |it| it.increment(Kind::String, b""),
 
@@ -104,6 +105,11 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
         _ if whole::is_command(row) => |_| Edit::Write(Names::from_iter([Cow::Borrowed(whole::ELEMENT)])),
         _ => return None,
     })
+}
+
+/// Whether a command changes only the deadline of its key.
+pub(super) fn sets_deadline(command: &str) -> bool {
+    matches!(command, "expire" | "pexpire" | "expireat" | "pexpireat" | "persist" | "getex")
 }
 
 /// Whether a command writes its elements even if it reports no change, so that they survive a concurrent removal.

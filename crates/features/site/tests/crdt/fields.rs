@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use site::crdt::codec::Codec;
-use site::crdt::{Cell, Dot, Kind, Stamp, Stored, Writer};
+use site::crdt::{Cell, Dot, Head, Kind, Stamp, Stored, Writer};
 
 #[derive(Clone, Copy, Debug)]
 enum Op {
@@ -133,7 +133,7 @@ proptest! {
                 }
                 Op::Receive(index) => {
                     let (theirs, other) = index.get(&states);
-                    cell.reconcile(theirs, time as i64);
+                    cell.reconcile(theirs, &Head::default(), time as i64);
                     let mut other = other.clone();
                     oracle.yield_to(&other);
                     other.yield_to(oracle);
@@ -159,7 +159,7 @@ fn a_field_that_expired_before_another_was_created_does_not_count() {
         old.set_deadline(dot(0, 2), Some(10));
         new.increment(dot(1, created), 1.into());
         for (mut cell, other) in [(old.clone(), &new), (new.clone(), &old)] {
-            cell.reconcile(other, created as i64);
+            cell.reconcile(other, &Head::default(), created as i64);
             assert_eq!((cell.shown(Kind::Hash).as_deref(), cell.deadline()), (Some(&value[..]), deadline));
         }
     }
@@ -178,7 +178,7 @@ proptest! {
             cell.write(dot(site, site), vec![site as u8]);
             deadlines[0].into_iter().for_each(|at| cell.set_deadline(dot(site, site), Some(at)));
             deadlines[1..].iter().for_each(|at| cell.set_deadline(dot(site, 10 - site), *at));
-            merged.reconcile(&cell, 0);
+            merged.reconcile(&cell, &Head::default(), 0);
         }
         prop_assert_eq!(merged.shown(Kind::Hash).map(Vec::from), Some(vec![sites.len() as u8 - 1]));
         prop_assert_eq!(Some(&merged.deadline()), sites[sites.len() - 1].last());

@@ -89,7 +89,7 @@ impl History {
                 root.string.cancel();
             }
             Op::Restart => self.writers[site] = Writer(1000 - time as u32),
-            Op::Receive(index) => root.reconcile(index.get(&self.states)),
+            Op::Receive(index) => root.reconcile(index.get(&self.states), 0),
         }
         self.states.push(root.clone());
     }

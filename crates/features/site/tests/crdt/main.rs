@@ -1,5 +1,6 @@
 //! Property tests of the conflict rules.
 
+mod extensions;
 mod fields;
 mod history;
 mod laws;

@@ -58,24 +58,23 @@ fn meet(one: &Root, other: &Root, now_ms: i64) -> Root {
 }
 
 /// A site receives a string. This follows `merge_key`, which needs a server.
-fn receive(own: &mut Root, theirs: &Root, dot: Dot) {
+pub fn receive(own: &mut Root, theirs: &Root, dot: Dot) {
     let (mut theirs, now_ms) = (theirs.clone(), dot.born.millis());
     if theirs.head.expires_before(&own.head, now_ms) {
-        theirs.cancel_unknown(own, &|_| true);
+        theirs.expire(theirs.head.expiry_mark().unwrap());
     }
     let is_late_there = own.head.missed_by(&theirs.head, now_ms);
     let is_late_there = is_late_there.is_some_and(|at| theirs.string.may_add_after(at, &own.string, dot.born));
     let is_late_here = theirs.head.missed_by(&own.head, now_ms).is_some_and(|at| own.string.may_be_after(at, dot.born));
     let revived = is_late_there.then(|| theirs.head.deadline()).or(is_late_here.then(|| own.head.deadline()));
     if is_late_there || own.head.expires_before(&theirs.head, now_ms) || own.head.is_revived_by(&theirs.head, now_ms) {
-        own.head.cancel();
-        own.string.cancel();
+        own.expire(own.head.expiry_mark().unwrap());
     }
-    own.merge(&theirs);
+    own.reconcile(&theirs, now_ms);
     revived.into_iter().for_each(|deadline| own.head.revive(dot, deadline));
 }
 
-fn dot(writer: u32, at_ms: i64) -> Dot {
+pub fn dot(writer: u32, at_ms: i64) -> Dot {
     Dot { born: Stamp::from_micros(at_ms * 1000), writer: Writer(writer) }
 }
 
@@ -104,7 +103,7 @@ proptest! {
                 let (at, now_ms) = (turn % 2, 30 + turn as i64);
                 let (key, field) = (keys[1 - at].clone(), fields[1 - at].clone());
                 receive(&mut keys[at], &key, dot(1 + at as u32, now_ms));
-                fields[at].reconcile(&field, now_ms);
+                fields[at].reconcile(&field, &keys[at].head, now_ms);
             }
             let shown = |cell: &Cell, deadline: Option<i64>| {
                 cell.shown(Kind::String).filter(|_| deadline.is_none_or(|at| at > 40)).map(|value| value.to_vec())
@@ -165,10 +164,13 @@ fn a_deadline_that_is_set_while_a_late_write_travels_applies() {
     writer.string.increment(dot(2, 10), 5.into());
     let sent = writer.clone();
     writer.head.set_deadline(dot(2, 20), Some(60_000));
+    let mut at_once = expired.clone();
     receive(&mut expired, &sent, dot(1, 30));
-    receive(&mut expired, &writer, dot(1, 31));
-    let shown = expired.string.shown(Kind::String);
-    assert_eq!((shown.as_deref(), expired.head.deadline()), (Some(&b"5"[..]), Some(60_000)));
+    for root in [&mut expired, &mut at_once] {
+        receive(root, &writer, dot(1, 31));
+        let shown = root.string.shown(Kind::String);
+        assert_eq!((shown.as_deref(), root.head.deadline()), (Some(&b"105"[..]), Some(60_000)));
+    }
 }
 
 #[test]

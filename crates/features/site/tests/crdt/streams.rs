@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use site::crdt::stream::{Element, Group};
-use site::crdt::{Cell, Delta, DeltaWriter, Kind, Root};
+use site::crdt::{Cell, Delta, DeltaWriter, Head, Kind, Root};
 
 use crate::fields::{check_laws, dot};
 
@@ -107,8 +107,8 @@ proptest! {
                 }
                 Op::Receive(index) => {
                     let other = index.get(&states);
-                    entry.reconcile(&other.0, 0);
-                    group.reconcile(&other.1, 0);
+                    entry.reconcile(&other.0, &Head::default(), 0);
+                    group.reconcile(&other.1, &Head::default(), 0);
                     oracle.known.extend(&other.2.known);
                     oracle.cancelled.extend(&other.2.cancelled);
                     if oracle.entry().is_none() {

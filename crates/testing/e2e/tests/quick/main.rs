@@ -47,6 +47,7 @@ mod saved_files;
 mod sentinel_process;
 mod sites;
 mod sites_bad_input;
+mod sites_expiry;
 mod sites_links;
 mod sites_outages;
 mod sites_rounds;

@@ -97,7 +97,7 @@ fn as_earlier_release(port: u16) -> u16 {
     let own_port = listener.local_addr().unwrap().port();
     let relay = move |mut near: TcpStream| {
         let mut hello = Vec::new();
-        while !hello.ends_with(b"$1\r\n2\r\n") {
+        while !hello.ends_with(b"$1\r\n3\r\n") {
             let mut byte = [0];
             near.read_exact(&mut byte)?;
             hello.extend(byte);

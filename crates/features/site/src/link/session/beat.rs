@@ -30,7 +30,7 @@ impl Session {
         let (born, moment) = claimed.map_or((stamp, None), |fence| (fence.stamp, fence.moment));
         let claims = self.flows.zip(&mine, |flow, mine| flow.claim(mine).filter(|_| moment.is_some()));
         let is_complete = is_complete && moment.is_some();
-        let extension = (!self.pipeline.is_old).then(|| BeatExtension {
+        let extension = (!self.pipeline.is_old()).then(|| BeatExtension {
             unix_ms: moment.as_ref().map_or(0, |it| it.unix_ms),
             vector: moment.filter(|it| it.generation == ledger.generation).map(|it| it.vector).unwrap_or_default(),
             generation: ledger.generation,

@@ -36,7 +36,7 @@ impl<'r> Reader<'r> {
         Reader { site: turn.site, writer: turn.writer, now_ms: turn.now_ms, limits, has_third_site }
     }
 
-    fn outlet<'o>(self, flows: &'o BySlot<Flow>, receiver: Writer, is_old: bool) -> Outlet<'o>
+    fn outlet<'o>(self, flows: &'o BySlot<Flow>, receiver: Writer, protocol: u8) -> Outlet<'o>
     where
         'r: 'o,
     {
@@ -46,7 +46,7 @@ impl<'r> Reader<'r> {
             flows,
             sender,
             receiver,
-            is_old,
+            protocol,
             marks_direct: false,
             patches_from: None,
             limits,
@@ -120,11 +120,11 @@ impl Session {
         let fence = Fence { is_scanned: ledger.is_scanned(), stamp: site.clock.tick(), follows_changes: false, moment };
         drop(ledger);
         let may_patch =
-            !self.pipeline.is_old && self.feed.pace == Pace::Streaming && reader.now_ms >= self.no_patches_until_ms;
+            !self.pipeline.is_old() && self.feed.pace == Pace::Streaming && reader.now_ms >= self.no_patches_until_ms;
         let mut outlet = Outlet {
-            marks_direct: reader.has_third_site && !self.pipeline.is_old,
+            marks_direct: reader.has_third_site && !self.pipeline.is_old(),
             patches_from: may_patch.then_some(self.last_cut),
-            ..reader.outlet(&self.flows, self.receiver, self.pipeline.is_old)
+            ..reader.outlet(&self.flows, self.receiver, self.pipeline.protocol)
         };
         let stop = self.feed.read(fence.stamp, &mut outlet, access);
         self.reading = Some(Reading { stop, fence });
@@ -188,7 +188,7 @@ impl Session {
             return Progress::Done;
         };
         let (mut body, mut outlet) =
-            (Body::default(), Reader::of(turn).outlet(&self.flows, self.receiver, self.pipeline.is_old));
+            (Body::default(), Reader::of(turn).outlet(&self.flows, self.receiver, self.pipeline.protocol));
         let progress = exchange.read(&mut body, &mut outlet, turn.keyspace);
         if body.weight > 0 || exchange.is_done() {
             self.pipeline.round(body, Vec::new());
