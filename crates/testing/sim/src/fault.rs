@@ -52,6 +52,10 @@ pub enum Name {
     Clone,
     /// A server is cut off from the other servers, but not from its clients, for 8 to 16 seconds.
     Outage,
+    /// For as long, some active-active sites cannot connect to some others. Each direction is drawn on its own.
+    OneWayOutage,
+    /// A server runs at 85 % of `maxmemory`, also after a restart.
+    MemoryPressure,
     /// A rollback for which the other servers of the group are killed, and stay down for up to six seconds.
     RollBackAlone,
     /// A rollback shortly after the other servers of the group have shut down.
@@ -114,6 +118,8 @@ const NAMES: &[(Name, &str)] = &[
     (Name::OneWay, "one-way"),
     (Name::Isolate, "isolate"),
     (Name::Outage, "outage"),
+    (Name::OneWayOutage, "one-way-outage"),
+    (Name::MemoryPressure, "memory-pressure"),
     (Name::Slow, "slow"),
     (Name::Reset, "reset"),
     (Name::Clock, "clock"),
@@ -303,7 +309,9 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
             let at = random.between(scenario.calm_ms * 1000, run.saturating_sub(100_000));
             // Short ones and long ones are found by different time-outs.
             let length = match random.below(4) {
-                _ if *name == Name::Outage => random.between(8_000_000, 16_000_000),
+                _ if matches!(name, Name::Outage | Name::OneWayOutage | Name::MemoryPressure) => {
+                    random.between(8_000_000, 16_000_000)
+                }
                 _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),
                 0 => random.between(1_000, 200_000),
                 1 => random.between(200_000, 1_500_000),

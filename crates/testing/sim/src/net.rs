@@ -77,17 +77,21 @@ pub struct Rejection {
     pub between: [Pid; 2],
     /// Only on connections to this port.
     pub port: Option<u16>,
+    /// Only on connections that the first process opens.
+    pub is_one_way: bool,
 }
 
 impl Rejection {
     /// The rule for all connections of a process.
     pub fn all_of(pid: Pid) -> Self {
-        Rejection { between: [pid, pid], port: None }
+        Rejection { between: [pid, pid], port: None, is_one_way: false }
     }
 
     /// Whether it applies to a connection between these processes, to this port.
     pub fn matches(self, ends: [Pid; 2], port: u16) -> bool {
-        self.between.iter().all(|pid| ends.contains(pid)) && self.port.is_none_or(|only| only == port)
+        let is_between =
+            if self.is_one_way { self.between == ends } else { self.between.iter().all(|pid| ends.contains(pid)) };
+        is_between && self.port.is_none_or(|only| only == port)
     }
 }
 

@@ -15,6 +15,7 @@
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
+//!   sessions   yes           clients of single sites also create keys and fields with a TTL; one that a site extends must stay
 //!   max-backlog 3000         bytes of unsettled changes that an idle site keeps during a last outage
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
 //!   history    complete      the faults give no cause to lose a write, so the final primaries must have every acknowledged one
@@ -101,6 +102,8 @@ pub struct Scenario {
     pub nothing_lost: bool,
     /// No deleted or expired data may return at a site.
     pub deletes_are_final: bool,
+    /// Whether the sites have clients that create and extend sessions.
+    pub has_sessions: bool,
     /// The most bytes in the backlog of an idle site whose peer is away.
     pub max_backlog: Option<usize>,
     /// The history of the clients must be linearizable.
@@ -169,6 +172,7 @@ impl Scenario {
             patient: false,
             nothing_lost: false,
             deletes_are_final: false,
+            has_sessions: false,
             max_backlog: None,
             linearizable: false,
             keeps_all_writes: false,
@@ -228,6 +232,7 @@ impl Scenario {
             "operator" if value == "patient" => self.patient = true,
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
             "deletes" if value == "final" => self.deletes_are_final = true,
+            "sessions" if value == "yes" => self.has_sessions = true,
             "max-backlog" => self.max_backlog = Some(value.parse().ok()?),
             "history" if value == "linearizable" => self.linearizable = true,
             "history" if value == "complete" => self.keeps_all_writes = true,

@@ -27,6 +27,7 @@ pub mod sentinel;
 pub mod server;
 pub mod site_client;
 mod site_links;
+pub mod site_sessions;
 mod threads;
 mod wire;
 

@@ -7,6 +7,7 @@ use discovery::Refusal;
 
 use super::script::Hand;
 use super::server::pid_of;
+use super::site_sessions::Sessions;
 use crate::random::Random;
 use crate::world::{Micros, Pid};
 
@@ -51,6 +52,8 @@ pub struct Tally {
     pub possible: [usize; 2],
     /// How many names with [`ONCE`] have been used.
     names: u64,
+    /// See [`super::site_sessions`].
+    pub sessions: Sessions,
     /// The clients are to stop.
     pub is_quiet: bool,
 }

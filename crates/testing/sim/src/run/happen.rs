@@ -98,6 +98,8 @@ impl World<'_> {
                 }
             }
             Name::Outage => self.cut_off(who, begins),
+            Name::OneWayOutage => self.reject_links(fault.side, begins),
+            Name::MemoryPressure => self.limit_memory(who, begins),
             Name::Isolate => {
                 for (a, b) in pairs(&all).filter(|(a, b)| *a == who || *b == who) {
                     self.u.net.cut(a, b, begins);

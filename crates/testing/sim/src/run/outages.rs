@@ -39,7 +39,7 @@ impl World<'_> {
             match fault.name {
                 Name::Firewall | Name::UnlinkReplicas => {
                     let port = (fault.name == Name::UnlinkReplicas).then_some(PORT);
-                    let rejection = Rejection { between: [primary, peer], port };
+                    let rejection = Rejection { between: [primary, peer], port, is_one_way: false };
                     self.u.net.reject(rejection, begins);
                     // Otherwise each end of an established connection is reset only when it sends something.
                     if begins && fault.side >> 63 == 1 {

@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyspace::{DbIndex, ShardId};
+use node::server::memory::Figures;
 use value::Set;
 
 use super::World;
+use crate::net::Rejection;
+use crate::process::host::CONFIG;
 use crate::process::site_client::ONCE;
 use crate::world::{Micros, Pid};
 
@@ -24,6 +27,28 @@ impl World<'_> {
             self.u.net.cut(who, other, begins);
             self.u.net.cut(other, who, begins);
         }
+    }
+
+    /// Rejects the connections from one site to another, for each such pair that has its bit in `pairs`.
+    pub(super) fn reject_links(&mut self, pairs: u64, begins: bool) {
+        let sites = self.scenario.sites.iter().enumerate().flat_map(|(site, shape)| vec![site; shape.servers()]);
+        let servers: Vec<_> = sites.zip((0..).map(Pid)).collect();
+        for (from, caller) in &servers {
+            for (_, called) in servers.iter().filter(|(to, _)| to != from && pairs >> (8 * from + to) & 1 == 1) {
+                self.u.net.reject(Rejection { between: [*caller, *called], port: None, is_one_way: true }, begins);
+            }
+        }
+    }
+
+    /// Sets `maxmemory` so that a server is short of memory, or removes it.
+    pub(super) fn limit_memory(&mut self, who: Pid, begins: bool) {
+        let process = &mut self.processes[who.index()];
+        let used = process.server().filter(|_| begins).map_or(0, |it| Figures::of(it.server).counted);
+        let (limit, mut config) =
+            ((used * 100 / 85).to_string(), process.disk.look(CONFIG.as_ref()).unwrap_or_default());
+        config.extend(format!("\nmaxmemory {limit}\n").bytes());
+        process.disk.place(CONFIG, config);
+        self.order(who, &["CONFIG", "SET", "maxmemory", &limit]);
     }
 
     /// A last outage, during which the clients stop. Every backlog must then shrink to the limit.

@@ -3,6 +3,7 @@
 //! After healing, all sites must have equal keys, values and deadlines; every replica must equal its primary; every link must be
 //! up with nothing left to send; and no tombstone may be left. Under `choices lose-nothing` the counter and the list that are
 //! only added to must have every acknowledged addition once. Between single servers, no element of that list may ever be cancelled.
+//! With `sessions yes`, every session that a site has extended must exist.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use crate::process::operator::{Bench, Operator};
 use crate::process::script::{Hand, ScriptProgram};
 use crate::process::server::{PORT, address};
 use crate::process::site_client::{LOG, SiteClient, TOTAL, Tally};
-use crate::process::{ACCESS, Process, Program};
+use crate::process::{ACCESS, Process, Program, site_sessions};
 use crate::scenario::SiteShape;
 use crate::world::{Micros, Pid};
 
@@ -50,6 +51,10 @@ impl World<'_> {
             let (nodes, random, tally) = (nodes.clone(), self.u.random.fork(), tally.clone());
             let client = SiteClient { nodes, tags: scenario.tags, think: self.think, random, tally };
             self.start_script(|hand| client.work(hand));
+        }
+        for nodes in sites.iter().filter(|_| scenario.has_sessions) {
+            let (node, random, tally) = (nodes[0], self.u.random.fork(), tally.clone());
+            self.start_script(|hand| site_sessions::work(hand, node, random, tally));
         }
         let mut watch = super::site_watch::Watch::default();
         self.begin_faults()?;
@@ -85,6 +90,7 @@ impl World<'_> {
             }
         }
         self.healed_in = self.u.now - began;
+        self.check_sessions(sites[0][0], &tally.borrow())?;
         self.check_additions(&sites[0], &tally.borrow())
     }
 
@@ -251,6 +257,17 @@ impl World<'_> {
             server.ask(&["DEBUG", "DIGEST-VALUE", key], &mut self.u) + details.get(key).map_or("", String::as_str)
         };
         Ok(keys.into_iter().map(|(key, deadline)| (key.clone(), (deadline, digest(&key)))).collect())
+    }
+
+    fn check_sessions(&mut self, pid: Pid, tally: &Tally) -> Result<(), String> {
+        let server = self.processes[pid.index()].server_mut().ok_or(format!("server {} is down", pid.0))?;
+        for probe in &tally.sessions.extended {
+            let reply = server.ask(&probe.iter().map(String::as_str).collect::<Vec<_>>(), &mut self.u);
+            if reply.trim_end() != ":1" {
+                return Err(format!("an extended session is lost: {} answers {reply:?}", probe.join(" ")));
+            }
+        }
+        Ok(())
     }
 
     fn check_additions(&mut self, nodes: &[Pid], tally: &Tally) -> Result<(), String> {
