@@ -117,12 +117,14 @@ impl<'e> Editor<'e> {
         self.change_cell(space, name, cell, Writer::NONE);
     }
 
-    /// A hash field was written, with the deadline that it has now.
-    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8]) {
+    /// A hash field was written. The command has stated the deadline that it has now, or has kept it.
+    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8], keeps_deadline: bool) {
         let mut cell = shadow::read::<Cell>(space, &self.key, name);
         cell.state.write(self.dot, Vec::new());
-        if let Some(at) = visible::field_deadline(space, &self.key, &name[1..]) {
-            cell.state.set_deadline(self.dot, Some(at));
+        match visible::field_deadline(space, &self.key, &name[1..]) {
+            Some(at) if keeps_deadline => cell.state.write_keeping(self.dot, Vec::new(), at),
+            Some(at) => cell.state.set_deadline(self.dot, Some(at)),
+            None => {}
         }
         self.change_cell(space, name, cell, Writer::NONE);
     }
@@ -135,7 +137,7 @@ impl<'e> Editor<'e> {
     /// An element was removed.
     pub fn cancel_element(&mut self, space: &mut Space<'_>, name: &[u8]) {
         let mut cell = shadow::read::<Cell>(space, &self.key, name);
-        if cell.state.is_live() {
+        if cell.state.is_cancellable() {
             cell.state.cancel();
             self.change_cell(space, name, cell, Writer::NONE);
         }
@@ -143,9 +145,8 @@ impl<'e> Editor<'e> {
 
     /// All elements were removed. `O(elements)`, amortized.
     pub fn cancel_elements(&mut self, space: &mut Space<'_>) {
-        let mut names = live::take_names(space, &self.key);
-        // A peer removes the elements of a list fastest from one end.
-        names.sort_unstable();
+        let names = live::names(space, &self.key);
+        space.remove_live_set(&self.key);
         names.iter().for_each(|name| self.cancel_element(space, name));
         space.remove_index(&self.key);
         live::begin(space, &self.key, self.limits);
@@ -154,11 +155,34 @@ impl<'e> Editor<'e> {
     /// The key was deleted. Its elements are cancelled separately.
     pub fn cancel_root(&mut self) {
         let Root { head, string } = &self.root.state;
-        if head.is_live() || string.is_live() {
+        if head.is_live() || string.is_cancellable() {
             let root = self.edit_root();
             root.head.cancel();
             root.string.cancel();
         }
+    }
+
+    /// The key was removed after its deadline. That is final only if no peer can have extended it.
+    pub fn expire_key(&mut self, space: &mut Space<'_>) {
+        let head = &self.root.state.head;
+        let Some(mark) = head.expiry_mark().filter(|_| self.site.may_be_extended(head.deadline())) else {
+            self.cancel_elements(space);
+            return self.cancel_root();
+        };
+        for name in live::names(space, &self.key) {
+            let mut cell = shadow::read::<Cell>(space, &self.key, &name);
+            if cell.state.is_live() {
+                cell.state.expire(mark);
+                self.change_cell(space, &name, cell, Writer::NONE);
+            }
+        }
+        space.remove_index(&self.key);
+        self.edit_root().expire(mark);
+    }
+
+    /// The same for the cell of a hash field, which the caller stores.
+    pub fn expire_field(&self, cell: &mut Cell) {
+        if self.site.may_be_extended(cell.deadline()) { cell.expire_field() } else { cell.cancel() }
     }
 
     /// The key was created or overwritten with all that it holds now. Its former elements are cancelled already.
@@ -173,8 +197,9 @@ impl<'e> Editor<'e> {
             Kind::String => root.string.write(dot, Vec::new()),
             _ => root.string.cancel(),
         }
-        let write = if kind == Kind::Hash { Self::write_field } else { Self::write_element };
-        names.iter().for_each(|name| write(self, space, name));
+        for name in &names {
+            if kind == Kind::Hash { self.write_field(space, name, false) } else { self.write_element(space, name) }
+        }
         if kind == Kind::Stream {
             crate::stream::record::write_metadata(self, space);
         }

@@ -4,13 +4,14 @@
 //! |---|---|
 //! | `HEXPIRE`, `HSETEX`, `HPERSIST` | a time, or "none". It cancels the statements that it has seen |
 //! | `HSET` | "none". That takes no entry: a write states it until `stated` has an entry of its writer that is at least as new |
-//! | `HINCRBY` | nothing. It notes the deadline in `kept`, so that an increment that survives a delete still expires |
+//! | `HINCRBY`, `HSETEX KEEPTTL` | nothing. It notes the deadline in `kept`, so that a value that survives a delete still expires |
 //!
-//! The longest live statement applies, and without one the longest live entry of `kept`.
+//! The longest live statement applies, and without one the longest live entry of `kept`. What was stated for a value that
+//! a later write has beaten does not count: see `Cell::yield_to`.
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
-use crate::crdt::{Cell, Dot, Kind};
+use crate::crdt::{Cell, Dot, Kind, Stamp};
 
 /// In milliseconds of Unix time; `None` is "never".
 type Deadline = Option<i64>;
@@ -56,6 +57,10 @@ impl Attributes {
         self.stated.cancel_if(|_| true);
         self.kept.cancel_if(|_| true);
         self.acks.iter_mut().for_each(|(_, is_cancelled)| *is_cancelled = true);
+    }
+
+    pub fn deadlines(&mut self) -> [&mut Register<Deadline>; 2] {
+        [&mut self.stated, &mut self.kept]
     }
 
     pub fn merge(&mut self, other: &Attributes) {
@@ -129,10 +134,30 @@ impl Cell {
     pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
         let Attributes { stated, kept, .. } = &mut **self.attributes.get_or_insert_default();
         for write in self.writes.live() {
-            stated.merge_write(&Write { dot: write.dot, is_cancelled: true, content: None });
+            stated.merge_write(&Write { dot: write.dot, is_cancelled: true, is_final: true, content: None });
         }
         stated.write(dot, deadline.map(|at| at.max(0)));
         kept.cancel_if(|_| true);
+    }
+
+    /// Cancels all entries, and adds a write that keeps a deadline without stating it.
+    pub fn write_keeping(&mut self, dot: Dot, value: Vec<u8>, deadline: i64) {
+        self.write(dot, value);
+        let Attributes { stated, kept, .. } = &mut **self.attributes.get_or_insert_default();
+        stated.merge_write(&Write { dot, is_cancelled: true, is_final: true, content: None });
+        kept.write(dot, Some(deadline.max(0)));
+    }
+
+    /// If `other` has a later value with a stated deadline, cancels the writes and statements that it has not seen.
+    pub(super) fn yield_to(&mut self, other: &Cell) {
+        let Some(theirs) = other.attributes.as_deref().filter(|it| it.stated.live().next().is_some()) else { return };
+        let Some(winner) = other.writes.live().map(|write| write.dot).max() else { return };
+        let is_earlier =
+            self.live_dots().all(|dot| dot < winner) && !self.counter.may_be_after(winner.born.millis(), Stamp::END);
+        if is_earlier && !self.writes.knows(winner) {
+            self.writes.cancel_unknown(&other.writes, &|_| true);
+            self.attributes.iter_mut().for_each(|mine| mine.stated.cancel_unknown(&theirs.stated, &|_| true));
+        }
     }
 
     /// Notes the present deadline for an increment.
@@ -140,29 +165,6 @@ impl Cell {
         if let Some(at) = self.deadline() {
             self.attributes.get_or_insert_default().kept.write(dot, Some(at));
         }
-    }
-
-    /// Merges, and cancels what the meeting of the two states makes obsolete: a field that had expired before the other was
-    /// created, and the attributes of a deleted value.
-    pub fn reconcile(&mut self, other: &Cell) {
-        if self.expired_before(other) {
-            self.cancel();
-        } else if other.expired_before(self) {
-            let mut expired = other.clone();
-            expired.cancel();
-            self.merge(&expired);
-        }
-        self.merge(other);
-        if !self.is_live() {
-            self.cancel();
-        }
-    }
-
-    fn expired_before(&self, rival: &Cell) -> bool {
-        self.deadline().is_some_and(|at| {
-            let is_later = |dot: Dot| dot.born.millis() > at;
-            rival.is_live() && rival.live_dots().all(is_later) && !self.live_dots().any(is_later)
-        })
     }
 
     /// The groups that have acknowledged the entry, each as a write of the group's cell.

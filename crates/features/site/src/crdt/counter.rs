@@ -1,18 +1,18 @@
 //! The increments of one cell: the newest run of each writer.
 //!
 //! ```text
-//!   run of writer A    total      5 increments, +12     what A has added
-//!                      cancelled  3 increments, +9      what a delete had seen of it
-//!                      remains                  +3
+//!   run of writer A    total      up to 12:00:05, +12     what A has added
+//!                      cancelled  up to 12:00:03, +9      what a delete had seen of it
+//!                      remains                    +3
 //! ```
 //!
-//! Both tallies only grow in their count, and merge by it. A delete that arrives twice therefore subtracts once.
+//! Both tallies only grow in their version, and merge by it. A delete that arrives twice therefore subtracts once.
 
 use structures::extended::Extended;
 use structures::number;
 
 use crate::crdt::codec::{Codec, Malformed, require};
-use crate::crdt::{Cancelled, Dot, Kind, Writer, codec, score_of};
+use crate::crdt::{Cancelled, Dot, Kind, Stamp, Writer, codec, score_of};
 
 /// A sum of increments. The integers are kept apart, so that their sum is exact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -93,11 +93,12 @@ impl Codec for Amount {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 struct Tally {
-    count: u64,
+    /// 1 after the first increment, and then the stamp of the latest. Releases up to 0.5.0 count the increments instead.
+    version: u64,
     amount: Amount,
 }
 
-codec!(Tally { count, amount });
+codec!(Tally { version, amount });
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Run {
@@ -105,17 +106,52 @@ struct Run {
     dot: Dot,
     total: Tally,
     cancelled: Tally,
+    /// The part of `cancelled` that is final. The rest has only expired.
+    deleted: Tally,
 }
 
-codec!(Run { dot, total, cancelled });
+/// Without `deleted`, which only a cell with an expiry mark stores.
+impl Codec for Run {
+    fn encode(&self, out: &mut Vec<u8>) {
+        (self.dot, (self.total, self.cancelled)).encode(out);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let (dot, (total, cancelled)) = Codec::decode(input)?;
+        Ok(Run { dot, total, cancelled, deleted: cancelled })
+    }
+}
 
 impl Run {
     fn is_live(&self) -> bool {
-        self.total.count > self.cancelled.count
+        self.total.version > self.cancelled.version
+    }
+
+    /// When its latest increment was made; `None` if an earlier release has only counted them.
+    fn last(&self) -> Option<Stamp> {
+        match self.total.version {
+            1 => Some(self.dot.born),
+            version => Some(Stamp(version)).filter(|last| (self.dot.born..Stamp::END).contains(last)),
+        }
     }
 
     fn cancel(&mut self) {
         self.cancelled = self.cancelled.max(self.total);
+        self.deleted = self.cancelled;
+    }
+
+    fn has_expired(&self) -> bool {
+        self.deleted < self.cancelled
+    }
+
+    /// The run that replaces a cancelled one. It takes over an expired integer, which an extension can still bring back.
+    fn after(self, new: Run) -> Run {
+        if !self.has_expired() || self.cancelled.amount.float != 0 {
+            return new;
+        }
+        let amount = Amount { int: self.cancelled.amount.int.wrapping_sub(self.deleted.amount.int), float: 0 };
+        let total = Tally { version: new.dot.born.0.max(2), amount: amount.plus(new.total.amount) };
+        Run { total, cancelled: Tally { version: 1, amount }, ..new }
     }
 }
 
@@ -137,9 +173,9 @@ impl Counter {
         self.0.iter().filter(|run| run.is_live()).map(|run| run.dot)
     }
 
-    /// Whether a live run has several increments. Only the time of its first is known.
-    pub fn has_long_run(&self) -> bool {
-        self.0.iter().any(|run| run.is_live() && run.total.count > 1)
+    /// Whether a live run may have continued after `deadline`. None has changed since `changed`.
+    pub fn may_be_after(&self, deadline: i64, changed: Stamp) -> bool {
+        self.0.iter().any(|run| run.is_live() && run.last().unwrap_or(changed).millis() > deadline)
     }
 
     pub fn has_cancelled(&self) -> bool {
@@ -158,19 +194,62 @@ impl Counter {
 
     /// Extends the writer's live run, or begins one.
     pub fn increment(&mut self, dot: Dot, amount: Amount) {
-        let new = Run { dot, total: Tally { count: 1, amount }, cancelled: Tally::default() };
+        let new =
+            Run { dot, total: Tally { version: 1, amount }, cancelled: Tally::default(), deleted: Tally::default() };
         match self.find(dot.writer) {
             Ok(at) if self.0[at].is_live() => {
                 let total = &mut self.0[at].total;
-                *total = Tally { count: total.count.saturating_add(1), amount: total.amount.plus(amount) };
+                let version = total.version.saturating_add(1).max(dot.born.0);
+                *total = Tally { version, amount: total.amount.plus(amount) };
             }
-            Ok(at) => self.0[at] = new,
+            Ok(at) => self.0[at] = self.0[at].after(new),
             Err(at) => self.0.insert(at, new),
         }
     }
 
     pub fn cancel(&mut self) {
         self.0.iter_mut().for_each(Run::cancel);
+    }
+
+    /// Cancels the live runs that have ended by `end`, but not finally.
+    pub fn expire(&mut self, end: Stamp) {
+        for run in self.0.iter_mut().filter(|run| run.is_live() && run.last().unwrap_or(Stamp::END) <= end) {
+            (run.deleted, run.cancelled) = (run.cancelled, run.total);
+        }
+    }
+
+    pub fn expired(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().filter(|run| run.has_expired()).map(|run| run.dot)
+    }
+
+    pub fn finalize(&mut self) {
+        self.0.iter_mut().for_each(|run| run.deleted = run.cancelled);
+    }
+
+    /// Takes back the expiry of the increments that are live in `other`.
+    pub fn restore(&mut self, other: &Counter) {
+        for run in &mut self.0 {
+            let Ok(theirs) = other.find(run.dot.writer).map(|at| other.0[at]) else { continue };
+            if theirs.is_live() && (theirs.dot, theirs.cancelled) < (run.dot, run.cancelled) {
+                run.cancelled = run.deleted;
+            }
+        }
+    }
+
+    /// The stamp of the latest increment that has one.
+    pub fn latest(&self) -> Stamp {
+        self.0.iter().map(|run| run.last().unwrap_or(run.dot.born)).max().unwrap_or_default()
+    }
+
+    pub fn encode_deleted(&self, out: &mut Vec<u8>) {
+        self.0.iter().for_each(|run| run.deleted.encode(out));
+    }
+
+    pub fn decode_deleted(&mut self, input: &mut &[u8]) -> Result<(), Malformed> {
+        self.0.iter_mut().try_for_each(|run| {
+            run.deleted = Tally::decode(input)?;
+            require(run.deleted <= run.cancelled)
+        })
     }
 
     pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
@@ -194,6 +273,7 @@ impl Counter {
                     } else if theirs.dot == mine.dot {
                         mine.total = mine.total.max(theirs.total);
                         mine.cancelled = mine.cancelled.max(theirs.cancelled);
+                        mine.deleted = mine.deleted.max(theirs.deleted);
                     }
                 }
                 Err(at) => self.0.insert(at, *theirs),
@@ -214,7 +294,7 @@ impl Codec for Counter {
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         let runs = Vec::<Run>::decode(input)?;
         require(runs.is_sorted_by(|one, next| one.dot.writer < next.dot.writer))?;
-        require(runs.iter().all(|run| run.total.count >= run.cancelled.count.max(1)))?;
+        require(runs.iter().all(|run| run.total.version >= run.cancelled.version.max(1)))?;
         Ok(Counter(runs))
     }
 }

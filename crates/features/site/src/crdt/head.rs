@@ -5,14 +5,11 @@
 //! cancelled write gives both: elements and increments that survive a delete keep them.
 //!
 //! A command that creates a key only because it is missing, such as `HSET` or `INCR`, states no deadline. Its write does not count
-//! among the deadlines.
+//! among the deadlines. Nor do the deadlines of a string that a later `SET` has beaten: see [`Root::reconcile`].
 
-use crate::crdt::codec::{Codec, Malformed};
+use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
 use crate::crdt::{Cancelled, Cell, Dot, Stamp, codec};
-
-/// Within this time a deadline reaches every site whose link is up.
-const DELIVERY_MS: i64 = 1000;
 
 /// The types that can be merged. The number is the first byte of an element's name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -78,11 +75,11 @@ impl Content for KeyInfo {
 }
 
 impl Write<KeyInfo> {
-    fn created(&self) -> Stamp {
+    pub(super) fn created(&self) -> Stamp {
         self.content.created.unwrap_or(self.dot.born)
     }
 
-    fn states_deadline(&self) -> bool {
+    pub(super) fn states_deadline(&self) -> bool {
         self.content.deadline.is_some() || self.content.created != Some(self.dot.born)
     }
 }
@@ -93,7 +90,7 @@ pub struct Head(pub(crate) Register<KeyInfo>);
 
 impl Head {
     /// The write that gives the type.
-    fn leader(&self) -> Option<&Write<KeyInfo>> {
+    pub(super) fn leader(&self) -> Option<&Write<KeyInfo>> {
         let latest = || self.0.all().iter().max_by_key(|write| write.dot);
         self.0.live().max_by_key(|write| (write.created(), write.dot)).or_else(latest)
     }
@@ -115,53 +112,6 @@ impl Head {
         self.0.live().chain(self.leader()).map(Write::created).min().unwrap_or_default()
     }
 
-    /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was created after
-    /// the deadline, or without any. The expiry then counts as a delete that came first.
-    pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
-        let Some(deadline) = self.deadline().filter(|deadline| *deadline < now_ms) else { return false };
-        let is_separate = |write: &Write<KeyInfo>| write.created().millis() > deadline || !write.states_deadline();
-        rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
-    }
-
-    /// Whether the deadline has passed without the site of `unaware` knowing, and would also end that site's key when they merge.
-    /// It must not end what was written there after the returned time: see [`Head::revive`].
-    pub fn missed_by(&self, unaware: &Head, now_ms: i64) -> Option<i64> {
-        let deadline = self.deadline().filter(|deadline| *deadline < now_ms)?;
-        let outlives = unaware.kind() == self.kind() && unaware.deadline().is_none_or(|at| at > deadline);
-        if !outlives || self.merged_with(unaware).deadline() != Some(deadline) || self.expires_before(unaware, now_ms) {
-            return None;
-        }
-        // Stamps follow the fastest clock. If that is ahead by more than the TTL, all of them are after the deadline.
-        let setters = self.0.all().iter().filter(|write| write.content.deadline == Some(deadline));
-        let set_at = setters.map(|write| write.dot.born.millis()).max()?;
-        Some(if set_at < deadline { deadline } else { set_at + DELIVERY_MS })
-    }
-
-    /// Turns a missed deadline into a delete. What survives it has the `deadline` that its writer knew, and any live write to the
-    /// head takes precedence.
-    pub fn revive(&mut self, dot: Dot, deadline: Option<i64>) {
-        if let Some(kind) = self.kind() {
-            self.create(dot, kind, deadline);
-            self.cancel();
-        }
-    }
-
-    /// Whether the key has expired, and `other` is the result of [`Head::revive`] at another site.
-    pub fn is_revived_by(&self, other: &Head, now_ms: i64) -> bool {
-        self.deadline().is_some_and(|deadline| {
-            deadline < now_ms && !other.is_live() && {
-                let merged = self.merged_with(other);
-                !merged.is_live() && merged.deadline().is_none_or(|at| at > deadline)
-            }
-        })
-    }
-
-    fn merged_with(&self, other: &Head) -> Head {
-        let mut merged = self.clone();
-        merged.0.merge(&other.0);
-        merged
-    }
-
     /// Whether it has a live write.
     pub fn is_live(&self) -> bool {
         self.0.live().next().is_some()
@@ -180,7 +130,9 @@ impl Head {
     /// The deadline of an existing key is set or removed.
     pub fn set_deadline(&mut self, dot: Dot, deadline: Option<i64>) {
         if let Some(leader) = self.leader() {
-            let created = Some(leader.created()).filter(|created| *created != dot.born);
+            // It replaces the deadlines of all parts of a collection, so it extends the oldest too.
+            let created = if leader.content.kind == Kind::String { leader.created() } else { self.created() };
+            let created = Some(created).filter(|created| *created != dot.born);
             self.0.write(dot, KeyInfo { kind: leader.content.kind, created, deadline });
         }
     }
@@ -212,8 +164,27 @@ impl Root {
         self.string.merge(&other.string);
     }
 
-    /// Cancels what belongs to a type that has lost, as a delete would.
-    pub fn cancel_other_kinds(&mut self) {
+    /// Merges, and cancels what belongs to a type or a string that has lost. See also [`Cell::reconcile`].
+    pub fn reconcile(&mut self, other: &Root, now_ms: i64) {
+        self.head.0.merge(&other.head.0);
+        self.string.reconcile(&other.string, &self.head, now_ms);
+        self.cancel_other_kinds();
+        self.cancel_other_deadlines();
+    }
+
+    /// A string gets no deadline that was stated for an earlier one. That is cancelled too, or it could return without its own.
+    fn cancel_other_deadlines(&mut self) {
+        let stating = || self.head.0.live().filter(|write| write.states_deadline());
+        let Some(created) = stating().map(|write| write.created()).max() else { return };
+        let has_rival = stating().any(|write| write.created() < created);
+        if has_rival && stating().any(|it| it.content.deadline.is_some()) && self.string.descends_from(created) {
+            self.head.0.cancel_if(|write| write.created() < created);
+            self.string.writes.cancel_if(|write| write.dot.born < created);
+            self.string.drop_unused_mark();
+        }
+    }
+
+    fn cancel_other_kinds(&mut self) {
         let kind = self.head.kind();
         self.head.0.cancel_if(|write| Some(write.content.kind) != kind);
         if kind != Some(Kind::String) {
@@ -262,6 +233,7 @@ impl Codec for Root {
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         let head = Head(Register::decode(input, |_, input| KeyInfo::decode(input))?);
+        require(head.0.expired().next().is_none())?;
         Ok(Root { head, string: Cell::decode(input)? })
     }
 }

@@ -8,7 +8,7 @@
 //!        │        └─ Cell    the value of a string
 //!        └─ Cell for each field, member or list element, by its name
 //!
-//!   Cell: for each writer, at most one write and one run of increments; each is live or cancelled
+//!   Cell: for each writer, at most one write and one run of increments; each is live, expired or cancelled
 //! ```
 //!
 //! Invariants
@@ -21,6 +21,7 @@
 //! | Stamps, writers | `stamp.rs` |
 //! | Writes; increments | `register.rs`; `counter.rs` |
 //! | Values; types and deadlines | `cell.rs`; `head.rs` |
+//! | Deadlines that have passed | `expiry.rs` |
 //! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
 //! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
@@ -32,6 +33,7 @@ mod cell;
 pub mod codec;
 mod counter;
 mod delta;
+mod expiry;
 mod head;
 pub mod patch;
 pub mod position;
@@ -45,6 +47,7 @@ pub use codec::Malformed;
 pub(crate) use codec::codec_of as codec;
 pub use counter::Amount;
 pub use delta::{Delta, DeltaWriter, Header};
+pub use expiry::ExpiryMark;
 pub use head::{Head, Kind, Root};
 pub use stamp::{Cancelled, Dot, Stamp, Writer};
 pub use stored::Stored;
