@@ -1,10 +1,10 @@
 //! The top-level modules of `node` and of `service` form a strict order, and so no cycle.
 //!
-//! Cargo forbids cycles between crates, but not between the modules of one. The order is the table in the crate's `lib.rs`: a module
-//! may use only those before it. Tests may use any.
+//! Cargo forbids cycles between crates, but not between the modules of one. The order is the table in the crate's
+//! `lib.rs`: a module may use only those before it. Tests may use any.
 //!
-//! A method needs no import, so an `impl` block in a later module would hide a cycle. The two types that most modules use are
-//! therefore implemented only in their own.
+//! A method needs no import, so an `impl` block in a later module would hide a cycle. The two types that most modules
+//! use are therefore implemented only in their own.
 
 use std::path::Path;
 

@@ -10,8 +10,9 @@
 //! stores an argument. A request that outlives the input buffer (parked or blocked)
 //! becomes an [`OwnedArgs`]: one block of bytes and one of ranges.
 //!
-//! A request that is nearly all one long argument (a SET of a megabyte) lies in memory that can be shared. Whoever stores
-//! the argument, journals it or sends it on asks [`Args::share`] first, and so it is never copied behind the socket.
+//! A request that is nearly all one long argument (a SET of a megabyte) lies in memory that can be shared. Whoever
+//! stores the argument, journals it or sends it on asks [`Args::share`] first, and so it is never copied behind the
+//! socket.
 //!
 //! Invariants
 //! 1. Every range lies inside `buf`.

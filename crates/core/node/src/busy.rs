@@ -1,6 +1,7 @@
 //! The long-running operations of all threads: what `SCRIPT KILL` ends, and what other clients get `-BUSY` for.
 //!
-//! `run/execution/busy.rs` serves other clients while one runs, and `run/script/keeping.rs` lets a long script hold only its keys.
+//! `run/execution/busy.rs` serves other clients while one runs, and `run/script/keeping.rs` lets a long script hold
+//! only its keys.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};

@@ -74,7 +74,8 @@ pub(crate) enum Role {
     Member(&'static Row),
     /// A command on the keys that it names. Consecutive ones share one commit.
     Data(&'static Row, Handler),
-    /// `MULTI` and `EXEC`. With only data commands between them they share that commit too, and otherwise they are members.
+    /// `MULTI` and `EXEC`. With only data commands between them they share that commit too, and otherwise they are
+    /// members.
     Multi(&'static Row),
     Exec(&'static Row),
 }

@@ -284,7 +284,8 @@ impl Client {
         })
     }
 
-    /// Whether other threads may write to its socket: it is idle and expects messages or the reply to a blocked command.
+    /// Whether other threads may write to its socket: it is idle and expects messages or the reply to a blocked
+    /// command.
     pub fn may_rest(&self) -> bool {
         self.out.is_empty() && self.will_rest()
     }

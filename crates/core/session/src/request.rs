@@ -9,9 +9,9 @@
 //! | [`Wait`] | The request | Resumed by |
 //! |---|---|---|
 //! | `Parked` | has not run, and starts again with its checks | see [`Obstacle`] |
-//! | `Replicated` | was sent to the replicas, and runs when they have it | `Message::Acknowledged`, its deadline, a role change |
+//! | `Replicated` | runs when the replicas have it | `Message::Acknowledged`, its deadline, a role change |
 //! | `Keys` | is blocked, as `BLPOP` | a write to one of its keys, its deadline, `Message::Unblock` |
-//! | `Replicas`, `Durable`, `Condition` | is blocked, as `WAIT` | `Message::Acknowledged`, its deadline, `Message::Unblock` |
+//! | `Replicas`, `Durable`, `Condition` | is blocked, as `WAIT` | an acknowledgement, its deadline, `Message::Unblock` |
 //! | `Action` | continues on another thread, as `SAVE` | `Message::Answered` |
 //! | `Output` | has not been parsed | the client reading its replies, or its deadline |
 //! | `HotLock` | has not been parsed | its thread getting the hot lock |

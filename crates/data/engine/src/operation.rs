@@ -1,17 +1,17 @@
 //! An operation of execution: what runs atomically.
 //!
-//! One command, one EXEC, one script or one served blocked client. An operation has its shards, one `now`, and one log; it runs
-//! its commands, then commits: one append to the journal, the events to their subscribers, and the clients that it has made
-//! ready. Each of those is an operation of its own, run under the same locks and journalled right behind, never inside the frame
-//! of the operation that woke it.
+//! One command, one EXEC, one script or one served blocked client. An operation has its shards, one `now`, and one log;
+//! it runs its commands, then commits: one append to the journal, the events to their subscribers, and the clients that
+//! it has made ready. Each of those is an operation of its own, run under the same locks and journalled right behind,
+//! never inside the frame of the operation that woke it.
 //!
 //! ```text
 //!   locks held ─┬─ call ─┬─ call ─┬─ … ─┬─ commit: journal append ─┬─ events ─┬─ serve waiter ─┬─ … ─┬─ locks released
 //!               │ expired DELs, then the command's own records     │          │  (its own append)
 //! ```
 //!
-//! The commands of a pipelined group share one [`Operation`] and one append ([`Operation::end_command`]). For the journal's readers
-//! and for subscribers each is an operation of its own.
+//! The commands of a pipelined group share one [`Operation`] and one append ([`Operation::end_command`]). For the
+//! journal's readers and for subscribers each is an operation of its own.
 
 mod blocked;
 mod footprint;
@@ -34,8 +34,8 @@ use self::footprint::Footprint;
 pub use self::messages::Published;
 pub use self::part::{Part, RunningPart};
 
-/// What an operation gathers until it commits. An executor lends it to its operations, one after the other; between the commands of
-/// an EXEC it stays open.
+/// What an operation gathers until it commits. An executor lends it to its operations, one after the other; between the
+/// commands of an EXEC it stays open.
 #[derive(Default, Debug)]
 pub struct Scratch {
     effects: Effects,
@@ -197,7 +197,8 @@ pub trait Hooks {
     fn served(&mut self, waiter: &Arc<WaitEntry>, reply: Reply, offset: u64);
     /// A blocked client has read keys.
     fn has_read(&mut self, _waiter: &WaitEntry, _space: &mut Space<'_>) {}
-    /// Tells clients who keep copies what has changed. `by`: the blocked client that was served; without one it was the operation itself.
+    /// Tells clients who keep copies what has changed. `by`: the blocked client that was served; without one it was the
+    /// operation itself.
     fn changed(&mut self, _changes: Changes, _offset: u64, _by: Option<&WaitEntry>) {}
     /// Frees values in the background.
     fn free(&mut self, garbage: Vec<Value>);
@@ -351,9 +352,9 @@ impl<'u> Operation<'u> {
         result
     }
 
-    /// Ends the last command as an atomic operation, so that another one can follow under the same locks. Its records wait for the
-    /// commit, unless subscribers, client-side caches or indexes must learn of it first. Returns false, and changes nothing, if it
-    /// has blocked clients to serve or a reply to finish.
+    /// Ends the last command as an atomic operation, so that another one can follow under the same locks. Its records
+    /// wait for the commit, unless subscribers, client-side caches or indexes must learn of it first. Returns false,
+    /// and changes nothing, if it has blocked clients to serve or a reply to finish.
     #[inline(always)]
     pub fn end_command(&mut self, writes: bool, hooks: &mut dyn Hooks) -> bool {
         if !self.scratch.ready.is_empty() || self.scratch.later.is_some() {
@@ -415,8 +416,9 @@ impl<'u> Operation<'u> {
         gone
     }
 
-    /// Removes fields of a hash whose time has come, at most `left`, which gets less by them, and the key with the last one (the
-    /// active expiry cycle). Replicas are told which fields; for them, too, the key goes with the last. True if more may be due.
+    /// Removes fields of a hash whose time has come, at most `left`, which gets less by them, and the key with the last
+    /// one (the active expiry cycle). Replicas are told which fields; for them, too, the key goes with the last. True
+    /// if more may be due.
     pub fn expire_fields(&mut self, key: &Key<'_>, env: &Env, left: &mut usize) -> bool {
         if self.expire(key, env) {
             return false;
@@ -444,8 +446,8 @@ impl<'u> Operation<'u> {
         *left == 0
     }
 
-    /// Removes a key because memory is short; false when there is none. Its deletion is propagated, but no change of the data
-    /// set is counted.
+    /// Removes a key because memory is short; false when there is none. Its deletion is propagated, but no change of
+    /// the data set is counted.
     pub fn evict(&mut self, key: &Key<'_>, env: &Env, lazy: bool) -> bool {
         self.drop_key(key, env, lazy, (class::EVICTED, "evicted"))
     }
@@ -503,7 +505,8 @@ impl<'u> Operation<'u> {
         if self.space.undo.is_some() {
             self.keep();
         }
-        // As in Redis, a client's cached copy is invalidated before the client gets the events and messages about the change.
+        // As in Redis, a client's cached copy is invalidated before the client gets the events and messages about the
+        // change.
         let mut end = self.append(hooks);
         self.tell_changes(hooks, end, None);
         self.notify(hooks, end);
@@ -596,8 +599,8 @@ impl<'u> Operation<'u> {
     }
 }
 
-/// Puts the deletion of keys that had expired in front of what the command itself records. Who waits in a group of such a
-/// stream is told that it is gone.
+/// Puts the deletion of keys that had expired in front of what the command itself records. Who waits in a group of such
+/// a stream is told that it is gone.
 #[cold]
 fn note_expired(
     space: &mut Space<'_>,

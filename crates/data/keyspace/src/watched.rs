@@ -1,16 +1,15 @@
 //! WATCH: who wants to know that a key has changed.
 //!
 //! EXEC fails when a watched key has been touched since WATCH. A client's [`WatchFlag`] is registered with every key it
-//! watches, in the key's shard; whatever changes the key raises the flag under the shard's lock, and EXEC reads it while
-//! it holds all watched shards, so that two transactions that watch each other's keys cannot both commit.
-//! Clients that keep copies of keys want to know it, too: see `tracked.rs`.
+//! watches, in the key's shard; whatever changes the key raises the flag under the shard's lock, and EXEC reads it
+//! while it holds all watched shards, so that two transactions that watch each other's keys cannot both commit. Clients
+//! that keep copies of keys want to know it, too: see `tracked.rs`.
 
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use smallvec::SmallVec;
-
 use structures::hash::Map;
 use structures::trim::Trim;
 
@@ -119,8 +118,8 @@ impl Watched {
         }
     }
 
-    /// Raises the flags of watched keys after FLUSHDB or SWAPDB. `what` tells of a key whether it was there, and what is
-    /// there now; `None` when its database was not concerned.
+    /// Raises the flags of watched keys after FLUSHDB or SWAPDB. `what` tells of a key whether it was there, and what
+    /// is there now; `None` when its database was not concerned.
     pub fn touch_all(&mut self, mut what: impl FnMut(DbIndex, &[u8]) -> Option<(bool, After)>) {
         for ((db, key), watches) in &mut self.keys {
             let Some((was, after)) = what(*db, key) else { continue };

@@ -20,8 +20,8 @@ pub fn until(
     Wait::Condition { poll: Box::new(Box::new(poll) as Poll), deadline }
 }
 
-/// Answers a command if it need not wait, or has to be answered `at_once`, and otherwise suspends it. Returns whether it is
-/// answered.
+/// Answers a command if it need not wait, or has to be answered `at_once`, and otherwise suspends it. Returns whether
+/// it is answered.
 pub fn answer_or_suspend(call: &mut Call<'_, '_>, wait: Wait, at_once: bool) -> bool {
     let is_answered = answer(call.executor, &wait, &mut call.client.out, at_once);
     if !is_answered {

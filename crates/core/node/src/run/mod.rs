@@ -6,8 +6,8 @@
 //!      └─► transaction, script: several commands under one set of locks, each through execution
 //! ```
 //!
-//! A stage uses only those above it in this table. `cargo xtask tidy` checks its imports and its calls of the executor's
-//! methods. The executor stores the state of every stage, so it alone names types of later ones.
+//! A stage uses only those above it in this table. `cargo xtask tidy` checks its imports and its calls of the
+//! executor's methods. The executor stores the state of every stage, so it alone names types of later ones.
 //!
 //! | Stage | Responsibility |
 //! |---|---|

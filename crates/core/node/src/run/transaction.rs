@@ -1,4 +1,5 @@
-//! A transaction that is queued, and `EXEC`. One that arrives whole may run from its pipeline's plan instead (`execution/group.rs`).
+//! A transaction that is queued, and `EXEC`. One that arrives whole may run from its pipeline's plan instead
+//! (`execution/group.rs`).
 //!
 //! `EXEC` locks the keys of all queued commands *and* all watched keys: two transactions that each watch what the other
 //! writes must not both commit.

@@ -1,4 +1,5 @@
-//! Parses several requests of a pipeline before the first one runs, so that they can be planned together (`run/locking/plan.rs`).
+//! Parses several requests of a pipeline before the first one runs, so that they can be planned together
+//! (`run/locking/plan.rs`).
 //!
 //! Invariants
 //! 1. Looking ahead changes nothing that a client could see. An error in a later request is answered after all before it

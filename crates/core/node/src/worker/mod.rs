@@ -17,7 +17,6 @@ use std::sync::{Arc, atomic::Ordering};
 
 use keyspace::UnixMillis;
 use session::{Client, ClientInfo, Flag, Message, Wait};
-
 use structures::hash::{Map, Set};
 use structures::trim::Trim;
 

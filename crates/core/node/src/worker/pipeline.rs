@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   input ─► look ahead ─►    plan    ─► execute ─ execute ─ execute ─► the rest waits: for more bytes, for a shard, for keys,
-//!              ▲                                                  │      for its next turn, or until its output is read
+//!              ▲                                                  │      for its turn, or for its reader
 //!              └──────────────────────────────────────────────────┘
 //! ```
 //!
@@ -28,7 +28,8 @@ use crate::run::locking::plan::{Cursor, Plan, Planned};
 /// How many arguments memory is kept for between requests.
 const LARGE_REQUEST: usize = 1024;
 
-/// A client's turn ends when it has taken this long, but not before so many requests: a short pipeline runs in one piece.
+/// A client's turn ends when it has taken this long, but not before so many requests: a short pipeline runs in one
+/// piece.
 const TURN_NANOS: u64 = 1_000_000;
 const TURN_REQUESTS: usize = 64;
 

@@ -1,7 +1,8 @@
 //! Applies a backlog of the primary's stream on several threads.
 //!
-//! The plain operations at the start of a large batch run as one atomic operation under all shards ([`node::import::parallel`]), with
-//! one journal append and one commit. Anything else ends that part of the batch, and is left to `stream.rs`.
+//! The plain operations at the start of a large batch run as one atomic operation under all shards
+//! ([`node::import::parallel`]), with one journal append and one commit. Anything else ends that part of the batch, and
+//! is left to `stream.rs`.
 
 use node::control::{Pause, PauseReason};
 use node::import::parallel::Plan;

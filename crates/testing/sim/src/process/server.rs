@@ -8,8 +8,8 @@
 //!   packets ─► Watcher, if it is a Sentinel
 //! ```
 //!
-//! Invariant: when an event has been handled, mailboxes are empty, everything that may leave has left, and only a slow command
-//! (`threads.rs`) holds a lock. Without one no request is parked: that would be a deadlock.
+//! Invariant: when an event has been handled, mailboxes are empty, everything that may leave has left, and only a slow
+//! command (`threads.rs`) holds a lock. Without one no request is parked: that would be a deadlock.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

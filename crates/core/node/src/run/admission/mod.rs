@@ -1,5 +1,5 @@
-//! Admission: whether a command may run. The checks are in the order of Redis, so that a command with two faults gets the
-//! same error.
+//! Admission: whether a command may run. The checks are in the order of Redis, so that a command with two faults gets
+//! the same error.
 
 pub mod limits;
 pub(crate) mod reserve;

@@ -11,11 +11,9 @@ mod scan;
 use std::sync::atomic::Ordering;
 
 use command::binding::Class;
-
 use command::registry::{Lookup, RowId};
 use command::row::{Flags, Row};
 use command::traits::Traits;
-
 use keyspace::Key;
 use resp::args::Args;
 use resp::error::{self, Error};

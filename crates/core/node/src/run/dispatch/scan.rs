@@ -15,7 +15,6 @@ use ::cluster::{Slot, View};
 use command::binding::Class;
 use command::context::Random;
 use commands::{ClusterScan, Draw, Scan, Walk};
-
 use keyspace::{Shard, ShardId};
 use resp::args::Args;
 use resp::error::{self, Error};

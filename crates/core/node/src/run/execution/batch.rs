@@ -3,7 +3,6 @@
 
 use command::registry::Lookup;
 use command::row::{Flags, Row};
-
 use engine::operation::Call as OperationCall;
 use keyspace::shadow::shadows_of;
 use keyspace::{Db, DbIndex, Space};

@@ -26,9 +26,7 @@
 use std::sync::Arc;
 
 use crate::busy::{About, LongOperation};
-
 use crate::life::shutdown::Stage;
-
 use crate::run::{Executor, Pending};
 use crate::server::{LogLevel, Server};
 

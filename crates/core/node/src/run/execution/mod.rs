@@ -1,19 +1,21 @@
-//! Execution: runs a command that is admitted and has its locks. Clients, transactions, scripts and imports all come here.
+//! Execution: runs a command that is admitted and has its locks. Clients, transactions, scripts and imports all come
+//! here.
 //!
 //! ```text
 //!   MONITOR ─► handler ─┬─► commit, unless it is part of a larger operation ─► tracking, statistics
 //!                 ▲     │
-//!                 └─────┘ its followers (`group.rs`, `sequence.rs`)
+//!                 └─────┘ its followers (`group.rs` and `sequence.rs` find them, `handover.rs` goes on to them)
 //! ```
 //!
-//! The operation's [`Purpose`] decides all that differs: a command's surroundings, whether its log is kept, and whether it
-//! commits.
+//! The operation's [`Purpose`] decides all that differs: a command's surroundings, whether its log is kept, and whether
+//! it commits.
 
 mod batch;
 pub mod busy;
 pub mod call;
 pub mod feature_call;
 mod group;
+mod handover;
 mod sequence;
 pub mod task;
 
@@ -29,7 +31,7 @@ use session::{Client, Flag};
 
 use self::busy::Meanwhile;
 use self::call::Call;
-use self::group::Finished;
+use self::handover::Finished;
 use crate::control::Control;
 use crate::handlers::{Bound, Role};
 use crate::run::admission::narrowed;
@@ -61,8 +63,8 @@ impl Executor<'_> {
         self.perform_for(self.op.purpose, client, control, ready, &mut Cursor::default(), meanwhile);
     }
 
-    /// The same with its followers. Leaves the cursor at the last command that has run, and returns where its reply begins.
-    /// It is inlined, so that a caller with a constant purpose or cursor gets only its own steps.
+    /// The same with its followers. Leaves the cursor at the last command that has run, and returns where its reply
+    /// begins. It is inlined, so that a caller with a constant purpose or cursor gets only its own steps.
     #[inline(always)]
     pub(super) fn perform_for<'c>(
         &mut self,
@@ -175,7 +177,7 @@ impl Executor<'_> {
         let mut hooks = NodeHooks { server: self.server, control, counters: self.counters, actor: self.op.actor };
         let mut finished = (cursor.followers > 0).then(|| Finished::new(control, running.from));
         if let Some(finished) = &mut finished
-            && purpose == Purpose::Client
+            && matches!(cursor.requests[0].role, Role::Multi(_))
         {
             running.open_transaction(client, &hooks, cursor, finished);
         }

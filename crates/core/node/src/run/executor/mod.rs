@@ -184,7 +184,8 @@ impl<'s> Executor<'s> {
         own_attempt(task, self.me)
     }
 
-    /// The control command in progress was rolled back. Its handler returns without a reply, and the request starts again.
+    /// The control command in progress was rolled back. Its handler returns without a reply, and the request starts
+    /// again.
     pub fn request_restart(&mut self, client: &mut Client, rerun: Rerun) {
         client.request.progress_mut().rerun = Some(rerun);
         self.op.interruption = Some(Outcome::Restart);

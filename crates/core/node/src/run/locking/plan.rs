@@ -69,7 +69,8 @@ impl<'i> Plan<'i> {
         self.requests.push(Planned { args, id, role, keys: (first, self.keys.len()) });
     }
 
-    /// Leaves a transaction whose `EXEC` is missing to the next plan, where it may be whole. It stays if it comes first.
+    /// Leaves a transaction whose `EXEC` is missing to the next plan, where it may be whole. It stays if it comes
+    /// first.
     #[inline]
     pub fn postpone_open_transaction(&mut self) {
         if self.open_transaction > 0 {

@@ -6,12 +6,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use command::row::Row;
-
 use resp::args::Args;
 use session::{Client, FileInput, FileRead, Message};
 
 use crate::run::Executor;
-
 use crate::server::Server;
 
 type Read = fn(&Server) -> FileInput;
