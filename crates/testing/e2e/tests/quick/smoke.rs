@@ -64,7 +64,7 @@ fn sentinels_discover_each_other_and_fail_over_on_request() {
 
 #[test]
 fn a_cluster_redirects_replicates_and_fails_over_on_request() {
-    let cluster = Builder::ours().cluster(3, 1);
+    let cluster = Builder::ours().failure_timeout_ms(600_000).cluster(3, 1);
     let primary = &cluster.nodes[0];
     let mut client = Client::new(Endpoint::servers([primary]));
     let keys: Vec<String> = (0..30).map(|n| format!("key:{n}")).collect();
