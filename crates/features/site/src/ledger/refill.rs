@@ -141,10 +141,14 @@ impl Refill {
 impl Ledger {
     /// Compares this node with one of a peer, by their standings and their numbers of keys. Protocol 1 reports no number.
     pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, Option<u64>), now_ms: u64) {
+        let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
         if self.is_asking(now_ms) {
-            // A slot that is being migrated gets no heartbeat.
+            // A heartbeat is journaled later than the keys before it, so only the peer may remember the first one.
+            let may_have_met = is_new && keys.0 > 0;
             let unheard = both.zip(&self.heard_ms(peer), |(mine, theirs), heard_ms| {
-                heard_ms == 0 && mine.heard.born != Stamp::NEVER && [mine.role, theirs.role] == [Role::Stable; 2]
+                let has_met = mine.heard.born != Stamp::NEVER || may_have_met && theirs.pushed.born != Stamp::NEVER;
+                // A slot that is being migrated gets no heartbeat.
+                heard_ms == 0 && has_met && [mine.role, theirs.role] == [Role::Stable; 2]
             });
             let awaited = self.refill.awaited.entry(peer.to_owned()).or_default();
             let slots = awaited.slots.zip(&unheard, |is_awaited, is_unheard| is_awaited || is_unheard);
@@ -156,7 +160,6 @@ impl Ledger {
         let has_met_any = self.has_met_any();
         let (refill, (my_keys, their_keys)) = (&mut self.refill, keys);
         let has_just_started = !has_heard && refill.started_ms.is_some_and(|since| now_ms < since + STARTED_MS);
-        let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
         let is_joining = !has_met_any && (has_just_started || refill.is_refused || my_keys == 0);
         // A node that has served on its own for long stops only for a peer that has much more.
         let has_less = their_keys.map_or(is_joining, |theirs| theirs > if is_joining { my_keys } else { 2 * my_keys });
@@ -238,6 +241,20 @@ mod tests {
         assert_eq!(ledger.serving(20_000), Serving::Refilling);
         ledger.refill.hear("us", &BySlot::all(true), true);
         assert_eq!(ledger.serving(20_000), Serving::Open);
+    }
+
+    #[test]
+    fn it_also_waits_if_only_the_peer_remembers_that_they_have_met() {
+        let met = Dot { born: Stamp(9), writer: Writer(2) };
+        for (pushed, serving) in [(met, Serving::Refilling), (Dot::default(), Serving::Open)] {
+            let mut ledger = restarted();
+            ledger.peers.insert("us".into(), BySlot::default());
+            let theirs = Standing { role: Role::Stable, pushed, ..Standing::default() };
+            let both = ledger.standing("us", u64::MAX).map(|mine| (mine, theirs));
+            ledger.compare("us", &both, (1, Some(0)), 0);
+            ledger.refill.has_asked = true;
+            assert_eq!(ledger.serving(WAIT_MS), serving);
+        }
     }
 
     #[test]

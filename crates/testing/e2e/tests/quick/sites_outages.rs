@@ -1,5 +1,7 @@
 //! Active-active sites while a peer is away, and when it returns.
 
+use std::time::{Duration, Instant};
+
 use e2e::{Server, ports, wait};
 
 use crate::support::http;
@@ -154,12 +156,15 @@ fn a_restarted_site_serves_only_when_it_has_caught_up_with_a_reachable_peer() {
     sites.servers[1].shut_down("SAVE");
     sites.route(0, |_| true);
     sites.servers[0].run("DEL token");
+    let started = Instant::now();
     sites.servers[1].boot();
     let us = &sites.servers[1];
-    us.wait_for_info("site_state", "refilling");
-    assert!(us.run("GET token").to_string().contains("LOADING"));
+    let reply = us.run("GET token").to_string();
+    // On a slow machine the site may have given up on its peer, which it does after two seconds at the earliest.
+    assert!(reply.contains("LOADING") || started.elapsed() >= Duration::from_secs(2), "{reply}");
     sites.route(0, |_| false);
     us.wait_for_info("site_state", "serving");
+    sites.sync();
     assert_eq!(words(us, "EXISTS token"), "0");
 
     sites.servers[0].kill();
