@@ -42,12 +42,7 @@ impl Inbound {
     /// round fails.
     pub fn receive(&mut self, site: &Site, args: &Args<'_>) -> Result<Option<Round>, Error> {
         let (mut body, postponed) = (std::mem::take(&mut self.body), self.postponed.take());
-        let mut ledger = site.ledger.lock();
-        site.accept(&ledger, self.peer.as_bytes())?;
-        if !self.is_current {
-            ledger.refill.note_progress(&self.peer, site.clock.monotonic_ms());
-        }
-        drop(ledger);
+        site.accept(&site.ledger.lock(), self.peer.as_bytes())?;
         let (sequence, remaining) =
             number::parse_u64(args.at(2)).zip(number::parse_u64(args.at(3))).ok_or(MALFORMED)?;
         if sequence != self.sequence {
@@ -62,6 +57,7 @@ impl Inbound {
         }
         if remaining > 0 {
             (self.body, self.sequence) = (body, sequence + 1);
+            self.note_progress(site);
             return Ok(None);
         }
         Round::parse(&body, site.databases).map(Some).ok_or(MALFORMED)
@@ -91,9 +87,17 @@ impl Inbound {
             }
         }
         self.sequence += 1;
+        self.note_progress(site);
         self.is_current |= round.cut.as_ref().is_some_and(|cut| cut.slots.any(|is_complete| is_complete));
         round.cut.iter().for_each(|cut| site.ledger.lock().note_cut(&self.peer, cut));
         Ok((!redirected.is_empty()).then(|| redirected.to_bytes()))
+    }
+
+    /// A refused round must not count: its sender repeats it without end, and a restarted node would never serve.
+    fn note_progress(&self, site: &Site) {
+        if !self.is_current {
+            site.ledger.lock().refill.note_progress(&self.peer, site.clock.monotonic_ms());
+        }
     }
 }
 
