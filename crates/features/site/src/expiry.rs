@@ -1,8 +1,8 @@
 //! When active expiry drops a key or field, and whether that is final.
 //!
-//! It is final once the wall clock in each peer's last heartbeat has passed the deadline, so active expiry waits for that. It does
-//! not wait for an absent peer if the key was created after its link broke, or if memory is short. Then the peer can still bring
-//! the key back (`crdt/expiry.rs`).
+//! It is final once the wall clock in each peer's last heartbeat has passed the deadline, so active expiry waits for
+//! that. It does not wait for an absent peer if the key was created after its link broke, or if memory is short. Then
+//! the peer can still bring the key back (`crdt/expiry.rs`).
 
 use std::cell::RefCell;
 use std::sync::atomic::Ordering;

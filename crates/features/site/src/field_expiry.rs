@@ -15,7 +15,8 @@ const PER_STEP: usize = 512;
 const RETRY_MS: i64 = 500;
 
 impl Site {
-    /// Up to `most` fields of a due hash that may be dropped now. The caller runs an `HDEL` of them with [`expire_fields`].
+    /// Up to `most` fields of a due hash that may be dropped now. The caller runs an `HDEL` of them with
+    /// [`expire_fields`].
     pub fn due_fields(&self, space: &mut Space<'_>, key: &Key<'_>, most: usize) -> Vec<Vec<u8>> {
         // Each step begins elsewhere, so that fields that must wait do not hide the others.
         let draw = self.clock.tick().0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 1;

@@ -1,7 +1,7 @@
 //! Records what a client's write has done, in the shadows of its keys.
 //!
 //! ```text
-//!   expired keys are dropped ─► intent: what may happen to each key ─► handler ─► edit: the shadow follows the key ─► notes
+//!   drop expired keys ─► intent: what may happen to each key ─► handler ─► edit: the shadow follows the key ─► notes
 //! ```
 //!
 //! Handlers do not know of sites. Shadows and notes are changed within the command's atomic operation, so a script that is rolled

@@ -15,7 +15,7 @@
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
-//!   sessions   yes           clients of single sites also create keys and fields with a TTL; one that a site extends must stay
+//!   sessions   yes           single sites also get keys and fields with a TTL; one that a site extends must stay
 //!   max-backlog 3000         bytes of unsettled changes that an idle site keeps during a last outage
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
 //!   history    complete      the faults give no cause to lose a write, so the final primaries must have every acknowledged one

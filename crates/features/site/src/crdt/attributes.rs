@@ -4,10 +4,10 @@
 //! |---|---|
 //! | `HEXPIRE`, `HSETEX`, `HPERSIST` | a time, or "none". It cancels the statements that it has seen |
 //! | `HSET` | "none". That takes no entry: a write states it until `stated` has an entry of its writer that is at least as new |
-//! | `HINCRBY`, `HSETEX KEEPTTL` | nothing. It notes the deadline in `kept`, so that a value that survives a delete still expires |
+//! | `HINCRBY`, `HSETEX KEEPTTL` | nothing. It notes it in `kept`, so that what survives a delete still expires |
 //!
-//! The longest live statement applies, and without one the longest live entry of `kept`. What was stated for a value that
-//! a later write has beaten does not count: see `Cell::yield_to`.
+//! The longest live statement applies, and without one the longest live entry of `kept`. What was stated for a value
+//! that a later write has beaten does not count: see `Cell::yield_to`.
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};

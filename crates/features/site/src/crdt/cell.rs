@@ -205,7 +205,8 @@ impl Cell {
         Some(may_unite.then(|| self.union(latest)).flatten().map_or(Cow::Borrowed(latest), Cow::Owned))
     }
 
-    /// Whether the string that it shows is known to be the one that was created at this stamp, and no union with others.
+    /// Whether the string that it shows is known to be the one that was created at this stamp, and no union with
+    /// others.
     pub(super) fn descends_from(&self, created: Stamp) -> bool {
         let mut later = self.writes.live().filter(|write| write.dot.born >= created);
         match (later.next(), later.next()) {

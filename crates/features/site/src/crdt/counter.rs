@@ -93,7 +93,8 @@ impl Codec for Amount {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 struct Tally {
-    /// 1 after the first increment, and then the stamp of the latest. Releases up to 0.5.0 count the increments instead.
+    /// 1 after the first increment, and then the stamp of the latest. Releases up to 0.5.0 count the increments
+    /// instead.
     version: u64,
     amount: Amount,
 }
@@ -144,7 +145,8 @@ impl Run {
         self.deleted < self.cancelled
     }
 
-    /// The run that replaces a cancelled one. It takes over an expired integer, which an extension can still bring back.
+    /// The run that replaces a cancelled one. It takes over an expired integer, which an extension can still bring
+    /// back.
     fn after(self, new: Run) -> Run {
         if !self.has_expired() || self.cancelled.amount.float != 0 {
             return new;

@@ -1,11 +1,11 @@
 //! What a deadline does once it has passed. Keys and hash fields follow one rule.
 //!
-//! **A passed deadline ends all that was written before it, unless a site has extended it.** If a site that did not know of the
-//! deadline has written after it, the deadline counts as a delete instead: what that site has added survives, with the deadline that
-//! it knew.
+//! **A passed deadline ends all that was written before it, unless a site has extended it.** If a site that did not
+//! know of the deadline has written after it, the deadline counts as a delete instead: what that site has added
+//! survives, with the deadline that it knew.
 //!
-//! A site often has to drop an expired value before it has heard from every peer: to free memory, or because a client writes the
-//! key again. Its entries are then *expired*, and their cell has an [`ExpiryMark`].
+//! A site often has to drop an expired value before it has heard from every peer: to free memory, or because a client
+//! writes the key again. Its entries are then *expired*, and their cell has an [`ExpiryMark`].
 //!
 //! ```text
 //!   live ── its deadline passes ──► expired ── a delete, or it settles ──► cancelled
@@ -13,8 +13,8 @@
 //!    └─ a peer has it, and an extension ┘
 //! ```
 //!
-//! An expired entry is shown and merged like a cancelled one, except at a site that has an extension. That keeps its live entry,
-//! so its state differs from what it has received, and it sends the value back as any other correction.
+//! An expired entry is shown and merged like a cancelled one, except at a site that has an extension. That keeps its
+//! live entry, so its state differs from what it has received, and it sends the value back as any other correction.
 
 use crate::crdt::attributes::Attributes;
 use crate::crdt::head::KeyInfo;
@@ -69,16 +69,16 @@ impl Head {
         !mark.is_of_field && of_that_key.any(|write| mark.is_before(write.content.deadline))
     }
 
-    /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was created after
-    /// the deadline, or without any. The expiry then counts as a delete that came first.
+    /// Whether the key has expired without knowing of `rival`, which is another key of the same name: one that was
+    /// created after the deadline, or without any. The expiry then counts as a delete that came first.
     pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
         let Some(deadline) = self.deadline().filter(|deadline| *deadline < now_ms) else { return false };
         let is_separate = |write: &Write<KeyInfo>| write.created().millis() > deadline || !write.states_deadline();
         rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
     }
 
-    /// Whether the deadline has passed without the site of `unaware` knowing, and would also end that site's key when they merge.
-    /// It must not end what was written there after the returned time: see [`Head::revive`].
+    /// Whether the deadline has passed without the site of `unaware` knowing, and would also end that site's key when
+    /// they merge. It must not end what was written there after the returned time: see [`Head::revive`].
     pub fn missed_by(&self, unaware: &Head, now_ms: i64) -> Option<i64> {
         let deadline = self.deadline().filter(|deadline| *deadline < now_ms)?;
         let outlives = unaware.kind() == self.kind() && unaware.deadline().is_none_or(|at| at > deadline);
@@ -88,8 +88,8 @@ impl Head {
         missed_from(deadline, self.0.all().iter().filter(|write| write.content.deadline == Some(deadline)))
     }
 
-    /// Turns a missed deadline into a delete. What survives it has the `deadline` that its writer knew, and any live write to the
-    /// head takes precedence.
+    /// Turns a missed deadline into a delete. What survives it has the `deadline` that its writer knew, and any live
+    /// write to the head takes precedence.
     pub fn revive(&mut self, dot: Dot, deadline: Option<i64>) {
         if let Some(kind) = self.kind() {
             self.create(dot, kind, deadline);

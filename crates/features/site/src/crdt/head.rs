@@ -172,7 +172,8 @@ impl Root {
         self.cancel_other_deadlines();
     }
 
-    /// A string gets no deadline that was stated for an earlier one. That is cancelled too, or it could return without its own.
+    /// A string gets no deadline that was stated for an earlier one. That is cancelled too, or it could return without
+    /// its own.
     fn cancel_other_deadlines(&mut self) {
         let stating = || self.head.0.live().filter(|write| write.states_deadline());
         let Some(created) = stating().map(|write| write.created()).max() else { return };

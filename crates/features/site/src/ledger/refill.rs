@@ -27,7 +27,8 @@ const WAIT_MS: u64 = 2_000;
 /// For how long a node counts as just started.
 const STARTED_MS: u64 = 10_000;
 
-/// For how long a peer that has answered may send nothing. It needs that long to replace a connection that is half open.
+/// For how long a peer that has answered may send nothing. It needs that long to replace a connection that is half
+/// open.
 const STALLED_MS: u64 = 10_000;
 
 /// What a node does with commands on data. Only an open one is ready.

@@ -27,7 +27,8 @@ const FORMS: &[Form] = &[
     Form { create: "HSET K f v; PEXPIRE K T", probe: "HEXISTS K f", extend: "EXPIRE K 3600", disturb: "HSET K g v" },
     Form { create: "SADD K a; PEXPIRE K T", probe: "SISMEMBER K a", extend: "PERSIST K", disturb: "SREM K b" },
     Form { create: "RPUSH K a; PEXPIRE K T", probe: "LLEN K", extend: "EXPIRE K 3600", disturb: "LREM K 0 b" },
-    Form { create: "HSETEX K PX T FIELDS 1 f v", probe: "HEXISTS K f", extend: "HEXPIRE K 3600 FIELDS 1 f", disturb: "HSET K g v" },
+    Form { create: "HSETEX K PX T FIELDS 1 f v", probe: "HEXISTS K f",
+           extend: "HEXPIRE K 3600 FIELDS 1 f", disturb: "HSET K g v" },
 ];
 
 /// What the clients of all sites have done to sessions.
