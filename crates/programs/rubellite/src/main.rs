@@ -26,12 +26,9 @@
 
 #![forbid(unsafe_code)]
 
-mod backup;
-mod identity;
 mod links;
 mod manual;
 mod names;
-mod pod_init;
 mod proxy;
 mod server;
 mod usage;
@@ -154,10 +151,10 @@ fn main() -> ExitCode {
         Program::Down => topology::down_main(&args),
         Program::Adopt => adopt::main(&args),
         Program::Upgrade => adopt::upgrade_main(&args, env!("RUBELLITE_SOURCE_ID")),
-        Program::Restore => backup::restore_main(&args),
-        Program::Archive => backup::archive_main(&args),
+        Program::Restore => backup::restore_main(&args, server::offline),
+        Program::Archive => backup::archive_main(&args, server::offline),
         Program::ResetIdentity => identity::main(&args),
-        Program::PodInit => pod_init::main(&args),
+        Program::PodInit => pod_init::main(&args, server::offline),
         Program::Console => console::main(&args),
         Program::Doctor => inspect::doctor_main(&args),
         Program::Top => inspect::top_main(&args),

@@ -32,5 +32,5 @@ pub mod tls;
 mod traces;
 mod watchdog;
 
-pub use offline::{offline, offline_with};
+pub use offline::offline;
 pub use start::{main, sentinel_main};

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Once};
 
 use archive::format::BaseInfo;
-use command::registry::{Mode, Registry};
+use command::registry::Registry;
 use config::Config;
 use newtypes::LogLevel;
 use node::server::Server;
@@ -17,18 +17,8 @@ use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};
 use super::settings;
 
-/// An empty server that can hold this base, and saves to `dump`. A cluster node keeps its own state in the directory `scratch`.
-pub fn offline(info: &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<Server, String> {
-    offline_with(Registry::new(Mode::Server), info, dump, scratch)
-}
-
-/// As [`offline`], with renamed commands.
-pub fn offline_with(
-    registry: Registry,
-    info: &BaseInfo,
-    dump: &Path,
-    scratch: Option<&Path>,
-) -> Result<Server, String> {
+/// The [`backup::Offline`] of a process that runs no other server.
+pub fn offline(registry: Registry, info: &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<Server, String> {
     static PROCESS: Once = Once::new();
     PROCESS.call_once(|| {
         structures::hash::seed(entropy::seed(), entropy::seed());

@@ -225,7 +225,7 @@ pub fn enter(path: &[u8]) -> Result<Vec<u8>, Reason> {
     let failed = |e: io::Error| Reason::new(errno::text(&e));
     std::env::set_current_dir(OsStr::from_bytes(path)).map_err(failed)?;
     let dir = std::env::current_dir().map_err(failed)?;
-    crate::identity::in_use::WORKING.take(Path::new("."));
+    identity::in_use::WORKING.take(Path::new("."));
     Ok(dir.as_os_str().as_bytes().to_vec())
 }
 

@@ -13,6 +13,7 @@ use cluster::Cluster;
 use command::registry::{Mode as CommandMode, Registry};
 use config::directives::process::Supervised;
 use config::{CommandLine, Config, Included, LineError, Loaded, Mode, Reason, Surroundings};
+use identity::in_use;
 use node::server::Server;
 use node::users;
 use persistence::load::LoadError;
@@ -29,7 +30,6 @@ use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
 use super::settings::{self, Outside, Title};
 use super::{console, control, page, replica, sentinel, site, thread, traces};
-use crate::identity::in_use;
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -9,6 +9,8 @@
 //!
 //! The file is written last. A volume without it has never run a server, so an interrupted restore can start again.
 
+#![forbid(unsafe_code)]
+
 mod copied;
 mod error;
 mod primary;
@@ -22,6 +24,7 @@ use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use backup::Offline;
 use client::{Address, Caller, Client, Options, Security};
 use runtime::files;
 
@@ -61,14 +64,14 @@ const LEARNED: &[&str] = &[
 const TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
 
 /// Returns the exit code.
-pub fn main(args: &[OsString]) -> i32 {
+pub fn main(args: &[OsString], offline: Offline) -> i32 {
     match args {
         [_, flag] if flag == "--help" || flag == "-h" => {
             print!("{HELP}");
             0
         }
         [_, host, settings, directory] => {
-            let result = run(&host.to_string_lossy(), Path::new(settings), Path::new(directory));
+            let result = run(&host.to_string_lossy(), Path::new(settings), Path::new(directory), offline);
             i32::from(result.inspect_err(|error| eprintln!("rubellite pod-init: {error}")).is_err())
         }
         _ => {
@@ -78,7 +81,7 @@ pub fn main(args: &[OsString]) -> i32 {
     }
 }
 
-fn run(host: &str, mount: &Path, directory: &Path) -> Result<(), Error> {
+fn run(host: &str, mount: &Path, directory: &Path, offline: Offline) -> Result<(), Error> {
     let settings = retry(|| read_settings(host, mount))?;
     let is_sentinel = settings.sentinels.iter().any(|sentinel| sentinel == host);
     let path = directory.join(CONFIG);
@@ -86,7 +89,7 @@ fn run(host: &str, mount: &Path, directory: &Path) -> Result<(), Error> {
     let mut lines = match &previous {
         Some(text) => learned(text, host, &settings, directory)?,
         None if is_sentinel => retry(|| with_peers(host, mount, primary::for_sentinel))?,
-        None => first_start(host, mount, directory)?,
+        None => first_start(host, mount, directory, offline)?,
     };
     if restored_shard(&settings, host).is_some_and(|(_, note)| previous.is_some() && !lines.contains(&note)) {
         return Err(Error::VolumeInUse);
@@ -168,7 +171,7 @@ fn restored_shard(settings: &Settings, host: &str) -> Option<(usize, String)> {
 }
 
 /// Prepares a volume that has never run a server, and returns the lines for its configuration.
-fn first_start(host: &str, mount: &Path, directory: &Path) -> Result<Vec<String>, Error> {
+fn first_start(host: &str, mount: &Path, directory: &Path, offline: Offline) -> Result<Vec<String>, Error> {
     // A person may have put data files there, or have left the restore to the server.
     let restores_itself = read(&mount.join("server.conf"))?.lines().any(|line| line == "archive-restore-on-start yes");
     let needs_data = |settings: &Settings| {
@@ -191,7 +194,7 @@ fn first_start(host: &str, mount: &Path, directory: &Path) -> Result<Vec<String>
         let is_unused = |error: &Error| {
             !settings.had_data() && matches!(error, Error::Restore(archive::Error::NoArchive | archive::Error::Empty))
         };
-        match restore::from_own_archive(url, directory) {
+        match restore::from_own_archive(url, directory, offline) {
             Ok(()) => is_restored = true,
             Err(error) if !is_unused(&error) && !settings.may_start_empty => return Err(error),
             Err(error) => eprintln!("Starting without data from the archive: {error}"),
@@ -200,7 +203,7 @@ fn first_start(host: &str, mount: &Path, directory: &Path) -> Result<Vec<String>
     let mut lines = Vec::from_iter((primary != host).then(|| format!("replicaof {primary} {}", settings.port)));
     if let Some((source, (shard, note))) = settings.restore.as_ref().zip(restored_shard(&settings, host)) {
         if !is_restored {
-            restore::from_backup(&settings, source, shard, directory)?;
+            restore::from_backup(&settings, source, shard, directory, offline)?;
         }
         lines.push(note);
     }
@@ -270,7 +273,7 @@ mod tests {
         {
             fs::write(directory.path().join(name), text).unwrap();
         }
-        run(host, directory.path(), directory.path())?;
+        run(host, directory.path(), directory.path(), |_, _, _, _| unreachable!("no archive here has a base"))?;
         read(&directory.path().join(CONFIG))
     }
 

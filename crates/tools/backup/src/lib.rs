@@ -5,6 +5,8 @@
 //!           └─► snapshots ────┴─► live ─► router    a running deployment
 //! ```
 
+#![forbid(unsafe_code)]
+
 mod files;
 mod job;
 mod live;
@@ -19,14 +21,21 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use archive::catalog::Catalog;
+use archive::format::BaseInfo;
 use archive::plan::Point;
 use archive::{Error, Store};
 use archive_store::Retries;
+use command::registry::Registry;
+use node::server::Server;
 
 use self::job::Job;
 use self::live::Writer;
 use self::options::Options;
 use self::output::{complain, failed, say};
+
+/// Builds an empty server without threads or sockets, which can hold this base and saves to `dump`. A cluster node
+/// keeps its own state in the directory `scratch`. The binary supplies it, because it implements the platform.
+pub type Offline = fn(Registry, &BaseInfo, dump: &Path, scratch: Option<&Path>) -> Result<Server, String>;
 
 const ARCHIVE: &str = "\
 Usage: rubellite archive list|verify <url or directory>
@@ -60,18 +69,18 @@ fn open(url: &OsStr) -> Result<(Box<dyn Store>, Catalog), Error> {
 }
 
 /// `rubellite restore`: the exit code.
-pub fn restore_main(args: &[OsString]) -> i32 {
+pub fn restore_main(args: &[OsString], offline: Offline) -> i32 {
     if wants_help(args) {
         say(options::help().trim_end());
         return 0;
     }
-    let result = Options::parse(&args[1..]).map_err(Error::Local).and_then(|options| restore(&options));
+    let result = Options::parse(&args[1..]).map_err(Error::Local).and_then(|options| restore(&options, offline));
     result.map_or_else(|cause| fail("restore", cause), |()| 0)
 }
 
-fn restore(options: &Options) -> Result<(), Error> {
+fn restore(options: &Options, offline: Offline) -> Result<(), Error> {
     let Some(directory) = options.directory() else {
-        let mut writer = Writer::connect(options)?;
+        let mut writer = Writer::connect(options, offline)?;
         let result = match options.snapshots.is_empty() {
             true => run_jobs(options, |job| writer.restore(job)),
             false => options.snapshots.iter().try_for_each(|file| writer.restore_snapshot(file)),
@@ -79,7 +88,7 @@ fn restore(options: &Options) -> Result<(), Error> {
         return writer.finish(result);
     };
     files::check_empty(directory)?;
-    run_jobs(options, |job| files::restore(job, directory))?;
+    run_jobs(options, |job| files::restore(job, directory, offline))?;
     say(format_args!("Restored into {}", directory.display()));
     Ok(())
 }
@@ -92,6 +101,7 @@ pub fn restore_shard(
     shard: usize,
     addresses: &[String],
     directory: &Path,
+    offline: Offline,
 ) -> Result<(), Error> {
     let mut words: Vec<OsString> = vec![url.into(), directory.into()];
     words.extend(time.into_iter().flat_map(|time| ["--to-time".into(), time.into()]));
@@ -112,7 +122,7 @@ pub fn restore_shard(
     }
     options.shards.extend(catalog.format.cluster.then(|| (shard + 1).to_string()));
     options.addresses = (1..=shards).map(|number| number.to_string()).zip(addresses.iter().cloned()).collect();
-    restore(&options)
+    restore(&options, offline)
 }
 
 /// Plans again after each damaged object, because another base or an overlapping log may give the same data.
@@ -151,17 +161,17 @@ fn run_jobs(options: &Options, mut run: impl FnMut(&mut Job<'_>) -> Result<(), E
 }
 
 /// `rubellite archive`: the exit code.
-pub fn archive_main(args: &[OsString]) -> i32 {
+pub fn archive_main(args: &[OsString], offline: Offline) -> i32 {
     if wants_help(args) {
         say(ARCHIVE.trim_end());
         return 0;
     }
-    type Action = fn(&dyn Store, Catalog) -> Result<bool, Error>;
-    let (run, url) = match args {
-        [_, action, url] if action == "list" => (report::list as Action, url),
-        [_, action, url] if action == "verify" => (report::verify as Action, url),
+    let result = match args {
+        [_, action, url] if action == "list" => open(url).and_then(|(store, catalog)| report::list(&*store, catalog)),
+        [_, action, url] if action == "verify" => {
+            open(url).and_then(|(store, catalog)| report::verify(&*store, catalog, offline))
+        }
         _ => return fail("archive", "expected 'list' or 'verify' and a URL; see --help"),
     };
-    let result = open(url).and_then(|(store, catalog)| run(&*store, catalog));
     result.map_or_else(|cause| fail("archive", cause), |is_sound| i32::from(!is_sound))
 }

@@ -11,12 +11,13 @@ use newtypes::Slot;
 use service::drive::restore::{MovedKey, Restore};
 use tempfile::TempDir;
 
+use super::Offline;
 use super::job::Job;
 use super::output::{failed, progress_bar, say};
-use crate::server::offline_with;
 
 pub struct Replayer<'a> {
     job: &'a Job<'a>,
+    pub offline: Offline,
     /// For temporary files.
     work: &'a Path,
     infos: BTreeMap<usize, BaseInfo>,
@@ -27,7 +28,7 @@ pub struct Replayer<'a> {
 
 impl<'a> Replayer<'a> {
     /// If a chosen shard was in the middle of a `MIGRATE`, this replays the target to fetch the keys back.
-    pub fn new(job: &'a Job<'a>, work: &'a Path) -> Result<Self, Error> {
+    pub fn new(job: &'a Job<'a>, work: &'a Path, offline: Offline) -> Result<Self, Error> {
         let plan = &job.plan;
         let imported = |index: usize| {
             let owned = Slot::all().zip(&plan.owners).filter_map(|(slot, owner)| Some((slot, (*owner)?)));
@@ -46,7 +47,7 @@ impl<'a> Replayer<'a> {
         if let Some(db) = job.options.selection.databases.iter().find(|db| **db >= databases) {
             return Err(Error::Local(format!("there is no database {db}: the archived server has {databases}")));
         }
-        let replayer = Replayer { job, work, infos, moved: BTreeMap::new(), bar: progress_bar(bytes) };
+        let replayer = Replayer { job, offline, work, infos, moved: BTreeMap::new(), bar: progress_bar(bytes) };
         let mut moved = BTreeMap::<usize, Vec<MovedKey>>::new();
         for index in importers {
             replayer.replay(index, work, |restore| {
@@ -106,7 +107,7 @@ impl<'a> Replayer<'a> {
     ) -> Result<T, Error> {
         let (info, scratch, registry) =
             (self.info(index), self.scratch()?, self.job.options.registry().map_err(Error::Local)?);
-        let server = offline_with(registry, info, dump, scratch.as_ref().map(TempDir::path)).map_err(Error::Local)?;
+        let server = (self.offline)(registry, info, dump, scratch.as_ref().map(TempDir::path)).map_err(Error::Local)?;
         let mut restore = Restore::new(&server);
         self.job.plan.shards[index].restore(self.job.store, info, &mut restore, &|bytes| self.bar.inc(bytes))?;
         work(&mut restore)

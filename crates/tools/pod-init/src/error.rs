@@ -9,7 +9,7 @@ pub enum Error {
     Settings(String),
     CopiedSettings(String),
     VolumeOfOtherMember(String),
-    Identity(crate::identity::Error),
+    Identity(identity::Error),
     Restore(archive::Error),
     VolumeInUse,
     Unresolved(String),

@@ -13,6 +13,7 @@ use runtime::files::{create_directory, sync_directory};
 use service::drive::restore::Restore;
 use tempfile::TempDir;
 
+use super::Offline;
 use super::job::Job;
 use super::output::{count_keys, failed, now, say};
 use super::replay::Replayer;
@@ -35,11 +36,11 @@ pub fn check_empty(directory: &Path) -> Result<(), Error> {
     Err(Error::Local(format!("{} is not empty: it contains {name:?}{advice}", directory.display())))
 }
 
-pub fn restore(job: &mut Job<'_>, directory: &Path) -> Result<(), Error> {
+pub fn restore(job: &mut Job<'_>, directory: &Path, offline: Offline) -> Result<(), Error> {
     change_addresses(job)?;
     create_directory(directory).map_err(failed(directory))?;
     let work = tempfile::Builder::new().prefix(INCOMPLETE).tempdir_in(directory).map_err(failed(directory))?;
-    let (replayer, ids) = (Replayer::new(job, work.path())?, node_ids(job));
+    let (replayer, ids) = (Replayer::new(job, work.path(), offline)?, node_ids(job));
     let has_subdirectories = job.catalog.format.cluster && job.options.shards.len() != 1;
     let mut keys = 0;
     for &index in &job.chosen {
@@ -124,7 +125,7 @@ fn with_loaded<T>(
     dump: &Path,
     work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    snapshots::read_as(info, dump, replayer.scratch()?.as_ref().map(TempDir::path), work)
+    snapshots::read_as(replayer.offline, info, dump, replayer.scratch()?.as_ref().map(TempDir::path), work)
 }
 
 /// New IDs keep the restored nodes apart from every other cluster. Shards that are restored separately, to the same time and

@@ -10,6 +10,7 @@ use archive::Error;
 use client::Value;
 use service::drive::restore::{Dumped, Restore};
 
+use super::Offline;
 use super::job::Job;
 use super::options::Options;
 use super::output::{complain, count_keys, now, say};
@@ -25,6 +26,7 @@ const NAMED: u64 = 10;
 
 pub struct Writer<'a> {
     options: &'a Options,
+    offline: Offline,
     router: Router<'a>,
     /// The shards that are written. A new plan, after a damaged object, skips them.
     done: BTreeSet<String>,
@@ -40,10 +42,11 @@ pub struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// A wrong address or password fails here, before any download.
-    pub fn connect(options: &'a Options) -> Result<Self, Error> {
+    pub fn connect(options: &'a Options, offline: Offline) -> Result<Self, Error> {
         let router = Router::connect(&options.server).map_err(|error| Error::Local(error.to_string()))?;
         Ok(Writer {
             options,
+            offline,
             router,
             done: BTreeSet::new(),
             defined: BTreeSet::new(),
@@ -57,7 +60,7 @@ impl<'a> Writer<'a> {
 
     pub fn restore(&mut self, job: &Job<'_>) -> Result<(), Error> {
         let work = std::env::temp_dir();
-        let replayer = Replayer::new(job, &work)?;
+        let replayer = Replayer::new(job, &work, self.offline)?;
         for &index in &job.chosen {
             let name = job.plan.shards[index].name;
             if !self.done.contains(name) {
@@ -75,7 +78,7 @@ impl<'a> Writer<'a> {
 
     pub fn restore_snapshot(&mut self, file: &Path) -> Result<(), Error> {
         say(format_args!("Restoring {}", file.display()));
-        snapshots::read(file, |restore| {
+        snapshots::read(self.offline, file, |restore| {
             self.define(restore)?;
             self.write(restore)
         })

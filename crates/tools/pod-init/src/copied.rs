@@ -10,7 +10,6 @@ use sha2::{Digest, Sha256};
 
 use super::error::Error;
 use super::read_optional;
-use crate::identity;
 
 /// The host name of one of the operator's pods.
 #[derive(Clone, Copy)]

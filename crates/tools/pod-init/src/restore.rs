@@ -4,6 +4,7 @@ use std::fs;
 use std::net::ToSocketAddrs;
 use std::path::Path;
 
+use backup::Offline;
 use runtime::files;
 use statefile::{ARCHIVE_ID, ARCHIVE_TICKET};
 
@@ -24,21 +25,27 @@ pub fn first_pods<'a>(settings: &'a Settings, source: &Restore) -> impl Iterator
 }
 
 /// The archive's identity stays behind: the new deployment must not continue that archive.
-pub fn from_backup(settings: &Settings, source: &Restore, shard: usize, directory: &Path) -> Result<(), Error> {
+pub fn from_backup(
+    settings: &Settings,
+    source: &Restore,
+    shard: usize,
+    directory: &Path,
+    offline: Offline,
+) -> Result<(), Error> {
     let peers = first_pods(settings, source).filter(|_| settings.cluster);
     let addresses: Vec<String> = peers.map(|host| format!("{host}:{}", settings.port)).collect();
     for address in &addresses {
         retry(|| address.to_socket_addrs().map(drop).map_err(|_| Error::Unresolved(address.clone())))?;
     }
     install(directory, settings.cluster.then_some("nodes.conf").as_slice(), |files| {
-        crate::backup::restore_shard(&source.url, source.time.as_deref(), shard, &addresses, files)
+        backup::restore_shard(&source.url, source.time.as_deref(), shard, &addresses, files, offline)
     })
 }
 
 /// The latest data of the deployment's own archive, which the server then continues.
-pub fn from_own_archive(url: &str, directory: &Path) -> Result<(), Error> {
+pub fn from_own_archive(url: &str, directory: &Path, offline: Offline) -> Result<(), Error> {
     let identity = [ARCHIVE_ID.name, ARCHIVE_TICKET.name];
-    install(directory, &identity, |files| crate::backup::restore_shard(url, None, 0, &[], files))
+    install(directory, &identity, |files| backup::restore_shard(url, None, 0, &[], files, offline))
 }
 
 fn install(

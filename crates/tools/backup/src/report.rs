@@ -6,6 +6,7 @@ use archive::time::Utc;
 use archive::{Error, Store, read};
 use indicatif::HumanBytes;
 
+use super::Offline;
 use super::files;
 use super::job::Job;
 use super::options::Options;
@@ -70,7 +71,7 @@ pub fn list(store: &dyn Store, mut catalog: Catalog) -> Result<bool, Error> {
 }
 
 /// Checks every object and rehearses a restore. Returns whether all is well.
-pub fn verify(store: &dyn Store, mut catalog: Catalog) -> Result<bool, Error> {
+pub fn verify(store: &dyn Store, mut catalog: Catalog, offline: Offline) -> Result<bool, Error> {
     let (mut damage, bar) = (std::mem::take(&mut catalog.damage), progress_bar(catalog.bytes));
     catalog.shards.values().try_for_each(|shard| shard.check(store, &mut damage, &|bytes| bar.inc(bytes)))?;
     bar.finish_and_clear();
@@ -79,7 +80,7 @@ pub fn verify(store: &dyn Store, mut catalog: Catalog) -> Result<bool, Error> {
         if !damage.is_empty() {
             catalog = confirm(store, &mut damage)?;
         }
-        match rehearse(store, &catalog) {
+        match rehearse(store, &catalog, offline) {
             Err(error @ Error::Damaged { .. }) if !seen.contains(&error) => {
                 seen.push(error.clone());
                 damage.push(error);
@@ -108,13 +109,13 @@ fn confirm(store: &dyn Store, damage: &mut Vec<Error>) -> Result<Catalog, Error>
     Ok(catalog)
 }
 
-fn rehearse(store: &dyn Store, catalog: &Catalog) -> Result<(), Error> {
+fn rehearse(store: &dyn Store, catalog: &Catalog, offline: Offline) -> Result<(), Error> {
     let directory =
         tempfile::tempdir().map_err(|error| Error::Local(format!("cannot create a temporary directory: {error}")))?;
     let options = Options::default();
     let mut job = Job::new(store, catalog, &options, Point::Latest, &[])?;
     job.announce();
-    files::restore(&mut job, directory.path())
+    files::restore(&mut job, directory.path(), offline)
 }
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 //! The registry of state files says which of them hold an identity. They are renamed, not deleted, and data files are not touched.
 //! After an interruption the command can be run again.
 
+#![forbid(unsafe_code)]
+
 mod find;
 pub mod in_use;
 
@@ -11,10 +13,8 @@ use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use platform::disk::{Disk, DiskError};
+use runtime::files;
 use statefile::{FORMER, Identity, SENTINEL, StateFile};
-
-use crate::server::disk::SystemDisk;
 
 const USAGE: &str = "\
 Usage: rubellite reset-identity <directory> [options]
@@ -38,12 +38,6 @@ pub enum Error {
 impl Error {
     fn of(path: &Path) -> impl Fn(io::Error) -> Error {
         move |error| Error::File(path.to_owned(), runtime::errno::text(&error))
-    }
-}
-
-impl From<DiskError> for Error {
-    fn from(error: DiskError) -> Error {
-        Error::File(error.path, error.text)
     }
 }
 
@@ -120,11 +114,12 @@ fn reset(path: &Path, file: &StateFile) -> Result<(), Error> {
     if *file == SENTINEL {
         let text = std::fs::read(path).map_err(Error::of(path))?;
         let lines: Vec<&[u8]> = find::lines(&text).filter(|line| !find::is_sentinel_id(line)).collect();
-        SystemDisk.replace_copy(&former, path, &text)?;
-        return Ok(SystemDisk.replace(path, &lines.concat())?);
+        files::replace_copy(&former, path, &text).map_err(Error::of(&former))?;
+        return files::replace(path, &lines.concat()).map_err(Error::of(path));
     }
     std::fs::rename(path, &former).map_err(Error::of(path))?;
-    Ok(SystemDisk.sync_folder(path.parent().unwrap_or(path))?)
+    let directory = path.parent().unwrap_or(path);
+    files::sync_directory(directory).map_err(Error::of(directory))
 }
 
 /// Prints a line, which may have no reader.

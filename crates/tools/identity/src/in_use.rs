@@ -13,7 +13,6 @@ use runtime::{files, log};
 use statefile::{NODES_LOCK, StateFile};
 
 use super::Error;
-use crate::Program;
 
 /// A server's clients see its shutdown just before the process ends, so a busy directory is checked this many more times.
 const RETRIES: usize = 10;
@@ -88,9 +87,7 @@ fn is_server(command_line: &str) -> bool {
     let mut words = command_line.split(['\0', ' ']);
     match words.next().and_then(|path| path.rsplit('/').next()).unwrap_or_default() {
         "redis-server" | "valkey-server" | "redis-sentinel" | "valkey-sentinel" => true,
-        "rubellite" => words.next().is_some_and(|word| {
-            Program::of(word).map_or(word.contains(':'), |it| matches!(it, Program::Server | Program::Sentinel))
-        }),
+        "rubellite" => words.next().is_some_and(|word| matches!(word, "server" | "sentinel") || word.contains(':')),
         _ => false,
     }
 }

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use archive::Error;
 use archive::format::BaseInfo;
 use archive::read::Target;
+use command::registry::{Mode, Registry};
 use newtypes::Slot;
 use service::drive::restore::Restore;
 
+use super::Offline;
 use super::output::failed;
-use crate::server::offline;
 
 /// An RDB file does not record its server's `databases`. The target refuses the keys of a database that it lacks.
 const DATABASES: u16 = 0x4000;
@@ -52,21 +53,26 @@ pub fn at(path: &Path, allows_partial: bool) -> Result<Vec<PathBuf>, Error> {
 }
 
 /// Calls `work` with the data of a file from any server, after all of it has been checked.
-pub fn read<T>(file: &Path, work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>) -> Result<T, Error> {
+pub fn read<T>(
+    offline: Offline,
+    file: &Path,
+    work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
     let info =
         BaseInfo { size: 0, checksum: String::new(), keys: 0, stream_db: 0, databases: DATABASES, is_site: false };
-    read_as(&info, file, None, work)
+    read_as(offline, &info, file, None, work)
 }
 
 /// As [`read`], into a server like the one that `info` describes. A cluster node keeps its own state in `scratch`.
 pub fn read_as<T>(
+    offline: Offline,
     info: &BaseInfo,
     file: &Path,
     scratch: Option<&Path>,
     work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let damaged = |cause| Error::Local(format!("{}: {cause}", file.display()));
-    let server = offline(info, file, scratch).map_err(Error::Local)?;
+    let server = offline(Registry::new(Mode::Server), info, file, scratch).map_err(Error::Local)?;
     let mut restore = Restore::new(&server);
     let (mut source, mut buffer) = (File::open(file).map_err(failed(file))?, vec![0; 1 << 20]);
     while let len @ 1.. = source.read(&mut buffer).map_err(failed(file))? {
