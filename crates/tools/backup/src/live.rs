@@ -161,25 +161,31 @@ impl<'a> Writer<'a> {
             }
             if !options.selection.is_everything() {
                 say(format_args!("Left out the {what}, because only some keys are restored"));
-            } else if words[0] == b"FUNCTION" && self.is_cluster()? {
-                say(format_args!("Left out the {what}: each primary of a cluster needs its own FUNCTION LOAD"));
             } else if options.is_dry_run {
                 say(format_args!("Would create the {what}, unless it exists"));
             } else {
-                match self.create(words, &synonyms)? {
-                    None => say(format_args!("Created the {what}")),
-                    // "Function f already exists" is about another library.
-                    Some(error) if error.contains("already exists") && !error.contains("Function ") => {
-                        say(format_args!("Left out the {what}, because the server has one of that name"));
-                    }
-                    Some(error) => {
-                        self.undefined += 1;
-                        complain(format_args!("Cannot create the {what}: {error}"));
-                    }
-                }
+                let is_defined = if words[0] == b"FUNCTION" && self.is_cluster()? {
+                    self.load_on_primaries(&what, words)
+                } else {
+                    report(&what, self.create(words, &synonyms)?)
+                };
+                self.undefined += usize::from(!is_defined);
             }
         }
         Ok(())
+    }
+
+    /// The shards of a cluster do not share their libraries. Returns whether every primary has one of this name.
+    fn load_on_primaries(&mut self, what: &str, words: Vec<Vec<u8>>) -> bool {
+        let replies = match self.router.send_to_primaries(&Command { db: 0, words }) {
+            Ok(replies) => replies,
+            Err(failure) => return report(what, Some(failure.to_string())),
+        };
+        let mut is_everywhere = true;
+        for (address, reply) in replies {
+            is_everywhere &= report(&format!("{what} on {address}"), error_of(&reply));
+        }
+        is_everywhere
     }
 
     /// Returns the server's error, if any.
@@ -191,8 +197,7 @@ impl<'a> Writer<'a> {
             }
         }
         let own = Vec::from_iter(synonyms.iter().filter(|it| words[0] == b"FT.CREATE" && it[1] == words[1]).cloned());
-        let mut call =
-            |words| Ok::<_, Error>(self.call(words)?.as_error().map(|it| String::from_utf8_lossy(it).into_owned()));
+        let mut call = |words| self.call(words).map(|reply| error_of(&reply));
         let refusal = call(words)?;
         // An application creates its index again, but not the synonyms. They only add to those of an existing index.
         if refusal.as_ref().is_none_or(|error| error.contains("already exists")) {
@@ -235,4 +240,24 @@ impl<'a> Writer<'a> {
         let checked = sent.and_then(|()| if self.options.is_dry_run { Ok(()) } else { self.router.check_evictions() });
         checked.map_err(|error| Error::Local(error.to_string()))
     }
+}
+
+/// Prints the result of creating something. Returns whether the server has one of that name now.
+fn report(what: &str, error: Option<String>) -> bool {
+    match error {
+        None => say(format_args!("Created the {what}")),
+        // "Function f already exists" is about another library.
+        Some(error) if error.contains("already exists") && !error.contains("Function ") => {
+            say(format_args!("Left out the {what}, because the server has one of that name"));
+        }
+        Some(error) => {
+            complain(format_args!("Cannot create the {what}: {error}"));
+            return false;
+        }
+    }
+    true
+}
+
+fn error_of(reply: &Value) -> Option<String> {
+    reply.as_error().map(|error| String::from_utf8_lossy(error).into_owned())
 }

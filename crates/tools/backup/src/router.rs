@@ -1,5 +1,5 @@
-//! Pipelines single-key commands to a server or a cluster. It learns the slots from redirections, and waits for a restart or a
-//! cluster failover. A command whose reply was lost is sent again.
+//! Pipelines single-key commands to a server or a cluster, or sends one command to all primaries. It learns the slots
+//! from redirections, and waits for a restart or a cluster failover. A command whose reply was lost is sent again.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use arguments::{Login, Server};
 use client::{Address, Client, Value};
-use discovery::{Fields, Refusal};
+use discovery::{Fields, Node, Refusal, Shard, SlotMap};
 use newtypes::Slot;
 
 use super::output::count_keys;
@@ -87,6 +87,55 @@ impl<'a> Router<'a> {
         Ok(())
     }
 
+    /// Returns the reply of each primary of a cluster, or why they cannot be listed or reached.
+    pub fn send_to_primaries(&mut self, command: &Command) -> Result<BTreeMap<Address, Value>, Failure> {
+        let (mut replies, start) = (BTreeMap::new(), Instant::now());
+        loop {
+            let round = self.primaries().and_then(|primaries| {
+                for address in primaries {
+                    if let Entry::Vacant(entry) = replies.entry(address) {
+                        let reply = self.call(entry.key(), command)?;
+                        entry.insert(reply);
+                    }
+                }
+                Ok(())
+            });
+            match round {
+                Err(Failure::Unavailable(address, _)) if start.elapsed() < TIMEOUT => self.avoid(&address),
+                result => return result.map(|()| replies),
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// A primary without slots counts, because it may get some, unless it has failed: a replaced one looks like that.
+    fn primaries(&mut self) -> Result<Vec<Address>, Failure> {
+        let asked = self.nodes[0].clone();
+        let mut ask = |what: &str| self.call(&asked, &Command { db: 0, words: vec!["CLUSTER".into(), what.into()] });
+        let (nodes, slots) = (ask("NODES")?, ask("SLOTS")?);
+        let nodes = Node::parse_all(&nodes).map_err(|error| Failure::Refused(asked.clone(), error.to_string()))?;
+        // Only `CLUSTER SLOTS` has the endpoints that redirections name, and that certificates are issued for.
+        let preferred = SlotMap::from_slots(&slots, host(&asked)).ok();
+        let address = |shard: &Shard| {
+            let same = preferred.iter().flat_map(SlotMap::shards).find(|it| it.primary.id == shard.primary.id);
+            same.unwrap_or(shard).primary.address.clone()
+        };
+        let map = SlotMap::from_nodes(&nodes, host(&asked));
+        let needed = map.shards().iter().filter(|shard| shard.primary.online || !shard.slots.is_empty());
+        let primaries: Vec<Address> = needed.map(address).collect();
+        primaries.iter().for_each(|address| self.add_node(address));
+        Ok(primaries)
+    }
+
+    /// Sends a command without a key to one node.
+    fn call(&mut self, address: &Address, command: &Command) -> Result<Value, Failure> {
+        let reply = self.pipeline(address, command.db, false, &[command])?.remove(0);
+        match reply.as_error().and_then(Refusal::parse) {
+            Some(_) => Err(Failure::Unavailable(address.clone(), error_text(&reply))),
+            None => Ok(reply),
+        }
+    }
+
     /// Fails if a server has evicted keys since the first write to it. They may be the application's, or restored ones.
     pub fn check_evictions(&mut self) -> Result<(), Failure> {
         for (address, before) in &self.evictions {
@@ -120,16 +169,14 @@ impl<'a> Router<'a> {
         for ((is_asking, address, db), commands) in groups {
             let replies = match self.pipeline(&address, db, is_asking, &commands) {
                 Err(failure @ Failure::Unavailable(..)) => {
-                    self.connections.remove(&address);
-                    self.owners.retain(|_, owner| *owner != address);
-                    self.nodes.rotate_left(usize::from(self.nodes[0] == address));
+                    self.avoid(&address);
                     pending.extend(commands.into_iter().map(|command| (command, None)));
                     reason = Some(failure);
                     continue;
                 }
                 replies => replies?,
             };
-            let host = if let Address::Tcp { host, .. } = &address { host } else { "127.0.0.1" };
+            let host = host(&address);
             for (command, reply) in commands.into_iter().zip(replies) {
                 let asked = match reply.as_error().and_then(Refusal::parse) {
                     None => {
@@ -152,10 +199,21 @@ impl<'a> Router<'a> {
     }
 
     fn learn(&mut self, slot: Slot, owner: Address) {
-        if !self.nodes.contains(&owner) {
-            self.nodes.push_back(owner.clone());
-        }
+        self.add_node(&owner);
         self.owners.insert(slot.number(), owner);
+    }
+
+    fn add_node(&mut self, address: &Address) {
+        if !self.nodes.contains(address) {
+            self.nodes.push_back(address.clone());
+        }
+    }
+
+    /// Makes the next round ask another node than this unavailable one.
+    fn avoid(&mut self, address: &Address) {
+        self.connections.remove(address);
+        self.owners.retain(|_, owner| owner != address);
+        self.nodes.rotate_left(usize::from(self.nodes[0] == *address));
     }
 
     fn pipeline(
@@ -192,6 +250,11 @@ impl<'a> Router<'a> {
         let reply = |_| if is_asking { client.reply().and_then(|_| client.reply()) } else { client.reply() };
         commands.iter().map(reply).collect::<Result<_, _>>().map_err(unavailable(address))
     }
+}
+
+/// The host that a node means when it names none.
+fn host(address: &Address) -> &str {
+    if let Address::Tcp { host, .. } = address { host } else { "127.0.0.1" }
 }
 
 fn connect(server: &Server, address: &Address) -> Result<Client, Failure> {

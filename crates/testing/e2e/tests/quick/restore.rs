@@ -374,3 +374,32 @@ fn indexes_and_functions_are_created_or_named() {
     assert_eq!(server.run("FCALL one 0").integer(), 1);
     assert_eq!(into(&archive, &server, &[]).stderr, "");
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn every_primary_of_a_cluster_gets_the_function_libraries() {
+    let library = |name, result| {
+        format!("FUNCTION LOAD \"#!lua name={name}\\nredis.register_function('f', function() return {result} end)\"")
+    };
+    let (archive, _source) = archived(&[], &["SET a 1", &library("shop", 1)]);
+    let cluster = e2e::Builder::ours().cluster(3, 0);
+    let [first, second, third] = &cluster.nodes[..] else { unreachable!() };
+    let results = || [first, second, third].map(|node| node.run("FCALL f 0").integer());
+
+    says(into(&archive, first, &["--dry-run"]), 0, "Would create the function library 'shop'");
+    for node in &cluster.nodes {
+        run_all(node, &["ACL SETUSER limited on >secret ~* +@all -cluster"]);
+    }
+    says(into(&archive, first, &["--user", "limited", "-a", "secret"]), 1, "NOPERM");
+    assert!(cluster.nodes.iter().all(|node| node.run("FUNCTION LIST").items().is_empty()));
+
+    // One primary has its own version, and another refuses because a different library has the function.
+    run_all(first, &[&library("shop", 2)]);
+    run_all(second, &[&library("other", 3)]);
+    says(into(&archive, first, &[]), 1, &format!("Cannot create the function library 'shop' on {}", second.address()));
+    assert_eq!(results(), [2, 3, 1]);
+
+    run_all(second, &["FUNCTION DELETE other"]);
+    says(into(&archive, first, &[]), 0, &format!("Created the function library 'shop' on {}", second.address()));
+    assert_eq!(results(), [2, 1, 1]);
+}
