@@ -7,7 +7,7 @@ use journal::{ReplId, ReplOffset};
 use keyspace::{Account, Db, DbIndex, View};
 use node::import::{Event, Renamed, Resolved, Snapshot, Source};
 use node::run::Executor;
-use node::run::busy::Nobody;
+use node::run::execution::busy::Nobody;
 use persistence::records::{Accesses, Records};
 use resp::args::OwnedArgs;
 use service::testing::{Node, Peer};
