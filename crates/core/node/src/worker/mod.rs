@@ -75,7 +75,7 @@ pub struct Worker<'s> {
     held: Held,
     spare_buffers: spare::SpareBuffers,
     care_due: Option<UnixMillis>,
-    /// Clients whose input is executed at the next [`Worker::timeout`].
+    /// Clients whose input is executed at the next [`Worker::timeout`], or answered during a busy script.
     resumed: VecDeque<usize>,
     turn_usage: pipeline::TurnUsage,
     /// Memory of looks ahead.
@@ -288,19 +288,7 @@ impl<'s> Worker<'s> {
     /// Ends the waits whose time has come, and lets those go on who have read enough.
     pub fn timeout(&mut self, turn: &mut dyn Turn<'s>) {
         // What is left of this and of other lists is seen to in a turn within the turn, if one of them runs for long.
-        for _ in 0..self.resumed.len() {
-            let Some(token) = self.resumed.pop_front() else { break };
-            let has_yielded = |client: &Client| matches!(client.wait(), Some(Wait::Turn));
-            if self
-                .peek(token)
-                .is_some_and(|client| has_yielded(client) || client.is_ready() && !client.input.is_empty())
-            {
-                self.with(token, |worker, client| {
-                    client.resume();
-                    worker.process(client, Some(turn));
-                });
-            }
-        }
+        self.run_resumed(Some(&mut *turn));
         let now = self.executor.server.engine.now();
         if self.care_due.is_some_and(|due| due <= now) {
             self.care(now);
@@ -318,6 +306,25 @@ impl<'s> Worker<'s> {
                     worker.time_out(client, now, turn);
                 }
             });
+        }
+    }
+
+    /// Gives each client in `resumed` one turn. Without a `turn` its requests are answered as during a busy script.
+    fn run_resumed(&mut self, mut turn: Option<&mut dyn Turn<'s>>) {
+        let is_due = |client: &Client| {
+            matches!(client.wait(), Some(Wait::Turn)) || client.is_ready() && !client.input.is_empty()
+        };
+        for _ in 0..self.resumed.len() {
+            let Some(token) = self.resumed.pop_front() else { break };
+            if self.peek(token).is_some_and(is_due) {
+                self.with(token, |worker, client| {
+                    client.resume();
+                    match &mut turn {
+                        Some(turn) => worker.process(client, Some(&mut **turn)),
+                        None => worker.process(client, None),
+                    }
+                });
+            }
         }
     }
 

@@ -79,6 +79,7 @@ impl Meanwhile for Others<'_, '_> {
             self.worker.give_up_hot_lock();
             self.worker.answer_parked(None);
         }
+        self.worker.run_resumed(None);
         self.turn.serve(self.worker);
     }
 

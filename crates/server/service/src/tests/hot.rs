@@ -133,7 +133,6 @@ fn a_long_operation_ends_the_waits_of_its_thread() {
     let _holder = hold_hot_lock(&node);
     assert_eq!(node.say(waiter, "INCR k"), "");
     node.looks_take(10);
-    node.arrives(waiter, b"");
     assert_eq!(node.say(slow, "DEBUG SPIN 1000"), "+OK\r\n");
     assert!(node.heard(waiter).starts_with("-BUSY"));
 }
