@@ -247,7 +247,8 @@ impl<'s> Worker<'s> {
         // Without held replies a finished client is closed in this iteration.
         if !is_finished || !client.replies.is_empty() {
             waiting::cancel(&mut self.executor, client);
-            reserve::vacate(self.executor.server, client, is_finished);
+            let control = self.executor.control();
+            reserve::vacate(self.executor.server, &control, client, is_finished);
             self.touched.push(token);
         }
     }

@@ -164,3 +164,22 @@ fn clients_that_have_closed_with_held_replies_do_not_count_and_are_bounded() {
     assert_eq!(replies.matches(" addr=").count(), 1, "{replies}");
     assert_eq!([0, 1, 2].map(|at| node.heard(writers[at])), [OK, "+OK\r\n+OK\r\n", OK]);
 }
+
+#[test]
+fn a_half_closed_client_loses_its_held_replies_only_in_a_full_server() {
+    let mut node = Node::start("maxclients 2\nappendfsync always");
+    node.server.clients.set_descriptors(24);
+    node.open_aof(false);
+    node.stall_flush(true);
+    // Three give up their places, the fourth keeps one, and the fifth has taken the last.
+    let writers = [(); 5].map(|()| {
+        let writer = node.connect();
+        assert_eq!(node.say(writer, "SET k v"), "");
+        node.hang_up(writer);
+        writer
+    });
+    assert_eq!(writers.map(|writer| node.is_closing(writer)), [false, false, false, false, true]);
+    node.close(writers[4]);
+    node.stall_flush(false);
+    assert_eq!(node.heard(writers[3]), OK);
+}

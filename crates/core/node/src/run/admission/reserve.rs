@@ -14,6 +14,7 @@
 //! 2. Each kind of place has its own limit, so no kind of client uses up the places of another.
 //! 3. A silent client cannot hold the reserve: the oldest gives way to a new one.
 //! 4. A client whose peer has closed gives up its place, even while commands or held replies keep it connected.
+//!    The number of such clients is limited; see [`vacate`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -209,13 +210,13 @@ pub(crate) fn refuse(executor: &Executor<'_>, client: &mut Client) {
 }
 
 /// Frees the place of a client whose peer has closed. `is_finished` says that only its held replies are left, which a
-/// peer that has closed just its sending side still reads. If too many such clients wait, it is closed, while one with
-/// commands keeps its place.
-pub(crate) fn vacate(server: &Server, client: &mut Client, is_finished: bool) {
+/// peer that has closed just its sending side still reads. If too many such clients wait, it keeps its place, unless
+/// it is finished and the server is full: then it is closed.
+pub(crate) fn vacate(server: &Server, control: &Control, client: &mut Client, is_finished: bool) {
     let (connected, id) = (&server.clients.connected, client.id());
     let Some(place) = connected.place(id).filter(|place| is_finished || *place == Place::Regular) else { return };
     let most = DISCONNECTED_PLACES.min(server.clients.descriptors() / 8);
     let has_moved = place == Place::Disconnected || connected.move_within(id, place, Place::Disconnected, most);
-    client.info.set(Flag::Disconnected, is_finished);
-    client.close_asap |= is_finished && !has_moved;
+    client.info.set(Flag::Disconnected, is_finished && has_moved);
+    client.close_asap |= is_finished && !has_moved && is_full(server, control);
 }
