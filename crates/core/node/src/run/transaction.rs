@@ -17,8 +17,7 @@ use smallvec::SmallVec;
 
 use crate::cluster::route;
 use crate::control::Control;
-use crate::run::admission::limits;
-use crate::run::admission::{may_write, reveals_data};
+use crate::run::admission::{limits, may_write, reveals_data};
 use crate::run::execution::busy::Meanwhile;
 use crate::run::locking::watch::{self, unwatch};
 use crate::run::locking::{ascending, needs_global_lock};

@@ -15,8 +15,7 @@ use stats::add;
 use super::{Turn, Worker};
 use crate::replication::wait;
 use crate::run::admission::limits;
-use crate::run::effects::subscriptions;
-use crate::run::effects::subscriptions::Served;
+use crate::run::effects::subscriptions::{self, Served};
 use crate::run::{Executor, OwnTask};
 
 impl<'s> Worker<'s> {

@@ -23,7 +23,7 @@ fn multi(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-/// EXEC has a way of its own (`run/transaction.rs`); this answers an EXEC that stands alone.
+/// `node::run::transaction` runs a client's `EXEC`, so this one has no transaction.
 fn exec(_: &mut Call<'_, '_>) -> Done {
     Err(error::multi::EXEC_WITHOUT_MULTI)
 }

@@ -8,8 +8,7 @@ use session::{Client, Flag};
 
 use crate::handlers::Bound;
 use crate::run::Executor;
-use crate::run::admission::reserve;
-use crate::run::admission::{Admission, Circumstances, judge};
+use crate::run::admission::{Admission, Circumstances, judge, reserve};
 use crate::run::effects::denials;
 use crate::run::execution::busy::Nobody;
 use crate::run::execution::call::Call;

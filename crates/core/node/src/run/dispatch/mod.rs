@@ -22,10 +22,8 @@ use session::{Client, Flag, Obstacle, Wait};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
-use crate::run::admission::reserve;
-use crate::run::admission::{Admission, Circumstances, judge, may_enter};
-use crate::run::effects::accounts::Cost;
-use crate::run::effects::accounts::show_command;
+use crate::run::admission::{Admission, Circumstances, judge, may_enter, reserve};
+use crate::run::effects::accounts::{Cost, show_command};
 use crate::run::effects::denials;
 use crate::run::eviction;
 use crate::run::execution::busy::Meanwhile;
@@ -216,7 +214,7 @@ impl Executor<'_> {
         };
         self.op.lacks_memory = how.out_of_memory;
         if client.tracks.is_some() && self.server.clients.owed(self.counters).has_any() {
-            // That a key was evicted is told before the reply to whatever comes for it now.
+            // The invalidation of an evicted key precedes the reply to this command.
             crate::run::effects::subscriptions::hear_last(self, client);
         }
         // A request that was parked before gives up its place in the queue of a lock.

@@ -18,8 +18,8 @@
 //! Invariants
 //! 1. Each command or transaction is its own atomic operation for the journal's readers and for subscribers.
 //! 2. No shard is unlocked before the commit, which appends.
-//! 3. A command that fails, blocks, serves a blocked client, is slow or fills the output is the last of its commit.
-//!    Nothing ends a commit inside a transaction.
+//! 3. A command that fails, blocks, serves a blocked client, is slow or fills the output is the last of its commit,
+//!    unless it is inside a transaction, which always runs to its `EXEC`.
 //! 4. An operation that waits for a group's shard waits for at most one check interval (`locking/plan.rs`) and one
 //!    command or transaction.
 
@@ -35,8 +35,7 @@ use session::{Client, Flag, ReplyMode};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Role;
-use crate::run::admission::throttle;
-use crate::run::admission::{Admission, Circumstances, asked, judge};
+use crate::run::admission::{Admission, Circumstances, asked, judge, throttle};
 use crate::run::locking::ascending;
 use crate::run::locking::plan::{Cursor, Planned};
 use crate::run::locking::watch;

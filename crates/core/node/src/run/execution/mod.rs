@@ -4,10 +4,10 @@
 //! ```text
 //!   MONITOR ─► handler ─┬─► commit, unless it is part of a larger operation ─► tracking, statistics
 //!                 ▲     │
-//!                 └─────┘ its followers (`group.rs` and `sequence.rs` find them, `handover.rs` goes on to them)
+//!                 └─────┘ its followers (`group.rs` and `sequence.rs` find them, `handover.rs` moves to the next)
 //! ```
 //!
-//! The operation's [`Purpose`] decides all that differs: a command's surroundings, whether its log is kept, and whether
+//! The operation's [`Purpose`] decides all that differs: a command's environment, whether its log is kept, and whether
 //! it commits.
 
 mod batch;
@@ -112,7 +112,7 @@ impl Executor<'_> {
                 }
                 result.is_err() || client.out.error_at(last.from).is_some()
             }
-            // Nothing leads here: a command that this server does not have is not found.
+            // Unreachable: the lookup does not find a command without a handler.
             Bound::Absent => false,
         };
         if !failed && matches!(bound, Bound::Data(_, Class::Global)) {
@@ -255,7 +255,7 @@ fn note_local_write(server: &Server, space: &Space<'_>, row: &Row, args: Args<'_
     }
 }
 
-/// The surroundings of a command for which the usual ones may not do.
+/// The environment of a command that has a decoded payload, or may read only some keys.
 #[cold]
 fn own_env(control: &Control, client: &mut Client, ready: &Ready<'_>, usual: &Env) -> Option<Box<Env>> {
     let own = match client.request.take(|progress| &mut progress.unpacked) {
