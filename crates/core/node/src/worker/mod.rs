@@ -24,8 +24,7 @@ use self::ahead::Ahead;
 use self::hot::Hot;
 use self::release::Held;
 use crate::expiry::Sweep;
-use crate::run::admission::limits;
-use crate::run::admission::reserve;
+use crate::run::admission::{limits, reserve};
 use crate::run::effects::subscriptions;
 use crate::run::execution::call::ControlTable;
 use crate::run::{Executor, OwnTask};
@@ -75,7 +74,7 @@ pub struct Worker<'s> {
     held: Held,
     spare_buffers: spare::SpareBuffers,
     care_due: Option<UnixMillis>,
-    /// Clients whose input is executed at the next [`Worker::timeout`].
+    /// Clients whose input is executed at the next [`Worker::timeout`], or answered during a busy script.
     resumed: VecDeque<usize>,
     turn_usage: pipeline::TurnUsage,
     /// Memory of looks ahead.
@@ -247,7 +246,8 @@ impl<'s> Worker<'s> {
         // Without held replies a finished client is closed in this iteration.
         if !is_finished || !client.replies.is_empty() {
             waiting::cancel(&mut self.executor, client);
-            reserve::vacate(self.executor.server, client, is_finished);
+            let control = self.executor.control();
+            reserve::vacate(self.executor.server, &control, client, is_finished);
             self.touched.push(token);
         }
     }
@@ -288,19 +288,7 @@ impl<'s> Worker<'s> {
     /// Ends the waits whose time has come, and lets those go on who have read enough.
     pub fn timeout(&mut self, turn: &mut dyn Turn<'s>) {
         // What is left of this and of other lists is seen to in a turn within the turn, if one of them runs for long.
-        for _ in 0..self.resumed.len() {
-            let Some(token) = self.resumed.pop_front() else { break };
-            let has_yielded = |client: &Client| matches!(client.wait(), Some(Wait::Turn));
-            if self
-                .peek(token)
-                .is_some_and(|client| has_yielded(client) || client.is_ready() && !client.input.is_empty())
-            {
-                self.with(token, |worker, client| {
-                    client.resume();
-                    worker.process(client, Some(turn));
-                });
-            }
-        }
+        self.run_resumed(Some(&mut *turn));
         let now = self.executor.server.engine.now();
         if self.care_due.is_some_and(|due| due <= now) {
             self.care(now);
@@ -318,6 +306,25 @@ impl<'s> Worker<'s> {
                     worker.time_out(client, now, turn);
                 }
             });
+        }
+    }
+
+    /// Gives each client in `resumed` one turn. Without a `turn` its requests are answered as during a busy script.
+    fn run_resumed(&mut self, mut turn: Option<&mut dyn Turn<'s>>) {
+        let is_due = |client: &Client| {
+            matches!(client.wait(), Some(Wait::Turn)) || client.is_ready() && !client.input.is_empty()
+        };
+        for _ in 0..self.resumed.len() {
+            let Some(token) = self.resumed.pop_front() else { break };
+            if self.peek(token).is_some_and(is_due) {
+                self.with(token, |worker, client| {
+                    client.resume();
+                    match &mut turn {
+                        Some(turn) => worker.process(client, Some(&mut **turn)),
+                        None => worker.process(client, None),
+                    }
+                });
+            }
         }
     }
 
