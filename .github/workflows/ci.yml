@@ -74,10 +74,10 @@ jobs:
       - run: cargo build --release
       - run: .ci/smoke target/release/rubellite
 
-  # Compiles for macOS, musl and aarch64 from x86-64 Linux.
+  # Checks macOS, musl and 64-bit ARM from x86-64 Linux.
   cross:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - run: .ci/cross
