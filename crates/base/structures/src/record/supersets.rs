@@ -6,7 +6,7 @@
 //!
 //! ```text
 //!   a b . d    ─┐
-//!   . b c d     ├─► anchors: the two names with the lowest hashes ─► slot ─► draft  a b c d
+//!   . b c d     ├─► anchors: some pairs of adjacent names ─► slots ─► draft  a b c d
 //!   a . c d    ─┘
 //! ```
 //!
@@ -14,7 +14,9 @@
 //! 1. A wrong guess costs little. A draft is published, for records to use, only when the bytes that it adds are at
 //!    most an eighth of the names that it has merged.
 //! 2. The drafts are working memory, bounded by the slots. A slot stays with the draft that is used most.
+//! 3. A draft never changes the order of two names that a hash has shown. Another order is another kind of hash.
 
+use std::cmp::Reverse;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use smallvec::SmallVec;
@@ -23,6 +25,9 @@ use super::items::{MOST_NAME_BYTES, MOST_NAMES, Texts};
 use crate::hash::hash;
 
 const SLOTS: usize = 2048;
+
+/// Enough that a hash has an anchor of its own kind, even if half of its names are common to all kinds.
+const ANCHORS: usize = 8;
 
 /// A slot changes its draft after at most so many hashes of other kinds in a row.
 const MOST_USES: u8 = 16;
@@ -37,8 +42,12 @@ struct Slot {
     draft: Option<Arc<Mutex<Draft>>>,
 }
 
+#[derive(Default)]
 struct Draft {
+    /// Encoded, in the order of their arrival.
     merged: Vec<u8>,
+    /// For each of those names, a mask of all that must come after it.
+    followers: Vec<u64>,
     published: Option<Arc<[u8]>>,
     /// The bytes of the merged names that no publishing has used up.
     credit: usize,
@@ -50,9 +59,6 @@ pub(super) struct Superset {
     pub mask: u64,
 }
 
-/// The merged names would exceed the limits of a list.
-struct TooLarge;
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -61,15 +67,31 @@ impl Supersets {
     /// Learns from the encoded names of a hash, and returns a list that has all of them in this order, if one is known.
     /// `surcharge` is the cost of a list with just these names, if the hash would otherwise have none.
     pub(super) fn find(&self, names: &[u8], surcharge: usize) -> Option<Superset> {
-        let lowest_two = |[first, second]: [u64; 2], next: u64| [first.min(next), second.min(first.max(next))];
-        let anchors = Texts(names).map(hash).fold([u64::MAX; 2], lowest_two);
-        let anchors = anchors.into_iter().filter(|anchor| *anchor != u64::MAX);
-        let (draft, superset) = anchors
-            .clone()
-            .filter_map(|anchor| self.draft_at(anchor))
-            .find_map(|draft| Draft::offer(&draft, names, surcharge).ok().map(|superset| (draft, superset)))
-            .unwrap_or_else(|| (Arc::new(Mutex::new(Draft::of(names))), None));
-        anchors.for_each(|anchor| self.claim(anchor, &draft));
+        let anchors = anchors(names);
+        let mut drafts = SmallVec::<[Arc<Mutex<Draft>>; ANCHORS]>::new();
+        let known = anchors.iter().filter_map(|anchor| self.draft_at(*anchor)).find_map(|draft| {
+            if drafts.iter().any(|seen| Arc::ptr_eq(seen, &draft)) {
+                return None;
+            }
+            drafts.push(draft.clone());
+            let published = lock(&draft).published.clone()?;
+            Some((draft, Some(Superset::of(published, names)?)))
+        });
+        let (draft, superset) = known.unwrap_or_else(|| {
+            let fitting = drafts.iter().filter_map(|draft| Some((lock(draft).missing(names)?, draft)));
+            if let Some((_, closest)) = fitting.min_by_key(|(missing, _)| *missing) {
+                let mut draft = lock(closest);
+                // Another thread may have changed it meanwhile.
+                if draft.missing(names).is_some() {
+                    draft.merge(names);
+                    return (closest.clone(), draft.publish(names, surcharge));
+                }
+            }
+            let mut draft = Draft::default();
+            draft.merge(names);
+            (Arc::new(Mutex::new(draft)), None)
+        });
+        anchors.iter().for_each(|anchor| self.claim(*anchor, &draft));
         superset
     }
 
@@ -95,26 +117,62 @@ impl Supersets {
 }
 
 impl Draft {
-    fn of(names: &[u8]) -> Self {
-        Draft { merged: names.to_vec(), published: None, credit: names.len() }
+    fn position(&self, name: &[u8]) -> Option<usize> {
+        Texts(&self.merged).position(|own| own == name)
     }
 
-    /// Merges the names into the draft, unless its published list has them.
-    fn offer(draft: &Mutex<Draft>, names: &[u8], surcharge: usize) -> Result<Option<Superset>, TooLarge> {
-        let published = lock(draft).published.clone();
-        if let Some(superset) = published.and_then(|list| Superset::of(list, names)) {
-            return Ok(Some(superset));
+    /// How many of these names it lacks. `None` if that is most, their order contradicts it, or they do not fit.
+    fn missing(&self, names: &[u8]) -> Option<usize> {
+        let (mut earlier, mut missing, mut bytes) = (0u64, 0, self.merged.len());
+        for name in Texts(names) {
+            match self.position(name) {
+                Some(at) if self.followers[at] & earlier != 0 => return None,
+                Some(at) => earlier |= 1 << at,
+                None => (missing, bytes) = (missing + 1, bytes + 1 + name.len()),
+            }
         }
-        let mut draft = lock(draft);
-        draft.merged = merge(&draft.merged, names)?;
-        draft.credit += names.len();
-        let added = draft.merged.len().saturating_sub(names.len()) + surcharge;
-        let Some(left) = draft.credit.checked_sub(8 * added) else {
-            return Ok(None);
-        };
-        let list: Arc<[u8]> = draft.merged[..].into();
-        (draft.credit, draft.published) = (left, Some(list.clone()));
-        Ok(Superset::of(list, names))
+        let fits = self.followers.len() + missing <= MOST_NAMES && bytes <= MOST_NAME_BYTES;
+        (fits && missing <= earlier.count_ones() as usize).then_some(missing)
+    }
+
+    /// The draft is empty, or [`Draft::missing`] has accepted the names.
+    fn merge(&mut self, names: &[u8]) {
+        let mut places = SmallVec::<[usize; MOST_NAMES]>::new();
+        for name in Texts(names) {
+            places.push(self.position(name).unwrap_or_else(|| {
+                self.merged.push(name.len() as u8);
+                self.merged.extend_from_slice(name);
+                self.followers.push(0);
+                self.followers.len() - 1
+            }));
+        }
+        let mut later = 0;
+        for &at in places.iter().rev() {
+            self.followers[at] |= later;
+            later = self.followers[at] | 1 << at;
+        }
+        for &at in &places {
+            let further = self.followers[at];
+            self.followers.iter_mut().filter(|mask| **mask >> at & 1 == 1).for_each(|mask| *mask |= further);
+        }
+        self.credit += names.len();
+    }
+
+    /// Publishes the draft, which has these names, if its credit allows.
+    fn publish(&mut self, names: &[u8], surcharge: usize) -> Option<Superset> {
+        let added = self.merged.len().saturating_sub(names.len()) + surcharge;
+        self.credit = self.credit.checked_sub(8 * added)?;
+        // A name has more followers than any of its followers.
+        let mut sorted = Vec::from_iter(Texts(&self.merged).zip(&self.followers));
+        sorted.sort_by_key(|(_, followers)| Reverse(followers.count_ones()));
+        let mut list = Vec::with_capacity(self.merged.len());
+        for (name, _) in sorted {
+            list.push(name.len() as u8);
+            list.extend_from_slice(name);
+        }
+        let list: Arc<[u8]> = list.into();
+        self.published = Some(list.clone());
+        Superset::of(list, names)
     }
 }
 
@@ -128,28 +186,11 @@ impl Superset {
     }
 }
 
-/// The names of both lists. Those of `names` keep their order, so the result approaches the order in which the hashes
-/// were written.
-fn merge(list: &[u8], names: &[u8]) -> Result<Vec<u8>, TooLarge> {
-    // `None` marks the place of one of `names`.
-    let mut places: SmallVec<[_; MOST_NAMES]> = Texts(list).map(|name| (hash(name), Some(name))).collect();
-    let mut next = 0;
-    for wanted in Texts(names).map(hash) {
-        let at = places.iter().position(|(own, name)| *own == wanted && name.is_some()).unwrap_or_else(|| {
-            places.insert(next, (wanted, None));
-            next
-        });
-        places[at].1 = None;
-        next = at + 1;
-    }
-    let (mut merged, mut in_order) = (Vec::with_capacity(list.len()), Texts(names));
-    for name in places.iter().filter_map(|(_, name)| name.or_else(|| in_order.next())) {
-        merged.push(name.len() as u8);
-        merged.extend_from_slice(name);
-    }
-    if places.len() > MOST_NAMES || merged.len() > MOST_NAME_BYTES {
-        return Err(TooLarge);
-    }
-    merged.shrink_to_fit();
-    Ok(merged)
+/// The lowest hashes of pairs of adjacent names. Pairs differ between two orders of the same fields.
+fn anchors(names: &[u8]) -> SmallVec<[u64; MOST_NAMES]> {
+    let pair = |previous: &mut u64, next: u64| Some(std::mem::replace(previous, next).rotate_left(23) ^ next);
+    let mut pairs: SmallVec<[u64; MOST_NAMES]> = Texts(names).map(hash).scan(0, pair).collect();
+    pairs.sort_unstable();
+    pairs.truncate(ANCHORS);
+    pairs
 }

@@ -157,6 +157,25 @@ fn a_load_finds_the_list_that_hashes_had_in_common_among_hashes_with_unique_name
 }
 
 #[test]
+#[cfg_attr(miri, ignore = "slow")]
+fn a_load_tells_apart_kinds_that_have_names_in_common() {
+    let named = |prefix: &str, count: usize| Vec::from_iter((0..count).map(|n| format!("{prefix}_{n}")));
+    let orders = vec![named("preference", 24), named("preference", 24).into_iter().rev().collect()];
+    let tenants = Vec::from_iter((0..15).map(|n| [named("common", 8), named(&format!("tenant_{n}_own"), 8)].concat()));
+    for kinds in [orders, tenants] {
+        let ((table, bytes), mut random, mut records) = (counted(), Random::new(1), Vec::new());
+        for kind in kinds.iter().cycle().take(6000) {
+            let left = kind.iter().filter(|_| random.below(4) > 0);
+            let fields: Fields = left.map(|name| (name.clone().into_bytes(), b"1".to_vec())).collect();
+            let record = Record::of(&pairs(&fields), &table, Arrival::Loaded).expect("it is small");
+            assert!(record.names().eq(fields.iter().map(|(name, _)| &name[..])));
+            records.push(record);
+        }
+        assert!(bytes.load(Relaxed) < 20 * records.len(), "{}", bytes.load(Relaxed));
+    }
+}
+
+#[test]
 fn maps_and_short_names_stay_in_their_listpack() {
     let table = NameTable::default();
     let is_record = |names| Record::of(&with_names(names), &table, Arrival::Written).is_some();

@@ -110,6 +110,14 @@ pub const HASHES: &[Generator] = &[
         w.removals.extend((0..900).map(|key| format!("HDEL {key} name_{}_3", key / 6)));
     }),
     ("many kinds that lose different fields", |w| w.hashes(30, 30, 8, 1)),
+    ("two orders of the same fields that lose different ones", |w| {
+        for key in 0..3000 {
+            let fields = (0..16).map(|field| if key % 2 == 0 { field } else { 15 - field });
+            w.writes.push(format!("HSET {key} {}", join(fields, |field| format!("setting_{field} {key}"))));
+            let names = join(w.choose(4, 16), |field| format!("setting_{field}"));
+            w.removals.push(format!("HDEL {key} {names}"));
+        }
+    }),
     ("kinds of a few hashes that lose different fields", |w| {
         // A load needs several hashes to find the list that they had in common.
         w.tolerance_percent = 30;
