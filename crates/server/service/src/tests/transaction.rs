@@ -110,3 +110,19 @@ fn the_queue_is_counted_limited_and_freed_by_an_abort() {
     });
     assert_eq!(closed_at, Some(104));
 }
+
+#[test]
+fn a_transaction_in_one_piece_runs_at_the_present_time_on_an_idle_server_with_one_shard() {
+    let mut node = Node::with_threads("", 1, 1);
+    let a = node.connect();
+    node.say(a, "SET watched v PX 40");
+    node.say(a, "WATCH watched");
+    node.pass_idle(1000);
+    node.send(a, b"MULTI\r\nGET watched\r\nEXEC\r\n");
+    assert_eq!(node.heard(a), "+OK\r\n+QUEUED\r\n*-1\r\n");
+
+    node.pass_idle(1000);
+    node.send(a, b"MULTI\r\nSET k v PX 5000\r\nEXEC\r\n");
+    assert_eq!(node.heard(a), "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+    assert_eq!(node.say(a, "PTTL k"), ":5000\r\n");
+}
