@@ -10,7 +10,7 @@
 //! stores an argument. A request that outlives the input buffer (parked or blocked)
 //! becomes an [`OwnedArgs`]: one block of bytes and one of ranges.
 //!
-//! A request that is nearly all one long argument (a SET of a megabyte) lies in memory that can be shared. Whoever
+//! A request that is nearly all one long argument (a SET of a megabyte) lies in memory that can be shared. Code that
 //! stores the argument, journals it or sends it on asks [`Args::share`] first, and so it is never copied behind the
 //! socket.
 //!

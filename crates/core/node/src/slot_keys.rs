@@ -156,8 +156,8 @@ pub(crate) fn propagate_note(executor: &mut Executor<'_>, note: &Note) {
     }
 }
 
-/// Takes the keys of a slot, which this node has claimed, out of the keyspace: nobody deletes them, they are only not ours
-/// to serve. `logs`: replicas and the append-only file are told (`notes.rs`). The lease has the global lock.
+/// Takes the keys of a slot that this node has claimed out of the keyspace. They are not deleted, only not served.
+/// With `logs`, this is journaled for replicas and the AOF (`notes.rs`). The lease has the global lock.
 pub fn set_aside(executor: &mut Executor<'_>, slot: Slot, owner: Option<NodeId>, logs: bool) -> usize {
     let Some(node) = &executor.server.cluster else { return 0 };
     if executor.server.features.shadows.is_some() {

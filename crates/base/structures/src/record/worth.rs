@@ -8,7 +8,7 @@ use super::items::Texts;
 /// What a list takes beyond its names: its header, and its slot in the table.
 pub(super) const LIST_OVERHEAD: usize = 27;
 
-/// Whether these encoded names look like those of an object, and sharing them saves more than a list that nobody shares
+/// Whether these encoded names look like those of an object, and sharing them saves more than an unshared list
 /// would waste.
 pub(super) fn deserves_list(names: &[u8]) -> bool {
     let (count, ids) = Texts(names).fold((0, 0), |(count, ids), name| (count + 1, ids + usize::from(is_id(name))));
