@@ -51,6 +51,10 @@ pub struct Flags {
     pub denied_while_loading: bool,
     /// Setting the same value again counts as a change: what it names may have changed.
     pub volatile: bool,
+    /// With `shared-config yes`, setting it on one node sets it on all nodes of the deployment.
+    pub shared: bool,
+    /// It may differ between the nodes of a deployment. Every other directive should be equal on all of them.
+    pub per_host: bool,
 }
 
 impl Flags {
@@ -63,6 +67,8 @@ impl Flags {
             protected: false,
             denied_while_loading: false,
             volatile: false,
+            shared: false,
+            per_host: false,
         }
     }
     pub(crate) const fn immutable(self) -> Flags {
@@ -85,6 +91,20 @@ impl Flags {
     }
     pub(crate) const fn volatile(self) -> Flags {
         Flags { volatile: true, ..self }
+    }
+    pub(crate) const fn shared(self) -> Flags {
+        Flags { shared: true, ..self }
+    }
+    pub(crate) const fn per_host(self) -> Flags {
+        Flags { per_host: true, ..self }
+    }
+
+    /// Fails the build for a row whose flags contradict each other.
+    pub(crate) const fn checked(self) -> Flags {
+        assert!(!(self.shared && self.per_host), "a directive is either shared or per host");
+        let is_restricted = self.immutable || self.sensitive || self.protected || self.denied_while_loading;
+        assert!(!(self.shared && is_restricted), "every node must be able to store and apply a shared directive");
+        self
     }
 }
 
@@ -180,11 +200,12 @@ impl<K: Kind> Setting for Slot<K> {
     }
 }
 
-/// Declares a section of the configuration: a struct, its defaults, and its part of the table.
+/// Declares a section of the configuration: a struct, its defaults, and its part of the table. Flags after the
+/// section's name apply to all of its rows.
 macro_rules! section {
     (
         $(#[doc = $section_doc:literal])*
-        $Section:ident in $at:ident;
+        $Section:ident in $at:ident $(, [$($section_flag:ident),+])?;
         $(
             $(#[doc = $doc:literal])*
             $field:ident: $type:ty = $default:expr => $name:literal $(| $alias:literal)*, $kind:expr
@@ -201,12 +222,14 @@ macro_rules! section {
             }
         }
 
+        const SECTION_FLAGS: $crate::directive::Flags = $crate::directive::Flags::none()$($(.$section_flag())+)?;
+
         pub(crate) static TABLE: &[$crate::directive::Directive] = &[ $(
             $crate::directive::Directive {
                 name: $name,
                 aliases: &[$($alias),*],
                 doc: &[$($doc),*],
-                flags: $crate::directive::Flags::none()$($(.$flag())+)?,
+                flags: SECTION_FLAGS$($(.$flag())+)?.checked(),
                 effect: section!(@effect $($effect)? $(=> $why)?),
                 field: concat!(stringify!($at), ".", stringify!($field)),
                 setting: &$crate::directive::Slot {

@@ -33,11 +33,11 @@ section! {
     /// Where backups are stored continuously: a `file://`, `s3://`, `gs://` or `az://` URL. Empty disables archiving.
     url: Option<Vec<u8>> = None => "archive-url", optional_text(anything), [immutable, restatable];
     /// Seconds between two uploads of the latest writes, which is what a disaster can cost.
-    interval: u32 = 1 => "archive-interval", int(1, INT_MAX);
+    interval: u32 = 1 => "archive-interval", int(1, INT_MAX), [shared];
     /// Time between two base snapshots in the archive: seconds, or a number with `m`, `h` or `d`.
-    base_interval: u64 = 86_400 => "archive-base-interval", Period;
+    base_interval: u64 = 86_400 => "archive-base-interval", Period, [shared];
     /// How far back the archive stays restorable, in the same notation.
-    retention: u64 = 7 * 86_400 => "archive-retention", Period;
+    retention: u64 = 7 * 86_400 => "archive-retention", Period, [shared];
     /// A primary that starts without a snapshot file or an AOF first restores the latest data of its archive.
     restore_on_start: bool = false => "archive-restore-on-start", YES_NO;
 }

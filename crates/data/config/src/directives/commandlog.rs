@@ -5,7 +5,7 @@ use crate::kind::int;
 
 section! {
     /// Command logs.
-    Commandlog in commandlog;
+    Commandlog in commandlog, [shared];
 
     /// Slow log threshold in microseconds; -1 disables the slow log.
     execution_slower_than: i64 = 10000 => "commandlog-execution-slower-than" | "slowlog-log-slower-than",

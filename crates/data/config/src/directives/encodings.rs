@@ -7,7 +7,7 @@ const OWN_SLICES: &str = "Array slices have one encoding, in which empty indexes
 
 section! {
     /// Limits of compact encodings.
-    Encodings in encodings;
+    Encodings in encodings, [shared];
 
     /// Maximum fields of a listpack-encoded hash.
     hash_max_listpack_entries: u64 = 512 => "hash-max-listpack-entries" | "hash-max-ziplist-entries", int(0, LONG_MAX);

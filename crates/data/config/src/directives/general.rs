@@ -50,31 +50,33 @@ section! {
     /// Number of databases.
     databases: u32 = 16 => "databases", int(1, INT_MAX), [immutable];
     /// Working directory, which holds the RDB file, the AOF and the cluster configuration file.
-    dir: Vec<u8> = b".".to_vec() => "dir", directory(), [protected, denied_while_loading], takes Directory;
+    dir: Vec<u8> = b".".to_vec() => "dir", directory(), [protected, denied_while_loading, per_host], takes Directory;
     /// File that holds the process ID while the server runs.
-    pidfile: Option<Vec<u8>> = None => "pidfile", optional_text(anything), [immutable];
+    pidfile: Option<Vec<u8>> = None => "pidfile", optional_text(anything), [immutable, per_host];
     /// Minimum severity of logged messages.
-    loglevel: LogLevel = LogLevel::Notice => "loglevel", choice(), takes Log;
+    loglevel: LogLevel = LogLevel::Notice => "loglevel", choice(), [per_host], takes Log;
     /// Log file; empty logs to standard output.
-    logfile: Vec<u8> = Vec::new() => "logfile", text(anything), [immutable], takes Log;
+    logfile: Vec<u8> = Vec::new() => "logfile", text(anything), [immutable, per_host], takes Log;
     /// Format of log lines.
-    log_format: LogFormat = LogFormat::Legacy => "log-format", choice(), takes Log;
+    log_format: LogFormat = LogFormat::Legacy => "log-format", choice(), [per_host], takes Log;
     /// Format of timestamps in the log.
     log_timestamp_format: LogTimestampFormat = LogTimestampFormat::Legacy => "log-timestamp-format", choice(),
+        [per_host],
         takes Log;
     /// Keep keys and values out of log lines.
     hide_user_data_from_log: bool = true => "hide-user-data-from-log", YES_NO, takes Log;
     /// Log to syslog as well.
-    syslog_enabled: bool = false => "syslog-enabled", YES_NO, [immutable], accepted NO_SYSLOG;
+    syslog_enabled: bool = false => "syslog-enabled", YES_NO, [immutable, per_host], accepted NO_SYSLOG;
     /// Program name in syslog.
-    syslog_ident: Vec<u8> = b"rubellite".to_vec() => "syslog-ident", text(anything), [immutable], accepted NO_SYSLOG;
+    syslog_ident: Vec<u8> = b"rubellite".to_vec() => "syslog-ident", text(anything), [immutable, per_host],
+        accepted NO_SYSLOG;
     /// Syslog facility.
-    syslog_facility: SyslogFacility = SyslogFacility::Local0 => "syslog-facility", choice(), [immutable],
+    syslog_facility: SyslogFacility = SyslogFacility::Local0 => "syslog-facility", choice(), [immutable, per_host],
         accepted NO_SYSLOG;
     /// Print the logo even when the log is not a terminal.
-    always_show_logo: bool = false => "always-show-logo", YES_NO, [immutable];
+    always_show_logo: bool = false => "always-show-logo", YES_NO, [immutable, per_host];
     /// Frequency of background tasks such as active expiration, per second.
-    hz: u32 = 10 => "hz", hertz();
+    hz: u32 = 10 => "hz", hertz(), [shared];
     /// Raise `hz` with the number of clients.
     dynamic_hz: bool = true => "dynamic-hz", YES_NO,
         accepted "Per-client work does not depend on a timer.";
@@ -83,7 +85,7 @@ section! {
         accepted "Strings are compared as bytes, so that the order is the same on every host.";
     /// Report the server name as `redis` in `HELLO` and `LOLWUT`, for clients that check it. The default is `yes` when the
     /// program is started as `redis-server` or `redis-sentinel`.
-    extended_redis_compatibility: bool = false => "extended-redis-compatibility", YES_NO;
+    extended_redis_compatibility: bool = false => "extended-redis-compatibility", YES_NO, [shared];
 }
 
 const NO_SYSLOG: &str = "Syslog is not supported; log to a file or to standard output.";

@@ -5,7 +5,7 @@ use crate::kind::{YES_NO, int, percentiles};
 
 section! {
     /// Latency figures.
-    Latency in latency;
+    Latency in latency, [shared];
 
     /// Keep a latency histogram per command.
     tracking: bool = true => "latency-tracking", YES_NO;

@@ -4,7 +4,7 @@ use crate::kind::YES_NO;
 
 section! {
     /// Freeing in the background.
-    Lazyfree in lazyfree;
+    Lazyfree in lazyfree, [shared];
 
     /// Free evicted values in the background.
     lazy_eviction: bool = true => "lazyfree-lazy-eviction", YES_NO;

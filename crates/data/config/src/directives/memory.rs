@@ -43,7 +43,7 @@ impl MaxmemoryPolicy {
 
 section! {
     /// Memory.
-    Memory in memory;
+    Memory in memory, [shared];
 
     /// Memory limit at which `maxmemory-policy` applies; 0 means no limit.
     maxmemory: u64 = 0 => "maxmemory", memory(0, u64::MAX);

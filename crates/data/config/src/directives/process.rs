@@ -30,23 +30,23 @@ section! {
     Process in process;
 
     /// Run in the background.
-    daemonize: bool = false => "daemonize", YES_NO, [immutable];
+    daemonize: bool = false => "daemonize", YES_NO, [immutable, per_host];
     /// Service manager to notify when the server is ready.
-    supervised: Supervised = Supervised::No => "supervised", choice(), [immutable];
+    supervised: Supervised = Supervised::No => "supervised", choice(), [immutable, per_host];
     /// Set the process title.
-    set_proc_title: bool = true => "set-proc-title", YES_NO, [immutable], takes Title;
+    set_proc_title: bool = true => "set-proc-title", YES_NO, [immutable, per_host], takes Title;
     /// Template of the process title. Variables: `{title}`, `{listen-addr}`, `{server-mode}`, `{port}`, `{tls-port}`,
     /// `{unixsocket}`, `{config-file}`.
     proc_title_template: Vec<u8> = b"{title} {listen-addr} {server-mode}".to_vec() => "proc-title-template",
-        text(title_template), takes Title;
+        text(title_template), [per_host], takes Title;
     /// `SHUTDOWN` options to apply on SIGINT.
-    shutdown_on_sigint: ShutdownFlags = ShutdownFlags::default() => "shutdown-on-sigint", shutdown_flags();
+    shutdown_on_sigint: ShutdownFlags = ShutdownFlags::default() => "shutdown-on-sigint", shutdown_flags(), [shared];
     /// `SHUTDOWN` options to apply on SIGTERM.
-    shutdown_on_sigterm: ShutdownFlags = ShutdownFlags::default() => "shutdown-on-sigterm", shutdown_flags();
+    shutdown_on_sigterm: ShutdownFlags = ShutdownFlags::default() => "shutdown-on-sigterm", shutdown_flags(), [shared];
     /// Seconds to wait at shutdown for replicas to catch up.
-    shutdown_timeout: u32 = 10 => "shutdown-timeout", int(0, INT_MAX);
+    shutdown_timeout: u32 = 10 => "shutdown-timeout", int(0, INT_MAX), [shared];
     /// Write a crash report to the log.
-    crash_log_enabled: bool = true => "crash-log-enabled", YES_NO, takes CrashReports;
+    crash_log_enabled: bool = true => "crash-log-enabled", YES_NO, [per_host], takes CrashReports;
     /// Test memory as part of a crash report.
     crash_memcheck_enabled: bool = true => "crash-memcheck-enabled", YES_NO,
         accepted "A crash report does not test memory.";
@@ -57,30 +57,34 @@ section! {
     enable_debug_assert: bool = false => "enable-debug-assert", YES_NO, [immutable, hidden],
         accepted "Expensive assertions exist in debug builds only.";
     /// Milliseconds without progress after which the state of every thread and lock queue is logged; 0 is off.
-    watchdog_period: u32 = 0 => "watchdog-period", int(0, INT_MAX), [hidden], takes Watchdog;
+    watchdog_period: u32 = 0 => "watchdog-period", int(0, INT_MAX), [hidden, per_host], takes Watchdog;
     /// Text to include in a crash report.
     debug_context: Vec<u8> = Vec::new() => "debug-context", text(anything), [hidden],
         accepted "Crash reports do not include it.";
     /// File for requests and replies.
-    req_res_logfile: Option<Vec<u8>> = None => "req-res-logfile", optional_text(anything), [immutable, hidden],
+    req_res_logfile: Option<Vec<u8>> = None => "req-res-logfile", optional_text(anything),
+        [immutable, hidden, per_host],
         accepted "Requests and replies are not recorded.";
     /// Disable transparent huge pages for the process. With `no`, the system's setting applies.
-    disable_thp: bool = true => "disable-thp", YES_NO, [immutable];
+    disable_thp: bool = true => "disable-thp", YES_NO, [immutable, per_host];
     /// Startup warnings to ignore.
     ignore_warnings: Vec<u8> = Vec::new() => "ignore-warnings", text(anything),
         accepted "No warning prevents startup.";
     /// Whether to adjust the process's OOM killer score.
-    oom_score_adj: OomScoreAdj = OomScoreAdj::No => "oom-score-adj", choice(), accepted NO_OOM;
+    oom_score_adj: OomScoreAdj = OomScoreAdj::No => "oom-score-adj", choice(), [per_host], accepted NO_OOM;
     /// OOM killer scores of a primary, a replica and a background child.
-    oom_score_adj_values: [i32; 3] = [0, 200, 800] => "oom-score-adj-values", oom_scores(), accepted NO_OOM;
+    oom_score_adj_values: [i32; 3] = [0, 200, 800] => "oom-score-adj-values", oom_scores(), [per_host], accepted NO_OOM;
     /// CPU affinity of the threads that serve clients.
-    server_cpulist: Option<Vec<u8>> = None => "server-cpulist" | "server_cpulist", optional_text(anything), [immutable],
+    server_cpulist: Option<Vec<u8>> = None => "server-cpulist" | "server_cpulist", optional_text(anything),
+        [immutable, per_host],
         accepted NO_PINNING;
     /// CPU affinity of background threads.
-    bio_cpulist: Option<Vec<u8>> = None => "bio-cpulist" | "bio_cpulist", optional_text(anything), [immutable],
+    bio_cpulist: Option<Vec<u8>> = None => "bio-cpulist" | "bio_cpulist", optional_text(anything),
+        [immutable, per_host],
         accepted NO_PINNING;
     /// CPU affinity of the snapshot process.
-    bgsave_cpulist: Option<Vec<u8>> = None => "bgsave-cpulist" | "bgsave_cpulist", optional_text(anything), [immutable],
+    bgsave_cpulist: Option<Vec<u8>> = None => "bgsave-cpulist" | "bgsave_cpulist", optional_text(anything),
+        [immutable, per_host],
         accepted NO_FORK;
     /// Fixed seed for key hashing, so that servers share a `SCAN` order. By default it is random at each start, which resists
     /// hash flooding.

@@ -39,7 +39,7 @@ choice! {
 
 section! {
     /// Search.
-    Search in search;
+    Search in search, [shared];
 
     /// Milliseconds that a query may run on each shard, unless it has a `TIMEOUT`. 0 means no limit.
     timeout: u32 = 500 => "search-timeout", int(0, INT_MAX);

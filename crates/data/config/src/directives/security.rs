@@ -52,11 +52,11 @@ section! {
     requirepass: Option<Vec<u8>> = None => "requirepass", optional_text(anything), [sensitive],
         takes Password;
     /// File that defines ACL users. It cannot be combined with `user` directives.
-    aclfile: Vec<u8> = Vec::new() => "aclfile", text(anything), [immutable];
+    aclfile: Vec<u8> = Vec::new() => "aclfile", text(anything), [immutable, per_host];
     /// Maximum entries in `ACL LOG`.
-    acllog_max_len: u64 = 128 => "acllog-max-len", int(0, LONG_MAX);
+    acllog_max_len: u64 = 128 => "acllog-max-len", int(0, LONG_MAX), [shared];
     /// Default Pub/Sub channel permissions of new users.
-    acl_pubsub_default: PubsubDefault = PubsubDefault::ResetChannels => "acl-pubsub-default", choice();
+    acl_pubsub_default: PubsubDefault = PubsubDefault::ResetChannels => "acl-pubsub-default", choice(), [shared];
     /// Which clients may set protected directives, such as `dir` and `dbfilename`, at run time.
     enable_protected_configs: ProtectedAction = ProtectedAction::No => "enable-protected-configs",
         choice(), [immutable];

@@ -21,12 +21,12 @@ section! {
     /// The password of `site-user`, or of the peers' default user.
     auth: Option<Vec<u8>> = None => "site-auth", optional_text(anything), [sensitive];
     /// Seconds for which delivered changes and tombstones are kept, so that they can be sent again after a failover.
-    settle_time: u32 = 10 => "site-settle-time", int(0, 86_400 * 365);
+    settle_time: u32 = 10 => "site-settle-time", int(0, 86_400 * 365), [shared];
     /// Memory for the changes and tombstones that a peer has not received; at most a tenth of `maxmemory`. A peer that falls
     /// further behind catches up by a full exchange.
-    backlog_size: u64 = 256 << 20 => "site-backlog-size", memory(1024, i64::MAX as u64);
+    backlog_size: u64 = 256 << 20 => "site-backlog-size", memory(1024, i64::MAX as u64), [shared];
     /// Whether a site that has started serves clients before it has caught up with its peers.
-    serve_stale_data: bool = false => "site-serve-stale-data", YES_NO;
+    serve_stale_data: bool = false => "site-serve-stale-data", YES_NO, [shared];
 }
 
 impl Config {

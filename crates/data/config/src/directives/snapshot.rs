@@ -115,9 +115,9 @@ section! {
     /// Save points, as pairs of seconds and changes: write a snapshot when both are reached. `""` disables them.
     save: Vec<SavePoint> = default_save_points() => "save", save_points();
     /// Reject writes while the last snapshot has failed.
-    stop_writes_on_bgsave_error: bool = true => "stop-writes-on-bgsave-error", YES_NO;
+    stop_writes_on_bgsave_error: bool = true => "stop-writes-on-bgsave-error", YES_NO, [shared];
     /// Compress strings in RDB files with LZF.
-    rdbcompression: bool = true => "rdbcompression", YES_NO;
+    rdbcompression: bool = true => "rdbcompression", YES_NO, [shared];
     /// Write and verify the checksum of RDB files.
     rdbchecksum: bool = true => "rdbchecksum", YES_NO, [immutable];
     /// Whether to reject (`strict`) or try to load (`relaxed`) an RDB file of an unknown version.
@@ -129,14 +129,14 @@ section! {
     /// that came from Redis stays readable by that Redis.
     rdb_compatible_with: RdbCompatibility = RdbCompatibility::DEFAULT => "rdb-compatible-with", Compatibility;
     /// Name of the RDB file, inside `dir`.
-    dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected];
+    dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected, per_host];
     /// Delete RDB files that were written only for a full sync.
     rdb_del_sync_files: bool = false => "rdb-del-sync-files", YES_NO;
     /// Fsync every few megabytes while writing a snapshot.
-    rdb_save_incremental_fsync: bool = true => "rdb-save-incremental-fsync", YES_NO;
+    rdb_save_incremental_fsync: bool = true => "rdb-save-incremental-fsync", YES_NO, [shared];
     /// Memory for the old values of keys that change while a snapshot runs. Beyond this limit they move to an unnamed
     /// temporary file in `dir`, or stay in memory if that file cannot be written.
-    snapshot_memory_limit: u64 = 64 * MB => "snapshot-memory-limit", memory(MB, super::SIZE_MAX);
+    snapshot_memory_limit: u64 = 64 * MB => "snapshot-memory-limit", memory(MB, super::SIZE_MAX), [shared];
     /// Validate RDB files and `RESTORE` payloads in depth.
     sanitize_dump_payload: SanitizeDumpPayload = SanitizeDumpPayload::No => "sanitize-dump-payload", choice(),
         accepted "Payloads are always fully validated.";

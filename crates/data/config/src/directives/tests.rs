@@ -45,6 +45,15 @@ fn every_directive_says_what_it_does() {
 }
 
 #[test]
+fn a_shared_directive_cannot_fail_to_apply() {
+    for directive in all().filter(|directive| directive.flags.shared) {
+        let cannot_fail =
+            matches!(directive.effect, Effect::Read | Effect::None(_) | Effect::Keepalive | Effect::Backlog);
+        assert!(cannot_fail, "{}", directive.name);
+    }
+}
+
+#[test]
 fn every_directive_of_the_peers_is_known() {
     const FILE_ONLY: [&str; 4] = ["include", "user", "rename-command", "loadmodule"];
     for name in data(include_str!("../../testdata/peer_directives.txt")) {

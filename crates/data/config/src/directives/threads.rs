@@ -12,7 +12,7 @@ use crate::kind::{YES_NO, int, optional_int};
 
 section! {
     /// Threads.
-    Threads in threads;
+    Threads in threads, [per_host];
 
     /// The most threads that execute commands; the load decides how many are in use. 0 means one per available CPU, up to 8. A change takes effect at the next start.
     threads: u32 = 0 => "threads", int(0, 1024), takes Restart;

@@ -27,7 +27,7 @@ section! {
     Tls in tls;
 
     /// TLS port; 0 disables it.
-    port: u16 = 0 => "tls-port", int(0, 65535), takes Listeners;
+    port: u16 = 0 => "tls-port", int(0, 65535), [per_host], takes Listeners;
     /// Maximum TLS sessions cached for resumption.
     session_cache_size: u32 = 20480 => "tls-session-cache-size", int(0, INT_MAX), takes Tls;
     /// Seconds for which a TLS session can be resumed.
@@ -47,27 +47,30 @@ section! {
     /// Allow TLS session resumption.
     session_caching: bool = true => "tls-session-caching", YES_NO, takes Tls;
     /// Server certificate.
-    cert_file: Option<Vec<u8>> = None => "tls-cert-file", optional_text(anything), [volatile], takes Tls;
+    cert_file: Option<Vec<u8>> = None => "tls-cert-file", optional_text(anything), [volatile, per_host], takes Tls;
     /// Private key for `tls-cert-file`.
-    key_file: Option<Vec<u8>> = None => "tls-key-file", optional_text(anything), [volatile], takes Tls;
+    key_file: Option<Vec<u8>> = None => "tls-key-file", optional_text(anything), [volatile, per_host], takes Tls;
     /// Passphrase of `tls-key-file`.
-    key_file_pass: Option<Vec<u8>> = None => "tls-key-file-pass", optional_text(anything), [sensitive], takes Tls;
+    key_file_pass: Option<Vec<u8>> = None => "tls-key-file-pass", optional_text(anything), [sensitive, per_host],
+        takes Tls;
     /// Certificate for outgoing connections to other servers.
-    client_cert_file: Option<Vec<u8>> = None => "tls-client-cert-file", optional_text(anything), [volatile],
+    client_cert_file: Option<Vec<u8>> = None => "tls-client-cert-file", optional_text(anything), [volatile, per_host],
         takes Tls;
     /// Private key for `tls-client-cert-file`.
-    client_key_file: Option<Vec<u8>> = None => "tls-client-key-file", optional_text(anything), [volatile],
+    client_key_file: Option<Vec<u8>> = None => "tls-client-key-file", optional_text(anything), [volatile, per_host],
         takes Tls;
     /// Passphrase of `tls-client-key-file`.
-    client_key_file_pass: Option<Vec<u8>> = None => "tls-client-key-file-pass", optional_text(anything), [sensitive],
+    client_key_file_pass: Option<Vec<u8>> = None => "tls-client-key-file-pass", optional_text(anything),
+        [sensitive, per_host],
         takes Tls;
     /// Diffie-Hellman parameters.
-    dh_params_file: Option<Vec<u8>> = None => "tls-dh-params-file", optional_text(anything), [volatile],
+    dh_params_file: Option<Vec<u8>> = None => "tls-dh-params-file", optional_text(anything), [volatile, per_host],
         accepted "Only elliptic-curve key exchange is supported.";
     /// File of trusted CA certificates.
-    ca_cert_file: Option<Vec<u8>> = None => "tls-ca-cert-file", optional_text(anything), [volatile], takes Tls;
+    ca_cert_file: Option<Vec<u8>> = None => "tls-ca-cert-file", optional_text(anything), [volatile, per_host],
+        takes Tls;
     /// Directory of trusted CA certificates.
-    ca_cert_dir: Option<Vec<u8>> = None => "tls-ca-cert-dir", optional_text(anything), [volatile], takes Tls;
+    ca_cert_dir: Option<Vec<u8>> = None => "tls-ca-cert-dir", optional_text(anything), [volatile, per_host], takes Tls;
     /// TLS versions to enable.
     protocols: Option<Vec<u8>> = None => "tls-protocols", optional_text(anything), takes Tls;
     /// Ciphers for TLS 1.2.

@@ -40,7 +40,7 @@ fn rules(text: &[u8]) -> Result<(), Reason> {
 
 section! {
     /// Time series and filters.
-    Types in types;
+    Types in types, [shared];
 
     /// The `RETENTION` of new series, in milliseconds. 0 keeps all samples.
     ts_retention_policy: u64 = 0 => "ts-retention-policy", int(0, LONG_MAX);
