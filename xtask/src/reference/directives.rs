@@ -12,6 +12,13 @@ Each directive can be set in the configuration file, as a `--name value` flag, a
 [configuration guide](../guide/configuration.md) covers the file syntax and the file-only directives (`include`, `user`,
 `rename-command`); the [Sentinel reference](sentinel.md#directives) covers `sentinel.conf`.
 
+| Scope | Between the nodes of a deployment |
+|---|---|
+| shared | It should be equal, and `rubellite doctor` reports a difference. \
+With `shared-config yes`, one `CONFIG SET` changes it on all |
+| local | It should be equal too, but is always set on each node |
+| host | It may differ |
+
 ";
 
 const IGNORED: &str = "\
@@ -30,7 +37,7 @@ pub fn page() -> String {
         }
         let title = title(directive);
         if parts.last().is_none_or(|(last, _)| *last != title) {
-            parts.push((title, header(&["Directive", "Default", "Description"])));
+            parts.push((title, header(&["Directive", "Default", "Scope", "Description"])));
         }
         parts.last_mut().expect("just pushed").1 += &line(directive);
     }
@@ -42,7 +49,7 @@ pub fn page() -> String {
 
 /// The heading for the section of the configuration that holds a directive.
 fn title(directive: &Directive) -> String {
-    match directive.field.split('.').next().unwrap_or_default() {
+    match directive.section() {
         "tls" => "TLS".to_owned(),
         "aof" => "Append-only file".to_owned(),
         "snapshot" => "RDB snapshots".to_owned(),
@@ -70,7 +77,12 @@ fn line(directive: &Directive) -> String {
             text += note;
         }
     }
-    row(&[&code_list(directive.names()), &default, &text])
+    let scope = match (flags.shared, flags.per_host) {
+        (true, _) => "shared",
+        (_, true) => "host",
+        _ => "local",
+    };
+    row(&[&code_list(directive.names()), &default, scope, &text])
 }
 
 /// The values of an enumerated directive, as its error for an invalid value lists them.

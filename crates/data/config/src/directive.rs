@@ -55,6 +55,8 @@ pub struct Flags {
     pub shared: bool,
     /// It may differ between the nodes of a deployment. Every other directive should be equal on all of them.
     pub per_host: bool,
+    /// Even a server that replaces another on the same host has a value of its own. It implies `per_host`.
+    pub per_process: bool,
 }
 
 impl Flags {
@@ -69,6 +71,7 @@ impl Flags {
             volatile: false,
             shared: false,
             per_host: false,
+            per_process: false,
         }
     }
     pub(crate) const fn immutable(self) -> Flags {
@@ -97,6 +100,9 @@ impl Flags {
     }
     pub(crate) const fn per_host(self) -> Flags {
         Flags { per_host: true, ..self }
+    }
+    pub(crate) const fn per_process(self) -> Flags {
+        Flags { per_process: true, ..self.per_host() }
     }
 
     /// Fails the build for a row whose flags contradict each other.
@@ -127,6 +133,21 @@ impl Directive {
     /// Sets the value that `words` spell. Says whether it differs from the former one; on error nothing changes.
     pub fn set(&self, config: &mut Config, words: &[Vec<u8>]) -> Result<bool, Reason> {
         self.setting.set(config, words, false)
+    }
+
+    /// Like [`Directive::set`], for a value as `CONFIG GET` shows it.
+    pub fn set_shown(&self, config: &mut Config, value: &[u8]) -> Result<bool, Reason> {
+        let words: Vec<Vec<u8>> = match value {
+            [] if self.takes_words() => Vec::new(),
+            value if self.takes_words() => value.split(|byte| *byte == b' ').map(<[u8]>::to_vec).collect(),
+            value => vec![value.to_vec()],
+        };
+        self.set(config, &words)
+    }
+
+    /// The section of [`Config`] that holds it: `network`.
+    pub fn section(&self) -> &'static str {
+        self.field.split('.').next().unwrap_or_default()
     }
 
     /// Every name, the main one first.

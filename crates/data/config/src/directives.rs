@@ -11,7 +11,8 @@
 //! they are needed. With `accepted REASON` in its place the directive is known and does nothing; `docs/reference/directives.md`
 //! repeats the reason, and `cargo xtask tidy` finds a row that nobody reads, or one that says so and is read.
 //! The flags give its scope: `shared` for a value that `shared-config` distributes, `per_host` for one that may differ
-//! between nodes. A row with neither is set on each node and should be equal on all, which `doctor` checks.
+//! between nodes, and `per_process` if `adopt` must not even copy it to a successor on the same host. A row with none
+//! is set on each node and should be equal on all, which `doctor` checks.
 //! Names that mean something only as lines of a file (`include`, `user`, `rename-command`, …) are in
 //! [`mod@crate::load`].
 

@@ -39,6 +39,7 @@ mod line;
 pub mod load;
 pub mod modules;
 pub mod notify;
+mod other_defaults;
 pub mod query;
 pub mod reason;
 pub mod rewrite;

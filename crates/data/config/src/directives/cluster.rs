@@ -31,7 +31,7 @@ section! {
     /// Run as a cluster node.
     enabled: bool = false => "cluster-enabled", YES_NO, [immutable];
     /// File in which the node stores its cluster state.
-    config_file: Vec<u8> = b"nodes.conf".to_vec() => "cluster-config-file", text(not_empty), [immutable, per_host];
+    config_file: Vec<u8> = b"nodes.conf".to_vec() => "cluster-config-file", text(not_empty), [immutable, per_process];
     /// Whether the node keeps running (`best-effort`) when it cannot write `cluster-config-file`.
     config_save_behavior: ConfigSaveBehavior = ConfigSaveBehavior::Sync => "cluster-config-save-behavior", choice();
     /// Number of databases in cluster mode.
@@ -43,7 +43,7 @@ section! {
     /// Milliseconds between cluster bus pings; 0 derives it from `cluster-node-timeout`.
     ping_interval: u64 = 0 => "cluster-ping-interval", int(0, LONG_MAX), [hidden, shared];
     /// Cluster bus port; 0 means the client port plus 10000.
-    port: u16 = 0 => "cluster-port", int(0, 65535), [immutable, per_host];
+    port: u16 = 0 => "cluster-port", int(0, 65535), [immutable, per_process];
     /// Never promote this replica automatically.
     replica_no_failover: bool = false => "cluster-replica-no-failover" | "cluster-slave-no-failover", YES_NO,
         [per_host];
@@ -73,7 +73,7 @@ section! {
     /// Kind of endpoint given to clients in redirections and `CLUSTER SLOTS`.
     preferred_endpoint_type: EndpointType = EndpointType::Ip => "cluster-preferred-endpoint-type", choice(), [shared];
     /// IP address announced to other nodes.
-    announce_ip: Option<Vec<u8>> = None => "cluster-announce-ip", optional_text(announced_address), [per_host];
+    announce_ip: Option<Vec<u8>> = None => "cluster-announce-ip", optional_text(announced_address), [per_process];
     /// IPv4 address announced to clients.
     announce_client_ipv4: Option<Vec<u8>> = None => "cluster-announce-client-ipv4", optional_text(ipv4), [per_host];
     /// IPv6 address announced to clients.
@@ -84,15 +84,15 @@ section! {
     announce_human_nodename: Option<Vec<u8>> = None => "cluster-announce-human-nodename", optional_text(node_name),
         [per_host];
     /// Client port announced to other nodes; 0 announces `port`.
-    announce_port: u16 = 0 => "cluster-announce-port", int(0, 65535), [per_host];
+    announce_port: u16 = 0 => "cluster-announce-port", int(0, 65535), [per_process];
     /// TLS port announced to other nodes; 0 announces `tls-port`.
-    announce_tls_port: u16 = 0 => "cluster-announce-tls-port", int(0, 65535), [per_host];
+    announce_tls_port: u16 = 0 => "cluster-announce-tls-port", int(0, 65535), [per_process];
     /// Cluster bus port announced to other nodes; 0 announces the real one.
-    announce_bus_port: u16 = 0 => "cluster-announce-bus-port", int(0, 65535), [per_host];
+    announce_bus_port: u16 = 0 => "cluster-announce-bus-port", int(0, 65535), [per_process];
     /// Port announced to clients; 0 announces the real one.
-    announce_client_port: u16 = 0 => "cluster-announce-client-port", int(0, 65535), [per_host];
+    announce_client_port: u16 = 0 => "cluster-announce-client-port", int(0, 65535), [per_process];
     /// TLS port announced to clients; 0 announces the real one.
-    announce_client_tls_port: u16 = 0 => "cluster-announce-client-tls-port", int(0, 65535), [per_host];
+    announce_client_tls_port: u16 = 0 => "cluster-announce-client-tls-port", int(0, 65535), [per_process];
     /// Addresses (`host:port[@busport]`) to contact while a known node is unreachable, so that nodes find each other after
     /// their addresses change.
     seeds: Vec<Seed> = Vec::new() => "cluster-seeds", seeds(), [per_host];

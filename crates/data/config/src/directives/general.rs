@@ -50,13 +50,13 @@ section! {
     /// Number of databases.
     databases: u32 = 16 => "databases", int(1, INT_MAX), [immutable];
     /// Working directory, which holds the RDB file, the AOF and the cluster configuration file.
-    dir: Vec<u8> = b".".to_vec() => "dir", directory(), [protected, denied_while_loading, per_host], takes Directory;
+    dir: Vec<u8> = b".".to_vec() => "dir", directory(), [protected, denied_while_loading, per_process], takes Directory;
     /// File that holds the process ID while the server runs.
-    pidfile: Option<Vec<u8>> = None => "pidfile", optional_text(anything), [immutable, per_host];
+    pidfile: Option<Vec<u8>> = None => "pidfile", optional_text(anything), [immutable, per_process];
     /// Minimum severity of logged messages.
     loglevel: LogLevel = LogLevel::Notice => "loglevel", choice(), [per_host], takes Log;
     /// Log file; empty logs to standard output.
-    logfile: Vec<u8> = Vec::new() => "logfile", text(anything), [immutable, per_host], takes Log;
+    logfile: Vec<u8> = Vec::new() => "logfile", text(anything), [immutable, per_process], takes Log;
     /// Format of log lines.
     log_format: LogFormat = LogFormat::Legacy => "log-format", choice(), [per_host], takes Log;
     /// Format of timestamps in the log.

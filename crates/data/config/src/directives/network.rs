@@ -11,17 +11,17 @@ section! {
     /// empty list disables TCP.
     bind: Vec<Vec<u8>> = vec![b"*".to_vec(), b"-::*".to_vec()] => "bind", addresses(), [per_host], takes Listeners;
     /// TCP port; 0 disables it.
-    port: u16 = 6379 => "port", int(0, 65535), [per_host], takes Listeners;
+    port: u16 = 6379 => "port", int(0, 65535), [per_process], takes Listeners;
     /// Reject remote clients while the default user has no password.
     protected_mode: bool = true => "protected-mode", YES_NO;
     /// Length of the TCP listen backlog.
     tcp_backlog: u32 = 511 => "tcp-backlog", int(0, INT_MAX), [immutable, per_host];
     /// Path of a Unix socket.
-    unixsocket: Option<Vec<u8>> = None => "unixsocket", optional_text(anything), [immutable, per_host];
+    unixsocket: Option<Vec<u8>> = None => "unixsocket", optional_text(anything), [immutable, per_process];
     /// Group that owns the Unix socket.
-    unixsocketgroup: Option<Vec<u8>> = None => "unixsocketgroup", optional_text(anything), [immutable, per_host];
+    unixsocketgroup: Option<Vec<u8>> = None => "unixsocketgroup", optional_text(anything), [immutable, per_process];
     /// Permissions of the Unix socket; 0 leaves them to the umask.
-    unixsocketperm: u32 = 0 => "unixsocketperm", octal(0o777), [immutable, per_host];
+    unixsocketperm: u32 = 0 => "unixsocketperm", octal(0o777), [immutable, per_process];
     /// Seconds after which an idle client is disconnected; 0 disables the timeout.
     timeout: u32 = 0 => "timeout", int(0, INT_MAX), [shared];
     /// TCP keepalive interval in seconds; 0 disables it.

@@ -30,9 +30,9 @@ section! {
     Process in process;
 
     /// Run in the background.
-    daemonize: bool = false => "daemonize", YES_NO, [immutable, per_host];
+    daemonize: bool = false => "daemonize", YES_NO, [immutable, per_process];
     /// Service manager to notify when the server is ready.
-    supervised: Supervised = Supervised::No => "supervised", choice(), [immutable, per_host];
+    supervised: Supervised = Supervised::No => "supervised", choice(), [immutable, per_process];
     /// Set the process title.
     set_proc_title: bool = true => "set-proc-title", YES_NO, [immutable, per_host], takes Title;
     /// Template of the process title. Variables: `{title}`, `{listen-addr}`, `{server-mode}`, `{port}`, `{tls-port}`,

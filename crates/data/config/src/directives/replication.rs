@@ -59,11 +59,13 @@ section! {
     Replication in replication;
 
     /// Host and port of the primary to replicate. At run time use the `REPLICAOF` command.
-    replicaof: Option<Endpoint> = None => "replicaof" | "slaveof", primary(), [immutable, per_host];
+    replicaof: Option<Endpoint> = None => "replicaof" | "slaveof", primary(), [immutable, per_process];
     /// ACL user with which a replica authenticates to its primary.
-    primaryuser: Option<Vec<u8>> = None => "primaryuser" | "masteruser", optional_text(anything), [sensitive, per_host];
+    primaryuser: Option<Vec<u8>> = None => "primaryuser" | "masteruser", optional_text(anything),
+        [sensitive, per_process];
     /// Password with which a replica authenticates to its primary.
-    primaryauth: Option<Vec<u8>> = None => "primaryauth" | "masterauth", optional_text(anything), [sensitive, per_host];
+    primaryauth: Option<Vec<u8>> = None => "primaryauth" | "masterauth", optional_text(anything),
+        [sensitive, per_process];
     /// Serve possibly stale reads while the link to the primary is down.
     replica_serve_stale_data: bool = true => "replica-serve-stale-data" | "slave-serve-stale-data", YES_NO, [shared];
     /// Reject client writes on a replica.
@@ -100,7 +102,7 @@ section! {
     repl_spool_limit: u64 = 16 * MB => "repl-spool-limit", memory(0, SIZE_MAX), [shared];
     /// For a migration: refuse a full sync, as a replica or as a primary, that would replace the replica's data with an
     /// empty, older or unrelated data set.
-    repl_sync_guard: bool = false => "repl-sync-guard", YES_NO, [per_host];
+    repl_sync_guard: bool = false => "repl-sync-guard", YES_NO, [per_process];
     /// Maximum replication stream that a replica buffers during a dual-channel sync; 0 uses the hard limit of
     /// `client-output-buffer-limit replica`.
     replica_full_sync_buffer_limit: u64 = 0 => "replica-full-sync-buffer-limit", memory(0, SIZE_MAX), [shared];
@@ -108,14 +110,14 @@ section! {
     /// replica is sent no data of other modules. It applies from a replica's next connection.
     redis_replica_modules: Vec<u8> = Vec::new() => "redis-replica-modules", text(module_names), [shared];
     /// Priority for promotion by Sentinel: the lowest value wins; 0 is never promoted.
-    replica_priority: u32 = 100 => "replica-priority" | "slave-priority", int(0, INT_MAX), [per_host];
+    replica_priority: u32 = 100 => "replica-priority" | "slave-priority", int(0, INT_MAX), [per_process];
     /// Let Sentinel report this replica to clients.
-    replica_announced: bool = true => "replica-announced", YES_NO, [per_host];
+    replica_announced: bool = true => "replica-announced", YES_NO, [per_process];
     /// IP address that this replica announces to its primary.
     replica_announce_ip: Option<Vec<u8>> = None => "replica-announce-ip" | "slave-announce-ip",
-        optional_text(anything), [per_host];
+        optional_text(anything), [per_process];
     /// Port that this replica announces to its primary; 0 announces the real one.
-    replica_announce_port: u16 = 0 => "replica-announce-port" | "slave-announce-port", int(0, 65535), [per_host];
+    replica_announce_port: u16 = 0 => "replica-announce-port" | "slave-announce-port", int(0, 65535), [per_process];
     /// Do not evict on a replica; apply the primary's evictions only.
     replica_ignore_maxmemory: bool = true => "replica-ignore-maxmemory" | "slave-ignore-maxmemory", YES_NO, [shared];
     /// Free the old data in the background at a full sync.

@@ -1,6 +1,6 @@
 //! Who may connect, and what may be changed from afar.
 
-use super::LONG_MAX;
+use super::{Config, LONG_MAX};
 use crate::kind::{anything, choice, int, optional_text, text};
 
 choice! {
@@ -52,7 +52,7 @@ section! {
     requirepass: Option<Vec<u8>> = None => "requirepass", optional_text(anything), [sensitive],
         takes Password;
     /// File that defines ACL users. It cannot be combined with `user` directives.
-    aclfile: Vec<u8> = Vec::new() => "aclfile", text(anything), [immutable, per_host];
+    aclfile: Vec<u8> = Vec::new() => "aclfile", text(anything), [immutable, per_process];
     /// Maximum entries in `ACL LOG`.
     acllog_max_len: u64 = 128 => "acllog-max-len", int(0, LONG_MAX), [shared];
     /// Default Pub/Sub channel permissions of new users.
@@ -65,4 +65,15 @@ section! {
     /// Which clients may use `MODULE`.
     enable_module_command: ProtectedAction = ProtectedAction::No => "enable-module-command", choice(), [immutable],
         accepted "Modules cannot be loaded.";
+}
+
+/// The user that `member-password` defines.
+pub const MEMBER_USER: &[u8] = b"_member";
+
+impl Config {
+    /// The arguments of `AUTH` with which this server may log in to another node, the preferred ones first.
+    pub fn peer_logins(&self) -> impl Iterator<Item = Vec<Vec<u8>>> {
+        let it = &self.replication;
+        it.primaryauth.iter().map(|password| it.primaryuser.iter().chain([password]).cloned().collect())
+    }
 }

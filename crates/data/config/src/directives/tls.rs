@@ -27,7 +27,7 @@ section! {
     Tls in tls;
 
     /// TLS port; 0 disables it.
-    port: u16 = 0 => "tls-port", int(0, 65535), [per_host], takes Listeners;
+    port: u16 = 0 => "tls-port", int(0, 65535), [per_process], takes Listeners;
     /// Maximum TLS sessions cached for resumption.
     session_cache_size: u32 = 20480 => "tls-session-cache-size", int(0, INT_MAX), takes Tls;
     /// Seconds for which a TLS session can be resumed.
