@@ -34,6 +34,11 @@ impl PasswordHash {
         structures::number::hex::<64>(&self.0).to_vec()
     }
 
+    /// The first digits of [`PasswordHash::hex`]: enough to tell passwords apart, too few to confirm a guessed one.
+    pub fn fingerprint(&self) -> Vec<u8> {
+        self.hex()[..4].to_vec()
+    }
+
     /// Compares in a time that does not depend on where the hashes differ.
     pub(crate) fn matches(&self, other: &Self) -> bool {
         self.0.iter().zip(&other.0).fold(0, |diff, (a, b)| diff | (a ^ b)) == 0

@@ -195,6 +195,7 @@ fn collect(infos: &Value, lines: &mut BTreeSet<String>) {
 
 /// What no peer has.
 const OWN: &[&str] = &[
+    "acl|logins",
     "archive",
     "archive|base",
     "archive|flush",

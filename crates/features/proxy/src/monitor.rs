@@ -162,6 +162,9 @@ impl Monitor {
                 self.publish(now);
             }
         }
+        if self.connections.have_refusals_changed {
+            self.publish(now);
+        }
     }
 
     /// The connection has ended, or could not be made.
@@ -209,6 +212,7 @@ impl Monitor {
             self.connections.open(self.candidates[0].clone())
         });
         self.source = Some(source);
+        self.connections.renew_login(source, now);
         let question = Question::new(self.kind, self.name.clone());
         let commands = question.commands();
         commands.iter().for_each(|command| self.connections.send(source, command));
@@ -387,11 +391,18 @@ impl Monitor {
     fn publish(&mut self, now: u64) {
         let (current, mut topology) = (self.shared.topology(), self.probes.apply(&self.view, now));
         topology.is_held = self.hold.is_some();
+        (topology.refused_logins, self.connections.have_refusals_changed) = (self.connections.refusals(), false);
         if *current == topology {
             return;
         }
         if let Some(difference) = topology.difference.as_ref().filter(|_| topology.difference != current.difference) {
             self.shared.process.log(LogLevel::Warning, &format!("The nodes are not configured alike: {difference}"));
+        }
+        // Without a topology, the log already has the reason.
+        let is_news = current.refused_logins.is_empty() && current.kind != Kind::Unknown && current.problem.is_none();
+        if let Some(address) = topology.refused_logins.first().filter(|_| is_news) {
+            let line = format!("{address} refuses upstream-user and upstream-password. A failover would go unnoticed");
+            self.shared.process.log(LogLevel::Warning, &line);
         }
         for subject in topology.uncompared.iter().filter(|subject| !current.uncompared.contains(subject)) {
             let line = format!("Cannot compare the nodes' {subject}: upstream-user may not read them");

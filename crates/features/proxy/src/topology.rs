@@ -99,6 +99,8 @@ pub struct Topology {
     pub(crate) difference: Option<String>,
     /// What the proxy has no permission to compare.
     pub(crate) uncompared: Vec<&'static str>,
+    /// The servers that no longer accept the login of `upstream-user`.
+    pub(crate) refused_logins: Vec<Address>,
 }
 
 impl Topology {

@@ -66,6 +66,7 @@ mod info;
 mod instance;
 mod invariants;
 mod link;
+mod logins;
 mod lookup;
 mod monitor;
 mod notice;
@@ -87,6 +88,7 @@ use authority::dataset;
 pub use authority::hello::{GOODBYE, HELLO_CHANNEL, STOPPING, SUMMONS};
 pub use authority::offset_report::OFFSET_CHANNEL;
 pub use event::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, ScriptId};
+pub use logins::Login;
 pub use machine::Sentinel;
 pub use settings::seal::{is_cut, seal};
 

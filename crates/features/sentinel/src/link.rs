@@ -390,7 +390,7 @@ impl Sentinel {
         self.transmit(id, kind, args, Asked::Auth, out);
     }
 
-    fn credentials(&self, id: InstanceId) -> Credentials {
+    pub(crate) fn credentials(&self, id: InstanceId) -> Credentials {
         if !self.instance(id).is_sentinel() {
             return self.group_of(id).auth.clone();
         }

@@ -40,6 +40,7 @@ const HARMLESS: &[&str] = &[
     "acl|getuser",
     "acl|list",
     "acl|log",
+    "acl|logins",
     "acl|users",
     "bgrewriteaof",
     "bgsave",

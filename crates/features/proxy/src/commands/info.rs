@@ -161,6 +161,13 @@ fn own_section(router: &Router, out: &mut String) {
     field("cross_slot", &if shared.settings.splits { "split" } else { "refuse" });
     field("unknown_outcome", &if shared.settings.closes_on_unknown_outcome { "close" } else { "error" });
     field("not_compared", &topology.uncompared.join(","));
+    let user = match &shared.settings.login[..] {
+        [] => String::new(),
+        [_] => "default".to_owned(),
+        [user, ..] => String::from_utf8_lossy(user).replace(['\r', '\n'], " "),
+    };
+    field("login_user", &user);
+    field("login_refused", &topology.refused_logins.iter().map(ToString::to_string).collect::<Vec<_>>().join(","));
     for &(stat, name, ..) in stats::ALL {
         field(name, &shared.totals.get(stat));
     }

@@ -135,6 +135,7 @@ impl Probe {
             }
             return true;
         }
+        connections.renew_login(session.id, now);
         if !session.is_established && self.node.id.is_some() {
             session.queries.push_back(Query::Id);
         }

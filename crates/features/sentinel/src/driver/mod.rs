@@ -196,6 +196,11 @@ impl SentinelHost {
         self.state.lock().machine.role(reply);
     }
 
+    /// ACL LOGINS.
+    pub fn logins(&self) -> Vec<crate::Login> {
+        self.state.lock().machine.logins()
+    }
+
     /// The section of INFO.
     pub fn info(&self, server: &Handle<'_>) -> Vec<u8> {
         self.state.lock().machine.info(now(server))

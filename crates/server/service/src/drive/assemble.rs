@@ -66,6 +66,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     });
     server.cluster = member;
     server.files.monitor = monitor;
+    server.files.note_saved(&server.control.load().users);
     Ok(server)
 }
 

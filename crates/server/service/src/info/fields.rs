@@ -34,6 +34,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("threads threads_in_use", "The most threads that execute commands, and how many of them the load needs now."),
         ("shards", "Number of keyspace shards (lock partitions, unrelated to cluster shards)."),
         ("config_pending_restart", "Comma-separated directives that `CONFIG SET` has changed and that need a restart."),
+        ("acl_unsaved", "1 if the users have changed since the ACL or configuration file was read or written."),
         ("listener<n>", "Type, addresses and port of a listener."),
     ]),
     ("tls", &[

@@ -57,6 +57,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("threads_in_use", server.life.threads_in_use.load(std::sync::atomic::Ordering::Relaxed));
     page.field("shards", server.engine.map.shards());
     page.field("config_pending_restart", config::pending_restart(&server.startup_config, &config).join(","));
+    if !server.is_sentinel() {
+        page.flag("acl_unsaved", !server.files.has_saved(&page.control.users));
+    }
 }
 
 /// Each kind of listener has a number of its own, as with the peers.

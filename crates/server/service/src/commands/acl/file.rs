@@ -17,6 +17,7 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     let words = super::words(call.executor);
     let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
     let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
+    call.executor.server.files.note_saved(&users);
     super::replace(call, users);
     call.client.out.ok();
     Ok(())
@@ -30,11 +31,14 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
     }
     let (path, lines) = (disk::path(path).to_owned(), ::acl::acl_lines(&control.users));
     call.executor.server.files.acl_version.fetch_add(1, Ordering::Relaxed);
+    let users = control.users.clone();
     call.reply_after(move |server| {
         disk::write_file(&*server.disk, &path, &mut |write| lines.iter().all(|line| write(line))).map_err(|why| {
             server.host.log(LogLevel::Warning, &log_text::acl::save_failed(&why));
             error::acl::SAVE_FAILED
-        })
+        })?;
+        server.files.note_saved(&users);
+        Ok(())
     });
     Ok(())
 }

@@ -6,6 +6,7 @@
 
 mod file;
 mod log;
+mod logins;
 
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("acl|list", list),
     global("acl|load", file::load),
     free("acl|log", log::log),
+    free("acl|logins", logins::logins),
     free("acl|save", file::save),
     global("acl|setuser", setuser),
     free("acl|users", users),
