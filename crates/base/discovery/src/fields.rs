@@ -128,17 +128,6 @@ impl Fields {
     pub fn numbered<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, Fields)> {
         self.family(prefix).filter(|(rest, _)| !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit()))
     }
-
-    /// Replaces the non-empty values of these fields with `(set)`.
-    pub fn hide(&mut self, names: &[&str]) {
-        for name in names {
-            self.0.entry((*name).to_owned()).and_modify(|value| {
-                if !value.is_empty() {
-                    *value = "(set)".to_owned();
-                }
-            });
-        }
-    }
 }
 
 #[cfg(test)]
@@ -159,12 +148,10 @@ mod tests {
     #[test]
     fn replies_of_both_protocols_are_read() {
         let bulk = |text: &str| Value::Bulk(text.as_bytes().to_vec());
-        let mut two =
+        let two =
             Fields::of_reply(&Value::Array(vec![bulk("requirepass"), bulk("secret"), bulk("n"), Value::Integer(4)]));
         let three = Value::Map(vec![(bulk("requirepass"), bulk("secret")), (bulk("n"), bulk("4"))]);
         assert_eq!(two, Fields::of_reply(&three));
-        two.hide(&["requirepass", "masterauth"]);
-        assert_eq!((two.text("requirepass"), two.get("masterauth")), ("(set)", None));
         assert_eq!(Fields::of_reply(&Value::Null), Fields::default());
     }
 }

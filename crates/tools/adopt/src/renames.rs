@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use client::Value;
 use command::registry::{Mode, Registry};
+use inspect::renames::Hidden;
 use inspect::text::shown_bytes;
 
 use crate::config_file::ConfigFile;
@@ -17,31 +17,6 @@ use crate::work::Link;
 
 /// Commands that `adopt` and the replication link send by their original names.
 const NEEDED: [&str; 8] = ["replicaof", "psync", "replconf", "scan", "type", "config", "client", "info"];
-
-/// Commands that do not answer to their original names, in lower case.
-#[derive(Debug, Default)]
-pub struct Hidden {
-    pub renamed: BTreeSet<String>,
-    pub disabled: BTreeSet<String>,
-}
-
-/// Asks a server; `None` if it refuses ACL CAT or COMMAND.
-pub fn hidden(link: &mut Link) -> Result<Option<Hidden>> {
-    let names = |reply: &Value| -> Vec<String> {
-        let name = |item: &Value| Some(item.as_array().map_or(Some(item), <[Value]>::first)?.as_str()?.to_lowercase());
-        reply.as_array().unwrap_or_default().iter().filter_map(name).collect()
-    };
-    // ACL categories keep every original name. COMMAND lists the original names of the commands that are not disabled.
-    let categories = link.pipeline(&[vec!["ACL", "CAT", "fast"], vec!["ACL", "CAT", "slow"]])?;
-    let all = categories.iter().flat_map(names).map(|name| name.split('|').next().unwrap_or_default().to_owned());
-    let (all, enabled): (BTreeSet<String>, _) = (all.collect(), names(&link.try_ask(&["COMMAND"])?));
-    if all.is_empty() || enabled.is_empty() {
-        return Ok(None);
-    }
-    let missing = missing(link, &all.iter().map(String::as_str).collect::<Vec<_>>())?;
-    let (renamed, disabled) = missing.into_iter().partition(|name| enabled.contains(name));
-    Ok(Some(Hidden { renamed, disabled }))
-}
 
 /// Those of these commands that a server does not know by that name. None if it refuses COMMAND INFO.
 pub fn missing(link: &mut Link, names: &[&str]) -> Result<Vec<String>> {

@@ -15,48 +15,15 @@ use command::registry::{Mode as CommandMode, Registry};
 use config::directives::{self, OBSOLETE};
 use config::{Config, Directive, Effect, Generated, Mode, modules};
 use discovery::Fields;
+use inspect::renames::Hidden;
 use inspect::text::{shown, shown_bytes};
 use resp::inline;
 
 use crate::config_file::ConfigFile;
 use crate::error::Result;
 use crate::finding::Finding;
-use crate::renames::{self, Hidden};
+use crate::renames;
 use crate::work::{Link, Work};
-
-/// Where it is, what it is called, whom it follows: of a server alone, and ours has its own.
-const ITS_OWN: &[&str] = &[
-    "port",
-    "tls-port",
-    "dir",
-    "pidfile",
-    "logfile",
-    "daemonize",
-    "supervised",
-    "unixsocket",
-    "unixsocketperm",
-    "unixsocketgroup",
-    "replicaof",
-    "primaryuser",
-    "primaryauth",
-    "requirepass",
-    "aclfile",
-    "replica-announced",
-    "replica-announce-ip",
-    "replica-announce-port",
-    "replica-priority",
-    "cluster-config-file",
-    "cluster-port",
-    "cluster-announce-ip",
-    "cluster-announce-port",
-    "cluster-announce-bus-port",
-    "cluster-announce-tls-port",
-    "cluster-announce-client-port",
-    "cluster-announce-client-tls-port",
-    crate::guard::DIRECTIVE,
-    // Redis and Valkey pass over a command that has failed. A copy that is to be compared must not.
-    "propagation-error-behavior",
-];
 
 /// Lines of a file that are no settings.
 const STATEMENTS: &[&str] = &["user", "rename-command", "sentinel"];
@@ -67,17 +34,6 @@ const SEARCH: &str = "search";
 
 /// The name of Rubellite's copy of the ACL file, in its own directory.
 pub const ACL_FILE: &str = "users.acl";
-
-/// Files that are named from the folder in which the server works.
-const FILES: &[&str] = &[
-    "tls-cert-file",
-    "tls-key-file",
-    "tls-client-cert-file",
-    "tls-client-key-file",
-    "tls-dh-params-file",
-    "tls-ca-cert-file",
-    "tls-ca-cert-dir",
-];
 
 /// What was taken over.
 #[derive(Debug, Default)]
@@ -100,9 +56,9 @@ impl Settings {
         let conflicts = move |(directive, wanted): &&(&Directive, Vec<u8>)| {
             let mut config = default.clone();
             let current = own.get(directive.name).filter(|it| it.as_bytes() != directive.show(&default));
-            let is_set = current.is_some_and(|current| set(&mut config, directive, current.as_bytes()).is_ok());
+            let is_set = current.is_some_and(|current| directive.set_shown(&mut config, current.as_bytes()).is_ok());
             let before = directive.show(&config);
-            is_set && set(&mut config, directive, wanted).is_ok() && directive.show(&config) != before
+            is_set && directive.set_shown(&mut config, wanted).is_ok() && directive.show(&config) != before
         };
         let has_effect = |(directive, _): &&(&Directive, Vec<u8>)| !matches!(directive.effect, Effect::None(_));
         self.values.iter().filter(has_effect).filter(conflicts).map(|(directive, value)| (*directive, value.as_slice()))
@@ -146,7 +102,8 @@ pub fn ask(link: &mut Link, is_here: bool) -> Result<Told> {
     // Servers before version 6 have no users.
     let users = link.try_ask(&["ACL", "LIST"])?;
     let users = users.as_array().unwrap_or_default().iter().map(bytes).collect();
-    let mut told = Told { settings: settings.collect(), users, hidden: renames::hidden(link)?, ..Told::default() };
+    let hidden = Hidden::read(|words| link.try_ask(words))?;
+    let mut told = Told { settings: settings.collect(), users, hidden, ..Told::default() };
     if is_here {
         told.file = ConfigFile::read(link.info()?.text("config_file"), told.dir());
     }
@@ -227,19 +184,24 @@ pub fn translate(told: &Told) -> Settings {
     let of_modules = module_settings(told, &mut findings);
     for (name, value) in of_modules.iter().chain(&told.settings) {
         let Some(directive) = directives::find(name.as_bytes()) else { continue };
+        // The password is set below. Redis and Valkey skip a replicated command that fails, which a copy must not do.
+        let is_own =
+            directive.flags.per_process || matches!(directive.name, "requirepass" | "propagation-error-behavior");
         // Both names of a directive are told, with one value.
-        let is_own = ITS_OWN.contains(&directive.name) || name == "requirepass";
         let is_alias = name != directive.name && told.setting(directive.name).is_some();
         let was_said = directive.names().any(|name| written.contains(name));
-        if is_own || is_alias || (!was_said && is_their_default(directive.name, value)) {
+        // Rubellite's default replaces theirs, unless it would allow more.
+        let is_their_default = !was_said && directive.is_default_elsewhere(value) && directive.section() != "security";
+        if is_own || is_alias || is_their_default {
             continue;
         }
-        let value = match folder.filter(|_| FILES.contains(&directive.name) && !value.is_empty()) {
+        // A volatile directive names a file, which may be relative to the server's directory.
+        let value = match folder.filter(|_| directive.flags.volatile && !value.is_empty()) {
             Some(folder) if !value.starts_with(b"/") => [folder, b"/", value].concat(),
             _ => value.clone(),
         };
         let value = if directive.name == BUFFER_LIMITS { buffer_limits(&value, &mut findings) } else { value };
-        let Err(reason) = set(&mut config, directive, &value) else {
+        let Err(reason) = directive.set_shown(&mut config, &value) else {
             values.push((directive, value));
             continue;
         };
@@ -340,19 +302,6 @@ fn is_open_default(line: &[u8]) -> bool {
     words.join(&b' ') == b"user default on nopass ~* &* +@all"
 }
 
-/// What Redis shows when nobody has said anything, and where we do better then.
-fn is_their_default(name: &str, value: &[u8]) -> bool {
-    let value = std::str::from_utf8(value).unwrap_or_default();
-    match name {
-        "io-threads" => value == "1",
-        "repl-backlog-size" => value == "1048576",
-        "replica-lazy-flush" => value == "no",
-        "syslog-ident" => value == "redis" || value == "valkey",
-
-        name => name.starts_with("lazyfree-lazy-") && value == "no",
-    }
-}
-
 /// The limits without the default of the replica class: any explicit limit of that class turns off the backlog on disk.
 fn buffer_limits(value: &[u8], findings: &mut Vec<Finding>) -> Vec<u8> {
     let value = String::from_utf8_lossy(value).replace(" slave 268435456 67108864 60", "");
@@ -364,16 +313,6 @@ fn buffer_limits(value: &[u8], findings: &mut Vec<Finding>) -> Vec<u8> {
         ));
     }
     value.into_bytes()
-}
-
-/// As CONFIG SET would, but for what only a file may say.
-fn set(config: &mut Config, directive: &Directive, value: &[u8]) -> Result<bool, config::Reason> {
-    let words: Vec<Vec<u8>> = match value {
-        [] if directive.takes_words() => Vec::new(),
-        value if directive.takes_words() => value.split(|byte| *byte == b' ').map(<[u8]>::to_vec).collect(),
-        value => vec![value.to_vec()],
-    };
-    directive.set(config, &words)
 }
 
 /// A directive of the file that is unknown, or that has no effect and is not at its default.

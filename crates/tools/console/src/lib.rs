@@ -70,6 +70,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use arguments::Server;
+use inspect::access::{Access, SentinelLogin};
 
 use auth::{Auth, Entry};
 use error::{StartError, explain_failure};
@@ -83,6 +84,7 @@ use watch::Watch;
 struct Settings {
     /// One of the servers, and as whom to speak to all of them. It has been prepared.
     pub server: Server,
+    pub sentinel: SentinelLogin,
     pub bind: IpAddr,
     /// 0 takes one that is free.
     pub port: u16,
@@ -91,14 +93,23 @@ struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Settings { server: Server::default(), bind: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 0, may_write: false }
+        let (server, sentinel) = Default::default();
+        Settings { server, sentinel, bind: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 0, may_write: false }
+    }
+}
+
+impl Settings {
+    fn access(&self) -> Access {
+        let mut access = link::access(self.server.clone());
+        access.sentinel = self.sentinel.clone().or_from_environment();
+        access
     }
 }
 
 /// Serves a console as long as the process lives. `invite` is told each address that lets one browser in: the first now, the next
 /// when that was used.
 fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> Result<SocketAddr, StartError> {
-    let Settings { server, bind, port, may_write } = settings;
+    let Settings { bind, port, may_write, .. } = settings;
     let refused = |why: io::Error| match why.kind() {
         io::ErrorKind::AddrInUse => StartError::PortInUse(port),
         io::ErrorKind::PermissionDenied => StartError::PortPrivileged(port),
@@ -106,7 +117,7 @@ fn start(settings: Settings, invite: impl Fn(&str) + Send + Sync + 'static) -> R
     };
     let listener = TcpListener::bind((bind, port)).map_err(refused)?;
     let address = listener.local_addr().map_err(refused)?;
-    let room = Room::new(Watch::begin(link::access(server), u64::MAX), may_write, "");
+    let room = Room::new(Watch::begin(settings.access(), u64::MAX), may_write, "");
     let auth = Auth::new();
     // Who serves all addresses is reached here by this machine's own.
     let host = if bind.is_unspecified() { IpAddr::V4(Ipv4Addr::LOCALHOST) } else { bind };
@@ -153,7 +164,7 @@ fn run(words: &[OsString]) -> Result<(), StartError> {
         words::Request::Run(settings) => *settings,
     };
     let place = settings.server.address();
-    match link::check_login(&link::access(settings.server.clone())) {
+    match link::check_login(&settings.access()) {
         Err(why) if !why.is_down() => return Err(StartError::Login(place, why)),
         Err(why) => {
             let line =

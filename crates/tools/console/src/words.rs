@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use arguments::{Ended, Flag, Server, Table, bytes};
+use inspect::access::SentinelLogin;
 
 use crate::Settings;
 use crate::error::StartError;
@@ -30,6 +31,12 @@ struct Draft {
 impl AsMut<Server> for Draft {
     fn as_mut(&mut self) -> &mut Server {
         &mut self.settings.server
+    }
+}
+
+impl AsMut<SentinelLogin> for Draft {
+    fn as_mut(&mut self) -> &mut SentinelLogin {
+        &mut self.settings.sentinel
     }
 }
 
@@ -64,10 +71,11 @@ const OWN: &[Flag<Draft>] = &[
 ];
 
 const SERVER: &[Flag<Draft>] = &Server::flags();
+const SENTINEL: &[Flag<Draft>] = &SentinelLogin::flags();
 const TLS: &[Flag<Draft>] = &arguments::tls();
 
 const TABLE: Table<Draft> = Table {
-    parts: &[OWN, SERVER, TLS],
+    parts: &[OWN, SERVER, SENTINEL, TLS],
     unknown: |word| {
         format!("unknown or incomplete argument {}; try rubellite console --help", String::from_utf8_lossy(word))
     },

@@ -1,15 +1,19 @@
 //! How servers are reached, and how a person would reach them by hand.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use arguments::{Login, Server, bytes};
+use arguments::Action::Value;
+use arguments::{Flag, Login, Server, bytes};
 use client::{Address, Client, Error, Options};
+use resp::error::common::is_unknown_command;
 use resp::error::proxy::is_connection_limit;
 use resp::value::Limits;
 
-use crate::text::shell_word;
+use crate::text::{shell_word, shown_bytes};
 use crate::traffic::Traffic;
 
 /// How long a server may take to accept a connection.
@@ -26,6 +30,52 @@ pub struct Access {
     /// For `CLIENT SETNAME`.
     pub client_name: Option<&'static str>,
     pub traffic: Traffic,
+    /// What Sentinels get in place of the user and password of `server`.
+    pub sentinel: SentinelLogin,
+    /// Whether a Sentinel answers at an address. Clones share this.
+    kinds: Arc<Mutex<BTreeMap<Address, bool>>>,
+}
+
+/// `--sentinel-user` and `--sentinel-pass`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SentinelLogin {
+    user: Option<Vec<u8>>,
+    password: Option<Vec<u8>>,
+}
+
+impl SentinelLogin {
+    pub const fn flags<D: AsMut<SentinelLogin>>() -> [Flag<D>; 2] {
+        [
+            Flag::new(
+                &["--sentinel-user"],
+                Some("<user>"),
+                "ACL user at Sentinels, if it is not that of the servers.",
+                Value(|draft, value| {
+                    draft.as_mut().user = Some(value.to_vec());
+                    Ok(())
+                }),
+            ),
+            Flag::new(
+                &["--sentinel-pass"],
+                Some("<password>"),
+                "Password at Sentinels, or set RUBELLITE_SENTINEL_AUTH. An empty one sends none.",
+                Value(|draft, value| {
+                    draft.as_mut().password = Some(value.to_vec());
+                    Ok(())
+                }),
+            ),
+        ]
+    }
+
+    /// With the password of the environment, unless the flags have one.
+    pub fn or_from_environment(self) -> SentinelLogin {
+        let variable = || std::env::var_os("RUBELLITE_SENTINEL_AUTH").map(|value| bytes(&value).to_vec());
+        SentinelLogin { password: self.password.or_else(variable), ..self }
+    }
+
+    fn is_given(&self) -> bool {
+        *self != SentinelLogin::default()
+    }
 }
 
 /// Why a server could not be read.
@@ -107,6 +157,8 @@ impl Access {
             patience,
             client_name: None,
             traffic: Traffic::default(),
+            sentinel: SentinelLogin::default(),
+            kinds: Arc::default(),
         }
     }
 
@@ -130,6 +182,14 @@ impl Access {
 
     /// The same, with limits on the size of replies.
     pub fn connect_with(&self, address: &Address, limits: Limits) -> Result<Client, Failure> {
+        if self.sentinel.is_given() && !self.kinds().contains_key(address) {
+            return self.identify(address, limits);
+        }
+        // After a failure, another kind of process may take the address.
+        self.at(address).open(address, limits).inspect_err(|_| _ = self.kinds().remove(address))
+    }
+
+    fn open(&self, address: &Address, limits: Limits) -> Result<Client, Failure> {
         let options = Options {
             connect_timeout: Some(CONNECT),
             read_timeout: Some(self.patience),
@@ -152,9 +212,62 @@ impl Access {
         Ok(client)
     }
 
-    /// The same without user and password.
+    /// Connects to an address that may be a Sentinel's. That shows only after a login, so the likelier one is tried
+    /// first: a Sentinel with a password can be reached only from the address of a Sentinel or a proxy.
+    fn identify(&self, address: &Address, limits: Limits) -> Result<Client, Failure> {
+        let attempt = |as_sentinel: bool| {
+            let mut client = self.for_kind(as_sentinel).open(address, limits)?;
+            let words = ["SENTINEL", "MYID"];
+            let reply = self.traffic.count(address, &words, || client.call(&words))?;
+            let is_sentinel = match reply.as_error() {
+                Some(error) if is_unknown_command(error) => false,
+                Some(error) if !error.starts_with(b"NOPERM") => return Err(Failure::Login(shown_bytes(error))),
+                _ => true,
+            };
+            self.expect(address, is_sentinel);
+            if is_sentinel == as_sentinel { Ok(client) } else { self.for_kind(is_sentinel).open(address, limits) }
+        };
+        let guess = *address == self.server.address();
+        match attempt(guess) {
+            Err(Failure::Login(_)) if !self.kinds().contains_key(address) => attempt(!guess),
+            result => result,
+        }
+    }
+
+    /// Notes what another server has said of an address, which saves a failed login there.
+    pub(crate) fn expect(&self, address: &Address, is_sentinel: bool) {
+        self.kinds().entry(address.clone()).or_insert(is_sentinel);
+    }
+
+    fn kinds(&self) -> MutexGuard<'_, BTreeMap<Address, bool>> {
+        self.kinds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The same with the user and password for what has answered at this address.
+    pub(crate) fn at(&self, address: &Address) -> Access {
+        let is_sentinel = self.kinds().get(address) == Some(&true);
+        self.for_kind(is_sentinel)
+    }
+
+    fn for_kind(&self, is_sentinel: bool) -> Access {
+        if !is_sentinel || !self.sentinel.is_given() {
+            return self.clone();
+        }
+        let password = self.sentinel.password.clone().or_else(|| self.server.password.clone());
+        let password = password.filter(|password| !password.is_empty());
+        let server = Server { user: self.sentinel.user.clone(), password, ..self.server.clone() };
+        Access { flags: flags_by_hand(&server, false), server, ..self.clone() }
+    }
+
+    /// Whether it has a password for servers or for Sentinels.
+    pub(crate) fn has_password(&self) -> bool {
+        self.server.password.is_some() || self.sentinel.password.as_ref().is_some_and(|password| !password.is_empty())
+    }
+
+    /// The same without users and passwords.
     pub fn anonymous(&self) -> Access {
-        Access { server: Server { user: None, password: None, ..self.server.clone() }, ..self.clone() }
+        let server = Server { user: None, password: None, ..self.server.clone() };
+        Access { server, sentinel: SentinelLogin::default(), ..self.clone() }
     }
 
     /// The tool with which a person gets in as well, to which only the place is missing.

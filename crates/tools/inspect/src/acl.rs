@@ -4,13 +4,30 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 
-/// Replaces each password hash by a digest under a key that only this process has.
-pub(crate) fn mask(line: &[u8]) -> String {
+use ::acl::{Asked, Declared, PasswordHash, Reason, Users, Vocabulary};
+use command::registry::{Lookup, Mode, Registry};
+use resp::args::OwnedArgs;
+
+/// A digest under a key that only this process has.
+pub(crate) fn digest(secret: &[u8]) -> String {
     static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    format!("{:016x}", KEY.hash_one(secret))
+}
+
+/// A fingerprint of `ACL LOGINS` as the beginning of each masked hash that has it.
+pub(crate) fn mask_fingerprint(fingerprint: &[u8]) -> String {
+    format!("#{}", digest(fingerprint))
+}
+
+/// Replaces each password hash by the digests of its fingerprint and of the whole.
+pub(crate) fn mask(line: &[u8]) -> String {
     let line = String::from_utf8_lossy(line);
-    let mask = |(at, word): (usize, &str)| match at > 1 && word.starts_with('#') {
-        true => format!("#{:016x}", KEY.hash_one(word)),
-        false => word.to_owned(),
+    let mask = |(at, word): (usize, &str)| match word.strip_prefix('#').filter(|_| at > 1).map(str::as_bytes) {
+        Some(hex) => {
+            let fingerprint = PasswordHash::from_hex(hex).map(|hash| hash.fingerprint());
+            mask_fingerprint(&fingerprint.unwrap_or_default()) + &digest(hex)
+        }
+        None => word.to_owned(),
     };
     line.split(' ').enumerate().map(mask).collect::<Vec<_>>().join(" ")
 }
@@ -19,6 +36,7 @@ pub(crate) fn mask(line: &[u8]) -> String {
 const IMPLIED: [&str; 5] = ["sanitize-payload", "skip-sanitize-payload", "alldbs", "resetchannels", "off"];
 
 pub(crate) struct User<'a> {
+    line: &'a str,
     pub name: &'a str,
     pub is_on: bool,
     pub is_nopass: bool,
@@ -32,7 +50,7 @@ impl<'a> User<'a> {
         let mut words = line.strip_prefix("user ")?.split(' ');
         let name = words.next()?;
         let mut user =
-            User { name, is_on: false, is_nopass: false, passwords: BTreeSet::new(), permissions: Vec::new() };
+            User { line, name, is_on: false, is_nopass: false, passwords: BTreeSet::new(), permissions: Vec::new() };
         for word in words.filter(|word| !IMPLIED.contains(word)) {
             match word {
                 "on" => user.is_on = true,
@@ -47,6 +65,36 @@ impl<'a> User<'a> {
     /// Whether both have the same rules, apart from an order that does not matter.
     pub fn has_permissions_of(&self, other: &User<'_>) -> bool {
         self.runs().eq(other.runs())
+    }
+
+    /// The rules that it lacks for these commands, such as `+psync` or `&channel`. `mode` is that of its server.
+    pub fn missing_rules(&self, mode: Mode, commands: &[&[&str]]) -> Vec<String> {
+        static SERVER: LazyLock<Registry> = LazyLock::new(|| Registry::new(Mode::Server));
+        static SENTINEL: LazyLock<Registry> = LazyLock::new(|| Registry::new(Mode::Sentinel));
+        let registry: &Registry = if mode == Mode::Sentinel { &SENTINEL } else { &SERVER };
+        // A server that limits channels lists `resetchannels`.
+        let known = Vocabulary { registry, all_channels: true };
+        let rules = self.line.split(' ').skip(2).filter(|rule| !rule.starts_with('#'));
+        let words: Vec<Vec<u8>> = ["trial"].into_iter().chain(rules).map(Vec::from).collect();
+        let Ok(Declared { name, rules }) = Declared::parse(&words, known) else { return Vec::new() };
+        // A rule for a command that Rubellite does not have is skipped.
+        let apply = |users: Users, rule: &Vec<u8>| users.with(&name, &[rule.as_slice()], known).unwrap_or(users);
+        let users = rules.iter().fold(Users::default(), apply);
+        let missing = |command: &&[&str]| {
+            let owned = OwnedArgs::from_slices(command);
+            let args = owned.as_args();
+            let Lookup::Found(id) = registry.lookup(&args) else { return None };
+            let row = registry.row(id);
+            let denied = users.named(&name)?.check(&Asked { id, row, args, db: 0, databases: 1 }).err()?;
+            match denied.reason {
+                Reason::Command => Some(format!("+{}", row.fullname)),
+                Reason::Channel => Some(format!("&{}", command.get(denied.at)?)),
+                Reason::Database | Reason::Key => None,
+            }
+        };
+        let mut rules: Vec<String> = commands.iter().filter_map(missing).collect();
+        rules.dedup();
+        rules
     }
 
     /// Neighbouring rules that all grant commands, all revoke them, or all name keys or channels can be in any order.
@@ -66,6 +114,25 @@ mod tests {
         assert!(line.starts_with("user #a on #") && !line.contains("8bc8-hash"), "{line}");
         assert_eq!(line, mask(b"user #a on #8bc8-hash ~* +@all"));
         assert_ne!(line, mask(b"user #a on #other ~* +@all"));
+    }
+
+    #[test]
+    fn a_masked_hash_begins_with_its_masked_fingerprint() {
+        let [one, other] = [b"one", b"two"].map(|password| PasswordHash::of(password));
+        let line = mask(&[b"user a on #", &one.hex()[..]].concat());
+        let has = |hash: PasswordHash| line.contains(&mask_fingerprint(&hash.fingerprint()));
+        assert_eq!([has(one), has(other)], [true, false]);
+    }
+
+    #[test]
+    fn missing_rules_are_named() {
+        let missing = |rules: &str| {
+            let commands: [&[&str]; 3] = [&["PING"], &["CONFIG", "REWRITE"], &["SUBSCRIBE", "news"]];
+            User::parse(&format!("user a on #1 {rules}")).unwrap().missing_rules(Mode::Server, &commands).join(" ")
+        };
+        assert_eq!(missing("&* +@all -no.such"), "");
+        assert_eq!(missing("resetchannels +@all -@admin"), "+config|rewrite &news");
+        assert_eq!(missing("resetchannels -@all +config (resetchannels &n* -@all +subscribe)"), "+ping");
     }
 
     #[test]

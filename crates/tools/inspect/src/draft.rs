@@ -6,13 +6,14 @@ use std::time::Duration;
 use arguments::Action::{Help, Switch};
 use arguments::{Ended, Flag, Server, Table, bytes};
 
-use crate::access::Access;
+use crate::access::{Access, SentinelLogin};
 
 /// What has been read so far; `own` is the tool's.
 pub struct Draft<O> {
     server: Server,
     place: Option<Vec<u8>>,
     asks_password: bool,
+    sentinel: SentinelLogin,
     pub own: O,
 }
 
@@ -22,14 +23,23 @@ impl<O> AsMut<Server> for Draft<O> {
     }
 }
 
+impl<O> AsMut<SentinelLogin> for Draft<O> {
+    fn as_mut(&mut self) -> &mut SentinelLogin {
+        &mut self.sentinel
+    }
+}
+
 impl<O> Draft<O> {
     pub fn new(own: O) -> Self {
-        Draft { server: Server::default(), place: None, asks_password: false, own }
+        Draft { server: Server::default(), place: None, asks_password: false, sentinel: SentinelLogin::default(), own }
     }
 
     /// Flags that all of these tools have.
-    pub const fn flags() -> [Flag<Self>; 2] {
+    pub const fn flags() -> [Flag<Self>; 4] {
+        let [user, password] = SentinelLogin::flags();
         [
+            user,
+            password,
             Flag::new(&["--askpass"], None, "Prompt for the password.", Switch(|draft| draft.asks_password = true)),
             Flag::new(&["--help"], None, "Print this help.", Help),
         ]
@@ -83,7 +93,9 @@ impl<O> Draft<O> {
     /// How that is reached, and what is the tool's own.
     pub fn finish(mut self, patience: Duration) -> Result<(Access, O), String> {
         self.server()?;
-        Ok((Access::prepare(self.server, self.asks_password, patience)?, self.own))
+        let mut access = Access::prepare(self.server, self.asks_password, patience)?;
+        access.sentinel = self.sentinel.or_from_environment();
+        Ok((access, self.own))
     }
 }
 

@@ -7,7 +7,7 @@
 //!               └─► Survey ─► which gaps are acceptable? ─► Picture ─► doctor: CHECKS ─► findings with their remedies
 //! ```
 //!
-//! They use only standard commands, so they also work with Redis and Valkey.
+//! They also work with Redis and Valkey, which are sent only standard commands.
 //!
 //! Invariants
 //! 1. Only read-only commands are sent for a reading (all are in `probe.rs` and `hello.rs`).
@@ -21,15 +21,18 @@
 
 pub mod access;
 mod acl;
+pub mod compare;
 pub mod doctor;
 pub mod draft;
 pub mod durability;
 pub mod facts;
 mod hello;
 pub mod hosts;
+pub mod login;
 pub mod machine;
 pub mod picture;
 pub mod probe;
+pub mod renames;
 mod shard_memory;
 pub mod sites;
 pub mod survey;

@@ -9,8 +9,11 @@ use discovery::sentinel::Instance;
 use discovery::{Fields, Kind, Node, Unready};
 
 use crate::access::Failure;
+use crate::acl::User;
 use crate::facts::{Histogram, Slow};
 use crate::hosts::Hosts;
+use crate::login::Login;
+use crate::renames::Hidden;
 use crate::text::{shell_word, shown};
 use crate::traffic::OwnCalls;
 
@@ -43,13 +46,18 @@ pub struct Server {
     pub info: Fields,
     /// How much of the load in `info` came from this tool.
     pub own_calls: OwnCalls,
+    /// CONFIG GET, with digests in place of secrets.
     pub config: Fields,
     /// The lines of CLIENT LIST.
     pub clients: Vec<Fields>,
     /// The lines of ACL LIST, with the password hashes masked.
     pub users: Vec<String>,
-    /// Of a replica: the user of its Sentinels, and the commands of a promotion that it may not run.
-    pub denied_to_sentinels: Option<(String, Vec<&'static str>)>,
+    /// As whom it logs in at its peers; empty if that is unknown.
+    pub logins: Vec<Login>,
+    /// Its renamed and disabled commands, if they are known.
+    pub hidden: Option<Hidden>,
+    /// A digest of the code of each function library, if they are known.
+    pub libraries: Option<BTreeMap<String, String>>,
     pub slow: Vec<Slow>,
     pub histograms: BTreeMap<String, Histogram>,
     /// LATENCY LATEST: what took long, and for how many milliseconds at worst.
@@ -160,7 +168,9 @@ impl Server {
             config: Fields::default(),
             clients: Vec::new(),
             users: Vec::new(),
-            denied_to_sentinels: None,
+            logins: Vec::new(),
+            hidden: None,
+            libraries: None,
             slow: Vec::new(),
             histograms: BTreeMap::new(),
             slot_memory: None,
@@ -216,6 +226,44 @@ impl Server {
         let is_known =
             |it: &Address| !matches!(it, Address::Tcp { host, port } if *port == 0 || host.is_empty() || host == "?");
         all.chain(nodes.map(|node| Address::tcp(&node.host, node.port))).filter(is_known).collect()
+    }
+
+    /// Those of its neighbours that are Sentinels.
+    pub(crate) fn named_sentinels(&self) -> impl Iterator<Item = Address> {
+        let others = self.instances.iter().filter(|(_, it)| it.has_flag("sentinel")).map(|(_, it)| it.address.clone());
+        let upstreams = self.info.numbered("proxy_upstream").filter(|(_, it)| it.is("role", "sentinel"));
+        others.chain(upstreams.filter_map(|(_, it)| it.address("host", "port")))
+    }
+
+    pub(crate) fn acl_users(&self) -> impl Iterator<Item = User<'_>> {
+        self.users.iter().filter_map(|line| User::parse(line))
+    }
+
+    /// Whether it has a password with which to log in at a primary.
+    pub fn has_primary_password(&self) -> bool {
+        let is_set = |name: &&str| !self.config.text(name).is_empty();
+        ["primaryauth", "masterauth"].iter().any(is_set) || self.logins.iter().any(|login| !login.has_no_password())
+    }
+
+    /// Whether the Sentinels are told never to promote it.
+    pub(crate) fn has_priority_zero(&self) -> bool {
+        // INFO also shows 0 for a replica outside the in-sync set.
+        let reported = || self.info.get("slave_priority").filter(|_| !self.info.is("durability_member", "0"));
+        self.config.get("replica-priority").or_else(reported) == Some("0")
+    }
+
+    /// Whether it is a primary, or its settings let it become one.
+    pub(crate) fn may_lead(&self) -> bool {
+        let is_excluded = match self.is_in_cluster() {
+            true => self.myself().is_some_and(|node| node.has_flag("nofailover")),
+            false => self.has_priority_zero(),
+        };
+        !self.is_replica() || !is_excluded
+    }
+
+    /// Whether it runs with `shared-config yes`.
+    pub fn shares_config(&self) -> bool {
+        self.info.get("shared_config_version").is_some()
     }
 
     pub fn kind(&self) -> Option<Kind> {

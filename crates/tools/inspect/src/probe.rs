@@ -11,22 +11,11 @@ use runtime::clock::unix_ms;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::access::{Access, Failure};
+use crate::login::{Link, Login};
 use crate::picture::Server;
+use crate::renames::Hidden;
 use crate::text::shown_bytes;
 use crate::{acl, durability, facts, machine};
-
-/// Settings whose values are secrets.
-const SECRETS: [&str; 6] =
-    ["requirepass", "masterauth", "primaryauth", "site-auth", "tls-key-file-pass", "tls-client-key-file-pass"];
-
-/// The transaction with which a Sentinel promotes a replica, and each command's name in ACL rules.
-const PROMOTION: [(&str, &[&str]); 5] = [
-    ("multi", &["MULTI"]),
-    ("slaveof", &["SLAVEOF", "NO", "ONE"]),
-    ("config|rewrite", &["CONFIG", "REWRITE"]),
-    ("client|kill", &["CLIENT", "KILL", "TYPE", "normal"]),
-    ("exec", &["EXEC"]),
-];
 
 /// A clock that took longer than this to read says nothing about its offset.
 const BLUR_MS: i64 = 200;
@@ -51,7 +40,8 @@ pub struct Depth {
     pub histograms: bool,
     /// `CLIENT LIST`.
     pub clients: bool,
-    /// Directives, users, witnesses, latency events, the clock, and the process if it runs on this machine.
+    /// Directives, users, logins, renamed commands, functions, witnesses, latency events, the clock, and the process if
+    /// it runs on this machine.
     pub settings: bool,
 }
 
@@ -71,6 +61,8 @@ pub struct Probe {
     client: Option<Client>,
     /// Commands that were answered with `NOPERM`, with the time and the error.
     forbidden: BTreeMap<String, (Instant, String)>,
+    /// The renamed commands of the process with this run ID. They cannot change, and are costly to read.
+    hidden: Option<(String, Hidden)>,
 }
 
 /// Reads servers in parallel, so that those that hang cost one timeout together. The result is in the order of `probes`.
@@ -89,7 +81,7 @@ pub fn read_all<'a>(probes: impl IntoIterator<Item = &'a mut Probe>, depth: Dept
 
 impl Probe {
     pub fn new(access: &Access, address: Address) -> Probe {
-        Probe { access: access.clone(), address, client: None, forbidden: BTreeMap::new() }
+        Probe { access: access.clone(), address, client: None, forbidden: BTreeMap::new(), hidden: None }
     }
 
     pub fn address(&self) -> &Address {
@@ -99,8 +91,9 @@ impl Probe {
     /// What the server reports now. [`Server::failure`] says whether it answered.
     pub fn read(&mut self, depth: Depth) -> Server {
         let was_connected = self.client.is_some();
-        let mut server = Server::new(self.address.clone(), self.access.tool());
+        let mut server = Server::new(self.address.clone(), String::new());
         server.away = Reading { probe: self, server: &mut server }.all(depth).err();
+        server.tool = self.access.at(&self.address).tool();
         // A server closes its connections when it restarts or changes its role.
         if was_connected && server.away == Some(Failure::Closed) { self.read(depth) } else { server }
     }
@@ -149,8 +142,13 @@ impl Reading<'_> {
         }
         if self.server.is_sentinel() {
             self.groups()?;
+            if depth.settings {
+                self.users()?;
+                self.logins(Reading::sentinel_login)?;
+            }
         } else if self.server.info.is_proxy() {
             self.server.info = proxy_fields(&self.server.info);
+            self.server.logins.extend(Login::of_proxy(&self.server.info));
         } else {
             self.data(depth)?;
         }
@@ -181,7 +179,8 @@ impl Reading<'_> {
 
     /// The reply, or null if it is an error, which is recorded.
     fn ask(&mut self, words: &[&str]) -> Result<Value, Failure> {
-        let command = words.join(" ");
+        // The arguments of COMMAND INFO would fill the report.
+        let command = if words.starts_with(&["COMMAND", "INFO"]) { &words[..2] } else { words }.join(" ");
         let error = match self.probe.forbidden.get(&command).filter(|(at, _)| at.elapsed() < RETRY_FORBIDDEN) {
             Some((_, error)) => error.clone(),
             None => {
@@ -227,14 +226,15 @@ impl Reading<'_> {
             self.server.clients = facts::clients(&String::from_utf8_lossy(list.as_bytes().unwrap_or_default()));
         }
         if depth.settings {
-            self.server.config = Fields::of_reply(&self.ask(&["CONFIG", "GET", "*"])?);
-            self.server.config.hide(&SECRETS);
+            let config = Fields::of_reply(&self.ask(&["CONFIG", "GET", "*"])?);
+            self.server.config = without_secrets(&config);
             self.server.events = self.list(&["LATENCY", "LATEST"])?.iter().filter_map(event).collect();
-            self.server.users =
-                self.list(&["ACL", "LIST"])?.iter().filter_map(Value::as_bytes).map(acl::mask).collect();
-            if self.server.is_replica() {
-                self.server.denied_to_sentinels = self.denied_to_sentinels()?;
-            }
+            self.users()?;
+            self.logins(|_| {
+                let password = config.get("masterauth");
+                Ok(password.map(|password| Login::with_password(Link::Primary, config.text("masteruser"), password)))
+            })?;
+            self.libraries()?;
             if durability::is_primary(&self.server.info) {
                 self.server.witnesses = durability::witnesses(&self.ask(&["DURABILITY", "STATUS"])?);
             }
@@ -243,28 +243,55 @@ impl Reading<'_> {
         Ok(())
     }
 
-    /// `None` if any Sentinel may promote the server, or if that cannot be determined.
-    fn denied_to_sentinels(&mut self) -> Result<Option<(String, Vec<&'static str>)>, Failure> {
-        let sentinels = || self.server.clients.iter().filter(|it| it.text("name").starts_with("sentinel-"));
-        let users = self.server.users.iter().filter_map(|line| acl::User::parse(line));
-        let users: Vec<_> = users.filter(|user| sentinels().any(|it| it.is("user", user.name))).collect();
-        if users.iter().any(|user| user.permissions.last() == Some(&"+@all")) {
-            return Ok(None);
-        }
-        let (unseen, mut denied) = (self.server.unseen.len(), None);
-        for user in users.iter().map(|user| user.name.to_owned()).collect::<Vec<_>>() {
-            let mut commands = Vec::new();
-            for (name, words) in PROMOTION {
-                let reply = self.ask(&[&["ACL", "DRYRUN", &user], words].concat())?;
-                commands.extend(reply.as_bytes().is_some_and(|text| text != b"OK").then_some(name));
+    /// The users, and the commands that none of them can run under its own name.
+    fn users(&mut self) -> Result<(), Failure> {
+        self.server.users = self.list(&["ACL", "LIST"])?.iter().filter_map(Value::as_bytes).map(acl::mask).collect();
+        let run_id = self.server.info.text("run_id").to_owned();
+        self.server.hidden = match self.probe.hidden.take().filter(|(of, _)| *of == run_id) {
+            Some((_, hidden)) => Some(hidden),
+            None => Hidden::read(|words| self.ask(words))?,
+        };
+        self.probe.hidden = self.server.hidden.clone().map(|hidden| (run_id, hidden));
+        Ok(())
+    }
+
+    /// `otherwise` finds what it can on Redis, Valkey and earlier releases.
+    fn logins(&mut self, otherwise: impl FnOnce(&mut Self) -> Result<Option<Login>, Failure>) -> Result<(), Failure> {
+        if self.server.program().0 == "Rubellite" {
+            let reply = self.ask(&["ACL", "LOGINS"])?;
+            let is_unknown = |(command, why): &mut (String, String)| command == "ACL LOGINS" && why.starts_with("ERR");
+            if self.server.unseen.pop_if(is_unknown).is_none() {
+                self.server.logins = reply.as_array().unwrap_or_default().iter().filter_map(Login::parse).collect();
+                return Ok(());
             }
-            self.server.unseen.truncate(unseen);
-            if commands.is_empty() {
-                return Ok(None);
-            }
-            denied = Some((user, commands));
         }
-        Ok(denied)
+        let login = otherwise(self)?;
+        self.server.logins.extend(login);
+        Ok(())
+    }
+
+    /// A Sentinel without `sentinel-pass` uses its `requirepass`, which it does not show.
+    fn sentinel_login(&mut self) -> Result<Option<Login>, Failure> {
+        let config = Fields::of_reply(&self.ask(&["SENTINEL", "CONFIG", "GET", "sentinel-*"])?);
+        let password = config.get("sentinel-pass").filter(|password| !password.is_empty());
+        Ok(password.map(|password| Login::with_password(Link::Sentinels, config.text("sentinel-user"), password)))
+    }
+
+    /// A server that is loading or out of touch with its primary is expected to differ.
+    fn libraries(&mut self) -> Result<(), Failure> {
+        let info = &self.server.info;
+        if info.is("loading", "1") || self.server.is_replica() && !info.is_linked() {
+            return Ok(());
+        }
+        self.server.libraries = match info.int("number_of_libraries") {
+            None => None,
+            Some(0) => Some(BTreeMap::new()),
+            Some(_) => {
+                let reply = self.ask(&["FUNCTION", "LIST", "WITHCODE"])?;
+                reply.as_array().map(|libraries| libraries.iter().filter_map(library).collect())
+            }
+        };
+        Ok(())
     }
 
     fn clock(&mut self) -> Result<(), Failure> {
@@ -310,6 +337,21 @@ fn proxy_fields(all: &Fields) -> Fields {
     own
 }
 
+/// Equal secrets stay equal, and an empty one stays empty.
+fn without_secrets(settings: &Fields) -> Fields {
+    let mut masked = settings.clone();
+    let secrets = config::directives::all().filter(|it| it.flags.sensitive).flat_map(|it| it.names());
+    for name in secrets.filter(|name| !settings.text(name).is_empty()) {
+        masked.set(name, acl::digest(settings.text(name).as_bytes()));
+    }
+    masked
+}
+
+fn library(entry: &Value) -> Option<(String, String)> {
+    let field = |name| entry.field(name)?.as_bytes();
+    Some((shown_bytes(field("library_name")?), acl::digest(field("library_code")?)))
+}
+
 fn event(entry: &Value) -> Option<(String, i64)> {
     let parts = entry.as_array()?;
     Some((shown_bytes(parts.first()?.as_bytes()?), parts.get(3)?.as_int()?))
@@ -325,6 +367,13 @@ mod tests {
     fn a_latency_event_has_its_worst_time() {
         let latest = vec![Value::Bulk(b"fork".to_vec()), Value::Integer(1), Value::Integer(2), Value::Integer(300)];
         assert_eq!(event(&Value::Array(latest)), Some(("fork".to_owned(), 300)));
+    }
+
+    #[test]
+    fn secrets_are_masked_under_all_their_names() {
+        let masked = without_secrets(&Fields::of_lines("masterauth:abc\nsite-auth:abc\nrequirepass:\nhz:10"));
+        assert!(masked.text("masterauth").len() > 3 && masked.text("masterauth") == masked.text("site-auth"));
+        assert_eq!([masked.text("requirepass"), masked.text("hz")], ["", "10"]);
     }
 
     #[test]

@@ -161,7 +161,7 @@ impl Surveyor {
         let sentinels = self.listen(&picture);
         self.explore(false, sentinels, &mut known, &mut picture);
         for server in &mut picture.servers[verified..] {
-            server.is_unverified = self.access.server.password.is_some();
+            server.is_unverified = self.access.has_password();
         }
         if let Some((_, others)) = picture.servers.split_first_mut() {
             others.sort_by_key(|server| order(&server.address));
@@ -183,6 +183,8 @@ impl Surveyor {
             picture.left_out += next.split_off(room).len();
             let servers: Vec<Server> = next.chunks(AT_ONCE).flat_map(|batch| self.read(logs_in, batch)).collect();
             next = servers.iter().flat_map(Server::neighbours).collect();
+            let sentinels: BTreeSet<Address> = servers.iter().flat_map(Server::named_sentinels).collect();
+            next.iter().filter(|_| logs_in).for_each(|it| self.access.expect(it, sentinels.contains(it)));
             servers.into_iter().for_each(|server| add(picture, server));
         }
     }

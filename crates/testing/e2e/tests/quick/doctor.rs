@@ -84,3 +84,43 @@ fn a_server_that_goes_is_away_until_it_is_back() {
     terminal.press("q");
     assert_eq!(terminal.end(), Some(0));
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn passwords_that_only_open_links_survive_are_reported_without_a_failed_login() {
+    if rubellite(&[]).is_none() {
+        return;
+    }
+    let builder = Builder::ours().password("first").config_file();
+    let primary = builder.server();
+    let replica = builder.replica_of(&primary);
+    let sentinel = builder.sentinel_of(&primary, 1);
+    let mut admin = sentinel.connect();
+    admin.expect("ACL SETUSER default off", "OK");
+    admin.expect("ACL SETUSER watcher on >watch &* +@all", "OK");
+    let port = sentinel.port().to_string();
+    let report = |password| {
+        let words = ["doctor", &port, "-a", password, "--sentinel-user", "watcher", "--sentinel-pass", "watch"];
+        run(&words).expect("our program").1.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let text = report("first");
+    assert!(text.contains(&format!(":{} Rubellite", replica.port())) && !text.contains("Not checked"), "{text}");
+    assert!(["[login-fails]", "[unsaved-users]", "[replica-"].iter().all(|name| !text.contains(name)), "{text}");
+
+    let mut clients = [primary.connect(), replica.connect()];
+    clients.iter_mut().for_each(|client| client.expect("ACL SETUSER default >second <first", "OK"));
+    let text = report("second");
+    for expected in ["[login-fails]", "primaryauth is not a password", "auth-pass is not a password", "[unsaved-users]"]
+    {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+
+    admin.expect("SENTINEL SET myprimary auth-pass second", "OK");
+    for client in &mut clients {
+        client.expect("CONFIG SET primaryauth second", "OK");
+        client.expect("CONFIG REWRITE", "OK");
+    }
+    let text = report("second");
+    assert!(!text.contains("[login-fails]") && !text.contains("[unsaved-users]"), "{text}");
+    assert!(admin.run("ACL LOG").items().is_empty());
+}

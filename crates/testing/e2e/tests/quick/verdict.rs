@@ -120,11 +120,7 @@ fn a_replica_that_its_sentinels_may_not_promote_is_no_successor() {
     sentinel.expect("CLIENT SETNAME sentinel-00000000-cmd", "OK");
     let report = || output(&["doctor", &primary.port().to_string()]);
     let text = report();
-    assert!(text.contains("[no-successor]") && text.contains("SETUSER watcher +slaveof '+config|rewrite'"), "{text}");
-    sentinel.expect("ACL SETUSER default -acl|dryrun", "OK");
-    let text = report();
-    assert!(!text.contains("[no-successor]") && !text.contains("DRYRUN"), "{text}");
-    sentinel.expect("ACL SETUSER default +@all", "OK");
+    assert!(text.contains("[no-successor]") && text.contains("SETUSER watcher +slaveof"), "{text}");
     sentinel.expect("ACL SETUSER watcher +slaveof +config|rewrite", "OK");
     assert!(!report().contains("[no-successor]"));
 }

@@ -18,21 +18,6 @@ use crate::step::Step;
 use crate::work::{Link, Seen, Work};
 use crate::{config_file, guard, ours};
 
-/// A node of `--nodes` keeps its own values of the directives that begin so.
-const OF_ITS_HOST: [&str; 11] = [
-    "archive-",
-    "bind",
-    "protected-mode",
-    "tls-",
-    "cluster-",
-    "maxmemory ",
-    "availability-zone",
-    "dbfilename",
-    "metrics-",
-    "console-",
-    "threads",
-];
-
 pub struct Start(pub Pair);
 
 pub fn replicate<'a>(host: &'a str, port: &'a str) -> [&'a str; 5] {
@@ -130,8 +115,12 @@ impl Step for Start {
     }
 }
 
-fn is_of_host(line: &str) -> bool {
-    OF_ITS_HOST.iter().any(|name| line.starts_with(name))
+/// Whether a node of `--nodes` keeps its own value. Besides what may differ between hosts, that is what was chosen for
+/// the new cluster: its own settings, its archive, the size of a node, and how a node is protected.
+fn is_of_host(directive: &Directive) -> bool {
+    directive.flags.per_host
+        || matches!(directive.section(), "cluster" | "archive" | "tls")
+        || matches!(directive.name, "maxmemory" | "protected-mode")
 }
 
 /// A setting that a node of `--nodes` was given, and the old server does not have.
@@ -145,7 +134,7 @@ pub struct Conflict {
 
 pub fn conflicts(link: &mut Link, settings: &Settings) -> Result<Vec<Conflict>> {
     let own = Fields::of_reply(&link.ask(&["CONFIG", "GET", "*"])?);
-    let is_carried = |name: &str| name != "appendonly" && !is_of_host(&format!("{name} "));
+    let is_carried = |directive: &Directive| directive.name != "appendonly" && !is_of_host(directive);
     let conflict = |(directive, wanted): (&'static Directive, &[u8])| {
         let (name, is_mutable) = (directive.name, !directive.flags.immutable);
         let show =
@@ -157,7 +146,7 @@ pub fn conflicts(link: &mut Link, settings: &Settings) -> Result<Vec<Conflict>> 
         };
         Conflict { name, wanted: wanted.to_vec(), is_mutable, effect }
     };
-    Ok(settings.conflicts(&own).filter(|(directive, _)| is_carried(directive.name)).map(conflict).collect())
+    Ok(settings.conflicts(&own).filter(|(directive, _)| is_carried(directive)).map(conflict).collect())
 }
 
 /// Applies the lines of a configuration to a running node, and the defaults that they imply.
@@ -168,7 +157,10 @@ fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()
         }
         work.screen.tell(&format!("{} {effect}", link.address));
     }
-    let carried = settings.text.lines().filter(|line| !is_of_host(line));
+    let directive = |line: &str| config::directives::find(line.split(' ').next()?.as_bytes());
+    // A line with a per-process directive is not from the old server: `adopt` has added it.
+    let is_kept = |it: &Directive| is_of_host(it) && !it.flags.per_process;
+    let carried = settings.text.lines().filter(|line| !directive(line).is_some_and(is_kept));
     let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
     for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
         let [name, first, rest @ ..] = &words[..] else { continue };

@@ -22,7 +22,8 @@ use crate::work::{PATIENCE, Seen, Work};
 
 /// The checks of `doctor` that mean that the cluster is not built correctly yet. The others judge settings, hosts and past events, which
 /// `finish` cannot change.
-const FAULTS: [&str; 16] = [
+const FAULTS: [&str; 17] = [
+    "login-fails",
     "slots-uncovered",
     "cluster-down",
     "nodes-failed",

@@ -83,8 +83,7 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
         _ if !server.is_replica()
             && info.replicas().next().is_some()
             && has("requirepass")
-            && !has("masterauth")
-            && !has("primaryauth") =>
+            && !server.has_primary_password() =>
         {
             "has a password but no `masterauth`, so it could not replicate from the new primary".to_owned()
         }

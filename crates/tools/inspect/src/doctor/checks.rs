@@ -4,8 +4,10 @@ mod access;
 mod balance;
 mod clients;
 mod cluster;
+mod drift;
 mod durability;
 mod failover;
+mod logins;
 mod machine;
 mod memory;
 mod persistence;
@@ -71,6 +73,8 @@ pub enum Look {
     Proxy(fn(&Server) -> Option<Case>),
     /// All servers together.
     All(fn(&Picture) -> Option<Case>),
+    /// Like `All`, for a check that can find several things.
+    Cases(fn(&Picture) -> Vec<Case>),
     /// Each way in which one failure would end the service of a group.
     Risk(for<'g> fn(&'g Group<'g>, Risk<'g>) -> Option<Case>),
 }
@@ -120,6 +124,7 @@ impl Case {
 }
 
 const CHECKS: &[&[Check]] = &[
+    logins::CHECKS,
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,
@@ -130,6 +135,7 @@ const CHECKS: &[&[Check]] = &[
     balance::CHECKS,
     sentinel::CHECKS,
     survival::CHECKS,
+    drift::CHECKS,
     sites::CHECKS,
     proxy::CHECKS,
     access::CHECKS,
@@ -147,6 +153,7 @@ pub fn examine(picture: &Picture) -> Vec<Finding> {
         .map(|check| Finding { check, cases: cases(check, picture, &risks) })
         .filter(|f| !f.cases.is_empty())
         .collect();
+    logins::fold_symptoms(picture, &mut findings);
     findings.sort_by_key(|finding| finding.check.gravity);
     findings
 }
@@ -171,6 +178,7 @@ fn cases<'g>(check: &Check, picture: &Picture, risks: &[(&'g Group<'g>, Risk<'g>
             proxies.filter_map(|proxy| at(proxy, look(proxy))).collect()
         }
         Look::All(look) => look(picture).into_iter().collect(),
+        Look::Cases(look) => look(picture),
         Look::Risk(look) => risks.iter().filter_map(|(group, risk)| look(group, *risk)).collect(),
     }
 }

@@ -77,6 +77,6 @@ pub fn repeat(access: &Access, glance: impl Fn() -> Option<Vec<Glance>>, show: i
 /// The seconds that a survey costs a server, by its command statistics.
 fn cost(server: &Server) -> f64 {
     let stats = facts::commands(&server.info);
-    let costly = ["info", "cluster|nodes", "slowlog|get", "client|list", "config|get", "acl|list"];
+    let costly = ["info", "cluster|nodes", "slowlog|get", "client|list", "config|get", "acl|list", "function|list"];
     costly.iter().filter_map(|name| stats.get(*name)).map(|it| it.micros as f64 / it.calls.max(1) as f64 / 1e6).sum()
 }

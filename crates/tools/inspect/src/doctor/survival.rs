@@ -9,6 +9,7 @@
 //! once, and not again for each host and zone.
 
 pub mod group;
+pub mod logins;
 pub mod takeover;
 
 use std::collections::BTreeSet;
@@ -16,9 +17,10 @@ use std::collections::BTreeSet;
 use placement::{Domain, Layout, Voters};
 
 use group::{Failover, Group, Member, Replica, Shard};
-use takeover::Difference;
 
+use crate::compare::Difference;
 use crate::picture::Picture;
+use crate::text::{listed, shown};
 
 /// The votes or copies that would remain, and the number that is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +41,7 @@ pub enum Risk<'g> {
     Colocated(Domain<'g>, &'g Shard<'g>),
     /// No replica outside the domain, or none at all, would be promoted.
     NoSuccessor(Option<Domain<'g>>, &'g Shard<'g>),
-    /// A replica that may be promoted would not serve the same clients.
+    /// A replica that may be promoted differs from its primary.
     Differs(&'g Shard<'g>, &'g Replica<'g>, &'g Difference),
     NoMajority(Domain<'g>, Shortage),
     NoWitnessMajority(Domain<'g>, &'g Shard<'g>, Shortage),
@@ -83,6 +85,10 @@ pub fn unchecked(picture: &Picture, groups: &[Group<'_>]) -> Vec<String> {
     if picture.data().any(|server| server.is_in_cluster()) && picture.cluster().is_none() {
         lines.push("the loss of a host or zone: the cluster's layout is unknown without CLUSTER NODES".to_owned());
     }
+    let sentinels: Vec<String> = logins::unknown_passwords(picture).iter().map(|address| shown(address)).collect();
+    if !sentinels.is_empty() {
+        lines.push(format!("the passwords of these Sentinels, which do not answer ACL LOGINS: {}", listed(&sentinels)));
+    }
     lines
 }
 
@@ -92,14 +98,15 @@ impl<'g> Group<'g> {
             primary: shard.primary.place(),
             replicas: Vec::from_iter(shard.replicas.iter().map(|replica| placement::Replica {
                 place: replica.member.place(),
-                can_take_over: replica.obstacle.is_none() && replica.differences.is_empty(),
+                can_take_over: replica.obstacle.is_none() && !replica.differences.iter().any(Difference::fails_clients),
             })),
         };
         let voters = match &self.failover {
             Failover::Cluster => Voters::Primaries,
             Failover::Unknown | Failover::Manual => Voters::None,
             Failover::Sentinels { sentinels, .. } => {
-                let places = sentinels.iter().filter(|it| !it.member.is_down).map(|it| it.member.place()).collect();
+                let voters = sentinels.iter().filter(|it| !it.member.is_down && !it.is_locked_out);
+                let places = voters.map(|it| it.member.place()).collect();
                 Voters::Sentinels { places, quorum: sentinels.len() / 2 + 1 }
             }
         };
@@ -199,7 +206,7 @@ impl<'g> Shard<'g> {
     fn why_lost(&'g self, domain: Domain<'g>) -> Risk<'g> {
         let outside = || self.replicas.iter().filter(|replica| !replica.member.is_in(domain));
         let promoted = outside().find(|replica| replica.obstacle.is_none());
-        match promoted.and_then(|replica| Some((replica, replica.differences.first()?))) {
+        match promoted.and_then(|replica| Some((replica, replica.differences.iter().find(|it| it.fails_clients())?))) {
             Some((replica, difference)) => Risk::Differs(self, replica, difference),
             None if self.replicas.is_empty() => Risk::NoReplica(self),
             None if outside().next().is_none() => Risk::Colocated(domain, self),

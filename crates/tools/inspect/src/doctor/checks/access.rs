@@ -2,7 +2,6 @@
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look};
-use crate::acl::User;
 use crate::picture::Server;
 use crate::text::{shown, span};
 
@@ -70,7 +69,7 @@ pub const CHECKS: &[Check] = &[
 
 /// Whether the default user needs no password. `None` when that cannot be seen.
 fn has_open_default(server: &Server) -> Option<bool> {
-    match server.users.iter().filter_map(|line| User::parse(line)).find(|user| user.name == "default") {
+    match server.acl_users().find(|user| user.name == "default") {
         Some(user) => Some(user.is_on && user.is_nopass),
         None => server.config.get("requirepass").map(str::is_empty),
     }

@@ -6,7 +6,6 @@ use roster::{CopyInfo, best_copy};
 use super::Gravity::{Danger, Warning};
 use super::durability::group;
 use super::{Case, Check, Look};
-use crate::doctor::survival::takeover::by_priority;
 use crate::durability;
 use crate::picture::{Picture, Server};
 use crate::text::{listed, shown};
@@ -113,7 +112,7 @@ fn would_wait(picture: &Picture, primary: &Server) -> Option<Case> {
     let is_synced = |it: &Server| it.config.is("appendonly", "yes") && it.config.is("appendfsync", "always");
     let manual: Vec<&Server> = servers().filter(|it| !it.config.is("durability-recovery", "automatic")).collect();
     let is_opted_out =
-        |it: &Server| by_priority(it).is_some() || it.myself().is_some_and(|node| node.has_flag("nofailover"));
+        |it: &Server| it.has_priority_zero() || it.myself().is_some_and(|node| node.has_flag("nofailover"));
     let fact = match servers().find(|it| is_opted_out(it)) {
         _ if servers().all(is_synced) => return None,
         _ if !manual.is_empty() => "durability-recovery is not automatic on every server.".to_owned(),

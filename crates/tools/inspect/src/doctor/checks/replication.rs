@@ -151,7 +151,7 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(|server| {
             let has = |name: &str| server.config.get(name).map(|value| !value.is_empty());
             let takes_part = server.info.int("connected_slaves")? > 0 || server.is_replica();
-            (takes_part && has("requirepass")? && !has("masterauth")?).then(|| {
+            (takes_part && has("requirepass")? && !server.has_primary_password()).then(|| {
                 Case::new("requirepass is set, masterauth is not").tell(server, "CONFIG SET masterauth <password>")
             })
         }),

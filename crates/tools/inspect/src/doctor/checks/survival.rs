@@ -6,10 +6,9 @@ use super::Gravity::{Danger, Warning};
 use super::cluster::manager;
 use super::{Case, Check, Look};
 use crate::doctor::survival::group::{Failover, Group, Member, Replica, Shard};
-use crate::doctor::survival::takeover::{self, Difference, Lack, Obstacle};
+use crate::doctor::survival::takeover::Obstacle;
 use crate::doctor::survival::{Risk, Shortage};
-use crate::picture::Picture;
-use crate::text::{bytes, listed, shell_word, shown};
+use crate::text::{listed, shell_word, shown};
 
 pub const CHECKS: &[Check] = &[
     Check {
@@ -117,36 +116,6 @@ pub const CHECKS: &[Check] = &[
             let Risk::FewCopies(domain, shard, member, shortage) = risk else { return None };
             let case = at(member, too_few(group, domain, "its copies", shard.copies().count(), shortage));
             Some(add_replica(case.say("Lower that setting, or add a replica elsewhere."), group, shard))
-        }),
-    },
-    Check {
-        name: "replica-differs",
-        gravity: Warning,
-        title: "A replica would not serve the clients of its primary",
-        why: "Users and settings are not replicated. Clients that need these would fail after a failover.",
-        look: Look::Risk(|_, risk| match risk {
-            Risk::Differs(_, _, Difference::Setting { name: "maxmemory", .. }) => None,
-            Risk::Differs(shard, replica, difference) => Some(differs(shard, &replica.member, difference)),
-            _ => None,
-        }),
-    },
-    Check {
-        name: "primaries-differ",
-        gravity: Warning,
-        title: "The primaries of a cluster have different users",
-        why: "Users are not copied between nodes. A client fails for the keys of a shard that lacks its user.",
-        look: Look::All(primaries_differ),
-    },
-    Check {
-        name: "smaller-replica",
-        gravity: Warning,
-        title: "A replica has a lower maxmemory than its primary",
-        why: "After a failover, it may evict keys or reject writes.",
-        look: Look::Risk(|_, risk| {
-            let Risk::Differs(shard, replica, it @ Difference::Setting { name: "maxmemory", .. }) = risk else {
-                return None;
-            };
-            Some(differs(shard, &replica.member, it))
         }),
     },
 ];
@@ -303,8 +272,8 @@ fn no_successor(group: &Group<'_>, domain: Option<Domain<'_>>, shard: &Shard<'_>
     let setting = blocked.iter().find_map(|(member, why)| match why {
         Obstacle::PriorityZero => Some((member, "CONFIG SET replica-priority 100".to_owned())),
         Obstacle::NoFailover => Some((member, "CONFIG SET cluster-replica-no-failover no".to_owned())),
-        Obstacle::Forbidden { user, commands } => {
-            let rules: Vec<String> = commands.iter().map(|command| shell_word(&format!("+{command}"))).collect();
+        Obstacle::Forbidden { user, rules } => {
+            let rules: Vec<String> = rules.iter().map(|rule| shell_word(rule)).collect();
             Some((member, format!("ACL SETUSER {} {}", shell_word(user), rules.join(" "))))
         }
         _ => None,
@@ -312,59 +281,6 @@ fn no_successor(group: &Group<'_>, domain: Option<Domain<'_>>, shard: &Shard<'_>
     match setting {
         Some((member, words)) => on(case, member, &words),
         None => case.say("Start the replica if it is down. If this lasts, see its log."),
-    }
-}
-
-const KEEP_USERS: &str =
-    "To keep users across restarts, run ACL SAVE if there is an aclfile, and otherwise CONFIG REWRITE.";
-
-fn primaries_differ(picture: &Picture) -> Option<Case> {
-    let cluster = picture.cluster()?;
-    let is_primary = |id| cluster.node(id).is_some_and(|node| !node.is_replica());
-    let mut primaries: Vec<_> = picture.data().filter(|it| it.myself().is_some_and(|it| is_primary(&it.id))).collect();
-    primaries.sort_by_key(|server| &server.address);
-    let (mut case, mut facts) = (Case::new(""), Vec::new());
-    for (server, difference) in takeover::unshared_users(&primaries) {
-        let Difference::User { name, lack, rules } = difference else { continue };
-        let lack = match lack {
-            Lack::Missing => "is missing",
-            Lack::Disabled => "is disabled",
-            Lack::Password => "lacks a password",
-            Lack::Permissions => "has other permissions",
-        };
-        facts.push(shown(&format!("the user {name} {lack} on {}", server.address)));
-        case = case.tell(server, &format!("ACL SETUSER {} {rules}", shell_word(&name)));
-    }
-    (!facts.is_empty()).then(|| Case { fact: listed(&facts), ..case.say(KEEP_USERS) })
-}
-
-fn differs(shard: &Shard<'_>, replica: &Member<'_>, difference: &Difference) -> Case {
-    match difference {
-        Difference::User { name, lack, rules } => {
-            let lack = match lack {
-                Lack::Missing => "is missing",
-                Lack::Disabled => "is disabled",
-                Lack::Password => "does not accept a password that the primary accepts",
-                Lack::Permissions => "has other permissions than on the primary",
-            };
-            let case = at(replica, format!("the user {} {lack}", shown(name)));
-            on(case, replica, &format!("ACL SETUSER {} {rules}", shell_word(name))).say(KEEP_USERS)
-        }
-        Difference::Setting { name, primary: wanted, replica: actual } => {
-            let value = |text: &str| match text.parse() {
-                Ok(0) if *name == "maxmemory" => "unlimited".to_owned(),
-                Ok(limit) if *name == "maxmemory" => bytes(limit),
-                _ => shell_word(text),
-            };
-            let (own, expected) = (value(actual), value(wanted));
-            let case = at(replica, format!("{name} is {own}, and {expected} on its primary {}", shard.primary.name()));
-            match *name {
-                "databases" | "cluster-databases" | "port" | "tls-port" => {
-                    case.say(format!("Set {name} in the replica's configuration file, and restart it."))
-                }
-                _ => on(case, replica, &format!("CONFIG SET {name} {}", shell_word(wanted))),
-            }
-        }
     }
 }
 

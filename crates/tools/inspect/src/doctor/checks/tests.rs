@@ -31,6 +31,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     cluster::EXAMPLES,
     balance::EXAMPLES,
     sentinel::EXAMPLES,
+    drift::EXAMPLES,
     sites::EXAMPLES,
     proxy::EXAMPLES,
     access::EXAMPLES,
@@ -165,16 +166,23 @@ fn a_group_that_recovers_without_a_command_has_no_recovery_findings() {
 }
 
 #[test]
+fn shared_or_saved_users_have_no_findings() {
+    for example in drift::HEALTHY {
+        assert_eq!(found(example), [""; 0], "{example}");
+    }
+}
+
+#[test]
 fn every_check_has_an_example_in_which_it_finds_something() {
     let mut shown = BTreeSet::new();
     for (name, example) in EXAMPLES.iter().flat_map(|subject| subject.iter()) {
         assert!(found(example).contains(name), "{name}: {example}: {:?}", found(example));
         shown.insert(*name);
     }
-    let risks = survival::tests::examples().iter().flat_map(examine).collect::<Vec<_>>();
-    shown.extend(
-        risks.iter().filter(|it| matches!(it.check.look, Look::Risk(_) | Look::All(_))).map(|it| it.check.name),
-    );
+    let risks =
+        survival::tests::examples().iter().chain([&logins::tests::example()]).flat_map(examine).collect::<Vec<_>>();
+    let needs_deployment = |check: &&Check| matches!(check.look, Look::Risk(_) | Look::All(_) | Look::Cases(_));
+    shown.extend(risks.iter().map(|it| it.check).filter(needs_deployment).map(|check| check.name));
     let all: Vec<_> = CHECKS.iter().flat_map(|subject| subject.iter()).collect();
     let names: BTreeSet<_> = all.iter().map(|check| check.name).collect();
     assert_eq!(names.len(), all.len(), "two checks have one name");

@@ -7,8 +7,11 @@ use discovery::sentinel::Instance;
 use discovery::{Kind, Node};
 use placement::{Domain, Place};
 
-use super::takeover::{self, Difference, Obstacle};
+use super::logins::{self, Refusal};
+use super::takeover::{self, Obstacle};
+use crate::compare::{self, Difference};
 use crate::hosts::Hosts;
+use crate::login::Link;
 use crate::picture::{Picture, Server};
 use crate::text::{listed, shown};
 use crate::{durability, hello};
@@ -39,6 +42,8 @@ pub enum Failover<'p> {
 pub struct Sentinel<'p> {
     pub member: Member<'p>,
     pub quorum: usize,
+    /// It can neither ask another Sentinel for a vote nor be asked.
+    pub is_locked_out: bool,
 }
 
 pub struct Shard<'p> {
@@ -161,6 +166,7 @@ impl<'p> Group<'p> {
 struct Finder<'p> {
     picture: &'p Picture,
     hosts: Hosts,
+    refusals: Vec<Refusal<'p>>,
     /// Empty unless there are several, or some servers have one and others do not.
     zones: BTreeSet<&'p str>,
 }
@@ -169,7 +175,13 @@ impl<'p> Finder<'p> {
     fn new(picture: &'p Picture) -> Finder<'p> {
         let of_sentinels = picture.sentinels().map(|server| server.info.zone()).filter(|zone| !zone.is_empty());
         let zones: BTreeSet<&str> = picture.data().map(|server| server.info.zone()).chain(of_sentinels).collect();
-        Finder { picture, hosts: picture.hosts(), zones: if zones.len() > 1 { zones } else { BTreeSet::new() } }
+        let zones = if zones.len() > 1 { zones } else { BTreeSet::new() };
+        Finder { picture, hosts: picture.hosts(), refusals: logins::refusals(picture), zones }
+    }
+
+    fn is_refused(&self, source: &Address, link: Link, target: &Address) -> bool {
+        let is_between = |it: &&Refusal<'_>| it.source.address == *source && it.target.address == *target;
+        self.refusals.iter().filter(is_between).any(|it| it.login.link == link)
     }
 
     fn member(&self, address: &Address, id: &'p str, is_down: bool) -> Member<'p> {
@@ -245,7 +257,13 @@ impl<'p> Finder<'p> {
                 voters.extend(others.map(|it| self.member(&it.address, it.fields.text("runid"), is_down(it))));
                 let sentinel = |member: &Member<'p>| {
                     let own = monitors.iter().find(|(sentinel, _)| sentinel.address == member.address);
+                    let is_cut_off = |other: &Member<'p>| {
+                        let (one, other) = (&member.address, &other.address);
+                        self.is_refused(one, Link::Sentinels, other) && self.is_refused(other, Link::Sentinels, one)
+                    };
+                    let mut others = voters.iter().filter(|other| other.address != member.address).peekable();
                     Sentinel {
+                        is_locked_out: others.peek().is_some() && others.all(is_cut_off),
                         member: member.clone(),
                         quorum: own.map_or(entry, |(_, own)| own).number("quorum") as usize,
                     }
@@ -257,9 +275,13 @@ impl<'p> Finder<'p> {
 
         let needs_all = best.is_some() && monitors.iter().all(|(it, _)| it.info.get("rubellite_version").is_none());
         let exclusion = |member: &Member<'_>| {
-            let by_priority =
-                member.server.filter(|_| !matches!(failover, Failover::Manual)).and_then(takeover::by_priority);
-            by_priority.or_else(|| takeover::by_acl(member.server?, needs_all))
+            let server = member.server?;
+            let is_excluded = !matches!(failover, Failover::Manual) && server.has_priority_zero();
+            let refuses = |(it, _): &(&Server, _)| self.is_refused(&it.address, Link::Servers, &server.address);
+            let refuses_all = best.is_some() && monitors.iter().all(refuses);
+            let obstacle =
+                is_excluded.then_some(Obstacle::PriorityZero).or_else(|| takeover::by_acl(server, needs_all));
+            obstacle.or(refuses_all.then_some(Obstacle::RefusesSentinels))
         };
         let replicas = replicas.iter().map(|member| (member.clone(), exclusion(member)));
         let is_suspected = |(_, entry): &(_, &discovery::Fields)| entry.text("flags").contains("s_down");
@@ -282,7 +304,8 @@ fn shard<'p>(
 ) -> Shard<'p> {
     let replica = |(member, exclusion): (Member<'p>, Option<Obstacle>)| {
         let pair = primary.server.zip(member.server);
-        let differences = pair.filter(|_| exclusion.is_none()).map(|(primary, it)| takeover::differences(primary, it));
+        let is_never_promoted = matches!(exclusion, Some(Obstacle::PriorityZero | Obstacle::NoFailover));
+        let differences = pair.filter(|_| !is_never_promoted).map(|(primary, it)| compare::differences(primary, it));
         let obstacle = member.is_down.then_some(Obstacle::Down).or(exclusion);
         let obstacle = obstacle.or_else(|| pair.and_then(|(primary, replica)| takeover::obstacle(primary, replica)));
         Replica { member, obstacle, differences: differences.unwrap_or_default() }

@@ -8,9 +8,10 @@ use discovery::sentinel::Instance;
 use discovery::{Fields, Node};
 
 use crate::access::Failure;
-use crate::doctor::checks::{Remedy, examine};
+use crate::doctor::checks::{Remedy, drift, examine};
 use crate::doctor::survival::{self, group::Group};
 use crate::picture::{Picture, Server};
+use crate::renames::Hidden;
 
 const CONFIG: &str =
     "replica-priority:100\ndatabases:16\nmaxmemory:0\ntls-port:0\nnotify-keyspace-events:\ncluster-spread-primaries:no";
@@ -70,9 +71,10 @@ fn deployment(text: &str) -> Picture {
     Picture { servers, ..Picture::default() }
 }
 
-/// The facts and commands of the checks in this file, by name.
+/// The facts and commands of the checks of survival and drift, by name.
 fn findings(picture: &Picture) -> BTreeMap<&'static str, Vec<String>> {
-    let own = examine(picture).into_iter().filter(|it| super::CHECKS.iter().any(|own| own.name == it.check.name));
+    let is_own = |name| super::CHECKS.iter().chain(drift::CHECKS).any(|own| own.name == name);
+    let own = examine(picture).into_iter().filter(|it| is_own(it.check.name));
     let line = |case: &super::Case| {
         let remedies = case.remedies.iter().map(|(Remedy::Run(text) | Remedy::Say(text))| format!("; {text}"));
         format!("{} {}{}", case.place, case.fact, remedies.collect::<String>())
@@ -92,14 +94,14 @@ fn check(picture: &Picture, names: &str, fatal: &str, texts: &[&str]) {
     assert!(!texts.is_empty() || report.is_empty(), "{report}");
 }
 
-fn changed(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
+pub fn changed(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
     let mut picture = deployment(text);
     change(&mut picture.servers);
     picture
 }
 
-const CLUSTER: &str = "a b | b c | c a";
-const SENTINEL: &str = "a b + a b c";
+pub const CLUSTER: &str = "a b | b c | c a";
+pub const SENTINEL: &str = "a b + a b c";
 
 /// For the test that every check has an example.
 pub fn examples() -> Vec<Picture> {
@@ -109,6 +111,7 @@ pub fn examples() -> Vec<Picture> {
     all.push(changed(SENTINEL, |it| it[1].config = Fields::of_lines("maxmemory:5\ndatabases:1")));
     all.push(changed(SENTINEL, |it| it[0].config.set("min-replicas-to-write", 1)));
     all.push(changed(CLUSTER, |it| it[0].users.push("user app on nopass".to_owned())));
+    all.push(changed(SENTINEL, |it| it[1].users.push("user app on nopass".to_owned())));
     all
 }
 
@@ -215,16 +218,20 @@ fn a_replica_needs_the_users_of_its_primary() {
     };
     for (line, expected) in [
         (
-            "user other on nopass",
+            "user other off nopass",
             r"app is missing; cli -h b -p 7001 ACL SETUSER app on \><password> '~a*' '~b*' -@all +get +set",
         ),
         ("user app off #1 ~a* ~b* -@all +get +set", "ACL SETUSER app on;"),
-        ("user app on #2 ~a* ~b* -@all +get +set", r"ACL SETUSER app \><password>;"),
+        ("user app on #2 ~a* ~b* -@all +get +set", r"ACL SETUSER app resetpass \><password>;"),
         ("user app on #1 ~a* ~b* -@all +get", "ACL SETUSER app resetkeys resetchannels '~a*' '~b*' -@all +get +set;"),
     ] {
         check(&with(line), "replica-differs", "host a", &[expected]);
     }
-    check(&with("user app on sanitize-payload #2 #1 ~b* ~a* alldbs -@all +set +get"), "", "", &[]);
+    check(&with("user app on sanitize-payload #1 ~b* ~a* alldbs -@all +set +get"), "", "", &[]);
+    let revoked = with("user app on #2 #1 ~a* ~b* -@all +get +set");
+    check(&revoked, "replica-drifts", "", &["accepts a password that", r"SETUSER app \<<password>"]);
+    let deleted = changed(SENTINEL, |it| it[1].users.push("user app on #1".to_owned()));
+    check(&deleted, "replica-drifts", "", &["app can log in, but is disabled or deleted", "SETUSER app off"]);
     let one_of_two = changed("a b c + a b c", |it| it[2].users[0] = "user default on #1 ~* &* +@all".to_owned());
     check(&one_of_two, "replica-differs", "", &["ACL SETUSER default nopass"]);
 }
@@ -233,18 +240,51 @@ fn a_replica_needs_the_users_of_its_primary() {
 fn a_replica_needs_the_settings_that_clients_rely_on() {
     let with = |name, primary, replica| {
         changed(CLUSTER, |it| {
-            [(2, primary), (3, replica)].into_iter().for_each(|(at, value)| it[at].config.set(name, value))
+            it.iter_mut().for_each(|it| it.config.set(name, primary));
+            it[3].config.set(name, replica);
         })
     };
     check(&with("tls-port", "1", "0"), "replica-differs", "host b", &["tls-port is 0, and 1 on its primary b:7002"]);
     check(&with("cluster-databases", "4", "1"), "replica-differs", "host b", &["configuration file"]);
     check(&with("notify-keyspace-events", "xE", "AK"), "replica-differs", "host b", &["SET notify-keyspace-events xE"]);
     check(&with("maxmemory", "0", "1024"), "smaller-replica", "host b", &["CONFIG SET maxmemory 0"]);
-    for (name, primary, replica) in
-        [("tls-port", "1", "2"), ("maxmemory", "5", "0"), ("notify-keyspace-events", "xE", "AKE")]
-    {
-        check(&with(name, primary, replica), "", "", &[]);
-    }
+    check(&with("archive-url", "file:///a", ""), "replica-differs", "host b", &["archive-url is '', and file:///a"]);
+    check(&with("maxmemory", "5", "0"), "replica-drifts", "", &["maxmemory is unlimited"]);
+    check(&with("appendonly", "yes", "no"), "replica-drifts", "", &["-p 7003 CONFIG SET appendonly yes"]);
+    let secret = findings(&with("site-auth", "digest1", "digest2"))["replica-drifts"].concat();
+    assert!(secret.contains("site-auth <secret>") && !secret.contains("digest"), "{secret}");
+    check(&with("tls-port", "1", "2"), "", "", &[]);
+}
+
+#[test]
+fn sharing_is_suggested_where_it_would_help() {
+    let suggests = |name, field| {
+        let picture = changed(SENTINEL, |it| {
+            it[..2].iter_mut().zip(["1", "2"]).for_each(|(it, value)| it.config.set(name, value));
+            it.iter_mut().for_each(|it| ["rubellite_version", field].into_iter().for_each(|name| it.info.set(name, 1)));
+        });
+        findings(&picture).into_values().flatten().collect::<String>().contains("With shared-config yes")
+    };
+    let answers = [suggests("hz", "x"), suggests("maxclients", "x"), suggests("hz", "shared_config_version")];
+    assert_eq!(answers, [true, false, false]);
+}
+
+#[test]
+fn all_nodes_need_the_same_settings_commands_and_functions() {
+    let with = |nodes: std::ops::Range<usize>, change: fn(&mut Server)| {
+        changed(CLUSTER, |it| {
+            it.iter_mut().for_each(|it| (it.hidden, it.libraries) = (Some(Hidden::default()), Some(BTreeMap::new())));
+            it[nodes].iter_mut().for_each(change);
+        })
+    };
+    let load: fn(&mut Server) = |it| it.libraries = Some([("lib".to_owned(), "1".to_owned())].into());
+    let rename: fn(&mut Server) =
+        |it| it.hidden = Some(Hidden { renamed: ["keys".into()].into(), ..Hidden::default() });
+    check(&with(0..2, load), "primaries-differ", "", &["on b:7002, c:7004, the function library lib is missing"]);
+    check(&with(0..2, rename), "primaries-differ", "", &["on a:7000, KEYS is renamed, and not renamed on other"]);
+    check(&with(2..4, |it| it.config.set("maxmemory", 9)), "primaries-differ", "", &["-p 7002 CONFIG SET maxmemory 0"]);
+    check(&with(1..2, rename), "replica-differs", "host a", &["KEYS is renamed"]);
+    check(&with(0..6, load), "", "", &[]);
 }
 
 fn durable(text: &str, change: impl FnOnce(&mut [Server])) -> Picture {
@@ -308,7 +348,8 @@ fn the_primaries_of_a_cluster_need_the_same_users() {
         })
     };
     let (all, get) = ("on #1 ~* +@all", "on #1 ~* -@all +get");
-    let repair = r"app is missing on c:7004; cli -h c -p 7004 ACL SETUSER app on \><password> '~*' +@all; To keep";
+    let repair =
+        r"on c:7004, the user app is missing; cli -h c -p 7004 ACL SETUSER app on \><password> '~*' +@all; To keep";
     check(&with([all, all, ""]), "primaries-differ", "", &[repair]);
     check(
         &with([get, all, all]),

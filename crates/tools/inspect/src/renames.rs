@@ -1,0 +1,55 @@
+//! Which commands of a server are renamed or disabled. The new names are only in its configuration files.
+
+use std::collections::BTreeSet;
+
+use client::Value;
+
+/// Commands that do not answer to their original names, in lower case.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Hidden {
+    pub renamed: BTreeSet<String>,
+    pub disabled: BTreeSet<String>,
+}
+
+impl Hidden {
+    /// Asks a server through `ask`. `None` if it refuses `ACL CAT` or `COMMAND`.
+    pub fn read<E>(mut ask: impl FnMut(&[&str]) -> Result<Value, E>) -> Result<Option<Hidden>, E> {
+        // ACL categories keep every original name.
+        let mut all = names(&ask(&["ACL", "CAT", "fast"])?);
+        if all.is_empty() {
+            return Ok(None);
+        }
+        all.extend(names(&ask(&["ACL", "CAT", "slow"])?));
+        let words: Vec<&str> = ["COMMAND", "INFO"].into_iter().chain(all.iter().map(String::as_str)).collect();
+        let reply = ask(&words)?;
+        let Some(infos) = reply.as_array() else { return Ok(None) };
+        let missing: Vec<&String> =
+            all.iter().zip(infos).filter(|it| it.1.as_array().is_none()).map(|it| it.0).collect();
+        if missing.is_empty() {
+            return Ok(Some(Hidden::default()));
+        }
+        // COMMAND lists the original names of the commands that are not disabled.
+        let enabled = names(&ask(&["COMMAND"])?);
+        let (renamed, disabled) = missing.into_iter().cloned().partition(|name| enabled.contains(name));
+        Ok((!enabled.is_empty()).then_some(Hidden { renamed, disabled }))
+    }
+
+    /// What has happened to a command: `renamed` or `disabled`.
+    pub fn state(&self, command: &str) -> Option<&'static str> {
+        let states = [("renamed", &self.renamed), ("disabled", &self.disabled)];
+        states.into_iter().find(|(_, commands)| commands.contains(command)).map(|(state, _)| state)
+    }
+
+    pub fn commands(&self) -> impl Iterator<Item = &String> {
+        self.renamed.union(&self.disabled)
+    }
+}
+
+/// The commands in a reply of `ACL CAT` or `COMMAND`, without subcommands.
+fn names(reply: &Value) -> BTreeSet<String> {
+    let name = |item: &Value| {
+        let name = item.as_array().map_or(Some(item), <[Value]>::first)?.as_str()?;
+        Some(name.split('|').next()?.to_lowercase())
+    };
+    reply.as_array().unwrap_or_default().iter().filter_map(name).collect()
+}
