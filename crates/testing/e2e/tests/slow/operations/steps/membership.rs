@@ -1,6 +1,6 @@
 //! Adding, removing and replacing nodes, as in the guides to Sentinel, clusters and active-active sites.
 
-use super::restarts;
+use super::{backups, restarts};
 use crate::operations::checks::{health, index};
 use crate::operations::deployment::{Kind, NodeId};
 use crate::operations::finding::{Checked, ensure, eventually};
@@ -107,6 +107,8 @@ pub fn remove(scene: &mut Scene, id: NodeId) -> Checked {
             scene.nodes[seed].address(),
             scene.nodes[id].cluster_id()?
         ))?;
+        // The reset can start a new AOF, and like Valkey the server refuses SIGTERM until that has its base file.
+        backups::wait_for_aof(&scene.nodes[id])?;
     }
     scene.nodes[id].stop()?;
     reset_sentinels(scene)
