@@ -22,6 +22,8 @@ const REPLACEMENT: Micros = 7_000_000;
 pub(super) struct Outages {
     /// By the number of the fault: the peers of the primary that it has hit.
     peers: BTreeMap<usize, Vec<Pid>>,
+    /// Whether a replica was in sync when the disk began to hang. A first full sync cannot finish afterwards.
+    has_successor: bool,
     /// Every acknowledged write: its key, the server and the time.
     writes: Vec<(String, Pid, Micros)>,
 }
@@ -68,14 +70,18 @@ impl World<'_> {
         peers.filter(|pid| fault.name == Name::Firewall || is_replica(*pid)).collect()
     }
 
-    /// Begins or ends a `hang-disk`. Without other faults, a primary must be replaced during a long one.
+    /// Begins or ends a `hang-disk`. Without other faults, an in-sync replica must take over during a long one.
     pub(super) fn hang_disk(&mut self, fault: &Fault, primary: Pid, begins: bool) -> Result<(), String> {
+        if begins {
+            let mut servers = self.processes[..self.servers].iter().filter_map(|process| process.server());
+            self.outages.has_successor = servers.any(|it| it.follows() == Some((primary, true)) && it.is_in_sync());
+        }
         let process = &mut self.processes[primary.index()];
         process.server_mut().into_iter().for_each(|server| server.hang_disk(begins));
         process.nudge(&mut self.u);
         let limit = (self.settings.stated_failure_ms + self.settings.extra.failure_ms) * 1000 + REPLACEMENT;
         let is_overdue = self.faults.len() == 1 && self.u.now - fault.at > limit;
-        if is_overdue && self.some_primary(fault.side) == primary {
+        if is_overdue && self.outages.has_successor && self.some_primary(fault.side) == primary {
             return Err(format!("a primary with a hung disk is not replaced: server {}", primary.0));
         }
         Ok(())
