@@ -178,8 +178,7 @@ impl Control {
     /// Whether writes are refused because the last snapshot has failed. Asked at each command, so that both directives take
     /// effect with the next one.
     pub fn refuses_unsaved(&self) -> bool {
-        let config = &self.config.snapshot;
-        self.snapshot_failed && config.stop_writes_on_bgsave_error && !config.save.is_empty()
+        self.snapshot_failed && self.config.snapshot.failure_stops_writes()
     }
 
     /// Why the AOF, if there is one, can take no more writes: the last one or the last sync failed.

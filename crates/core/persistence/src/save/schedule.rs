@@ -5,7 +5,7 @@ use config::Config;
 use super::State;
 use crate::{Dataset, Persistence};
 
-/// Seconds after a failed save before a save point tries again.
+/// Seconds after a failed save before the next attempt.
 const RETRY_SECONDS: i64 = 5;
 
 /// Why a save should start now.
@@ -15,6 +15,8 @@ pub enum Due {
     Scheduled,
     /// This save point was reached.
     Point { changes: u64, seconds: u64 },
+    /// The last save failed, and writes are refused until one succeeds. No save point may be reached for an hour.
+    Retry,
     /// An AOF rewrite was scheduled.
     ScheduledRewrite,
     /// The AOF has grown by this percentage.
@@ -35,10 +37,15 @@ impl Persistence {
             return Some(Due::Scheduled);
         }
         let (unsaved, history) = (self.unsaved_changes(changes), &state.history);
-        let may_retry = history.last_ok || history.saves == 0 || now - state.last_try > RETRY_SECONDS;
-        let mut points = config.snapshot.save.iter().filter(|_| may_retry);
-        let point = points.find(|point| unsaved >= point.changes && now - history.last_save > point.seconds as i64)?;
-        Some(Due::Point { changes: point.changes, seconds: point.seconds })
+        let has_failed = !history.last_ok && history.saves > 0;
+        if has_failed && now - state.last_try <= RETRY_SECONDS {
+            return None;
+        }
+        let mut points = config.snapshot.save.iter();
+        match points.find(|point| unsaved >= point.changes && now - history.last_save > point.seconds as i64) {
+            Some(point) => Some(Due::Point { changes: point.changes, seconds: point.seconds }),
+            None => (has_failed && config.snapshot.failure_stops_writes()).then_some(Due::Retry),
+        }
     }
 
     fn rewrite_due(&self, state: &mut State, config: &Config, now: i64) -> Option<Due> {
@@ -68,10 +75,10 @@ impl Persistence {
         }
         match due {
             Due::Scheduled => state.scheduled = false,
-            Due::Point { changes, seconds } => {
+            Due::Point { .. } | Due::Retry => {
                 let now_ms = (self.platform.clock.nanos() / 1_000_000) as i64;
                 state.quiet = !state.history.last_ok && !state.complaint.is_due(now_ms);
-                if !state.quiet {
+                if let (Due::Point { changes, seconds }, false) = (due, state.quiet) {
                     self.platform.notice(log_text::snapshot::changes(changes, seconds));
                 }
             }

@@ -165,3 +165,10 @@ fn file_name(name: &[u8]) -> Result<(), Reason> {
 pub(super) fn is_base_name(name: &[u8]) -> bool {
     !name.iter().any(|byte| matches!(byte, b'/' | b'\\'))
 }
+
+impl Snapshot {
+    /// Whether writes are refused after a failed save.
+    pub fn failure_stops_writes(&self) -> bool {
+        self.stop_writes_on_bgsave_error && !self.save.is_empty()
+    }
+}
