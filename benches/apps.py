@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The command mixes of typical applications, compared with the better of Valkey and Redis in the same run.
 
-  benches/apps.py PEERS OURS [--only cache,queue] [--depth 1] [--pin] [--rounds 3] [--scale 1] [--ours-args '--threads 8']
+  benches/apps.py PEERS OURS [--only cache,queue] [--depth 1] [--pin] [--scale 1] [--ours-args '--threads 8']
 
 Fifty connections send pipelines of about 32 commands; workloads.py has the mixes. The requests are encoded in advance and the
 replies are not parsed, so the generator needs less CPU than the server, except in the row with blocked workers. Memory is
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import itertools
 import os
 import select
@@ -20,8 +21,9 @@ import sys
 import time
 from collections.abc import Iterator
 
-from server import Options, Server, all_servers, keep, on_cpus, parser
-from table import CPU, RATE, Measure, Table, medians
+from rounds import take_turns
+from server import Options, Server, all_servers, keep, parser, pinned_servers
+from table import CPU, RATE, Measure, Samples, Table
 from workloads import CLIENTS, LAST_REPLY, PIPELINE, WORKLOADS, Turn, Workload, load
 
 # The commands that are encoded. A run repeats them.
@@ -45,7 +47,8 @@ def run(server: Server, group_size: int, turns: Iterator[Turn], seconds: float) 
     """Returns the commands per second, and the microseconds of the server's CPU time for each."""
     with contextlib.ExitStack() as stack:
         poll = stack.enter_context(select.epoll())
-        groups = [Group([stack.enter_context(server.connect()) for _ in range(group_size)]) for _ in range(CLIENTS // group_size)]
+        connections = (stack.enter_context(server.accepted()) for _ in range(CLIENTS))
+        groups = [Group(list(itertools.islice(connections, group_size))) for _ in range(CLIENTS // group_size)]
         clients = {connection.fileno(): (connection, group) for group in groups for connection in group.connections}
         # The last bytes that each connection has received; the final reply may arrive in parts.
         tails = dict.fromkeys(clients, b"")
@@ -71,27 +74,20 @@ def run(server: Server, group_size: int, turns: Iterator[Turn], seconds: float) 
         return commands / (time.perf_counter() - began), (server.cpu() - cpu) / commands * 1e6
 
 
-def compare(options: Options, workload: Workload, is_pinned: bool) -> list[list[float]]:
+def compare(options: Options, workload: Workload, is_pinned: bool) -> Samples:
     """The rate, the CPU time and the memory of each server."""
     data, turns = workload.data(), workload.turns(options.scaled(COMMANDS))
-    cpus = sorted(os.sched_getaffinity(0))
-    if is_pinned and len(cpus) < 2:
-        sys.exit("--pin needs two CPUs")
-    with (
-        on_cpus(set(cpus[:1] if is_pinned else cpus)),
-        all_servers(options) as servers,
-        on_cpus(set(cpus[1:] if is_pinned else cpus)),
-    ):
+    other_cpus = len(os.sched_getaffinity(0)) - 1
+    with pinned_servers(options, other_cpus) if is_pinned else all_servers(options) as servers:
         for server in servers:
             load(server, data)
         megabytes = [server.resident() / 1e6 for server in servers]
-        sides = [(server, itertools.cycle(turns)) for server in servers]
-        rounds = [
-            [run(server, workload.group_size, cycle, options.seconds) for server, cycle in sides] for _ in range(options.rounds)
-        ]
+        size, seconds = workload.group_size, options.seconds
+        sides = [functools.partial(run, server, size, itertools.cycle(turns), seconds) for server in servers]
+        samples = take_turns(options.rounds, sides)
         for server in servers:
             server.check_no_errors()
-    return [[*medians(figures), memory] for memory, *figures in zip(megabytes, *rounds, strict=True)]
+    return [[[*figures, memory] for figures in side] for side, memory in zip(samples, megabytes, strict=True)]
 
 
 def measure(options: Options, depth: int = PIPELINE, is_pinned: bool = False) -> Table:
@@ -101,8 +97,7 @@ def measure(options: Options, depth: int = PIPELINE, is_pinned: bool = False) ->
     for workload in WORKLOADS:
         # A workload with groups has its own pipelines.
         if options.wants(workload.name) and (depth == PIPELINE or workload.group_size == 1):
-            sides = compare(options, workload(options.scale, depth), is_pinned)
-            table.add(workload.name, *(figures[: len(measures)] for figures in sides))
+            table.add(workload.name, compare(options, workload(options.scale, depth), is_pinned))
     table.add_medians()
     return table
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What archiving to a directory costs, and how a restore grows with the data.
 
-  benches/archive.py PEERS OURS [--rounds 5]
+  benches/archive.py PEERS OURS [--only throughput,restore]
 
 Pipelined SETs run in turns on a server with archive-url and on one without; each figure is the median of the rounds. Then 100 MB and
 1 GB are restored, half from a base and half from logs. Values are random, so that they do not compress. All files are in TMPDIR.
@@ -10,17 +10,20 @@ Pipelined SETs run in turns on a server with archive-url and on one without; eac
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import pathlib
+import statistics
 import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
 
+from rounds import take_turns
 from server import Options, Server, generate, keep, parser, wire
-from table import CPU, RATE, Table, medians
+from table import CPU, RATE, Table
 
-REQUESTS = 5_000_000
+REQUESTS = 1_000_000
 LOAD = "-t set -P 16 -c 50 -r 1000000 -d 64"
 MEGABYTES = (100, 1000)
 VALUE = 1000
@@ -31,7 +34,7 @@ Figures = dict[str, object]
 
 @contextlib.contextmanager
 def running(options: Options, url: str | None) -> Iterator[Server]:
-    with options.programs()[0].running(f"--archive-url {url}" if url else "") as server:
+    with options.our_program().running(f"--archive-url {url}" if url else "") as server:
         if url:
             server.call("ARCHIVE", "FLUSH")
         yield server
@@ -48,12 +51,13 @@ def throughput(options: Options, figures: Figures) -> None:
         return rate, (server.cpu() - before) / count * 1e6
 
     with tempfile.TemporaryDirectory() as store, running(options, f"file://{store}") as on:
-        with running(options, None) as off:
-            rounds = [(once(on, True), once(off, False)) for _ in range(options.rounds)]
+        with running(options, None) as off, running(options, None) as control:
+            sides = [functools.partial(once, server, server is on) for server in (on, off, control)]
+            samples = take_turns(options.rounds, sides)
         if on.info("archive_gaps") != "0":
             raise SystemExit("the archive has a gap")
     table = Table("Archived / not archived", RATE, CPU)
-    table.add("pipelined SET", *map(medians, zip(*rounds, strict=True)))
+    table.add("pipelined SET", samples)
     figures.update(table.figures())
 
 
@@ -93,20 +97,18 @@ def growth(options: Options, figures: Figures) -> None:
                 fill(server, range(keys // 2, keys))
                 server.call("ARCHIVE", "FLUSH")
                 resident = server.resident() / 1e6
-            rounds = [restore(options.ours.absolute(), f"file://{store}", keys) for _ in range(options.rounds)]
-        seconds, peak = medians(rounds)
+            rounds = [restore(options.ours.absolute(), f"file://{store}", keys) for _ in range(options.long_rounds)]
+        seconds, peak = map(statistics.median, zip(*rounds, strict=True))
         name = f"{megabytes:g} MB"
         figures[f"restore {name}"] = {"seconds": seconds, "peak_mb": peak, "server_mb": resident}
         print(f"{name:26} {seconds:10.2f} {megabytes / seconds:10.0f} {peak:10.0f} {resident:10.0f}", flush=True)
 
 
 def main() -> None:
-    arguments = parser(__doc__)
-    arguments.set_defaults(rounds=5)
-    options = arguments.parse_args(namespace=Options())
+    options = parser(__doc__).parse_args(namespace=Options())
     figures: Figures = {}
     for name, measure in (("throughput", throughput), ("restore", growth)):
-        if not options.only or any(part in name for part in options.only):
+        if options.wants(name):
             measure(options, figures)
     keep(options, figures)
 

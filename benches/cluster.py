@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The throughput of three shards and the latency during resharding, compared with the better of Valkey and Redis in the same run.
 
-  benches/cluster.py PEERS OURS [--only set,get,reshard] [--rounds 3] [--seconds 1] [--scale 1]
+  benches/cluster.py PEERS OURS [--only set,get,reshard] [--scale 1]
 
 Throughput: 50 clients of `valkey-benchmark --cluster`, and the CPU time of all three primaries. In cluster mode the generator
 notices its end only every 250 ms, so the rate comes from the servers' command counters instead of its report.
@@ -15,14 +15,18 @@ from __future__ import annotations
 import binascii
 import concurrent.futures
 import contextlib
+import functools
+import itertools
 import pathlib
 import random
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 
+from rounds import percentile, take_turns
 from server import THREE_SHARDS, Options, Program, Server, generate, keep, parser, start_cluster, under_load, until, wire
-from table import CPU, RATE, Measure, Table, medians
+from table import CPU, RATE, Measure, Table
 
 KEYS = 1_000_000
 VALUE = b"v" * 64
@@ -52,11 +56,12 @@ def measure(options: Options) -> Table:
         for nodes in clusters:
             generate(options, nodes[0], options.scaled(FILL_REQUESTS), f"{GENERATOR} {LOADS['SET']}")
         for name in filter(options.wants, LOADS):
-            rounds = [[throughput(options, nodes, LOADS[name]) for nodes in clusters] for _ in range(options.rounds)]
+            sides = [functools.partial(throughput, options, nodes, LOADS[name]) for nodes in clusters]
+            samples = take_turns(options.rounds, sides)
             for nodes in clusters:
                 for node in nodes:
                     node.check_no_errors()
-            table.add(name, *map(medians, zip(*rounds, strict=True)))
+            table.add(name, samples)
     return table
 
 
@@ -100,18 +105,19 @@ def reshard(program: Program, client: Client, source: Server, target: Server, ke
     seconds, ended = time.perf_counter() - began, manager.result()
     if ended.returncode:
         sys.exit(f"{program.name}: resharding failed:\n{ended.stdout[-500:]}{ended.stderr}")
-    latencies.sort()
-    shares = (latencies[int(share * (len(latencies) - 1))] * 1e3 for share in (0.5, 0.99, 1))
+    shares = (percentile(latencies, percent) * 1e3 for percent in (50, 99, 100))
     return [(int(target.call("DBSIZE")[1:]) - before) / seconds, *shares]
 
 
-def reshard_rounds(options: Options, program: Program, keys: list[bytes], slots: int) -> list[float]:
-    with contextlib.ExitStack() as stack:
-        nodes = start_cluster(program, stack, THREE_SHARDS)
-        client = Client(nodes)
-        for node in nodes:
-            node.send(b"".join(wire("SET", key, VALUE) for key in keys if client.owners[slot(key)] is node))
-        return medians(reshard(program, client, nodes[n % 2], nodes[1 - n % 2], keys, slots) for n in range(options.rounds))
+def resharder(
+    program: Program, stack: contextlib.ExitStack, keys: list[bytes], slots: int
+) -> Callable[[], list[float]]:
+    """Starts and fills a cluster. Each call of the result moves the slots in the other direction."""
+    nodes = start_cluster(program, stack, THREE_SHARDS)
+    client, directions = Client(nodes), itertools.cycle([(nodes[0], nodes[1]), (nodes[1], nodes[0])])
+    for node in nodes:
+        node.send(b"".join(wire("SET", key, VALUE) for key in keys if client.owners[slot(key)] is node))
+    return lambda: reshard(program, client, *next(directions), keys, slots)
 
 
 def measure_resharding(options: Options) -> Table:
@@ -120,8 +126,10 @@ def measure_resharding(options: Options) -> Table:
     if options.wants("reshard"):
         keys = [b"key:%d" % n for n in range(options.scaled(KEYS))]
         slots = max(10, int(MOVED_SLOTS * min(options.scale, 1)))
-        sides = (reshard_rounds(options, program, keys, slots) for program in options.all_programs())
-        table.add(f"{slots:,} slots of a cluster with {len(keys):,} keys", *sides)
+        with contextlib.ExitStack() as stack:
+            sides = [resharder(program, stack, keys, slots) for program in options.all_programs()]
+            samples = take_turns(options.long_rounds, sides, warm_up=False)
+        table.add(f"{slots:,} slots of a cluster with {len(keys):,} keys", samples)
     return table
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How long a failover takes, compared with the better of Valkey and Redis in the same run.
 
-  benches/failover.py PEERS OURS [--only sentinel,cluster] [--rounds 3]
+  benches/failover.py PEERS OURS [--only sentinel,cluster] [--long-rounds 3]
 
 The time runs from the fault to the first write that the replica accepts. A Sentinel group has a primary, a replica and three
 Sentinels of the same program; a cluster has three primaries, and a replica of the one that fails. Both have a failure timeout of
@@ -15,7 +15,6 @@ import contextlib
 import dataclasses
 import pathlib
 import signal
-import statistics
 import tempfile
 import time
 from collections.abc import Callable
@@ -86,7 +85,7 @@ def fail(primary: Server, replica: Server, fault: signal.Signals) -> float:
 def measure(options: Options) -> Table:
     table = Table("Fault", Measure("Seconds without writes"))
     names, programs = list(filter(options.wants, ROWS)), options.all_programs()
-    runs = [(name, program) for name in names for program in programs for _ in range(options.rounds)]
+    runs = [(name, program) for name in names for program in programs for _ in range(options.long_rounds)]
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(max(1, len(runs))) as pool:
         stacks = [stack.enter_context(contextlib.ExitStack()) for _ in runs]
         pairs = list(pool.map(lambda run, own: ROWS[run[0]][0](run[1], own), runs, stacks))
@@ -94,9 +93,10 @@ def measure(options: Options) -> Table:
             primary.call("SET", KEY, "before")
         time.sleep(SETTLE_SECONDS)
         seconds = list(pool.map(lambda run, pair: fail(pair[0], pair[1], ROWS[run[0]][1]), runs, pairs))
+    # They are in the order of `runs`. The control equals the first peer, so a lookup by program would mix the two.
+    results = iter(seconds)
     for name in names:
-        sides = ([took for run, took in zip(runs, seconds, strict=True) if run == (name, program)] for program in programs)
-        table.add(name, *([statistics.median(side)] for side in sides))
+        table.add(name, [[[next(results)] for _ in range(options.long_rounds)] for _ in programs])
     return table
 
 

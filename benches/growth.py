@@ -1,18 +1,21 @@
 #!/usr/bin/env python3
 """Filling, reading, saving and restarting a large keyspace, compared with the better of Valkey and Redis in the same run.
 
-  benches/growth.py PEERS OURS [--scale 2]
+  benches/growth.py PEERS OURS [--scale 2] [--long-rounds 3]
 
-Five million keys with values of 64 bytes, unless --scale changes that, in one round. A stall is the longest wait of a client
-that sends a request every millisecond. Eight clients keep writing during the snapshot. A ratio above 1 favours Rubellite.
+Five million keys with values of 64 bytes, unless --scale changes that, in a new server each round. A stall is the
+longest wait of a client that sends a request every millisecond. Eight clients keep writing during the snapshot. A ratio
+above 1 favours Rubellite.
 """
 
 from __future__ import annotations
 
 import concurrent.futures
+import functools
 import threading
 import time
 
+from rounds import take_turns
 from server import Options, Program, Server, generate, keep, longest_wait, parser, until
 from table import Measure, Table
 
@@ -77,9 +80,10 @@ def figures(options: Options, program: Program, keys: int) -> dict[str, float]:
 def measure(options: Options) -> Table:
     keys = options.scaled(KEYS)
     table = Table(f"{keys:,} keys", Measure("Result"))
-    sides = [figures(options, program, keys) for program in options.all_programs()]
-    for name in sides[0]:
-        table.add(name, *([side[name]] for side in sides))
+    sides = [functools.partial(figures, options, program, keys) for program in options.all_programs()]
+    samples = take_turns(options.long_rounds, sides, warm_up=False)
+    for name in samples[0][0]:
+        table.add(name, [[[found[name]] for found in side] for side in samples])
     return table
 
 

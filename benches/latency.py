@@ -1,61 +1,77 @@
 #!/usr/bin/env python3
-"""Latency at fixed request rates, compared with the better of Valkey and Redis in the same run.
+"""Latency under Poisson arrivals, compared with the better of Valkey and Redis in the same run.
 
-  benches/latency.py PEERS OURS [--rates 5000,20000] [--only get] [--rounds 5] [--seconds 5]
+  benches/latency.py PEERS OURS [--rates 1000,10000] [--only get]
 
-Fifty clients without pipelining share the rate, and the servers take turns. The figures are medians over the rounds, and a ratio
-above 1 favours Rubellite. The load generator times a request from when it is sent, so a stall delays later requests without
-counting them as slow. A row says so if a server did not reach the rate.
+An open-loop generator (arrivals.py) spreads single requests over fifty connections. It has one CPU, and the servers
+have the others. A round lasts four times --seconds, to have samples for the highest percentile. A row says so if the
+generator could not keep to its schedule. A ratio above 1 favours Rubellite.
 """
 
 from __future__ import annotations
 
-import re
-import sys
+import contextlib
+import functools
+import gc
+import random
+import statistics
 from collections.abc import Sequence
 
-from server import Options, Server, all_servers, generate, generator_output, keep, parser
-from table import Measure, Table, medians
+import arrivals
+from rounds import percentile, take_turns
+from server import Options, Server, keep, parser, pinned_servers, positive, wire
+from table import Measure, Table
 
 KEYS = 100_000
-RATES = (20_000,)
-LOADS = {"GET": "GET key:__rand_int__", "SET": f"SET key:__rand_int__ {'v' * 64}"}
+CLIENTS = 50
+RATES = (10_000,)
+VALUE = "v" * 64
+# The arguments after the key, and the reply.
+LOADS = {"GET": ((), f"${len(VALUE)}\r\n{VALUE}\r\n"), "SET": ((VALUE,), "+OK\r\n")}
 PERCENTILES = (50, 99, 99.9)
+# The generator is overloaded if it sends the median request later than this share of the median latency.
+MOST_DELAY = 0.1
 
 
 class Latency(Options):
     rates: list[int]
 
 
-def run(options: Options, server: Server, load: str, rate: int) -> list[float]:
-    """The percentiles in microseconds, then the rate that was reached."""
-    report = generator_output(options, server, int(rate * options.seconds), f"-c 50 -r {KEYS} --rps {rate} {load}")
-    # Both distributions of the report have lines of this form. Each gives an upper bound for the percentiles that it covers.
-    lines = re.findall(r"([\d.]+)% <= ([\d.]+) milliseconds", report)
-    summary = re.search(r"\(msec\):\s+avg.*p99\s+max\s+\S+\s+\S+\s+(\S+)\s+\S+\s+(\S+)", report)
-    reached = re.search(r"throughput summary: ([\d.]+)", report)
-    if not (lines and summary and reached):
-        sys.exit(f"the load generator's report has no latency distribution:\n{report}")
-    tail = min(float(bound) for share, bound in lines if float(share) >= PERCENTILES[2])
-    return [float(summary[1]) * 1e3, float(summary[2]) * 1e3, tail * 1e3, float(reached[1])]
+def run(options: Options, server: Server, command: str, rate: int, source: random.Random) -> list[float]:
+    """The percentiles in microseconds, then the generator's share of the median."""
+    arguments, reply = LOADS[command]
+    times = arrivals.poisson(rate, max(1, int(rate * 4 * options.seconds)), source)
+    requests = [wire(command, f"key:{source.randrange(options.scaled(KEYS))}", *arguments) for _ in times]
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(server.accepted()) for _ in range(CLIENTS)]
+        # A collection would look like a stall of the server.
+        gc.disable()
+        stack.callback(gc.enable)
+        latencies, delays = arrivals.play(connections, requests, times, len(reply))
+    server.check_no_errors()
+    share = statistics.median(delays) / statistics.median(latencies)
+    return [*(percentile(latencies, percent) * 1e6 for percent in PERCENTILES), share]
 
 
 def measure(options: Options, rates: Sequence[int] = RATES) -> Table:
-    table = Table("Load", *(Measure(f"p{percentile}, µs") for percentile in PERCENTILES))
-    with all_servers(options) as servers:
+    table = Table("Load", *(Measure(f"p{percent}, µs") for percent in PERCENTILES))
+    data = b"".join(wire("SET", f"key:{number}", VALUE) for number in range(options.scaled(KEYS)))
+    with pinned_servers(options, generator_cpus=1) as servers:
         for server in servers:
-            generate(options, server, KEYS, f"-P 100 -r {KEYS} --sequential {LOADS['SET']}")
-        for name in filter(options.wants, LOADS):
+            server.send(data)
+        for command in filter(options.wants, LOADS):
             for rate in rates:
-                rounds = [[run(options, server, LOADS[name], rate) for server in servers] for _ in range(options.rounds)]
-                sides = [medians(figures) for figures in zip(*rounds, strict=True)]
-                note = "" if min(figures[-1] for figures in sides) >= 0.95 * rate else " (not reached)"
-                table.add(f"{name}, {rate:,} per second{note}", *(figures[:-1] for figures in sides))
+                # With one seed, all sides get the same arrivals in a round.
+                sides = [functools.partial(run, options, it, command, rate, random.Random(1)) for it in servers]
+                samples = take_turns(options.rounds, sides)
+                delay = max(statistics.median(figures[-1] for figures in side) for side in samples)
+                note = " (generator overloaded)" if delay > MOST_DELAY else ""
+                table.add(f"{command}, {rate:,} per second{note}", samples)
     return table
 
 
 if __name__ == "__main__":
     own = parser(__doc__)
-    own.add_argument("--rates", default=RATES, type=lambda text: [int(rate) for rate in text.split(",")])
+    own.add_argument("--rates", default=RATES, type=lambda text: [positive(rate) for rate in text.split(",")])
     arguments = own.parse_args(namespace=Latency())
     keep(arguments, measure(arguments, arguments.rates).figures())

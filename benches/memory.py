@@ -45,7 +45,9 @@ def measure(options: Options) -> Table:
                 server.check_no_errors()
             # Tables finish growing in the background.
             time.sleep(0.5)
-            table.add(name, *([(server.resident() - before) / items] for server, before in zip(servers, empty, strict=True)))
+            sizes = [(server.resident() - before) / items for server, before in zip(servers, empty, strict=True)]
+            # Memory does not drift as speed does, so there is one round.
+            table.add(name, [[[size]] for size in sizes])
     return table
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Atomic slot migration between two nodes, compared with the better of Valkey and Redis in the same run.
 
-  benches/migration.py PEERS OURS [--rounds 5] [--scale 4]
+  benches/migration.py PEERS OURS [--scale 4]
 
 All slots but two move back and forth. Each figure is the median of the rounds. CPU time is that of both nodes and their children,
 until the source has freed the keys. The stall is the longest wait of a client that writes to a slot that stays on the source.
@@ -12,12 +12,15 @@ from __future__ import annotations
 
 import binascii
 import contextlib
+import itertools
 import os
 import pathlib
 import time
+from collections.abc import Callable
 
+from rounds import take_turns
 from server import Options, Program, Server, keep, longest_wait, parser, start_cluster, until
-from table import Measure, Table, medians
+from table import Measure, Table
 
 KEYS = 500_000
 VALUE = b"v" * 100
@@ -69,17 +72,19 @@ def migrate(source: Server, target: Server, staying: str, keys: int) -> tuple[fl
     return keys / seconds, used / keys * 1e6, stall * 1e3
 
 
-def run(options: Options, program: Program, count: int) -> list[float]:
-    with contextlib.ExitStack() as stack:
-        nodes = start_cluster(program, stack, [(0, LAST_SLOT - 1), (LAST_SLOT, LAST_SLOT)])
-        keys = fill(nodes[0], count)
-        return medians(migrate(nodes[n % 2], nodes[1 - n % 2], STAYING[n % 2], keys) for n in range(options.rounds))
+def migrator(program: Program, stack: contextlib.ExitStack, count: int) -> Callable[[], tuple[float, float, float]]:
+    """Starts and fills a cluster. Each call of the result moves the slots in the other direction."""
+    first, second = start_cluster(program, stack, [(0, LAST_SLOT - 1), (LAST_SLOT, LAST_SLOT)])
+    keys, directions = fill(first, count), itertools.cycle([(first, second, STAYING[0]), (second, first, STAYING[1])])
+    return lambda: migrate(*next(directions), keys)
 
 
 def measure(options: Options) -> Table:
     count = options.scaled(KEYS)
     table = Table("Data", Measure("Keys per second", more_is_better=True), Measure("CPU per key, µs"), Measure("Longest stall, ms"))
-    table.add(f"{count:,} strings of {len(VALUE)} bytes", *(run(options, program, count) for program in options.all_programs()))
+    with contextlib.ExitStack() as stack:
+        sides = [migrator(program, stack, count) for program in options.all_programs()]
+        table.add(f"{count:,} strings of {len(VALUE)} bytes", take_turns(options.rounds, sides))
     return table
 
 

@@ -3,9 +3,9 @@
 
   benches/report.py PEERS bin/redis-server
 
-Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 20 minutes on two
-cores. It changes the page only at the end, so that all figures come from one run. Options that differ from the defaults are
-printed on the page; `--scale 0.01 --rounds 1 --seconds 0.1` is a quick test.
+Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 45
+minutes on two cores. It changes the page only at the end, so that all figures come from one run. Options that differ
+from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a quick test.
 """
 
 from __future__ import annotations
@@ -26,18 +26,19 @@ import cluster
 import failover
 import growth
 import latency
+import libraries
 import memory
 import migration
 import settings
 import sites
-from server import Options, all_servers, parser
+from server import ROOT, Options, all_servers, parser
 from table import Table
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs/reference/performance.md"
 CHART = PAGE.with_suffix(".svg")
 # The page has a region for each of these, and one named "conditions".
 BENCHMARKS: dict[str, Callable[[Options], Table]] = {
+    "libraries": libraries.measure,
     "apps": apps.measure,
     "apps-unpipelined": lambda options: apps.measure(options, depth=1),
     "apps-per-core": lambda options: apps.measure(options, is_pinned=True),
@@ -52,7 +53,7 @@ BENCHMARKS: dict[str, Callable[[Options], Table]] = {
     "sites": sites.measure,
     "site-lag": sites.measure_lag,
 }
-# The chart has the applications, these rows of settings.py, and as many of its slowest other rows.
+# The chart has the libraries, the applications, these rows of settings.py, and as many of its slowest other rows.
 BASIC_ROWS = ["GET", "SET", "GET, no pipeline", "SET, no pipeline"]
 
 
@@ -78,7 +79,7 @@ def hardware() -> str:
 
 
 def versions(options: Options) -> tuple[str, str]:
-    with all_servers(options) as (ours, *peers):
+    with all_servers(options) as (ours, *peers, _):
         return (
             f"{ours.info('rubellite_version')} at commit {commit()} (`rubellite_source_id:{ours.info('rubellite_source_id')}`)",
             " and ".join(f"{peer.name} {peer.info(f'{peer.name.lower()}_version')}" for peer in peers),
@@ -86,15 +87,16 @@ def versions(options: Options) -> tuple[str, str]:
 
 
 def draw(tables: dict[str, Table], peer: str) -> str:
-    mixes, others = tables["apps"], tables["settings"]
-    rates = others.ratios(0)
-    slowest = sorted(rates.keys() - BASIC_ROWS, key=lambda name: (rates[name], name))[: len(BASIC_ROWS)]
+    jobs, mixes, others = tables["libraries"], tables["apps"], tables["settings"]
+    rates = others.column(0)
+    slowest = sorted(rates.keys() - BASIC_ROWS, key=lambda name: (rates[name].ratio, name))[: len(BASIC_ROWS)]
     panels = {
-        "Throughput": mixes.ratios(0) | rates,
-        "CPU per command": mixes.ratios(1) | others.ratios(1),
-        "Memory": mixes.ratios(2),
+        "Server CPU": jobs.column(0) | mixes.column(1) | others.column(1),
+        "Throughput": mixes.column(0) | rates,
+        "Memory": mixes.column(2),
     }
-    return chart.draw(f"Ratio to {'the better of ' if ' and ' in peer else ''}{peer}. Above 1, Rubellite is better.", [*mixes.rows, *BASIC_ROWS, *slowest], panels)
+    title = f"Ratio to {'the better of ' if ' and ' in peer else ''}{peer}. Above 1, Rubellite is better."
+    return chart.draw(f"{title} Grey is within the noise.", [*jobs.rows, *mixes.rows, *BASIC_ROWS, *slowest], panels)
 
 
 def main() -> None:
@@ -104,13 +106,15 @@ def main() -> None:
         arguments.error("--only and --json apply to the single benchmarks")
     changed = [
         f" --{name.replace('_', '-')} {shlex.quote(str(value))}"
-        for name in ("peer", "ours_args", "peer_args", "rounds", "seconds", "scale", "generator")
+        for name in ("peer", "ours_args", "peer_args", "rounds", "long_rounds", "seconds", "scale", "generator")
         if (value := getattr(options, name)) != arguments.get_default(name)
     ]
     ours, peer = versions(options)
     command = f"`benches/report.py PEERS bin/redis-server{''.join(changed)}`"
     better = "" if options.peer else "; each cell has the better of the two"
     conditions = f"- Rubellite {ours}, against {peer}{better}\n- {hardware()}\n- {command}"
+    rounds = f"{options.rounds} shuffled rounds, or {options.long_rounds} where they are long"
+    conditions += f"\n- {rounds} ([method](#method))"
     # A missing region must not cost a whole run.
     for name in ("conditions", *BENCHMARKS):
         replace_region(PAGE.read_text(), name, "")

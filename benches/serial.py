@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The time per write of each serial stage: the journal, the AOF's writer and a replica's link.
 
-  benches/serial.py PEERS OURS [--rounds 3]
+  benches/serial.py PEERS OURS [--long-rounds 3]
 
 All writes pass through these stages one after the other, so the inverse of the longest time estimates the most writes per second
 on any number of cores. The writes are SET with 64 bytes, in pipelines of 16 (512 for the AOF). It needs cargo, and two idle CPUs.
@@ -15,7 +15,7 @@ import statistics
 import subprocess
 from collections.abc import Callable
 
-from server import Options, Server, generate, keep, parser, until
+from server import ALWAYS, Options, Server, generate, keep, parser, until
 
 REQUESTS = 1_000_000
 PIPELINE = 16
@@ -36,7 +36,7 @@ def journal(_: Options) -> float:
 
 def aof_writer(options: Options) -> float:
     """Under `always` one thread does all the writing. Deep pipelines give it the large batches that it would have at its limit."""
-    with options.programs()[0].running("--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0") as server:
+    with options.our_program().running(ALWAYS) as server:
         count, before = options.scaled(REQUESTS), thread_seconds(server, "aof-flush")
         generate(options, server, count, f"{LOAD} -P 512")
         return (thread_seconds(server, "aof-flush") - before) / count * 1e6
@@ -44,7 +44,7 @@ def aof_writer(options: Options) -> float:
 
 def replica_link(options: Options) -> float:
     """A replica that catches up. The link also applies a share of the writes, which more cores would take over."""
-    program = options.programs()[0]
+    program = options.our_program()
     with (
         program.running("--repl-diskless-sync-delay 0") as primary,
         program.running(f"--replicaof 127.0.0.1 {primary.port}") as replica,
@@ -66,6 +66,6 @@ if __name__ == "__main__":
     arguments = parser(__doc__).parse_args(namespace=Options())
     times = {}
     for stage in filter(arguments.wants, STAGES):
-        times[stage] = statistics.median(STAGES[stage](arguments) for _ in range(arguments.rounds))
+        times[stage] = statistics.median(STAGES[stage](arguments) for _ in range(arguments.long_rounds))
         print(f"{stage:<16}{times[stage]:6.3f} µs per write, at most {1 / times[stage]:4.1f} million per second", flush=True)
     keep(arguments, times)

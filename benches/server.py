@@ -1,4 +1,4 @@
-"""Starts the servers under measurement, sends them commands, and reads their CPU time and memory from /proc."""
+"""Starts the servers under measurement, sends them commands, and reads their CPU time and memory."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import pathlib
 import re
 import select
 import shlex
+import signal
 import socket
 import subprocess
 import sys
@@ -21,8 +22,12 @@ from collections.abc import Callable, Iterator, Sequence
 
 Word = str | bytes | int
 
+ROOT = pathlib.Path(__file__).resolve().parent.parent
 MARK = b"~end~of~batch~"
 PEERS = ["valkey", "redis"]
+AOF = "--appendonly yes --auto-aof-rewrite-percentage 0"
+ALWAYS = f"{AOF} --appendfsync always"
+CLUSTER = "--cluster-enabled yes"
 THREE_SHARDS = [(0, 5460), (5461, 10922), (10923, 16383)]
 
 
@@ -39,12 +44,12 @@ def free_port() -> int:
         return int(free.getsockname()[1])
 
 
-def until(what: str, condition: Callable[[], bool]) -> None:
+def until(what: str, condition: Callable[[], bool], pause: float = 0.005) -> None:
     deadline = time.monotonic() + 300
     while not condition():
         if time.monotonic() > deadline:
             sys.exit(f"timed out waiting until {what}")
-        time.sleep(0.005)
+        time.sleep(pause)
 
 
 class Server:
@@ -78,9 +83,38 @@ class Server:
         self.process.kill()
         self.process.wait()
 
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        """The server finds all at once what is sent during the block."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
+    def wait_until_asleep(self) -> None:
+        """Waits until no thread runs or waits for a CPU or the disk."""
+        tasks = f"/proc/{self.process.pid}/task"
+
+        def is_active(thread: str) -> bool:
+            with contextlib.suppress(OSError), open(f"{tasks}/{thread}/stat", "rb", buffering=0) as stat:
+                return stat.read(100).rpartition(b") ")[2][:1] in (b"R", b"D")
+            return False
+
+        until("the server sleeps", lambda: not any(map(is_active, os.listdir(tasks))), 0.0002)
+
     def connect(self) -> socket.socket:
         line = socket.create_connection(("127.0.0.1", self.port), 600)
         line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return line
+
+    def accepted(self) -> socket.socket:
+        """A new connection that the server has already served."""
+        line = self.connect()
+        line.sendall(wire("PING"))
+        if line.recv(100) != b"+PONG\r\n":
+            sys.exit(f"{self.name} has refused a client; raise the limit of open files")
         return line
 
     def say(self, *words: Word) -> bytes:
@@ -144,9 +178,9 @@ class Server:
             time.sleep(0.02)
 
     def cpu(self) -> float:
-        """Seconds on a processor, in the scheduler's nanoseconds: ticks are too coarse for short rows."""
-        tasks = pathlib.Path(f"/proc/{self.process.pid}/task").glob("*/schedstat")
-        return sum(int(task.read_text().split()[0]) for task in tasks) / 1e9
+        """Seconds of CPU time, including those of threads that have ended. /proc has only coarse ticks for that."""
+        # The clock that clock_getcpuclockid(3) returns on Linux.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
 
     def resident(self) -> int:
         """Bytes of resident memory, without the program's own pages."""
@@ -211,6 +245,11 @@ class Program:
                 server.stop()
 
 
+def own_all_slots(server: Server) -> None:
+    server.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+    until("the cluster is up", lambda: b"cluster_state:ok" in server.say("CLUSTER", "INFO"))
+
+
 def start_cluster(
     program: Program, stack: contextlib.ExitStack, shards: Sequence[tuple[int, int]], spare: int = 0, settings: str = ""
 ) -> list[Server]:
@@ -236,6 +275,7 @@ class Options(argparse.Namespace):
     peer_args: str
     only: list[str]
     rounds: int
+    long_rounds: int
     seconds: float
     scale: float
     json: pathlib.Path | None
@@ -253,15 +293,19 @@ class Options(argparse.Namespace):
         return next(filter(pathlib.Path.exists, programs), programs[-1])
 
     def all_programs(self) -> list[Program]:
-        """Rubellite, then Valkey and Redis, or the one of them that --peer names."""
+        """The sides that rounds.py expects: Rubellite, Valkey and Redis or the one --peer names, and the control."""
         names = [self.peer] if self.peer else PEERS
         peers = [Program(name.capitalize(), [self.newest(name)], self.peer_args) for name in names]
-        return [Program("Rubellite", [self.ours.absolute()], self.ours_args), *peers]
+        return [self.our_program(), *peers, peers[0]]
 
-    def programs(self) -> tuple[Program, Program]:
-        """Rubellite and the first peer."""
-        ours, peer, *_ = self.all_programs()
-        return ours, peer
+    def our_program(self) -> Program:
+        return Program("Rubellite", [self.ours.absolute()], self.ours_args)
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
+    return int(text)
 
 
 def parser(about: str | None) -> argparse.ArgumentParser:
@@ -272,8 +316,9 @@ def parser(about: str | None) -> argparse.ArgumentParser:
     new.add_argument("--ours-args", default="", help="options for our server, as one word")
     new.add_argument("--peer-args", default="", help="options for the peer's, as one word")
     new.add_argument("--only", default="", type=lambda text: list(filter(None, text.split(","))), help="parts of names")
-    new.add_argument("--rounds", type=int, default=3)
-    new.add_argument("--seconds", type=float, default=1.0, help="the length of a round, where it is limited by time")
+    new.add_argument("--rounds", type=positive, default=21)
+    new.add_argument("--long-rounds", type=positive, default=3, help="the rounds where each takes many seconds")
+    new.add_argument("--seconds", type=float, default=0.25, help="the length of a round, where it is limited by time")
     new.add_argument("--scale", type=float, default=1.0, help="a factor for the numbers of keys and requests")
     new.add_argument("--json", type=pathlib.Path, help="a file for the figures")
     new.add_argument("--generator", type=pathlib.Path, help="what makes the load, if not the peers' valkey-benchmark")
@@ -281,16 +326,8 @@ def parser(about: str | None) -> argparse.ArgumentParser:
 
 
 @contextlib.contextmanager
-def both(options: Options) -> Iterator[tuple[Server, Server]]:
-    """Our server and the peer's, which end with the block."""
-    ours, peer = options.programs()
-    with ours.running() as first, peer.running() as second:
-        yield first, second
-
-
-@contextlib.contextmanager
 def all_servers(options: Options) -> Iterator[list[Server]]:
-    """Our server and those of all peers, which end with the block."""
+    """A server for each side. They end with the block."""
     with contextlib.ExitStack() as stack:
         yield [stack.enter_context(program.running()) for program in options.all_programs()]
 
@@ -306,15 +343,20 @@ def on_cpus(cpus: set[int]) -> Iterator[None]:
         os.sched_setaffinity(0, former)
 
 
+@contextlib.contextmanager
+def pinned_servers(options: Options, generator_cpus: int) -> Iterator[list[Server]]:
+    """Like `all_servers`, but this process keeps so many CPUs to itself, and the servers share the others."""
+    cpus = sorted(os.sched_getaffinity(0))
+    if len(cpus) < 2:
+        sys.exit("this benchmark needs two CPUs")
+    with on_cpus(set(cpus[:-generator_cpus])), all_servers(options) as servers, on_cpus(set(cpus[-generator_cpus:])):
+        yield servers
+
+
 def generator_command(options: Options, server: Server, count: int, arguments: str) -> list[str | pathlib.Path]:
     """The load generator is the same for all servers."""
     generator = options.generator or options.peers / "bin/valkey-benchmark"
     return [generator, "-p", str(server.port), "-n", str(count), *shlex.split(arguments)]
-
-
-def generator_output(options: Options, server: Server, count: int, arguments: str) -> str:
-    """Runs the load generator and returns its report."""
-    return subprocess.run(generator_command(options, server, count, arguments), capture_output=True, text=True, check=True).stdout
 
 
 @contextlib.contextmanager
@@ -333,7 +375,8 @@ def under_load(options: Options, server: Server, arguments: str) -> Iterator[Non
 
 def generate(options: Options, server: Server, count: int, arguments: str) -> float:
     """Runs the load generator and returns the requests per second."""
-    text = generator_output(options, server, count, f"-q {arguments}")
+    command = generator_command(options, server, count, f"-q {arguments}")
+    text = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     rates = re.findall(r"([\d.]+) requests per second", text.replace("\r", "\n"))
     return float(rates[-1]) if rates else 0.0
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Throughput and CPU of single commands under various settings, compared with the better of Valkey and Redis in the same run.
 
-  benches/settings.py PEERS OURS [--only aof,replica] [--rounds 5] [--scale 4] [--ours-args '--threads 8']
+  benches/settings.py PEERS OURS [--only aof,replica] [--scale 4] [--ours-args '--threads 8']
 
 Every row starts new servers, and 50 clients load them in turns. The figures are medians, and a ratio above 1 favours
 Rubellite. CPU is that of the primary, and the time ends when the replicas have caught up. The rows that send several commands
@@ -12,36 +12,43 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import pathlib
 import resource
 import shlex
-import sys
+import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from server import Options, Program, Server, free_port, generate, keep, load_seconds, parser, until
-from table import CPU, RATE, Table, medians
+from rounds import take_turns
+from server import (
+    ALWAYS,
+    AOF,
+    CLUSTER,
+    ROOT,
+    Options,
+    Program,
+    Server,
+    free_port,
+    generate,
+    keep,
+    load_seconds,
+    own_all_slots,
+    parser,
+    until,
+)
+from table import CPU, RATE, Table
 
 KEY = "key:__rand_int__"
 GET = f"GET {KEY}"
 SET = f"SET {KEY} {'v' * 64}"
 HSET = "HSET hash field:__rand_int__ value"
 SET_AND_WAIT = f"-- {SET} ; WAIT 1 0"
-AOF = "--appendonly yes --auto-aof-rewrite-percentage 0"
-ALWAYS = f"{AOF} --appendfsync always"
-CLUSTER = "--cluster-enabled yes"
 LIBRARY = "#!lua name=counters\nredis.register_function('count', function(keys) return redis.call('INCR', keys[1]) end)"
-CERTIFICATES = shlex.quote(str(pathlib.Path(__file__).resolve().parent.parent / "crates/server/tls/certificates"))
+CERTIFICATES = shlex.quote(str(ROOT / "crates/server/tls/certificates"))
 TLS_SERVER = (
     f"--tls-ca-cert-file {CERTIFICATES}/authority.crt --tls-cert-file {CERTIFICATES}/server.crt "
     f"--tls-key-file {CERTIFICATES}/server.key"
 )
 TLS_CLIENT = f"--tls --cacert {CERTIFICATES}/authority.crt --cert {CERTIFICATES}/client.crt --key {CERTIFICATES}/client.key"
-
-
-def own_all_slots(server: Server) -> None:
-    server.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
-    until("the cluster is up", lambda: b"cluster_state:ok" in server.say("CLUSTER", "INFO"))
 
 
 def add_user(server: Server) -> None:
@@ -64,7 +71,7 @@ class Row:
 
     load: str = SET
     settings: str = ""
-    requests: int = 300_000
+    requests: int = 150_000
     # Repetitions of `load` that a client sends at once.
     pipeline: int = 16
     clients: int = 50
@@ -80,7 +87,7 @@ class Row:
 
 
 def unpipelined(row: Row) -> Row:
-    return dataclasses.replace(row, requests=30_000, pipeline=1)
+    return dataclasses.replace(row, requests=15_000, pipeline=1)
 
 
 ROWS = {
@@ -90,31 +97,40 @@ ROWS = {
     "SET, no pipeline": unpipelined(Row()),
     "GET, no pipeline, 1,000 clients": Row(GET, requests=60_000, pipeline=1, clients=1000, fill=SET),
     "SET of 1 MB, no pipeline": Row("-t set -d 1000000", requests=1000, pipeline=1, keys=100),
-    "MGET of 10 keys": Row("MGET" + f" {KEY}" * 10, requests=80_000, fill=SET),
+    "MGET of 10 keys": Row("MGET" + f" {KEY}" * 10, requests=40_000, fill=SET),
     "HGET in one large hash": Row("HGET hash field:__rand_int__", fill=HSET, keys=300_000),
     "INCR of one key": Row("INCR hits"),
-    "SCAN": Row("SCAN 0 COUNT 10", requests=100_000, fill=SET),
+    "SCAN": Row("SCAN 0 COUNT 10", requests=60_000, fill=SET),
     "PUBLISH": Row("PUBLISH news:__rand_int__ hello"),
     "transaction with WATCH": Row(f"-- WATCH {KEY} ; MULTI ; INCR {KEY} ; EXEC"),
-    "function": Row(f"FCALL count 1 {KEY}", requests=100_000, set_up=load_library),
-    "script with an undeclared key": Row(f"EVAL \"return redis.call('INCR', ARGV[1])\" 0 {KEY}", requests=100_000),
+    "function": Row(f"FCALL count 1 {KEY}", requests=60_000, set_up=load_library),
+    "script with an undeclared key": Row(f"EVAL \"return redis.call('INCR', ARGV[1])\" 0 {KEY}", requests=60_000),
     "AOF everysec": Row(settings=AOF),
     "AOF everysec, no pipeline": unpipelined(Row(settings=AOF)),
-    "AOF always": Row(settings=ALWAYS, requests=100_000),
-    "AOF always, no pipeline": Row(settings=ALWAYS, requests=15_000, pipeline=1),
+    "AOF always": Row(settings=ALWAYS, requests=60_000),
+    "AOF always, no pipeline": Row(settings=ALWAYS, requests=8000, pipeline=1),
     "one replica": Row(replicas=1),
     "one replica, no pipeline": unpipelined(Row(replicas=1)),
-    "two replicas and AOF": Row(settings=AOF, requests=150_000, replicas=2),
-    "durability replicated": Row(requests=150_000, durable=True, replicas=1),
-    "durability replicated, no pipeline": Row(requests=15_000, pipeline=1, durable=True, replicas=1),
+    "two replicas and AOF": Row(settings=AOF, requests=75_000, replicas=2),
+    "durability replicated": Row(requests=75_000, durable=True, replicas=1),
+    "durability replicated, no pipeline": Row(requests=8000, pipeline=1, durable=True, replicas=1),
     "SET and WAIT, 5,000 idle clients": unpipelined(Row(SET_AND_WAIT, replicas=1, idle_clients=5000)),
     "eviction, LRU": Row(settings="--maxmemory 12mb --maxmemory-policy allkeys-lru", keys=10_000_000),
-    "expiring keys": Row(f"{SET} PX 100", keys=10_000_000),
+    # Keys that expire after a round are not counted, so the round is several times as long as their TTL.
+    "expiring keys": Row(f"{SET} PX 100", requests=300_000, keys=10_000_000),
     "keyspace notifications": Row(settings="--notify-keyspace-events KEA"),
     "cluster mode": Row(settings=CLUSTER, set_up=own_all_slots),
     "GET as an ACL user": Row(f"--user app -a bench {GET}", fill=SET, set_up=add_user),
-    "GET over TLS": Row(GET, fill=SET, tls=True),
+    # A round includes the handshakes.
+    "GET over TLS": Row(GET, requests=300_000, fill=SET, tls=True),
 }
+
+
+def idle_clients(server: Server, count: int) -> subprocess.Popen[bytes]:
+    """A process that holds the connections until its input ends. Those of all servers could exceed our file limit."""
+    with contextlib.ExitStack() as stack:
+        descriptors = [stack.enter_context(server.accepted()).fileno() for _ in range(count)]
+        return subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=descriptors)
 
 
 @contextlib.contextmanager
@@ -139,11 +155,8 @@ def prepared(options: Options, row: Row, program: Program, is_ours: bool) -> Ite
             # After a diskless sync, Valkey sends nothing until the replica's first acknowledgement, up to a second later.
             primary.call("SET", "first", "write")
             until("the replicas receive writes", lambda: all(one.say("EXISTS", "first") == b":1\r\n" for one in replicas))
-        for _ in range(row.idle_clients):
-            idle = stack.enter_context(primary.connect())
-            idle.sendall(b"PING\r\n")
-            if not idle.recv(100).startswith(b"+PONG"):
-                sys.exit(f"{primary.name} refused an idle client; raise the limit of open files")
+        if row.idle_clients:
+            stack.enter_context(idle_clients(primary, row.idle_clients))
         if row.fill:
             generate(options, primary, keys, f"-P 100 -r {keys} --sequential {row.fill}")
 
@@ -173,8 +186,7 @@ def measure(options: Options) -> Table:
     for name in filter(options.wants, ROWS):
         with contextlib.ExitStack() as stack:
             runs = [stack.enter_context(prepared(options, ROWS[name], it, it is programs[0])) for it in programs]
-            rounds = [[run() for run in runs] for _ in range(options.rounds)]
-        table.add(name, *map(medians, zip(*rounds, strict=True)))
+            table.add(name, take_turns(options.rounds, runs))
     table.add_medians()
     return table
 

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Nearly every command, in the shapes that applications use, beside a peer's server in one run.
 
-  benches/shapes.py PEERS OURS [--only get,zset] [--below 1.0]
+  benches/shapes.py PEERS OURS [--only get,zset] [--below 1.0] [--rounds 21]
 
 One client sends a pipeline and waits for its end, so the time is the server's. Above 1 we are better. `--only` takes parts
 of names, `--below` prints only rows whose ratio of time or CPU is lower. The rows stand in shapes.txt.
+There are so many that the default is five rounds against Valkey; confirm a slow row with more.
 """
 
 from __future__ import annotations
@@ -14,11 +15,13 @@ import functools
 import pathlib
 import re
 import shlex
-import statistics
+import sys
 import time
 from collections.abc import Callable
 
-from server import Options, Server, both, keep, parser, wire
+from rounds import take_turns
+from server import Options, Server, all_servers, keep, parser, wire
+from table import CPU, Measure, Table
 
 # Numbers that `{r}` takes lie below this.
 SPACE = 100_000
@@ -98,47 +101,32 @@ def read(path: pathlib.Path) -> tuple[dict[str, Callable[[], bytes]], list[Row]]
     return data, rows
 
 
-def measure(options: Options, servers: tuple[Server, Server], row: Row, data: bytes) -> tuple[list[float], list[float], str]:
-    """Time and processor time for a command in microseconds, ours and the peer's, and the first reply if it is an error."""
-    count = max(1, int(row.count * options.scale)) if row.count > 10 else row.count
-    batch, note = row.commands.batch(count), ""
-    times: list[list[float]] = [[], []]
-    costs: list[list[float]] = [[], []]
-    for _ in range(options.rounds):
-        for which, server in enumerate(servers):
-            server.send(wire("FLUSHALL") + data)
-            cpu, began = server.cpu(), time.perf_counter()
-            first = server.send(batch)
-            times[which].append((time.perf_counter() - began) / count * 1e6)
-            costs[which].append((server.cpu() - cpu) / count * 1e6)
-            if first.startswith(b"-"):
-                note = f"  {server.name}: {first.splitlines()[0].decode(errors='replace')}"
-    return [statistics.median(one) for one in times], [statistics.median(one) for one in costs], note
+def run(server: Server, data: bytes, batch: bytes, count: int) -> tuple[float, float]:
+    """The time and the CPU time per command, in microseconds."""
+    server.send(wire("FLUSHALL") + data)
+    cpu, began = server.cpu(), time.perf_counter()
+    first = server.send(batch)
+    figures = (time.perf_counter() - began) / count * 1e6, (server.cpu() - cpu) / count * 1e6
+    if first.startswith(b"-"):
+        print(f"{server.name}, in the next row: {first.splitlines()[0].decode(errors='replace')}", file=sys.stderr)
+    return figures
 
 
 def main() -> None:
     own = parser(__doc__)
     own.add_argument("--below", type=float, default=float("inf"))
+    own.set_defaults(peer="valkey", rounds=5)
     options = own.parse_args(namespace=Shapes())
     data, rows = read(pathlib.Path(__file__).with_name("shapes.txt"))
-    figures: dict[str, dict[str, float]] = {}
-    print(f"{'':20}{'us/op ours':>12}{options.programs()[1].name:>12}{'time':>8}{'CPU':>8}")
-    with both(options) as servers:
-        for row in rows:
-            if options.only and not any(part in row.name for part in options.only):
-                continue
-            times, costs, note = measure(options, servers, row, b"".join(data[need]() for need in row.data))
-            ratio, cpu = times[1] / times[0], costs[1] / costs[0]
-            figures[row.name] = {"ours_us": times[0], "time": round(ratio, 3), "cpu": round(cpu, 3)}
-            if min(ratio, cpu) < options.below:
-                print(f"{row.name:20}{times[0]:12.2f}{times[1]:12.2f}{ratio:7.2f}x{cpu:7.2f}x{note}", flush=True)
-    for kind in ("time", "cpu"):
-        ratios = [figure[kind] for figure in figures.values()]
-        behind = sum(ratio < 1 for ratio in ratios)
-        print(
-            f"{kind}: {len(ratios)} rows, median {statistics.median(ratios):.2f}, {behind} below 1.0, lowest {min(ratios):.2f}"
-        )
-    keep(options, figures)
+    table = Table("Shape", Measure("Time per command, µs"), CPU)
+    with all_servers(options) as servers:
+        for row in (row for row in rows if options.wants(row.name)):
+            count = max(1, int(row.count * options.scale)) if row.count > 10 else row.count
+            keys, batch = b"".join(data[need]() for need in row.data), row.commands.batch(count)
+            sides = [functools.partial(run, server, keys, batch, count) for server in servers]
+            table.add(row.name, take_turns(options.rounds, sides, warm_up=False), options.below)
+    table.add_medians()
+    keep(options, table.figures())
 
 
 if __name__ == "__main__":

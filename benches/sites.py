@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What active-active replication costs: a site with one peer, compared with a Rubellite primary that has one replica.
 
-  benches/sites.py PEERS OURS [--rounds 3] [--only set,get,lag]
+  benches/sites.py PEERS OURS [--only set,get,lag]
 
 Fifty clients send pipelines of 16 to one server, on 200,000 keys with values of 16 bytes. The time ends when the other server
 has all writes, and the CPU time is that of both servers. The lag is the time until a write wakes a client that is blocked at the
@@ -13,13 +13,15 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import dataclasses
+import functools
 import time
 from collections.abc import Iterator
 
+from rounds import percentile, take_turns
 from server import Options, Program, Server, generate, keep, load_seconds, parser, until, wire
-from table import CPU, RATE, Measure, Table, medians
+from table import CPU, RATE, Measure, Table
 
-REQUESTS = 400_000
+REQUESTS = 150_000
 KEYS = 200_000
 LAG_RATE = 50_000
 
@@ -63,13 +65,15 @@ def primary_and_replica(program: Program) -> Iterator[Pair]:
 
 
 @contextlib.contextmanager
-def filled_pairs(options: Options) -> Iterator[tuple[Pair, Pair]]:
-    program, _ = options.programs()
-    with two_sites(program) as sites, primary_and_replica(program) as plain:
-        for pair in (sites, plain):
+def filled_pairs(options: Options) -> Iterator[list[Pair]]:
+    """The sites, the primary with its replica, and another such pair as the control."""
+    with contextlib.ExitStack() as stack:
+        kinds = (two_sites, primary_and_replica, primary_and_replica)
+        pairs = [stack.enter_context(start(options.our_program())) for start in kinds]
+        for pair in pairs:
             generate(options, pair.source, options.scaled(KEYS), f"--sequential {load(options, 'SET')}")
             pair.sync()
-        yield sites, plain
+        yield pairs
 
 
 def load(options: Options, command: str) -> str:
@@ -87,7 +91,7 @@ def throughput(options: Options, pair: Pair, command: str) -> list[float]:
 def lag(options: Options, pair: Pair) -> list[float]:
     samples: list[float] = []
     with concurrent.futures.ThreadPoolExecutor() as pool, pair.target.connect() as waiter:
-        count = int(LAG_RATE * options.seconds)
+        count = int(LAG_RATE * 4 * options.seconds)
         writer = pool.submit(generate, options, pair.source, count, f"--rps {LAG_RATE} {load(options, 'SET')}")
         while not (samples and writer.done()):
             # A replica allows XREAD, unlike BLPOP.
@@ -99,24 +103,23 @@ def lag(options: Options, pair: Pair) -> list[float]:
             samples.append((time.perf_counter() - began) * 1e3)
             time.sleep(0.002)
         writer.result()
-    samples.sort()
-    return [samples[len(samples) * percent // 100] for percent in (50, 99)]
+    return [percentile(samples, percent) for percent in (50, 99)]
 
 
 def measure(options: Options) -> Table:
     table = Table("Workload", RATE, CPU)
     with filled_pairs(options) as pairs:
         for command in filter(options.wants, ("SET", "GET")):
-            rounds = [[throughput(options, pair, command) for pair in pairs] for _ in range(options.rounds)]
-            table.add(f"pipelined {command}", *map(medians, zip(*rounds, strict=True)))
+            sides = [functools.partial(throughput, options, pair, command) for pair in pairs]
+            table.add(f"pipelined {command}", take_turns(options.rounds, sides))
     return table
 
 
 def measure_lag(options: Options) -> Table:
     table = Table("Load", Measure("Median lag, ms"), Measure("p99 lag, ms"))
     with filled_pairs(options) as pairs:
-        rounds = [[lag(options, pair) for pair in pairs] for _ in range(options.rounds)]
-        table.add(f"SET, {LAG_RATE:,} per second", *map(medians, zip(*rounds, strict=True)))
+        sides = [functools.partial(lag, options, pair) for pair in pairs]
+        table.add(f"SET, {LAG_RATE:,} per second", take_turns(options.rounds, sides))
     return table
 
 

@@ -1,16 +1,16 @@
-"""The results of a benchmark: pairs of figures, printed as a Markdown table."""
+"""The results of a benchmark, printed as a Markdown table."""
 
 from __future__ import annotations
 
 import dataclasses
 import math
 import statistics
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
+from rounds import Comparison, compare
 
-def medians(rounds: Iterable[Sequence[float]]) -> list[float]:
-    """The median of each position."""
-    return [statistics.median(column) for column in zip(*rounds, strict=True)]
+# For each side, for each round, a figure for each measure. rounds.py has the order of the sides.
+Samples = Sequence[Sequence[Sequence[float]]]
 
 
 def rounded(value: float) -> str:
@@ -21,18 +21,24 @@ def rounded(value: float) -> str:
     return f"{round(value, places):,.{max(places, 0)}f}"
 
 
+def ratio_text(ratio: float) -> str:
+    if math.isnan(ratio):
+        return "-"
+    return f"{ratio:.2f}" if round(ratio, 2) < 10 else f"{ratio:.0f}"
+
+
+def ratio_cell(result: Comparison) -> str:
+    """Bold where the peer is better by more than the noise."""
+    if math.isnan(result.ratio):
+        return "-"
+    ratio = ratio_text(result.ratio)
+    return f"{f'**{ratio}**' if result.is_worse else ratio} ±{result.noise:.0%}"
+
+
 @dataclasses.dataclass(frozen=True)
 class Measure:
     name: str
     more_is_better: bool = False
-
-    def ratio(self, ours: float, peer: float) -> float:
-        """Above 1 if `ours` is better."""
-        better, worse = (ours, peer) if self.more_is_better else (peer, ours)
-        return better / worse if better > 0 and worse > 0 else math.nan
-
-    def best(self, figures: Iterable[float]) -> float:
-        return max(figures) if self.more_is_better else min(figures)
 
 
 CPU = Measure("CPU per command, µs")
@@ -40,11 +46,11 @@ RATE = Measure("Commands per second", more_is_better=True)
 
 
 class Table:
-    """Prints each row as it is added. A row has a pair of figures, ours and the peer's, for each measure."""
+    """Prints each row as it is added. A row has a comparison for each measure."""
 
     def __init__(self, subject: str, *measures: Measure) -> None:
         self.measures = measures
-        self.rows: dict[str, list[tuple[float, float]]] = {}
+        self.rows: dict[str, list[Comparison]] = {}
         self.lines: list[str] = []
         print()
         self.emit(f"| {subject} | " + " | ".join(f"{measure.name} | Ratio" for measure in measures) + " |")
@@ -54,34 +60,27 @@ class Table:
         self.lines.append(line)
         print(line, flush=True)
 
-    def add(self, name: str, ours: Sequence[float], *peers: Sequence[float]) -> None:
-        """With several peers, each measure is compared with the best of them."""
-        peer = [measure.best(figures) for measure, *figures in zip(self.measures, *peers, strict=True)]
-        self.rows[name] = list(zip(ours, peer, strict=True))
-        cells = [name]
-        for measure, pair in zip(self.measures, self.rows[name], strict=True):
-            cells += [" / ".join(map(rounded, pair)), ratio_cell(measure.ratio(*pair))]
-        self.emit(f"| {' | '.join(cells)} |")
+    def add(self, name: str, samples: Samples, below: float = math.inf) -> None:
+        """Figures beyond the table's measures are ignored. The row is not printed if all its ratios reach `below`."""
+        row = self.rows[name] = [
+            compare([[figures[column] for figures in side] for side in samples], measure.more_is_better)
+            for column, measure in enumerate(self.measures)
+        ]
+        if not all(result.ratio >= below for result in row):
+            cells = (f"{rounded(result.ours)} / {rounded(result.peer)} | {ratio_cell(result)}" for result in row)
+            self.emit(f"| {name} | {' | '.join(cells)} |")
 
-    def ratios(self, column: int) -> dict[str, float]:
-        return {name: self.measures[column].ratio(*row[column]) for name, row in self.rows.items()}
+    def column(self, number: int) -> dict[str, Comparison]:
+        return {name: row[number] for name, row in self.rows.items()}
 
     def add_medians(self) -> None:
         """Ends the table with the median of each column of ratios."""
         if len(self.rows) > 1:
-            columns = ([r for r in self.ratios(column).values() if r > 0] for column in range(len(self.measures)))
-            cells = (ratio_cell(statistics.median(ratios) if ratios else math.nan) for ratios in columns)
+            columns = ([it.ratio for it in column if it.ratio > 0] for column in zip(*self.rows.values(), strict=True))
+            cells = (ratio_text(statistics.median(ratios) if ratios else math.nan) for ratios in columns)
             self.emit("| *Median* | | " + " | | ".join(cells) + " |")
 
-    def figures(self) -> dict[str, dict[str, tuple[float, float]]]:
+    def figures(self) -> dict[str, dict[str, dict[str, float]]]:
         """For --json."""
         names = [measure.name for measure in self.measures]
-        return {name: dict(zip(names, row, strict=True)) for name, row in self.rows.items()}
-
-
-def ratio_cell(ratio: float) -> str:
-    """One decimal, and none from 10 on, because runs differ by more. Bold where the peer is better even after rounding."""
-    if math.isnan(ratio):
-        return "-"
-    text = f"{ratio:.1f}" if round(ratio, 1) < 10 else f"{ratio:.0f}"
-    return f"**{text}**" if round(ratio, 1) < 1 else text
+        return {name: dict(zip(names, map(dataclasses.asdict, row), strict=True)) for name, row in self.rows.items()}

@@ -9,11 +9,13 @@ that a search finds; Redis' exact search on the unquantized vectors says which t
 
 from __future__ import annotations
 
+import functools
 import random
 import re
 import struct
 
-from server import Options, Server, both, keep, parser, wire
+from rounds import take_turns
+from server import Options, Server, all_servers, keep, parser, wire
 from table import CPU, Measure, Table
 
 ELEMENTS, DIMENSIONS, QUERIES, NEAREST = 10_000, 128, 200, 10
@@ -29,22 +31,17 @@ def nearest(server: Server, key: str, query: bytes, *words: str | int) -> set[by
     return set(re.findall(rb"element:\d+", server.call("VSIM", key, "FP32", query, "COUNT", NEAREST, *words)))
 
 
-def cpu_seconds(server: Server) -> float:
-    """Unlike Server.cpu, this counts threads that have ended. Redis starts one for each search."""
-    return float(server.info("used_cpu_user")) + float(server.info("used_cpu_sys"))
-
-
 def search(server: Server, key: str, effort: int, truth: dict[bytes, set[bytes]]) -> list[float]:
-    cpu = cpu_seconds(server)
+    cpu = server.cpu()
     found = sum(len(nearest(server, key, query, "EF", effort) & exact) for query, exact in truth.items())
-    return [found / (len(truth) * NEAREST), (cpu_seconds(server) - cpu) / len(truth) * 1e6]
+    return [found / (len(truth) * NEAREST), (server.cpu() - cpu) / len(truth) * 1e6]
 
 
 def measure(options: Options) -> Table:
     source = random.Random(1)
     elements, queries = vectors(source, options.scaled(ELEMENTS)), vectors(source, QUERIES)
     table = Table("Search", Measure("Recall", more_is_better=True), CPU)
-    with both(options) as servers:
+    with all_servers(options) as servers:
         for server in servers:
             for key in QUANTIZATIONS:
                 server.send(b"".join(wire("VADD", key, "FP32", one, f"element:{n}", key) for n, one in enumerate(elements)))
@@ -52,7 +49,8 @@ def measure(options: Options) -> Table:
         truth = {query: nearest(servers[1], "NOQUANT", query, "TRUTH") for query in queries}
         for key in QUANTIZATIONS:
             for effort in EFFORTS:
-                table.add(f"{key}, EF {effort}", *(search(server, key, effort, truth) for server in servers))
+                sides = [functools.partial(search, server, key, effort, truth) for server in servers]
+                table.add(f"{key}, EF {effort}", take_turns(options.rounds, sides))
     return table
 
 
