@@ -1,4 +1,4 @@
-"""The command mixes of typical applications, for apps.py and instructions.py. The same size always gives the same requests."""
+"""The command mixes of typical applications, for apps.py and scenarios.py. A size always gives the same requests."""
 
 from __future__ import annotations
 
@@ -128,8 +128,9 @@ class JobQueue(Workload):
     def item(self, number: int) -> list[str]:
         return [f"LPUSH queue:{number % 4} {self.JOB}"]
 
-    def enqueue(self, queue: str) -> list[str]:
-        return ["MULTI", f"SADD queues {queue}", f"LPUSH {queue} {self.JOB}", "EXEC"]
+    @classmethod
+    def enqueue(cls, queue: str) -> list[str]:
+        return ["MULTI", f"SADD queues {queue}", f"LPUSH {queue} {cls.JOB}", "EXEC"]
 
     def operation(self) -> list[str]:
         queue = f"queue:{self.random.randrange(4)}"
