@@ -24,6 +24,7 @@ fn line(file: &StateFile) -> String {
     let on_damage = match file.on_damage {
         OnDamage::Warn => "The same, with a warning".to_owned(),
         OnDamage::Restore(copy) => format!("It is restored from `{}`, with a warning", copy.name),
+        OnDamage::Exit => "The server does not start".to_owned(),
         OnDamage::Tolerate => "What cannot be read counts as missing".to_owned(),
         OnDamage::Ignore => "It is not read".to_owned(),
     };

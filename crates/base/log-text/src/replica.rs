@@ -71,6 +71,10 @@ pub fn auth_refused(reply: &str) -> String {
     format!("Unable to AUTH to PRIMARY: {reply} (see the directives 'primaryauth' and 'primaryuser')")
 }
 
+pub fn member_refused(reply: &str) -> String {
+    format!("Unable to AUTH to PRIMARY: {reply} (see the directive 'member-password')")
+}
+
 pub fn auth_missing(reply: &str) -> String {
     format!("The primary requires a password, and the directive 'primaryauth' (or 'masterauth') is not set: {reply}")
 }

@@ -41,6 +41,8 @@ pub enum OnDamage {
     Warn,
     /// It logs a warning and restores the file from this copy. Without an intact copy the server exits.
     Restore(&'static StateFile),
+    /// The server exits, because it would not be safe without the file.
+    Exit,
     /// It uses what can be read.
     Tolerate,
     /// Nothing, because it does not read the contents.

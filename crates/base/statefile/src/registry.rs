@@ -96,6 +96,15 @@ registry! {
         if_lost: "This witness has no vote until each primary has added it again",
         identity: Identity::Directory,
     }
+    SHARED {
+        name: "shared.state",
+        feature: "Shared configuration",
+        contents: "The deployment's users, with password hashes, and its shared directives. Its mode is 0600",
+        format: Format::Sealed(Envelope { name: "rubellite-shared", version: 1 }),
+        on_damage: OnDamage::Exit,
+        if_lost: "The server uses its own files until another node supplies the value",
+        identity: Identity::None,
+    }
     POSITION {
         name: "<appendfilename>.position",
         feature: "Replication",

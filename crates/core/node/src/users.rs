@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use ::acl::{Declared, Misdeclared, RuleError, User, Users, Vocabulary};
 use command::registry::Registry;
-use config::directives::security::PubsubDefault;
+use config::directives::security::{MEMBER_USER, PubsubDefault};
 use config::{Config, Generated, Line, LineError, Reason};
 use resp::{error, inline};
 
@@ -86,12 +86,21 @@ pub fn at_start(
             "requirepass has no effect, because a 'user default' line overrides it. Change or remove that line.",
         );
     }
-    if security.aclfile.is_empty() {
-        return Ok(users);
-    }
     let path = &security.aclfile;
-    let loaded = read(&*platform.disk, path).and_then(|text| users.load(&text, path, words));
-    loaded.map_err(|errors| log_text::acl::aborting(&text(&errors)))
+    let users = match path.is_empty() {
+        true => Ok(users),
+        false => read(&*platform.disk, path).and_then(|text| users.load(&text, path, words)),
+    };
+    let users = users.map_err(|errors| log_text::acl::aborting(&text(&errors)))?;
+    if security.member_password.is_some() && users.knows(MEMBER_USER) {
+        return Err("The user _member is defined by member-password, and cannot be declared as well".to_owned());
+    }
+    Ok(with_member(&users, config))
+}
+
+/// The same users, with the one that `member-password` defines.
+pub fn with_member(users: &Users, config: &Config) -> Users {
+    users.with_member(MEMBER_USER, config.security.member_password.as_deref())
 }
 
 /// What rules may refer to here.

@@ -74,6 +74,8 @@ pub struct Making<'m> {
     pub in_steps: bool,
     /// It is for those whom this file is for, if that is there.
     pub like: Option<&'m Path>,
+    /// Only its owner may read it.
+    pub is_private: bool,
 }
 
 /// Nobody else uses a file while this is there.

@@ -31,23 +31,25 @@ pub trait Sockets: Send + Sync {
     fn migrate_later(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>);
     /// How many connections to other servers are kept for migrations to come.
     fn migration_sockets(&self) -> usize;
-    /// Sends a command to another node of the cluster on another thread, which calls `done` there.
+    /// Sends a command to another node on another thread, which calls `done` there.
     fn ask(&self, _request: PeerRequest, done: Box<dyn FnOnce(PeerReply) + Send>) {
         done(Err(std::io::ErrorKind::Unsupported.into()));
     }
 }
 
 /// The client port of another node, and how to connect to it.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Default)]
 pub struct Peer {
     /// Its address.
     pub host: String,
-    /// Its TLS port under `tls-cluster`, otherwise its plain port.
+    /// Its TLS port if TLS applies, otherwise its plain port.
     pub port: u16,
+    /// It is this replica's primary, so `tls-replication` applies instead of `tls-cluster`.
+    pub is_upstream: bool,
     /// `bind-source-addr`.
     pub source: Option<Vec<u8>>,
-    /// `AUTH`, encoded; empty if there is no password.
-    pub auth: Vec<u8>,
+    /// `AUTH` commands, encoded, which are tried until one succeeds. An empty one stands for no login.
+    pub logins: Vec<Vec<u8>>,
 }
 
 /// One command for another node. It may be sent twice.

@@ -7,6 +7,9 @@ use keyspace::RdbFeatures;
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
 pub const NEWER_DATA: &[u8] = b"newer-data";
 
+/// The `REPLCONF capa` of a replica with `shared-config yes`.
+pub(crate) const SHARED_CONFIG: &[u8] = b"shared-config";
+
 /// What a snapshot may hold beside the keys, with the `REPLCONF capa` of a replica that loads it, and its name in messages.
 pub(crate) const CATALOGS: [(RdbFeatures, &[u8], &str); 2] = [
     (RdbFeatures::INDEXES, b"indexes", "search indexes"),
@@ -32,6 +35,8 @@ pub struct Announced {
     pub psync2: bool,
     /// It checks its primary's identity and offset itself before it accepts a full sync.
     pub verifies_primary: bool,
+    /// It saves the shared configuration before it acknowledges the record of a change.
+    pub shares_config: bool,
     /// It wants the snapshot and no stream.
     pub rdb_only: bool,
     /// The parts of the snapshot that it wants.
@@ -100,8 +105,9 @@ impl Announced {
         }
     }
 
-    /// Notes a `REPLCONF capa` that may declare data types.
+    /// Notes a `REPLCONF capa` that may declare data types or `shared-config`.
     pub fn declare(&mut self, capability: &[u8]) {
+        self.shares_config |= capability == SHARED_CONFIG;
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
         CATALOGS.iter().for_each(|(of, word, _)| self.knows |= of.when(capability == *word));
         types.for_each(|known| self.knows |= RdbFeatures::of_type(known));

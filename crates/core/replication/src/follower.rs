@@ -143,6 +143,8 @@ impl<'s, L: Local> Follower<'s, L> {
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let settings = Settings {
+            member_password: config.security.member_password.clone(),
+            shares_config: config.security.shared_config,
             user: options.primaryuser.clone(),
             password: options.primaryauth.clone(),
             port: if options.replica_announce_port > 0 { options.replica_announce_port } else { config.link_port() },
@@ -198,12 +200,13 @@ impl<'s, L: Local> Follower<'s, L> {
         }
         let (now, timeout_ms) = (self.now_ms(), u64::from(self.local.config().replication.repl_timeout) * 1000);
         let declines = self.local.declines_promotion();
+        let is_fetching = self.local.awaits_shared_config();
         let session = self.session()?;
         if now.saturating_sub(session.heard_ms) > timeout_ms {
             return Err(LinkError::Timeout(self.replication.with(|state| state.link().stage)));
         }
         let is_due = now.saturating_sub(session.acked_ms) >= ACK_MS || session.has_declined != declines;
-        if session.link.is_streaming() && session.channel.is_none() && is_due {
+        if session.link.is_streaming() && session.channel.is_none() && (is_due || is_fetching) {
             self.acknowledge(line)?;
         }
         self.drain_main(line)?;
@@ -321,6 +324,19 @@ impl<'s, L: Local> Follower<'s, L> {
         Ok(())
     }
 
+    /// Waits briefly for the primary's shared configuration, which comes over another connection. Returns whether the
+    /// stream may go on; otherwise [`Follower::poll`] asks again.
+    fn await_shared_config(local: &mut L, line: &mut dyn Line) -> Result<bool, LinkError> {
+        for _ in 0..PATIENCE_MS {
+            local.poll_shared_config()?;
+            if !local.awaits_shared_config() {
+                return Ok(true);
+            }
+            line.pause(1);
+        }
+        Ok(false)
+    }
+
     /// Applies the complete operations that have arrived.
     fn apply_buffered(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         let session = self.session.as_mut().ok_or(LinkError::Lost)?;
@@ -337,7 +353,14 @@ impl<'s, L: Local> Follower<'s, L> {
             is_asked |= applied? || self.local.is_awaited();
             if batch.size() > 0 {
                 session.paused = Some(batch);
-                break;
+                if !self.local.awaits_shared_config() {
+                    break;
+                }
+                self.local.rest();
+                if !Self::await_shared_config(&mut self.local, line)? {
+                    break;
+                }
+                is_asked = true;
             }
         }
         self.local.rest();
@@ -345,10 +368,13 @@ impl<'s, L: Local> Follower<'s, L> {
         if std::mem::replace(&mut session.held, held) != held {
             self.replication.with(|state| state.stream_held(held));
         }
-        if is_asked { self.acknowledge(line) } else { Ok(()) }
+        if is_asked && !self.local.awaits_shared_config() { self.acknowledge(line) } else { Ok(()) }
     }
 
     fn acknowledge(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
+        if !Self::await_shared_config(&mut self.local, line)? {
+            return Ok(());
+        }
         let (now, declines) = (self.now_ms(), self.local.declines_promotion());
         let session = self.session()?;
         (session.acked_ms, session.has_declined) = (now, declines);

@@ -28,6 +28,8 @@ const MARK: usize = 40;
 /// What a replica says about itself.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
+    /// `member-password`. If the primary refuses it, as Redis and Valkey do, the next two fields apply.
+    pub member_password: Option<Vec<u8>>,
     /// The user to log in as.
     pub user: Option<Vec<u8>>,
     /// The password; without one there is no AUTH.
@@ -44,6 +46,8 @@ pub struct Settings {
     pub take_over: bool,
     /// It offers a dual-channel sync.
     pub dual_channel: bool,
+    /// It has `shared-config yes`.
+    pub shares_config: bool,
     /// The handshake omits PING, because a primary at `maxclients` takes that for an application's command.
     pub skips_ping: bool,
     /// The history that is here already, and up to where.
@@ -88,6 +92,10 @@ pub enum Action {
 #[derive(Debug)]
 enum State {
     Ping,
+    /// The login as `_member`, and whether the primary has answered `PING` without one.
+    MemberAuth {
+        is_open: bool,
+    },
     Auth,
     /// So many replies to REPLCONF are to come.
     Conf(usize),
@@ -129,7 +137,7 @@ impl Link {
     fn begin(settings: Settings, is_channel: bool, out: &mut Vec<Action>) -> Self {
         let mut link = Link { settings, is_channel, state: State::Ping, line: Vec::new(), replies: Vec::new() };
         if link.settings.skips_ping {
-            link.log_in(out);
+            link.log_in(false, out);
         } else {
             send(out, &[b"PING"]);
         }
@@ -247,20 +255,28 @@ impl Link {
         let text = String::from_utf8_lossy(line).into_owned();
         let refused = line.first() == Some(&b'-');
         match &mut self.state {
-            State::Ping | State::Auth | State::Conf(_) if refused && is_connection_limit(&line[1..]) => {
+            State::Ping | State::MemberAuth { .. } | State::Auth | State::Conf(_)
+                if refused && is_connection_limit(&line[1..]) =>
+            {
                 self.state = State::Over;
                 out.push(Action::Crowded(log_text::replica::ping_refused(&text)));
             }
             State::Ping => {
                 let to_log_in = ["-NOAUTH", "-NOPERM", "-ERR operation not permitted"];
-                if refused && !to_log_in.iter().any(|start| text.starts_with(start)) {
+                // A primary that admits only `_member` so far says that it is loading.
+                let may_be_gated = self.settings.member_password.is_some() && text.starts_with("-LOADING");
+                if refused && !may_be_gated && !to_log_in.iter().any(|start| text.starts_with(start)) {
                     return self.fail(log_text::replica::ping_refused(&text), out);
                 }
                 out.push(Action::Log(log_text::replica::PONG.to_owned()));
-                self.log_in(out);
+                self.log_in(!refused, out);
             }
+            State::MemberAuth { is_open } if refused && (*is_open || self.settings.password.is_some()) => {
+                self.log_in_as_user(out);
+            }
+            State::MemberAuth { .. } if refused => self.fail(log_text::replica::member_refused(&text), out),
             State::Auth if refused => self.fail(log_text::replica::auth_refused(&text), out),
-            State::Auth => self.introduce(out),
+            State::MemberAuth { .. } | State::Auth => self.introduce(out),
             // Who does not know an option does without it.
             State::Conf(left) => {
                 *left -= 1;
@@ -277,7 +293,13 @@ impl Link {
         }
     }
 
-    fn log_in(&mut self, out: &mut Vec<Action>) {
+    fn log_in(&mut self, is_open: bool, out: &mut Vec<Action>) {
+        let Some(passwords) = &self.settings.member_password else { return self.log_in_as_user(out) };
+        send(out, &[b"AUTH", config::directives::security::MEMBER_USER, passwords]);
+        self.state = State::MemberAuth { is_open };
+    }
+
+    fn log_in_as_user(&mut self, out: &mut Vec<Action>) {
         match (&self.settings.user, &self.settings.password) {
             (Some(user), Some(password)) => send(out, &[b"AUTH", user, password]),
             (None, Some(password)) => send(out, &[b"AUTH", password]),
@@ -301,6 +323,7 @@ impl Link {
         }
         capabilities.dedup();
         capabilities.push(b"verifies-primary");
+        capabilities.extend(self.settings.shares_config.then_some(crate::announced::SHARED_CONFIG));
         let dual = (self.settings.dual_channel && !self.is_channel).then_some(&b"dual-channel"[..]);
         let words = capabilities.into_iter().chain(dual).flat_map(|name| [&b"capa"[..], name]);
         let words = words.chain([&b"rdb-only"[..], b"1", b"rdb-channel", b"1"].into_iter().filter(|_| self.is_channel));

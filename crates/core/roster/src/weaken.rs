@@ -43,12 +43,14 @@ pub enum Rule {
     Rank,
     /// Rule 20: a copy resumes although a member has not returned.
     Recover,
+    /// Rule 21: a replica acknowledges the record of a shared configuration without fetching it.
+    SharedConfig,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 19] = [
+    pub const NUMBERED: [(u8, Rule); 20] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -68,6 +70,7 @@ impl Rule {
         (18, Rule::Confirm),
         (19, Rule::Rank),
         (20, Rule::Recover),
+        (21, Rule::SharedConfig),
     ];
 }
 
@@ -80,12 +83,14 @@ pub fn set(rule: Option<Rule>) {
     WEAKENED.set(rule);
 }
 
+/// Whether a rule is switched off.
 #[cfg(feature = "weaken")]
-pub(crate) fn is_weak(rule: Rule) -> bool {
+pub fn is_weak(rule: Rule) -> bool {
     WEAKENED.get() == Some(rule)
 }
 
+/// No rule can be switched off.
 #[cfg(not(feature = "weaken"))]
-pub(crate) const fn is_weak(_: Rule) -> bool {
+pub const fn is_weak(_: Rule) -> bool {
     false
 }

@@ -31,6 +31,11 @@ impl Declared {
         }
         Ok(Declared { name: name.clone(), rules })
     }
+
+    /// What makes an equal user.
+    pub fn of(user: &User) -> Self {
+        Declared { name: user.name.clone(), rules: user.rules() }
+    }
 }
 
 /// Why the users of a configuration file are refused.
@@ -68,6 +73,13 @@ impl Users {
             users.put(user);
         }
         Ok(users)
+    }
+
+    /// Exactly these users, in the places of those of now. Only those that differ are parsed.
+    pub fn replaced_by(&self, declared: &[Declared], words: Vocabulary<'_>) -> Result<Self, Misdeclared> {
+        let differs = |it: &&Declared| self.named(&it.name).is_none_or(|user| user.rules() != it.rules);
+        let users = self.declare(&Vec::from_iter(declared.iter().filter(differs).cloned()), words)?;
+        Ok(users.exactly(declared.iter().filter_map(|it| users.named(&it.name).cloned()).collect()))
     }
 
     /// The users that an ACL file holds, in the places of those of now. On error all that is wrong is told in one line, and

@@ -18,6 +18,7 @@
 //! 1. Describing a user and applying that text to a new user yields an equal user.
 //! 2. A rejected rule changes nothing, and neither do the other rules of the same call.
 //! 3. The default user cannot be removed, and its ID never changes.
+//! 4. The user of `member-password` is in no list, and no rule changes it.
 #![forbid(unsafe_code)]
 
 mod check;

@@ -49,6 +49,25 @@ impl User {
         user
     }
 
+    /// A user with all rights and these space-separated passwords.
+    pub(crate) fn member(name: &[u8], passwords: &[u8]) -> Self {
+        let passwords = passwords.split(|byte| *byte == b' ').map(PasswordHash::of).collect();
+        User { name: name.to_vec(), nopass: false, passwords, ..Self::unrestricted() }
+    }
+
+    /// Whether every login and command that `before` allows is certain to be allowed still.
+    pub fn allows_all_of(&self, before: &User) -> bool {
+        let keeps_passwords = !before.nopass && before.passwords.iter().all(|hash| self.passwords.contains(hash));
+        let keeps_rights = self.is_free() || before.all_selectors().all(|old| self.all_selectors().any(|it| it == old));
+        self.on >= before.on && (self.nopass || keeps_passwords) && keeps_rights
+    }
+
+    /// The rules that make an equal user out of a new one.
+    pub(crate) fn rules(&self) -> Vec<Vec<u8>> {
+        let selectors = self.selectors.iter().map(|selector| [b"(", &selector.describe_within()[..], b")"].concat());
+        self.root_rules().into_iter().chain(selectors).collect()
+    }
+
     /// Applies one rule. On error the user may be half changed: the caller drops it.
     pub(crate) fn apply(&mut self, rule: &[u8], words: Vocabulary<'_>) -> Result<(), RuleError> {
         let hash = |hex| PasswordHash::from_hex(hex).ok_or(RuleError::PasswordHash);

@@ -27,6 +27,8 @@ pub struct UserId(pub u32);
 impl UserId {
     /// The default user's.
     pub const DEFAULT: UserId = UserId(0);
+    /// That of the user of `member-password`, which has no place in the table.
+    pub const MEMBER: UserId = UserId(u32::MAX);
 }
 
 /// Places in a shelf.
@@ -46,12 +48,15 @@ pub struct Users {
     /// How many users there are to whom something is forbidden.
     restricted: usize,
     digest: u16,
+    member: Option<Arc<User>>,
+    /// The table may be outdated, so only the member is admitted.
+    is_gated: bool,
 }
 
 impl Default for Users {
     fn default() -> Self {
-        let mut users =
-            Users { names: Names::default(), slots: Vec::new(), vacant: Vec::new(), free: 0, restricted: 0, digest: 0 };
+        let (names, slots, vacant, member) = Default::default();
+        let mut users = Users { names, slots, vacant, free: 0, restricted: 0, digest: 0, member, is_gated: false };
         users.put(User::unrestricted());
         users
     }
@@ -94,6 +99,26 @@ impl Users {
         users
     }
 
+    /// The same with a member of this name, which has all rights and these space-separated passwords, or without one.
+    pub fn with_member(&self, name: &[u8], passwords: Option<&[u8]>) -> Self {
+        Users { member: passwords.map(|passwords| Arc::new(User::member(name, passwords))), ..self.clone() }
+    }
+
+    /// The same, admitting only the member or all users.
+    pub fn with_gate(&self, is_gated: bool) -> Self {
+        Users { is_gated, ..self.clone() }
+    }
+
+    /// Whether only the member is admitted.
+    pub fn is_gated(&self) -> bool {
+        self.is_gated
+    }
+
+    /// The member, if this is its name.
+    pub fn member_named(&self, name: &[u8]) -> Option<&User> {
+        self.member.as_deref().filter(|member| member.name == name)
+    }
+
     /// The default user.
     pub fn default_user(&self) -> &User {
         self.get(UserId::DEFAULT).expect("there is always a default user")
@@ -102,12 +127,16 @@ impl Users {
     /// Whether a new connection may run commands at once.
     pub fn open(&self) -> bool {
         let user = self.default_user();
-        user.nopass && user.on
+        user.nopass && user.on && !self.is_gated
     }
 
-    /// The user that is let in by this name and password.
+    /// The user that is let in by this name and password. The member may give its password and the previous one,
+    /// separated by a space, so that a node logs in with one command whichever of them its peer knows.
     pub fn authenticate(&self, name: &[u8], password: &[u8]) -> Option<UserId> {
-        let id = self.id(name)?;
+        if let Some(member) = self.member_named(name) {
+            return password.splitn(2, |byte| *byte == b' ').any(|it| member.accepts(it)).then_some(UserId::MEMBER);
+        }
+        let id = self.id(name).filter(|_| !self.is_gated)?;
         self.get(id)?.accepts(password).then_some(id)
     }
 
@@ -124,7 +153,10 @@ impl Users {
     /// A user.
     pub fn get(&self, id: UserId) -> Option<&User> {
         let place = id.0 as usize;
-        self.slots.get(place / SHELF)?.get(place % SHELF)?.as_deref()
+        match self.slots.get(place / SHELF) {
+            Some(shelf) => shelf.get(place % SHELF)?.as_deref(),
+            None => self.member.as_deref().filter(|_| id == UserId::MEMBER),
+        }
     }
 
     /// A user by its name.
@@ -207,7 +239,7 @@ impl Users {
                 users.put(User::unrestricted());
             }
         }
-        all.into_iter().for_each(|user| users.put(user));
+        all.into_iter().filter(|user| self.named(&user.name) != Some(user)).for_each(|user| users.put(user));
         users
     }
 

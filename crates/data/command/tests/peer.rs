@@ -203,6 +203,8 @@ const OWN: &[&str] = &[
     "archive|takeover",
     "client|durability",
     "cluster|aside",
+    "config|unshare",
+    "syncconfig",
     "durability",
     "durability|force",
     "durability|help",

@@ -40,6 +40,8 @@ pub enum Effect {
     AofGarbage,
     /// The password of the default user.
     Password,
+    /// The passwords of the user `_member`.
+    MemberPassword,
     /// How much of the stream is kept for replicas that come back.
     Backlog,
     /// Whether a primary refuses writes until it is told its role.

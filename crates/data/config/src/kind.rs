@@ -24,7 +24,7 @@ pub(crate) use lists::{
 };
 pub(crate) use number::{hertz, int, memory, octal, optional_int, real, share, signed_memory};
 pub(crate) use peers::{check_site_name, peers};
-pub(crate) use text::{YES_NO, anything, directory, optional_text, text};
+pub(crate) use text::{YES_NO, anything, directory, optional_text, passwords, text};
 
 pub use choice::ShutdownFlags;
 pub use lists::{Endpoint, OutputBufferLimit, OutputBufferLimits, SavePoint, Seed};

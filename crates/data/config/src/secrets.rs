@@ -92,13 +92,15 @@ fn behind_includes(text: &[u8]) -> BTreeMap<usize, Key> {
     lines[last..].iter().filter_map(|line| Some((line.number, credential(&line.words)?.0))).collect()
 }
 
-fn credential(words: &[Vec<u8>]) -> Option<(Key, &[u8])> {
+fn credential(words: &[Vec<u8>]) -> Option<(Key, Vec<u8>)> {
     match words {
-        [name, value] => directives::find(name).filter(|it| it.flags.sensitive).map(|it| (it.name.into(), &value[..])),
         [name, option, primary @ .., value] if name.eq_ignore_ascii_case(b"sentinel") => {
             let option = option.to_ascii_lowercase();
             matches!(&option[..], b"auth-pass" | b"auth-user" | b"sentinel-pass" | b"sentinel-user")
-                .then(|| ([option, primary.concat()].join(&b' '), &value[..]))
+                .then(|| ([option, primary.concat()].join(&b' '), value.clone()))
+        }
+        [name, values @ ..] if !values.is_empty() => {
+            directives::find(name).filter(|it| it.flags.sensitive).map(|it| (it.name.into(), values.join(&b' ')))
         }
         _ => None,
     }

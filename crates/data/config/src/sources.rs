@@ -20,6 +20,17 @@ pub struct Sources {
     /// The `user` and `sentinel` lines in it.
     declared: Arc<Vec<Line>>,
     pub(crate) secrets: Arc<Secrets>,
+    pub(crate) named: Named,
+}
+
+/// The directives that a file or flag has set. A line that states a default makes no other configuration.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Named(pub Arc<Vec<&'static str>>);
+
+impl PartialEq for Named {
+    fn eq(&self, _: &Named) -> bool {
+        true
+    }
 }
 
 impl Sources {
@@ -31,7 +42,13 @@ impl Sources {
             included: Arc::new(included),
             declared: Arc::new(declared),
             secrets: Arc::new(secrets),
+            named: Named::default(),
         }
+    }
+
+    /// Whether a file or flag has set this directive.
+    pub fn names(&self, directive: &str) -> bool {
+        self.named.0.contains(&directive)
     }
 
     /// Whether there is no included file.

@@ -8,6 +8,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod agreement;
 mod export;
 pub mod fanout;
 mod migrations;

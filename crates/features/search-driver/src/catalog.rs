@@ -18,6 +18,11 @@ use crate::error;
 /// The epoch, the number of indexes and dictionaries, and a checksum, big-endian, so that it compares as bytes.
 pub type Stamp = Vec<u8>;
 
+/// Offers an encoded catalog to another node.
+pub fn sync_command(catalog: Vec<u8>, base: Option<&Stamp>) -> Vec<Vec<u8>> {
+    [b"FT._SYNC".to_vec(), catalog].into_iter().chain(base.cloned()).collect()
+}
+
 #[derive(Clone, Default, PartialEq)]
 pub struct Catalog {
     /// Grows with each change in a cluster.

@@ -11,7 +11,6 @@
 //! | [`commands`] | The handlers |
 #![forbid(unsafe_code)]
 
-mod announcer;
 mod builder;
 mod catalog;
 pub mod commands;

@@ -1,11 +1,14 @@
 //! The indexes of a server. The set changes only under the global lock, and follows the keys as the change feed's observer.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use cluster::{Slot, View as ClusterView};
+use cluster::View as ClusterView;
+use cluster_driver::agreement::Announcer;
+use cluster_driver::fanout::peers::has_slots;
 use engine::Engine;
 use keyspace::feed::{KeyChange, Observer};
 use keyspace::{Account, Db, DbIndex, Shard, ShardId, Space};
@@ -19,8 +22,7 @@ use search::engine::vocabulary::Dictionaries;
 use search::engine::{Definition, stored};
 use value::extension::AuxRecord;
 
-use crate::announcer::Announcer;
-use crate::catalog::{Catalog, Stamp};
+use crate::catalog::{Catalog, Stamp, sync_command};
 use crate::cursors::Cursors;
 use crate::linker::Linker;
 use crate::live::{Live, Resources, Status};
@@ -118,11 +120,6 @@ pub struct Search {
     pub(crate) announcer: Announcer,
 }
 
-/// Whether this node's shard owns slots. Only the catalogs of such nodes count in a cluster.
-pub(crate) fn has_slots(view: &ClusterView) -> bool {
-    Slot::all().any(|slot| view.is_my_shards(slot))
-}
-
 impl Search {
     /// Adds it to a server.
     pub fn attach(features: &mut Features, engine: &Engine, platform: &Platform) {
@@ -214,7 +211,13 @@ impl Feature for Search {
             let installed = self.installed();
             self.cursors.close_idle(server.monotonic_ms());
             self.linker.start(&self.resources.platform, installed.contents());
-            self.announcer.tick(server, &installed.catalog, &installed.stamp);
+            let catalog = &installed.catalog;
+            if *catalog != Catalog::default() {
+                // The base is above the stamps of all earlier epochs, and below those of this one, so a flushed node declines.
+                let (base, encoded) = (catalog.epoch.to_be_bytes().to_vec(), LazyCell::new(|| catalog.encode()));
+                let offer = |insists: bool| sync_command((*encoded).clone(), (!insists).then_some(&base));
+                self.announcer.tick(server, &installed.stamp, offer);
+            }
             // It notes the end of a rebuild.
             self.unready();
         }

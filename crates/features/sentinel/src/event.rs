@@ -176,6 +176,8 @@ pub struct Own {
     pub port: u16,
     /// `requirepass`, which authenticates us with other Sentinels when there is no `sentinel-pass`. Empty: none.
     pub requirepass: Vec<u8>,
+    /// `member-password`, which authenticates us wherever there is no `auth-pass` or `sentinel-pass`.
+    pub member_password: Option<Vec<u8>>,
     pub log_level: Option<LogLevel>,
 }
 

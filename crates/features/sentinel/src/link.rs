@@ -391,11 +391,14 @@ impl Sentinel {
     }
 
     fn credentials(&self, id: InstanceId) -> Credentials {
-        if !self.instance(id).is_sentinel() {
-            return self.group_of(id).auth.clone();
+        let is_sentinel = self.instance(id).is_sentinel();
+        let given = if is_sentinel { &self.auth } else { &self.group_of(id).auth };
+        if let (None, Some(passwords)) = (&given.password, &self.own.member_password) {
+            let user = Some(config::directives::security::MEMBER_USER.to_vec());
+            return Credentials { user, password: Some(passwords.clone()), former: None };
         }
-        if self.auth.password.is_some() {
-            return self.auth.clone();
+        if !is_sentinel || given.password.is_some() {
+            return given.clone();
         }
         // Sentinels of one deployment may share one password for both directions.
         let shared = Some(self.own.requirepass.clone()).filter(|password| !password.is_empty());

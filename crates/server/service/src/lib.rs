@@ -8,8 +8,10 @@
 //! | [`sync_checks`] | What a cluster node checks at both ends of a replication link |
 //! | [`sync_guard`] | What `repl-sync-guard` checks there |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
-//! | [`replica`] | Applies what the primary sends |
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
+//! | [`reconfigure`] | Puts another configuration or other users into effect |
+//! | [`shared`] | Users and directives that belong to the deployment |
+//! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
 //! | [`info`] | `INFO` and the metrics |
@@ -23,7 +25,9 @@ pub mod defrag;
 pub mod drive;
 pub mod features;
 pub mod info;
+pub mod reconfigure;
 pub mod replica;
+pub mod shared;
 pub mod shutdown;
 pub mod sync_checks;
 pub mod sync_guard;

@@ -22,7 +22,6 @@ use engine::Clock;
 use journal::ReplId;
 use keyspace::{Db, UnixMillis};
 use node::cluster::ClusterNode;
-use node::control::Control;
 use node::server::{LogLevel, Server};
 use node::worker::Worker;
 use node::worker::{NoTurn, Turn};
@@ -36,6 +35,7 @@ use session::{Client, ClientInfo};
 use value::Value;
 
 use crate::drive::cron;
+use crate::shared::SharedConfig;
 
 #[cfg(test)]
 mod cluster;
@@ -264,20 +264,14 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
     let config = Arc::new(self::config(config));
     let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
+    let (users, registry) = (node::users::with_member(&users, &config), Registry::new(Mode::Server));
+    let (shared, mut control) = SharedConfig::open(config.clone(), users, &registry, &platform).expect("no file");
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform).expect("a new node"));
-    let mut control = Control::new(config, Arc::new(users));
     control.cluster = member.as_ref().map(ClusterNode::view);
     let mut server = crate::features::attach(control, shards, &platform, |control| {
-        Server::new(
-            control,
-            threads,
-            threads + 1,
-            shards,
-            platform.clone(),
-            Registry::new(Mode::Server),
-            &crate::commands::ALL,
-        )
+        Server::new(control, threads, threads + 1, shards, platform.clone(), registry, &crate::commands::ALL)
     });
+    server.features.attach(Arc::new(shared));
     server.cluster = member;
     server.files.monitor = monitor;
     (server, Machine { notes, disk, clock })

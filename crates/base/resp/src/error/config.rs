@@ -23,6 +23,64 @@ pub fn set_failed(name: &[u8], reason: &str) -> Error {
     }
 }
 
+/// Errors of `shared-config` and `member-password`.
+pub mod shared {
+    use super::{Error, naming};
+
+    pub const OFF: Error = Error::fixed("ERR This node does not have shared-config yes");
+    pub const IN_MULTI: Error = Error::fixed("ERR The shared configuration cannot be changed inside a transaction");
+    pub const MIXED: Error = Error::fixed("ERR Shared and local directives cannot be set in one CONFIG SET");
+    pub const TOO_LARGE: Error = Error::fixed("ERR The shared configuration would exceed 1 MB");
+    pub const MALFORMED: Error = Error::fixed("ERR The shared configuration is malformed");
+    pub const RESERVED_USER: Error = Error::fixed("ERR The user _member is defined by member-password only");
+    pub const LOCK_OUT: Error =
+        Error::fixed("ERR Restricting the default user could lock out other nodes; set member-password on all first");
+    pub const NOT_ADMIN: Error = Error::fixed("NOPERM This needs the right to run ACL SETUSER");
+    pub const GATED: Error =
+        Error::fixed("LOADING This node cannot confirm that its users are current, and admits only _member");
+    pub const OTHER_HISTORY: Error = Error::fixed("ERR This node has another replication ID");
+    pub const CONTENDED: Error = Error::fixed("TRYAGAIN other changes have come first");
+
+    pub fn not_shareable(name: &[u8]) -> Error {
+        naming("ERR '", name, "' is neither 'users' nor a shared directive")
+    }
+
+    pub fn unknown_rule(user: &[u8]) -> Error {
+        naming("ERR This node does not know a rule of the shared user '", user, "'")
+    }
+
+    pub fn not_sharing(node: &str) -> Error {
+        naming("ERR Node ", node.as_bytes(), " does not have shared-config yes")
+    }
+
+    /// A later attempt may succeed.
+    pub fn not_now(why: &str) -> Error {
+        Error::composed(&[b"TRYAGAIN ", why.as_bytes()])
+    }
+
+    /// A node has taken an offer, and cannot confirm it yet.
+    pub fn pending(why: &str) -> Error {
+        Error::composed(&[b"UNCONFIRMED ", why.as_bytes()])
+    }
+
+    /// One of those two, as another node reports it.
+    pub fn at_node(node: &str, error: &Error) -> Error {
+        Error::composed(&[error.code(), b" node ", node.as_bytes(), b": ", error.message()])
+    }
+
+    pub fn not_applied(why: &Error) -> Error {
+        Error::composed(&[b"ERR The change was not applied: ", why.message()])
+    }
+
+    pub fn unknown_outcome(why: &Error) -> Error {
+        Error::composed(&[b"UNCONFIRMED The change may have taken effect on some nodes; repeat it: ", why.message()])
+    }
+
+    pub fn unconfirmed(why: &Error) -> Error {
+        Error::composed(&[b"UNCONFIRMED The change has taken effect, but may not last; repeat it: ", why.message()])
+    }
+}
+
 /// Why a value is refused.
 pub mod reason {
     pub const YES_OR_NO: &str = "argument must be 'yes' or 'no'";

@@ -55,7 +55,7 @@ use crate::turn::{Now, Turn};
 /// The directives that migrations read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MigrationConfig {
-    /// The arguments of `AUTH`: `primaryuser` and `primaryauth`. Empty if no password is set.
+    /// The arguments of `AUTH`, from `member-password` or `primaryauth`. Empty if no password is set.
     pub credentials: Vec<Vec<u8>>,
     /// `repl-timeout`, in milliseconds.
     pub timeout_ms: i64,

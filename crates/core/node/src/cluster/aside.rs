@@ -465,12 +465,9 @@ fn ask(host: &dyn Host, control: &Control, aside: &Aside, question: Question) {
     let Question { host: owner, port, db, slots, names, .. } = question;
     let mut requests = Vec::new();
     names.iter().for_each(|name| encode::command(&mut requests, &[b"EXISTS", &name[..]]));
-    let replication = &control.config.replication;
     let mut auth = Vec::new();
-    match (&replication.primaryuser, &replication.primaryauth) {
-        (Some(user), Some(password)) => encode::command(&mut auth, &[b"AUTH", &user[..], password]),
-        (None, Some(password)) => encode::command(&mut auth, &[b"AUTH", &password[..]]),
-        _ => {}
+    if let Some(login) = control.config.peer_logins().next() {
+        encode::command(&mut auth, &[vec![b"AUTH".to_vec()], login].concat());
     }
     let order = Order {
         host: owner,

@@ -160,6 +160,18 @@ pub(crate) fn append_get_ack(server: &Server) {
     append_raw(server, GET_ACK);
 }
 
+/// Appends a record and asks the replicas to acknowledge it. Returns its end. The caller has the global lock, and this
+/// server is a primary.
+pub fn append_record(server: &Server, kind: journal::RecordKind, payload: &[u8]) -> u64 {
+    if !server.journal.is_awake() {
+        return 0;
+    }
+    append_raw(server, &kind.encode(payload));
+    let end = server.journal.end().0;
+    append_get_ack(server);
+    end
+}
+
 /// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the global lock, and this
 /// server is a primary.
 pub fn append_take_over(server: &Server, heir: &[u8], force: bool) {

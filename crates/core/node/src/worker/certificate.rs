@@ -8,7 +8,7 @@ use resp::error;
 use session::Client;
 
 use crate::run::Executor;
-use crate::run::admission::limits;
+use crate::run::admission::{limits, login};
 use crate::run::effects::denials;
 
 /// Lets a new client in as the first user that its certificate names and that is on. If there is none, it is told by `ACL LOG`,
@@ -22,6 +22,10 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
         AuthClientsUser::CommonName => common.into_iter().collect(),
         AuthClientsUser::Uri => uris.iter().map(Vec::as_slice).filter(|uri| !uri.contains(&0)).collect(),
     };
+    // The client stays connected, because it may be a peer that logs in as `_member`.
+    if login::check(executor.server, &control).is_err() {
+        return;
+    }
     let user = names.iter().find(|name| control.users.named(name).is_some_and(|user| user.on));
     match user.and_then(|name| Some((control.users.id(name)?, *name))) {
         Some((_, name)) if !limits::has_room(executor, &client.info, name) => {

@@ -62,7 +62,8 @@ impl Aof {
         let (dir, _) = place(&*disk, config)?;
         let path = dir.join(format!("temp-received-{}.rdb", self.platform.host.process().pid));
         let base = self.base();
-        let how = Making { temporary: None, in_steps: config.aof.aof_rewrite_incremental_fsync, like: base.as_deref() };
+        let how =
+            Making { in_steps: config.aof.aof_rewrite_incremental_fsync, like: base.as_deref(), ..Making::default() };
         Ok(Some(Receiving { file: disk.create(&path, how)?, received: Received { disk, path, digest: 0 } }))
     }
 

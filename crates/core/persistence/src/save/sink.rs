@@ -48,7 +48,9 @@ impl<'a> SaveSink<'a> {
         stand_in: Option<Box<dyn StandIn>>,
     ) -> DiskResult<Self> {
         let (platform, config) = (&persistence.platform, owner.config());
-        let create = |path, temporary, in_steps, like| platform.disk.create(path, Making { temporary, in_steps, like });
+        let create = |path, temporary, in_steps, like| {
+            platform.disk.create(path, Making { temporary, in_steps, like, is_private: false })
+        };
         let (in_steps, base) = (config.snapshot.rdb_save_incremental_fsync, persistence.aof.base());
         // The name that administrators look for after a crash.
         let temporary =

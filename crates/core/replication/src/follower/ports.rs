@@ -161,6 +161,11 @@ pub trait Local {
     /// Ends the snapshot. If it was loaded, it replaces the data, and the stream continues at its position.
     fn end_snapshot(&mut self) -> Result<(), LinkError>;
 
+    /// Whether the stream waits for the primary's shared configuration. Nothing is applied or acknowledged meanwhile.
+    fn awaits_shared_config(&self) -> bool;
+    /// Installs and saves that configuration if it has arrived.
+    fn poll_shared_config(&mut self) -> Result<(), LinkError>;
+
     /// How many operations the next batch should have at most. `is_behind`: much of the stream has arrived at once, or has waited.
     fn batch_size(&mut self, is_behind: bool) -> usize;
     /// Applies and takes the operations of the batch, but none while clients are paused. Locks may be kept for the next batch. Returns

@@ -35,6 +35,17 @@ pub static ROWS: &[Row] = &[
         .args(&[block("data", &[string("parameter"), string("value")]).multiple()])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .history(&[("7.0.0", "Takes several settings.")]),
+    Row::new("config|unshare", Group::Server, "9.1.0", 3)
+        .summary("Return the users or a directive from the shared configuration to each node's files")
+        .complexity("O(N), N = size of the shared configuration.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .args(&[string("item")]),
+    Row::new("syncconfig", Group::Server, "9.1.0", -2)
+        .summary("Offer the shared configuration to this node (internal)")
+        .complexity("O(N), N = size of the shared configuration.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .syscmd()
+        .args(&[string("value"), string("base").optional()]),
     Row::new("debug", Group::Server, "1.0.0", -2)
         .summary("Debugging commands for developers and test suites")
         .complexity("Depends on the subcommand.")

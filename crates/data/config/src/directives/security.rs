@@ -1,7 +1,7 @@
 //! Who may connect, and what may be changed from afar.
 
-use super::LONG_MAX;
-use crate::kind::{anything, choice, int, optional_text, text};
+use super::{Config, LONG_MAX};
+use crate::kind::{YES_NO, anything, choice, int, optional_text, passwords, text};
 
 choice! {
     /// Whether, and to whom, something dangerous is allowed.
@@ -51,6 +51,11 @@ section! {
     /// Password of the default user.
     requirepass: Option<Vec<u8>> = None => "requirepass", optional_text(anything), [sensitive],
         takes Password;
+    /// Password of the user `_member`, as which replicas, cluster nodes and Sentinels log in. During a rotation, the
+    /// previous password follows as a second word.
+    member_password: Option<Vec<u8>> = None => "member-password", passwords(), [sensitive], takes MemberPassword;
+    /// Whether ACL users and shared directives belong to the deployment, so that a change on one node applies to all.
+    shared_config: bool = false => "shared-config", YES_NO, [immutable, restatable];
     /// File that defines ACL users. It cannot be combined with `user` directives.
     aclfile: Vec<u8> = Vec::new() => "aclfile", text(anything), [immutable, per_host];
     /// Maximum entries in `ACL LOG`.
@@ -65,4 +70,17 @@ section! {
     /// Which clients may use `MODULE`.
     enable_module_command: ProtectedAction = ProtectedAction::No => "enable-module-command", choice(), [immutable],
         accepted "Modules cannot be loaded.";
+}
+
+/// The user that `member-password` defines.
+pub const MEMBER_USER: &[u8] = b"_member";
+
+impl Config {
+    /// The arguments of `AUTH` with which this server may log in to another node, the preferred ones first: those of
+    /// `member-password`, then those of `primaryuser` and `primaryauth`.
+    pub fn peer_logins(&self) -> impl Iterator<Item = Vec<Vec<u8>>> {
+        let (member, it) = (&self.security.member_password, &self.replication);
+        let member = member.iter().map(|passwords| vec![MEMBER_USER.to_vec(), passwords.clone()]);
+        member.chain(it.primaryauth.iter().map(|password| it.primaryuser.iter().chain([password]).cloned().collect()))
+    }
 }

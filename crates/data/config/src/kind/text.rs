@@ -85,6 +85,34 @@ impl Kind for OptionalText {
     }
 }
 
+pub(crate) struct Passwords;
+
+/// No password, one, or one and its predecessor. The value has them joined by a space.
+pub(crate) const fn passwords() -> Passwords {
+    Passwords
+}
+
+impl Kind for Passwords {
+    type Value = Option<Vec<u8>>;
+    const TAKES_WORDS: bool = true;
+
+    fn parse(&self, words: &[Vec<u8>], _: Given<'_, Self::Value>) -> Result<Self::Value, Reason> {
+        let all = words.iter().flat_map(|word| word.split(|byte| *byte == b' ')).filter(|word| !word.is_empty());
+        match all.collect::<Vec<_>>() {
+            all if all.len() > 2 => Err(Reason::fixed("expected a password, and at most one previous password")),
+            all => Ok((!all.is_empty()).then(|| all.join(&b' '))),
+        }
+    }
+
+    fn show(&self, value: &Self::Value) -> Vec<u8> {
+        value.clone().unwrap_or_default()
+    }
+
+    fn lines(&self, name: &str, value: &Self::Value, default: &Self::Value) -> Vec<RewriteLine> {
+        optional_text(anything).lines(name, value, default)
+    }
+}
+
 /// The working directory. It is always written, as the absolute path that the caller has put here, because a
 /// relative one would mean another place at the next start.
 pub(crate) struct Directory;

@@ -16,7 +16,7 @@ pub(crate) fn unreachable(node: &str, why: &str) -> Error {
 }
 
 pub(crate) fn denied(node: &str, why: &[u8]) -> Error {
-    let advice = b" refused this node's request; check primaryuser and primaryauth: ";
+    let advice = b" refused this node's request; check primaryuser and primaryauth, or member-password: ";
     Error::composed(&[b"ERR Node ", node.as_bytes(), advice, why])
 }
 

@@ -4,7 +4,8 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{NodeIndex, View, ViewNode};
+use cluster::{NodeIndex, Slot, View, ViewNode};
+use config::Config;
 use node::control::Control;
 use node::run::task::{Lock, Task};
 use platform::sockets::{Peer, PeerRequest};
@@ -31,25 +32,52 @@ pub fn owners(view: &View) -> Vec<NodeIndex> {
     owners
 }
 
-/// A request on which the node may work for `work_ms`. It logs in as a replica would, or else with `requirepass`.
-pub fn request(control: &Control, node: &ViewNode, words: &[&[u8]], work_ms: u64) -> PeerRequest {
-    let (config, mut auth, mut command) = (&control.config, Vec::new(), Vec::new());
-    match (&config.replication.primaryuser, &config.replication.primaryauth, &config.security.requirepass) {
-        (Some(user), Some(password), _) => encode::command(&mut auth, &[b"AUTH", &user[..], password]),
-        (None, Some(password), _) | (_, None, Some(password)) => {
-            encode::command(&mut auth, &[b"AUTH", &b"default"[..], password]);
-        }
-        (_, None, None) => {}
-    }
-    encode::command(&mut command, words);
-    let peer = Peer {
+/// Whether this node's shard owns slots.
+pub fn has_slots(view: &View) -> bool {
+    Slot::all().any(|slot| view.is_my_shards(slot))
+}
+
+/// The `AUTH` commands for another node: those of a replica, or else `requirepass`.
+pub fn logins(config: &Config) -> Vec<Vec<u8>> {
+    let own = config.security.requirepass.iter().filter(|_| config.replication.primaryauth.is_none());
+    let command = |login: Vec<Vec<u8>>| {
+        let user = (login.len() == 1).then(|| b"default".to_vec());
+        let mut bytes = Vec::new();
+        encode::command(&mut bytes, &[vec![b"AUTH".to_vec()], Vec::from_iter(user), login].concat());
+        bytes
+    };
+    // A node that does not know `_member` may need no password.
+    let none = config.security.member_password.iter().map(|_| Vec::new());
+    config.peer_logins().chain(own.map(|password| vec![password.clone()])).map(command).chain(none).collect()
+}
+
+/// How to reach a node of the cluster.
+pub fn peer(config: &Config, node: &ViewNode) -> Peer {
+    Peer {
         host: String::from_utf8_lossy(&node.ip).into_owned(),
         port: if config.tls.cluster { node.tls_port } else { node.port },
+        is_upstream: false,
         source: config.network.bind_source_addr.clone(),
-        auth,
-    };
-    let timeout = Duration::from_millis(work_ms.saturating_add(config.cluster.node_timeout.max(1000)));
+        logins: logins(config),
+    }
+}
+
+/// How long a node may be silent that has no long work to do.
+pub fn timeout(config: &Config) -> Duration {
+    Duration::from_millis(config.cluster.node_timeout.max(1000))
+}
+
+/// A command for a peer.
+pub fn request_to(peer: Peer, words: &[impl AsRef<[u8]>], timeout: Duration) -> PeerRequest {
+    let mut command = Vec::new();
+    encode::command(&mut command, words);
     PeerRequest { peer, command, timeout }
+}
+
+/// A request on which the node may work for `work_ms`.
+pub fn request(control: &Control, node: &ViewNode, words: &[&[u8]], work_ms: u64) -> PeerRequest {
+    let config = &control.config;
+    request_to(peer(config, node), words, timeout(config).saturating_add(Duration::from_millis(work_ms)))
 }
 
 /// Sends a request at once. Its reply is a bulk string.

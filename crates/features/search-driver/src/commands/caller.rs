@@ -24,7 +24,7 @@ type Access = Box<dyn Fn(&[u8], bool) -> bool + Send + Sync>;
 
 pub type Answered = Result<Reply, Error>;
 
-pub struct Caller {
+pub(crate) struct Caller {
     pub task: Task,
     /// The command's name in the table.
     pub name: &'static str,

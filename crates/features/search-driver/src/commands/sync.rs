@@ -1,24 +1,22 @@
-//! Agreement on the catalog of a cluster.
-//!
-//! A change reads the catalogs of all slot owners, edits the newest, and offers the result to the owner of the lowest slot. That
-//! node refuses it if another change has come first. Then it goes to the others.
+//! The catalog of a cluster, as a subject of [`cluster_driver::agreement`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use cluster::{NodeIndex, View, ViewNode};
+use cluster_driver::agreement::{self, Owner, Subject, Words};
 use cluster_driver::fanout::error::MALFORMED;
-use cluster_driver::fanout::peers;
+use cluster_driver::fanout::peers::{self, has_slots};
 use keyspace::DbIndex;
-use node::control::Control;
-use node::run::task::Lock;
+use node::run::task::{Lock, Task};
+use platform::sockets::Peer;
 use resp::Error;
 use resp::error::common::wrong_arity;
 use search::engine::Definition;
 
 use super::caller::{Answered, Caller, search};
-use crate::catalog::{Catalog, Stamp};
+use crate::catalog::{Catalog, Stamp, sync_command};
 use crate::error;
-use crate::state::{Installed, has_slots};
+use crate::state::Installed;
 
 /// A larger catalog is decoded on another thread.
 const INLINE_BYTES: usize = 32 * 1024;
@@ -51,39 +49,64 @@ where
     }
 }
 
+impl Subject for Caller {
+    type Value = Installed;
+
+    fn task(&self) -> &Task {
+        &self.task
+    }
+
+    fn timeout(&self) -> Duration {
+        peers::timeout(&self.control.config)
+    }
+
+    fn stamp(value: &Installed) -> Stamp {
+        value.stamp.clone()
+    }
+
+    async fn own(&self) -> Result<Arc<Installed>, Error> {
+        Ok(self.current().await)
+    }
+
+    fn question(known: Option<&Installed>) -> Words {
+        // Release 0.4.0 takes no stamp, and its catalogs are small.
+        let stamp = known.filter(|it| it.catalog.is_extended()).map(Self::stamp);
+        [b"FT._CATALOG".to_vec()].into_iter().chain(stamp).collect()
+    }
+
+    async fn decode(&self, reply: Vec<u8>) -> Result<Installed, Error> {
+        decode(self, reply).await.map(Installed::bare)
+    }
+
+    fn offer(value: &Installed, base: Option<&Stamp>) -> Words {
+        sync_command(value.catalog.encode(), base)
+    }
+
+    async fn accept(&self, value: Arc<Installed>, base: Option<Stamp>) -> Result<Stamp, Error> {
+        Ok(accept(self, value.catalog.clone(), base).await)
+    }
+
+    fn explain(_: &Peer, error: Error) -> Error {
+        let is_outdated = [MALFORMED, wrong_arity("ft._catalog")].iter().any(|it| it.text() == error.text());
+        if is_outdated { error::OUTDATED_NODE } else { error }
+    }
+}
+
+async fn owners(caller: &Caller) -> Result<Vec<Owner>, Error> {
+    let (control, view) = peers::current(&caller.task).await?;
+    Ok(agreement::owners(&control.config, &view))
+}
+
 /// The newest catalog of any shard. Other primaries that have an older one are sent it.
 pub async fn newest(caller: &Caller) -> Result<Arc<Installed>, Error> {
     if !caller.is_cluster_wide() {
         return Ok(caller.current().await);
     }
-    let (control, view) = peers::current(&caller.task).await?;
-    let ask = |node, words: &[&[u8]]| peers::ask(&caller.task, peers::request(&control, view.node(node), words, 0));
-    let (own, mut requests, mut catalogs) = (caller.current().await, Vec::new(), Vec::new());
-    // Release 0.4.0 takes no stamp, and its catalogs are small.
-    let question = [&b"FT._CATALOG"[..], &own.stamp];
-    let question = &question[..1 + usize::from(own.catalog.is_extended())];
-    let outdated =
-        |error: Error| if error.text() == wrong_arity("ft._catalog").text() { error::OUTDATED_NODE } else { error };
-    for node in peers::owners(&view) {
-        requests.push((node, (node != view.my_index()).then(|| ask(node, question))));
-    }
-    for (node, request) in requests {
-        let catalog = match request {
-            Some(request) => match request.await.map_err(outdated)? {
-                bytes if bytes.is_empty() => own.clone(),
-                bytes => Arc::new(Installed::bare(decode(caller, bytes).await?)),
-            },
-            None => caller.current().await,
-        };
-        catalogs.push((node, catalog));
-    }
-    let newest =
-        catalogs.iter().map(|(_, it)| it).max_by_key(|it| &it.stamp).ok_or(resp::error::cluster::NOT_SERVED)?.clone();
-    for (node, catalog) in catalogs {
+    let owners = owners(caller).await?;
+    let (newest, others) = agreement::newest(caller, &owners).await?;
+    for at in others {
         // This node asks itself too, because a write has to pass admission.
-        if catalog.stamp != newest.stamp {
-            drop(ask(node, &[b"FT._SYNC", &newest.catalog.encode()]));
-        }
+        drop(agreement::ask(caller, &owners[at].peer, &Caller::offer(&newest, None)));
     }
     Ok(newest)
 }
@@ -92,10 +115,8 @@ pub async fn newest(caller: &Caller) -> Result<Arc<Installed>, Error> {
 pub async fn newest_writable(caller: &Caller) -> Result<Arc<Installed>, Error> {
     let newest = newest(caller).await?;
     if caller.is_cluster_wide() {
-        let (control, view) = peers::current(&caller.task).await?;
-        for node in peers::owners(&view) {
-            offer(caller, &control, &view, node, &newest.catalog, None).await?;
-        }
+        let owners = owners(caller).await?;
+        agreement::offer(caller, &owners, &newest, None).await.into_iter().try_for_each(|it| it.map(drop))?;
     }
     Ok(newest)
 }
@@ -103,52 +124,20 @@ pub async fn newest_writable(caller: &Caller) -> Result<Arc<Installed>, Error> {
 /// Makes `catalog` the successor of `base` on all shards. False if another change has come first. It fails before any change
 /// if a node could not store it.
 pub async fn publish(caller: &Caller, mut catalog: Catalog, base: &Installed) -> Result<bool, Error> {
-    let ((control, view), stamp) = (peers::current(&caller.task).await?, &base.stamp);
+    let owners = owners(caller).await?;
     if catalog.is_extended() && !base.catalog.is_extended() {
-        for node in peers::owners(&view).into_iter().filter(|node| *node != view.my_index()) {
-            send(caller, &control, view.node(node), &base.catalog.encode_extended(), None).await?;
+        let probe = sync_command(base.catalog.encode_extended(), None);
+        for owner in &owners {
+            if !owner.is_me {
+                agreement::ask(caller, &owner.peer, &probe).await?;
+            }
         }
     }
     let now = caller.task.locked(Lock::Nothing, |call| call.server.engine.now()).await;
     // A flush on release 0.4.0 adds 1. The time lets a change outrank one that a failover has lost.
     catalog.epoch = catalog.epoch.saturating_add(2).max(now.0 as u64);
-    let owners = peers::owners(&view);
-    let (first, others) = owners.split_first().ok_or(resp::error::cluster::NOT_SERVED)?;
-    if offer(caller, &control, &view, *first, &catalog, Some(stamp)).await? != catalog.stamp() {
-        return Ok(false);
-    }
-    for node in others {
-        // The change is made: the changed index answers no query until this node has caught up.
-        let _ = offer(caller, &control, &view, *node, &catalog, None).await;
-    }
-    Ok(true)
-}
-
-/// Returns the node's stamp afterwards.
-async fn offer(
-    caller: &Caller,
-    control: &Control,
-    view: &View,
-    node: NodeIndex,
-    catalog: &Catalog,
-    base: Option<&Stamp>,
-) -> Result<Stamp, Error> {
-    if node == view.my_index() {
-        return Ok(accept(caller, catalog.clone(), base.cloned()).await);
-    }
-    send(caller, control, view.node(node), &catalog.encode(), base).await
-}
-
-async fn send(
-    caller: &Caller,
-    control: &Control,
-    node: &ViewNode,
-    catalog: &[u8],
-    base: Option<&Stamp>,
-) -> Result<Stamp, Error> {
-    let words: Vec<&[u8]> = [&b"FT._SYNC"[..], catalog].into_iter().chain(base.map(Vec::as_slice)).collect();
-    let reply = peers::ask(&caller.task, peers::request(control, node, &words, 0)).await;
-    reply.map_err(|error| if error.text() == MALFORMED.text() { error::OUTDATED_NODE } else { error })
+    // Another owner may fail: the changed index answers no query until that node has caught up.
+    Ok(agreement::publish(caller, &owners, &Arc::new(Installed::bare(catalog)), &base.stamp).await?.is_some())
 }
 
 async fn decode(caller: &Caller, bytes: Vec<u8>) -> Result<Catalog, Error> {
@@ -163,7 +152,7 @@ async fn accept(caller: &Caller, catalog: Catalog, base: Option<Stamp>) -> Stamp
     let encoded = catalog.encode();
     let step = caller.task.locked(Lock::Global, move |call| {
         let (own, control) = (search(call).installed().stamp.clone(), call.control());
-        let is_newer = own < stamp && base.is_none_or(|base| own <= base);
+        let is_newer = agreement::is_newer(&stamp, &own, base.as_ref());
         if !obeys && !is_newer && control.cluster.as_deref().is_some_and(has_slots) {
             if stamp < own {
                 search(call).announcer.repeat();

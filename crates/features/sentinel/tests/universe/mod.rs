@@ -92,7 +92,7 @@ pub struct Universe {
 
 pub fn load(text: &[u8], seed: u64, now: Now) -> Result<Sentinel, String> {
     let loaded = config::load(text, Mode::Sentinel, &mut NoFiles).map_err(|error| error.to_string())?;
-    let own = Own { port: 26379, requirepass: Vec::new(), log_level: Some(LogLevel::Verbose) };
+    let own = Own { port: 26379, log_level: Some(LogLevel::Verbose), ..Own::default() };
     Sentinel::new(&loaded.sentinel, own, seed, now, &mut Hosts).map_err(|error| error.to_string())
 }
 

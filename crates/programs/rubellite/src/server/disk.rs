@@ -52,6 +52,7 @@ impl Disk for SystemDisk {
     fn create(&self, path: &Path, how: Making<'_>) -> Result<Box<dyn NewFile>> {
         let made = match how.temporary {
             Some(name) => Replacement::create_as(Path::new(name), path, how.in_steps),
+            None if how.is_private => Replacement::create_private(path),
             None => Replacement::create(path, how.in_steps),
         };
         let mut file = made.map_err(failed(Operation::Open, path))?;

@@ -1,5 +1,5 @@
-//! Sends the requests of cluster-wide queries to other nodes. Each request in flight has a thread and a connection, and both are
-//! reused.
+//! Sends the requests of cluster-wide queries and of the shared configuration to other nodes. Each request in flight has a
+//! thread and a connection, and both are reused.
 
 use std::io;
 use std::sync::Arc;
@@ -65,6 +65,8 @@ fn send(idle: &Arc<Mutex<Idle>>, request: PeerRequest) -> PeerReply {
             // The peer has closed the idle connection.
             Err(error) if is_reused && error.kind() != io::ErrorKind::TimedOut => {}
             Err(error) => return Err(error),
+            // The next request tries its logins again.
+            Ok(Value::Error(text)) if text.starts_with(b"NOAUTH") => return Ok(Value::Error(text)),
             Ok(reply) => {
                 keep(idle, request.peer, client, MAX_IDLE);
                 return Ok(reply);
@@ -102,15 +104,17 @@ fn reap(idle: &Mutex<Idle>) {
 }
 
 fn connect(peer: &Peer) -> io::Result<Client> {
-    let secure = keys().for_bus();
+    let secure = if peer.is_upstream { keys().for_links() } else { keys().for_bus() };
     let dial = Dial { secure: secure.as_deref(), ..Dial::new(peer.source.as_deref(), CONNECT_TIMEOUT) };
-    let mut client = Client::over(dial.connect(&peer.host, peer.port)?, Limits::default());
-    if !peer.auth.is_empty()
-        && let Value::Error(text) = exchange(&mut client, &peer.auth)?
-    {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, String::from_utf8_lossy(&text)));
+    let (mut client, mut refusal) = (Client::over(dial.connect(&peer.host, peer.port)?, Limits::default()), None);
+    for login in &peer.logins {
+        if login.is_empty() {
+            return Ok(client);
+        }
+        let Value::Error(text) = exchange(&mut client, login)? else { return Ok(client) };
+        refusal.get_or_insert(String::from_utf8_lossy(&text).into_owned());
     }
-    Ok(client)
+    refusal.map_or(Ok(client), |why| Err(io::Error::new(io::ErrorKind::PermissionDenied, why)))
 }
 
 fn exchange(client: &mut Client, command: &[u8]) -> PeerReply {
@@ -133,7 +137,8 @@ mod tests {
         let (listener, idle) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::default());
         let port = listener.local_addr().unwrap().port();
         for _ in 0..2 {
-            let peer = Peer { host: "127.0.0.1".to_owned(), port, source: None, auth: Vec::new() };
+            let peer =
+                Peer { host: "127.0.0.1".to_owned(), port, is_upstream: false, source: None, logins: Vec::new() };
             let client = connect(&peer).unwrap();
             keep(&idle, peer, client, Duration::from_millis(1));
             let (mut accepted, _) = listener.accept().unwrap();

@@ -142,9 +142,13 @@ impl Outside {
             }
             // Begun and ended around these changes by who has the file.
             Effect::AppendOnly | Effect::AofGarbage => Ok(()),
-            Effect::Read | Effect::Restart | Effect::None(_) | Effect::Password | Effect::Backlog | Effect::Guard => {
-                Ok(())
-            }
+            Effect::Read
+            | Effect::Restart
+            | Effect::None(_)
+            | Effect::Password
+            | Effect::MemberPassword
+            | Effect::Backlog
+            | Effect::Guard => Ok(()),
         }
     }
 

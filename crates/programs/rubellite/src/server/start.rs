@@ -258,6 +258,8 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
             return Ok(1);
         }
     };
+    // The shared configuration outranks the files.
+    let config = server.startup_config.clone();
     let watcher = Reactor::new().map_err(during(EVENT_LOOP))?;
     if let Some(machine) = machine {
         let watch = SentinelHost::new(

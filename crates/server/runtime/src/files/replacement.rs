@@ -56,19 +56,31 @@ impl Replacement {
     /// Begins a file that will become `target`, beside it. With `incremental`, what is written goes to the disk in steps
     /// (`rdb-save-incremental-fsync`).
     pub fn create(target: &Path, incremental: bool) -> io::Result<Self> {
+        Self::create_as(&Self::temporary_name(target), target, incremental)
+    }
+
+    /// The same with mode 0600, whatever the target had.
+    pub fn create_private(target: &Path) -> io::Result<Self> {
+        Self::begin(&Self::temporary_name(target), target, false, true)
+    }
+
+    fn temporary_name(target: &Path) -> PathBuf {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let extension = target.extension().map_or(String::new(), |e| format!(".{}", e.to_string_lossy()));
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("temp-{}-{count}{extension}", std::process::id());
-        Self::create_as(Path::new(&name), target, incremental)
+        format!("temp-{}-{count}{extension}", std::process::id()).into()
     }
 
     /// The same under a temporary name of the caller's choice. It stands beside the target, whatever folder it names.
     pub fn create_as(temporary: &Path, target: &Path, incremental: bool) -> io::Result<Self> {
+        Self::begin(temporary, target, incremental, false)
+    }
+
+    fn begin(temporary: &Path, target: &Path, incremental: bool, is_private: bool) -> io::Result<Self> {
         let target = behind(target)?;
         let temporary = directory(&target).join(temporary.file_name().unwrap_or_default());
         let old = metadata(&target);
-        let (file, temporary) = match make(&temporary, old.is_some()) {
+        let (file, temporary) = match make(&temporary, is_private || old.is_some()) {
             Ok(file) => (file, Some(temporary)),
             // A snapshot is too large to go by way of another file system.
             Err(why) if old.is_some() && !incremental && is_forbidden(&why) && check_writable(&target).is_ok() => {
@@ -76,7 +88,7 @@ impl Replacement {
             }
             Err(why) => return Err(why),
         };
-        if let Some(old) = &old {
+        if let Some(old) = old.as_ref().filter(|_| !is_private) {
             share_like(&file, old);
         }
         Ok(Replacement {

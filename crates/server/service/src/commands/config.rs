@@ -4,22 +4,24 @@
 //! process: [`Process::config_changed`](platform::Process::config_changed)), and publishes it while nothing else runs. When
 //! any of its directives fails, the former value simply stays: either all are set or none.
 
-use std::sync::Arc;
-
 use config::directives::replication::Durability;
 use config::{Config, Effect, Origin, Reason, Refusal, SetError};
 use keyspace::UnixMillis;
 use node::control::Control;
-use node::persistence::{config_file, moves, saving};
-use node::run::Executor;
+use node::persistence::{config_file, moves};
+use node::run::admission::login;
 use node::server::LogLevel;
 use resp::error;
 
 use super::{Call, ControlBinding, Done, free, global};
+use crate::reconfigure;
+use crate::shared::{self, Edit, SharedConfig};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
     global("config|set", set),
+    global("config|unshare", unshare),
+    global("syncconfig", shared::serve_offer),
     free("config|rewrite", rewrite),
     free("config|resetstat", resetstat),
     free("config|help", super::help::help),
@@ -27,13 +29,26 @@ pub(super) const TABLE: &[ControlBinding] = &[
 
 fn get(call: &mut Call<'_, '_>) -> Done {
     let patterns: Vec<&[u8]> = call.args.from(2).iter().collect();
-    let shown = config::get(&call.executor.control().config, &patterns);
+    let control = call.executor.control();
+    let mut shown = config::get(&control.config, &patterns);
+    let may_see = |_: &_| login::check_admin(call.executor.server, &control, call.client).is_ok();
+    if !control.config.security.member_password.as_ref().is_none_or(may_see) {
+        shown.retain(|(name, _)| !is_member_password(name));
+    }
     call.client.out.map(shown.len());
     for (name, value) in shown {
         call.client.out.bulk(&name);
         call.client.out.bulk(&value);
     }
     Ok(())
+}
+
+fn is_member_password(name: &[u8]) -> bool {
+    config::directives::find(name).is_some_and(|directive| directive.effect == Effect::MemberPassword)
+}
+
+fn unshare(call: &mut Call<'_, '_>) -> Done {
+    if shared::applies(call) { shared::change(call, Edit::Unshare) } else { Err(error::config::shared::OFF) }
 }
 
 fn set(call: &mut Call<'_, '_>) -> Done {
@@ -43,12 +58,20 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     let pairs: Vec<(&[u8], &[u8])> =
         (2..call.args.len()).step_by(2).map(|at| (call.args.at(at), call.args.at(at + 1))).collect();
+    if shared::applies(call) && shared::concerns(pairs.iter().map(|(name, _)| *name))? {
+        return shared::change(call, Edit::Set);
+    }
     let origin = Origin { local: call.client.info.is_local(), loading: control.loading || control.async_loading };
     let mut update = config::set(&control.config, &pairs, origin).map_err(|e| match e {
         SetError::Loading => error::common::loading(node::control::PRODUCT),
         SetError::Refused(refusal) => refusal.error(),
     })?;
     let server = call.executor.server;
+    // Also for an unchanged password, or the reply would confirm a guess. An absent one may be restated.
+    let has_password = [&*control.config, &update.config].iter().any(|it| it.security.member_password.is_some());
+    if has_password && pairs.iter().any(|(name, _)| is_member_password(name)) {
+        login::check_admin(server, &control, call.client)?;
+    }
     let switches_off = update.config.replication.durability == Durability::Async
         && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));
     let wait_ms = if switches_off { crate::takeover::check_switch_off(server, call.executor.in_exec())? } else { None };
@@ -77,31 +100,10 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     if !pending.is_empty() {
         server.host.log(LogLevel::Warning, &log_text::config::needs_restart(&pending));
     }
-    let config = Arc::new(update.config);
     if switches_off {
         server.durability.with(|state, _| state.member.expect_switch_off());
     }
-    crate::takeover::configure(call.executor, &config);
-    call.executor.publish_control(|control| *control = control.with_config(config.clone()));
-    crate::takeover::apply(call.executor);
-    for directive in update.changed {
-        take(call.executor, directive.effect, &config);
-    }
-    if moves::changes_aof(&control.config, &config) {
-        call.executor.await_files(server.files.submit(|server| server.persistence.aof.catch_up()));
-    }
-    if let Some(node) = &server.cluster {
-        node.with(|machine, out| machine.configure(node.now(), node::cluster::settings(&config), out));
-        node::cluster_actions::carry_out(call.executor);
-    }
-    server.stats.configure(&config);
-    server.clients.memory.configure(&config);
-    let most_tracked = config.clients.tracking_table_max_keys;
-    if most_tracked > 0 && server.engine.tracked().keys() as u64 > most_tracked {
-        call.executor.drop_tracked(most_tracked);
-    }
-    // Timeouts and limits of clients are looked at again.
-    server.recheck();
+    reconfigure::publish(call.executor, update);
     match wait_ms {
         Some(ms) => {
             let deadline = Some(UnixMillis(server.engine.now().0 + ms));
@@ -110,54 +112,6 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         None => call.client.out.ok(),
     }
     Ok(())
-}
-
-/// Lets an effect happen that is the node's own; what it touches outside has happened before ([`Process::config_changed`]).
-/// The operation has the global lock.
-///
-/// [`Process::config_changed`]: platform::Process::config_changed
-fn take(executor: &mut Executor<'_>, effect: Effect, config: &Config) {
-    let server = executor.server;
-    match effect {
-        Effect::AppendOnly => {
-            if !config.aof.appendonly {
-                return server.persistence.stop_rewrites();
-            }
-            // What had happened to the former append-only file says nothing of the new one.
-            server.aof_sync.set_failure(None);
-            executor.publish_control(|control| (control.aof_failed, control.aof_unsynced) = (None, None));
-            // An append-only file is worth nothing before it has a base.
-            if executor.in_exec() || saving::begin_rewrite(executor).is_err() {
-                server.host.log(LogLevel::Notice, log_text::aof::SCHEDULED);
-                server.persistence.schedule_rewrite();
-            }
-        }
-        Effect::Password => executor.publish_control(|control| {
-            let password = config.security.requirepass.as_deref();
-            control.users = Arc::new(control.users.with_default_password(password));
-        }),
-        // What a smaller backlog does not hold is gone for replicas that come from now on.
-        Effect::Backlog => server.journal.set_backlog_size(config.replication.repl_backlog_size),
-        Effect::Guard => {
-            if config.replication.sentinel_guard_ms == 0 {
-                executor.observe(authority::Evidence::RoleConfirmed);
-            }
-        }
-        Effect::Read
-        | Effect::Restart
-        | Effect::None(_)
-        | Effect::Listeners
-        | Effect::Tls
-        | Effect::Keepalive
-        | Effect::ZeroCopy
-        | Effect::Descriptors
-        | Effect::Directory
-        | Effect::Log
-        | Effect::CrashReports
-        | Effect::Watchdog
-        | Effect::Title
-        | Effect::AofGarbage => {}
-    }
 }
 
 fn rewrite(call: &mut Call<'_, '_>) -> Done {
@@ -171,7 +125,12 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
         return Err(error::config::NO_FILE);
     }
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
-    call.reply_after(move |server| config_file::rewrite(server, &control, every));
+    call.reply_after(move |server| {
+        config_file::rewrite(server, &control, every)?;
+        let users = control.config.security.aclfile.is_empty().then(|| control.users.clone());
+        SharedConfig::of(server).inspect(|shared| shared.note_files(Some(control.config.clone()), users));
+        Ok(())
+    });
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use acl::UserId;
 use keyspace::DbIndex;
 use node::run::Executor;
-use node::run::admission::limits;
+use node::run::admission::{limits, login};
 use node::run::effects::denials;
 use node::run::effects::subscriptions;
 use node::run::transaction;
@@ -69,9 +69,14 @@ fn set_db(client: &mut Client, db: DbIndex) {
 
 /// Lets a client in as a user, or says why not. `verb` is how it asked.
 fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], password: &[u8], verb: &[u8]) -> Done {
-    match executor.control().users.authenticate(user, password) {
+    let control = executor.control();
+    let needs_lease = control.users.member_named(user).is_none() && login::check(executor.server, &control)?;
+    match control.users.authenticate(user, password) {
         Some(_) if !limits::has_room(executor, &client.info, user) => Err(error::client::MAX_CLIENTS_OF_USER),
         Some(id) => {
+            if needs_lease {
+                executor.hold_for_lease();
+            }
             client.auth.set(true);
             executor.server.clients.become_user(client, id, user);
             Ok(())
@@ -129,7 +134,8 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
         authenticate(call.executor, call.client, user, password, call.args.at(0))?;
     }
     if !call.client.auth.is_valid() {
-        return Err(error::client::HELLO_NOAUTH);
+        let is_gated = call.executor.control().users.is_gated();
+        return Err(if is_gated { error::config::shared::GATED } else { error::client::HELLO_NOAUTH });
     }
     if let Some(name) = name {
         call.client.info.texts.lock().name = name.to_vec();

@@ -9,6 +9,7 @@ use node::control::Role;
 use node::replication::role::change_role;
 use node::replication::{failover, primary, wait, watched};
 use node::run::Executor;
+use node::run::admission::login;
 use node::server::{LogLevel, Server};
 use persistence::export::{Position, Tail};
 use platform::replication_id;
@@ -19,6 +20,7 @@ use stats::add;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, global};
+use crate::shared::{self, SharedConfig};
 use crate::takeover;
 
 pub(super) const TABLE: &[ControlBinding] = &[
@@ -45,6 +47,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     }
     if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
         return super::durability::report(call);
+    }
+    if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
+        return shared::serve_question(call, state);
     }
     let mut announced = server.replication.with(|state| state.announced(client));
     for i in (1..args.len()).step_by(2) {
@@ -108,14 +113,16 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
                 let declines = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
-                let counts = server.replication.with(|state| {
+                let shares_config = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
-                    state.replica(client).is_some_and(|it| !it.is_ending())
+                    state.replica(client).filter(|it| !it.is_ending()).map(|it| it.announced().shares_config)
                 });
-                if let (true, Some(offset)) = (counts, number) {
+                if let (Some(shares_config), Some(offset)) = (shares_config, number) {
                     let has_ack = args.at(args.len() - 2).eq_ignore_ascii_case(b"durability");
                     if has_ack || server.durability.is_on() {
                         let ack = has_ack.then(|| super::durability::parse(args.at(args.len() - 1)).ok()).flatten();
+                        // A copy without the shared users must not be able to take over.
+                        let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
                         server.durability.with(|state, at| state.acknowledged(at, client, ack));
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
@@ -252,6 +259,7 @@ fn failover(call: &mut Call<'_, '_>) -> Done {
     }
     let aborts = call.args.len() == 2 && call.args.at(1).eq_ignore_ascii_case(b"abort");
     if !aborts {
+        login::check_may_dial(call.executor.server, &call.executor.control(), call.client)?;
         failover::begin(call.executor, &call.args)?;
     } else if !failover::abort(call.executor, log_text::failover::ABORTED) {
         return Err(error::replication::FAILOVER_NONE);
@@ -404,6 +412,7 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
     if call.client.info.is(Flag::Replica) {
         return Err(error::replication::REPLICAOF_FROM_REPLICA);
     }
+    login::check_may_dial(server, &control, call.client)?;
     let port = number::parse_i64(port).and_then(|n| u16::try_from(n).ok()).ok_or(error::replication::PRIMARY_PORT)?;
     let host = String::from_utf8_lossy(host).into_owned();
     if let Role::Replica { host: present, port: same, .. } = &control.role

@@ -1,5 +1,7 @@
 //! SENTINEL: its subcommands are the machine's.
 
+use node::run::admission::login;
+
 use super::{Call, ControlBinding, Done, free};
 
 pub(super) const TABLE: &[ControlBinding] = &[
@@ -16,7 +18,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("sentinel|is-primary-down-by-addr", ask),
     free("sentinel|master", ask),
     free("sentinel|masters", ask),
-    free("sentinel|monitor", ask),
+    free("sentinel|monitor", monitor),
     free("sentinel|myid", ask),
     free("sentinel|pending-scripts", ask),
     free("sentinel|primaries", ask),
@@ -29,6 +31,11 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("sentinel|simulate-failure", ask),
     free("sentinel|slaves", ask),
 ];
+
+fn monitor(call: &mut Call<'_, '_>) -> Done {
+    login::check_may_dial(call.executor.server, &call.executor.control(), call.client)?;
+    ask(call)
+}
 
 fn ask(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;

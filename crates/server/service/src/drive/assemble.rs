@@ -6,7 +6,7 @@ use acl::Declared;
 use command::registry::{Mode, Registry};
 use config::Config;
 use node::cluster::ClusterNode;
-use node::control::{Control, Role};
+use node::control::Role;
 use node::server::Server;
 use node::users;
 use persistence::load::LoadError;
@@ -14,6 +14,7 @@ use platform::Platform;
 
 use super::recover;
 use crate::commands;
+use crate::shared::SharedConfig;
 
 /// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.
 pub const LINK: usize = 2;
@@ -51,9 +52,10 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let Parts { config, declared, registry, threads, shards } = parts;
     let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
     let has_data = registry.mode() == Mode::Server;
-    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
-    let mut control = Control::new(config.clone(), Arc::new(users));
+    let (shared, mut control) = SharedConfig::open(config, users, &registry, &platform)?;
+    let config = control.config.clone();
+    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
     (control.loading, control.recovering) = (has_data, has_data);
     if let Some(primary) = config.replication.replicaof.as_ref().filter(|_| has_data) {
         let host = String::from_utf8_lossy(&primary.host).into_owned();
@@ -64,6 +66,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let mut server = crate::features::attach(control, shards, &platform, |control| {
         Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)
     });
+    server.features.attach(Arc::new(shared));
     server.cluster = member;
     server.files.monitor = monitor;
     Ok(server)

@@ -160,6 +160,7 @@ impl<'s> ServerCron<'s> {
         }
         self.executor.evict_in_background();
         crate::takeover::work(&mut self.executor, &mut self.attempts.takeover);
+        self.attempts.shared.work(&mut self.executor);
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
         disk::follow_faults(&mut self.executor);

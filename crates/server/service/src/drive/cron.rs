@@ -6,6 +6,8 @@ use node::feature::Event;
 use node::run::{Executor, OwnTask};
 use node::server::counted_memory;
 
+use crate::shared::Startup;
+
 /// What lasts from one tick to the next: the tasks' places in the queue for the global lock, and the time.
 pub struct Attempts {
     last_tick: UnixMillis,
@@ -13,6 +15,7 @@ pub struct Attempts {
     pub(super) save: Attempt,
     pub(super) takeover: Attempt,
     pub(super) shutdown: Option<Attempt>,
+    pub(super) shared: Startup,
 }
 
 impl Attempts {
@@ -24,6 +27,7 @@ impl Attempts {
             takeover: executor.new_attempt(OwnTask::Takeover),
             save: executor.new_attempt(OwnTask::Save),
             shutdown: None,
+            shared: Startup::new(executor),
         }
     }
 }
@@ -36,6 +40,7 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     crate::drive::pause::end_guard_if_due(executor);
     node::replication::watched::tick(executor, now);
     crate::takeover::tick(executor, &mut attempts.takeover);
+    attempts.shared.work(executor);
     node::replication::failover::tick(executor, &mut attempts.failover);
     crate::shutdown::tick(executor, &mut attempts.shutdown);
     server.notify(Event::Tick);

@@ -66,6 +66,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         }
         control.authority.observe(now, Evidence::Loaded { guard_ms, has_sentinels });
     });
+    crate::shared::Startup::loaded(&mut executor);
     if executor.control().authority.awaits_confirmation() {
         let line = if matches!(executor.control().authority.on_writes(), Verdict::Hold(_)) {
             log_text::start::WAITS_FOR_SENTINELS

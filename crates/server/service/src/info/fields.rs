@@ -34,6 +34,10 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("threads threads_in_use", "The most threads that execute commands, and how many of them the load needs now."),
         ("shards", "Number of keyspace shards (lock partitions, unrelated to cluster shards)."),
         ("config_pending_restart", "Comma-separated directives that `CONFIG SET` has changed and that need a restart."),
+        ("shared_config_version", "With `shared-config yes`: the number of changes to the shared configuration."),
+        ("shared_config_items", "The same: what it holds, comma-separated: `users` and the names of directives."),
+        ("shared_config_overrides", "The same: the items for which this node's files or flags say something else."),
+        ("shared_config_status", "The same: `ok`, or why this node cannot save or has not got the value."),
         ("listener<n>", "Type, addresses and port of a listener."),
     ]),
     ("tls", &[

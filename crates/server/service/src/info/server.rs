@@ -57,6 +57,13 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("threads_in_use", server.life.threads_in_use.load(std::sync::atomic::Ordering::Relaxed));
     page.field("shards", server.engine.map.shards());
     page.field("config_pending_restart", config::pending_restart(&server.startup_config, &config).join(","));
+    if let Some(shared) = crate::shared::SharedConfig::of(server) {
+        let (value, status) = (shared.value(), shared.status(&server.control.load()));
+        page.field("shared_config_version", value.version.number);
+        page.field("shared_config_items", value.items().join(","));
+        page.field("shared_config_overrides", shared.overrides().join(","));
+        page.field("shared_config_status", status);
+    }
 }
 
 /// Each kind of listener has a number of its own, as with the peers.

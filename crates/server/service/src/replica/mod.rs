@@ -7,9 +7,11 @@
 //! 2. An operation's bytes are journaled under the locks of its commands, so the journal ends where the applied stream ends.
 //! 3. A snapshot is loaded without a lock, and replaces the data in one step. Until then clients get `LOADING`, or are served from the
 //!    old data (`Control::async_loading`).
+//! 4. With `shared-config`, nothing is applied or acknowledged until the primary's value of that moment is saved.
 
 mod load;
 mod parallel;
+mod shared;
 mod stream;
 mod verify;
 
@@ -33,7 +35,9 @@ use session::{Client, ClientInfo, Flag};
 use stats::add;
 
 use self::load::Incoming;
+use self::shared::Fetch;
 use self::verify::Check;
+use crate::shared::SharedConfig;
 
 /// A disk error is logged at most this often, in ms.
 const COMPLAINT_MS: i64 = 10_000;
@@ -64,6 +68,8 @@ pub struct Applier<'s> {
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
     incoming: Option<Incoming>,
+    /// `None` without `shared-config`.
+    fetch: Option<Fetch<'s>>,
     /// How many more operations are applied one by one.
     operations_alone: usize,
     /// How many more operations are applied without other threads.
@@ -93,6 +99,7 @@ impl<'s> Applier<'s> {
             check,
             has_greeted: false,
             incoming: None,
+            fetch: None,
             operations_alone: 0,
             operations_serial: 0,
             has_divided: false,
@@ -110,10 +117,16 @@ impl<'s> Applier<'s> {
     /// The stream begins. The executor holds the global lock.
     fn go_online(&mut self) {
         self.client.db = self.server.journal.stream_db().unwrap_or_default();
-        self.executor.publish_control(|control| {
-            (control.loading, control.async_loading) = (false, false);
-            set_online(control, true);
-        });
+        self.executor.publish_control(|control| (control.loading, control.async_loading) = (false, false));
+        match &mut self.fetch {
+            Some(fetch) => fetch.begin(self.server),
+            None => self.link_is_up(),
+        }
+    }
+
+    /// The stream has begun, and the primary's shared configuration is here. The executor holds the global lock.
+    fn link_is_up(&mut self) {
+        self.executor.publish_control(|control| set_online(control, true));
         self.server.replication.with(|state| state.link_reached(LinkStage::Connected));
         self.server.watched.with(|monitored| monitored.synced());
     }
@@ -222,6 +235,7 @@ impl Local for Applier<'_> {
         *self.client = primary_client(&self.executor, info);
         self.client.db = self.server.journal.stream_db().unwrap_or_default();
         (self.generation, self.check) = (generation, Check::of(self.server));
+        self.fetch = SharedConfig::of(self.server).map(Fetch::new);
         let node_id = self.server.cluster.as_ref().map(|node| node.view().me().id.as_bytes().to_vec());
         let durability = &self.server.durability;
         let keepalive_bytes = self.server.replication.keepalive_bytes();
@@ -333,6 +347,14 @@ impl Local for Applier<'_> {
 
     fn end_snapshot(&mut self) -> Result<(), LinkError> {
         self.end_incoming()
+    }
+
+    fn awaits_shared_config(&self) -> bool {
+        self.fetch.as_ref().is_some_and(Fetch::is_pending)
+    }
+
+    fn poll_shared_config(&mut self) -> Result<(), LinkError> {
+        self.poll_fetch()
     }
 
     fn batch_size(&mut self, is_behind: bool) -> usize {

@@ -23,7 +23,7 @@ use node::run::execution::busy::Nobody;
 use node::server::LogLevel;
 use platform::process::Crash;
 use platform::replication_id;
-use replication::follower::LinkError;
+use replication::follower::{LinkError, Local};
 use replication::stream::Batch;
 use resp::args::Args;
 use smallvec::SmallVec;
@@ -41,7 +41,7 @@ impl Applier<'_> {
     /// Returns whether the primary asks for an acknowledgement.
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         let mut asks = false;
-        while batch.size() > 0 {
+        while batch.size() > 0 && !self.awaits_shared_config() {
             if let Some(operations) = self.apply_in_parallel(batch)? {
                 batch.take(operations);
                 continue;
@@ -50,6 +50,9 @@ impl Applier<'_> {
                 Some(run) => run,
                 None => (self.lock_first(batch)?, 1),
             };
+            if self.fetch.as_mut().is_some_and(|fetch| operations == 1 && fetch.stops_at(self.server, &resolved)) {
+                break;
+            }
             if !self.apply_locked(batch, &resolved, operations)? {
                 break;
             }

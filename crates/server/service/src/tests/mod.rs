@@ -36,6 +36,7 @@ mod route;
 mod saving;
 mod scan;
 mod scripts;
+mod shared;
 mod slot_keys;
 mod suspended;
 mod tracking;

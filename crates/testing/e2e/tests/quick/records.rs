@@ -34,6 +34,10 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
         RecordKind::ExportGranted => {
             pair(&format!("cluster-export-granted {JOB}:{JOB}:7:1-5"), &format!("cluster-export-granted {JOB}"))
         }
+        RecordKind::SharedConfig => pair(
+            "rubellite:optional:shared-config:1 000000000000000300000000000000075292cae0b0883e19",
+            "rubellite:optional:shared-config:1 seven",
+        ),
         RecordKind::ExportRevoked => cut(format!("cluster-export-revoked {JOB}").as_bytes()),
     }
 }

@@ -23,7 +23,7 @@ struct Deployment {
 impl Deployment {
     fn start() -> Deployment {
         let archive = Archive::in_directory();
-        let server = archive.start(&["--appendonly", "yes", "--durability", "replicated"]);
+        let server = archive.start(&["--appendonly", "yes", "--durability", "replicated", "--shared-config", "yes"]);
         let sentinel = Builder::ours().sentinel_of(&server, 2);
         let node = Server::start(&["--cluster-enabled", "yes", "--cluster-config-file", "nodes-a.conf"]);
         node.connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
@@ -33,6 +33,7 @@ impl Deployment {
             wait::until("a write", || !it.connect().call(&["SET", "key", "\nsentinel myid 0\n"]).unwrap().is_error());
             it.connect().expect("SAVE", "OK");
         }
+        server.connect().expect("ACL SETUSER app on >secret", "OK");
         flush(&server);
         node.connect().expect("CLUSTER SAVECONFIG", "OK");
         // These take a lost slot, a partial restore, an earlier damage and an earlier reset.
@@ -134,7 +135,9 @@ fn every_state_file_is_deleted_truncated_and_corrupted() {
                 Fault::BitFlipped => bytes[at] ^= 1,
             }
             replace_all(server.folder(), &files);
-            if *file == statefile::SENTINEL && fault == Fault::Deleted {
+            let is_fatal =
+                if fault == Fault::Deleted { *file == statefile::SENTINEL } else { file.on_damage == OnDamage::Exit };
+            if is_fatal {
                 server.spawn();
                 assert_eq!(server.wait_for_end().code(), Some(1), "{what}");
                 continue;

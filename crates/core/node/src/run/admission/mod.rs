@@ -2,6 +2,7 @@
 //! the same error.
 
 pub mod limits;
+pub mod login;
 pub(crate) mod reserve;
 pub(crate) mod throttle;
 pub(crate) mod write_check;
@@ -115,7 +116,7 @@ pub fn judge(
     use Admission::Refuse;
     let flags = how.flags.unwrap_or(row.flags);
     if !flags.contains(Flags::NO_AUTH) && !may_enter(&control.users, client) {
-        return Refuse(error::common::NOAUTH);
+        return Refuse(login::required(&control.users));
     }
     if row.permit == Some(Permit::Debug)
         && let Err(error) = may_debug(control, client, &args)

@@ -22,11 +22,12 @@ use session::{Client, Flag, Obstacle, Wait};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
-use crate::run::admission::{Admission, Circumstances, judge, may_enter, reserve};
+use crate::run::admission::{Admission, Circumstances, judge, login, may_enter, reserve};
 use crate::run::effects::accounts::{Cost, show_command};
 use crate::run::effects::denials;
 use crate::run::eviction;
 use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::task;
 use crate::run::locking::ascending;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards, transaction};
@@ -192,7 +193,8 @@ impl Executor<'_> {
             return Err(self.refuse(client, Some(id), e));
         }
         if !row.has(Flags::NO_AUTH) && !may_enter(&self.present().users, client) {
-            return Err(self.refuse(client, Some(id), error::common::NOAUTH));
+            let error = login::required(&self.present().users);
+            return Err(self.refuse(client, Some(id), error));
         }
         if !row.accepts(args.len()) {
             return Err(self.refuse(client, Some(id), error::common::wrong_arity(row.fullname)));
@@ -238,6 +240,8 @@ impl Executor<'_> {
                 Ok(())
             }
             Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
+            // A change of the shared users checks the caller's rights itself, and may have just removed them.
+            Admission::Deny(_) if row.group == command::Group::Server && task::began(client).is_some() => Ok(()),
             Admission::Deny(denied) => {
                 let e = denials::note(self, client, row, &args, denied);
                 Err(self.refuse(client, Some(id), e))

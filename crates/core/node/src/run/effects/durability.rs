@@ -58,6 +58,12 @@ impl Executor<'_> {
         self.flush_up_to(offset);
     }
 
+    /// The reply to the request in progress reveals no write, but waits until this server is certain to lead.
+    pub fn hold_for_lease(&mut self) {
+        self.op.skips_commit = false;
+        self.hold(1);
+    }
+
     /// The offset of the last write to the locked shards. Unlike the end of the journal, heartbeats do not move it.
     pub fn last_write(&mut self) -> u64 {
         self.lease.all_shards().map(|shard| shard.last_offset).max().unwrap_or(0)

@@ -25,10 +25,10 @@ use resp::error::{self, Error};
 use resp::reply::{Proto, Reply};
 use session::{Client, Mailbox, Message, Obstacle};
 
-use super::call::Done;
+use super::call::{Call, Done};
 use super::feature_call::FeatureCall;
 use crate::run::locking;
-use crate::run::{Outcome, Purpose};
+use crate::run::{Executor, Outcome, Purpose};
 
 /// After so long, the other clients of the thread run before the next step.
 const SLICE_NANOS: u64 = 2_000_000;
@@ -160,6 +160,42 @@ impl Task {
         if let Some((client, mailbox)) = self.0.client.as_ref().filter(|_| !self.is_abandoned()) {
             mailbox.post(Message::Wake { client: *client });
         }
+    }
+}
+
+/// The task of a control command, whose steps may use the executor.
+#[derive(Clone)]
+pub struct ControlTask(Task);
+
+impl ControlTask {
+    /// What it can do besides.
+    pub fn task(&self) -> &Task {
+        &self.0
+    }
+
+    /// Runs `step` under the global lock.
+    pub async fn step<R: Send + 'static>(
+        &self,
+        step: impl FnOnce(&mut Executor<'_>, &mut Client) -> R + Send + 'static,
+    ) -> R {
+        self.0.locked(Lock::Global, move |call| step(call.executor, call.client)).await
+    }
+}
+
+impl Call<'_, '_> {
+    /// Whether the command has begun to run in steps, so that [`Call::run_task`] will resume it.
+    pub fn is_resumed(&self) -> bool {
+        began(self.client).is_some()
+    }
+
+    /// Like [`FeatureCall::run_task`].
+    pub fn run_task<F>(&mut self, start: impl FnOnce(ControlTask) -> F) -> Done
+    where
+        F: Future<Output = Result<Reply, Error>> + Send + 'static,
+    {
+        let (args, row, server) = (self.args, self.row, self.executor.server.handle());
+        let mut call = FeatureCall { server, client: self.client, args, row, executor: self.executor };
+        call.run_task(|_, task| Ok(start(ControlTask(task))))
     }
 }
 

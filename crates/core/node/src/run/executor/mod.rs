@@ -120,6 +120,8 @@ pub enum OwnTask {
     InPassing,
     /// The pipelines of hot clients.
     Hot,
+    /// The shared configuration after a start.
+    SharedConfig,
 }
 
 fn own_attempt(task: OwnTask, me: usize) -> Attempt {

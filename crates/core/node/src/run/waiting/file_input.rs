@@ -37,7 +37,8 @@ fn check_aof_directory(server: &Server) -> FileInput {
 impl Executor<'_> {
     /// Whether a command has what it needs from the disk. Otherwise that is being read, and the client will be woken.
     pub(crate) fn has_file_input(&self, client: &mut Client, row: &Row, args: &Args<'_>) -> bool {
-        let Some(read) = read_for(row, args) else { return true };
+        let is_resumed = client.request.progress().is_some_and(|progress| progress.task.is_some());
+        let Some(read) = read_for(row, args).filter(|_| !is_resumed) else { return true };
         // What was read before another client's `ACL SAVE` would undo the saved changes.
         let version =
             if row.fullname == "acl|load" { self.server.files.acl_version.load(Ordering::Relaxed) } else { 0 };

@@ -7,6 +7,7 @@ use platform::disk;
 use resp::error;
 
 use crate::commands::{Call, Done};
+use crate::shared::{self, Edit, SharedConfig};
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
@@ -15,9 +16,13 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
         return Err(error::acl::NO_ACL_FILE);
     }
     let words = super::words(call.executor);
-    let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
+    let text = if call.is_resumed() { Ok(Vec::new()) } else { call.file_input() };
+    let text = text.map_err(|why| error::acl::load_failed(&why))?;
+    if shared::applies(call) {
+        return shared::change(call, Edit::LoadUsers(text));
+    }
     let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
-    super::replace(call, users);
+    super::replace(call, users)?;
     call.client.out.ok();
     Ok(())
 }
@@ -34,7 +39,9 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
         disk::write_file(&*server.disk, &path, &mut |write| lines.iter().all(|line| write(line))).map_err(|why| {
             server.host.log(LogLevel::Warning, &log_text::acl::save_failed(&why));
             error::acl::SAVE_FAILED
-        })
+        })?;
+        SharedConfig::of(server).inspect(|shared| shared.note_files(None, Some(control.users.clone())));
+        Ok(())
     });
     Ok(())
 }

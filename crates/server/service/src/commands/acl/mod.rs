@@ -7,9 +7,7 @@
 mod file;
 mod log;
 
-use std::sync::Arc;
-
-use ::acl::{Asked, Selector, User, Users, Vocabulary, allows_channel};
+use ::acl::{Asked, Selector, User, Users, Vocabulary};
 use command::registry::Lookup;
 use command::row::Categories;
 use node::run::Executor;
@@ -17,11 +15,11 @@ use node::run::admission;
 use node::users::vocabulary;
 use resp::error;
 use resp::reply::Reply;
-use session::ClientKind;
-use session::pubsub::Kind;
 use structures::number;
 
 use super::{Call, ControlBinding, Done, free, global};
+use crate::reconfigure;
+use crate::shared::{self, Edit};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("acl|cat", cat),
@@ -65,11 +63,14 @@ fn list(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn setuser(call: &mut Call<'_, '_>) -> Done {
+    if shared::applies(call) {
+        return shared::change(call, Edit::SetUser);
+    }
     let control = call.executor.control();
     let rules: Vec<&[u8]> = call.args.from(3).iter().collect();
     let words = words(call.executor);
     let users = control.users.with(call.args.at(2), &rules, words).map_err(|refused| refused.error())?;
-    replace(call, users);
+    replace(call, users)?;
     call.client.out.ok();
     Ok(())
 }
@@ -78,6 +79,9 @@ fn deluser(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     if call.args.from(2).iter().any(|name| name == ::acl::DEFAULT_USER) {
         return Err(error::acl::DEFAULT_USER);
+    }
+    if shared::applies(call) {
+        return shared::change(call, Edit::DeleteUsers);
     }
     let mut users = Users::clone(&control.users);
     let mut gone = 0;
@@ -88,49 +92,18 @@ fn deluser(call: &mut Call<'_, '_>) -> Done {
         }
     }
     if gone > 0 {
-        replace(call, users);
+        replace(call, users)?;
     }
     call.client.out.integer(gone);
     Ok(())
 }
 
-/// Publishes other users, and closes the clients that could not be there under them.
-fn replace(call: &mut Call<'_, '_>, users: Users) {
-    let before = call.executor.control().users.clone();
-    let users = Arc::new(users);
-    let published = users.clone();
-    call.executor.publish_control(|control| control.users = published);
-    let server = call.executor.server;
-    for info in server.clients.connected.all() {
-        let name = info.texts.lock().user.clone();
-        let (Some(old), new) = (before.named(&name), users.named(&name)) else { continue };
-        let stays = match new {
-            _ if info.kind() == ClientKind::Primary => true,
-            None => false,
-            Some(_) if info.kind() != ClientKind::PubSub => true,
-            Some(new) => new.channels_left(old).is_none_or(|left| keeps_channels(call.executor, info.id, &left)),
-        };
-        if stays {
-            continue;
-        }
-        if info.id == call.client.id() {
-            if new.is_none() {
-                server.clients.become_user(call.client, ::acl::UserId::DEFAULT, ::acl::DEFAULT_USER);
-                call.client.auth.set(false);
-            }
-            call.client.close_after_reply = true;
-        } else {
-            server.kill(&info);
-        }
-    }
-}
-
-/// Whether all that a client has subscribed to is allowed.
-fn keeps_channels(executor: &Executor<'_>, client: u64, allowed: &[Vec<u8>]) -> bool {
-    [Kind::Channel, Kind::Pattern, Kind::Shard].into_iter().all(|kind| {
-        let subscribed = executor.server.pubsub.of_client(kind, client);
-        subscribed.iter().all(|channel| allows_channel(allowed, channel, kind == Kind::Pattern))
-    })
+/// Publishes other users.
+fn replace(call: &mut Call<'_, '_>, users: Users) -> Done {
+    let control = call.executor.control();
+    shared::check_reserved(&control.config, &control.users, &users)?;
+    reconfigure::replace_users(call.executor, Some(call.client), users);
+    Ok(())
 }
 
 fn getuser(call: &mut Call<'_, '_>) -> Done {

@@ -124,6 +124,7 @@ impl Side {
             b"addr" => self.addr = text,
             b"laddr" => self.laddr = text,
             b"user" if executor.control().users.knows(value) => self.user = text,
+            b"user" if executor.control().users.member_named(value).is_some() => self.user = text,
             b"user" => return Err(error::client::no_such_user(value)),
             b"flags" if value.iter().all(|letter| FLAG_LETTERS.contains(letter)) => self.flags = text,
             b"flags" if negated => return Err(error::client::unknown_not_flags(value)),

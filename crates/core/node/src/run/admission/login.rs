@@ -1,0 +1,54 @@
+//! Logins under `shared-config`, and who may handle `member-password`.
+
+use acl::Users;
+use authority::Verdict;
+use resp::args::OwnedArgs;
+use resp::error::config::shared;
+use resp::error::{self, Error};
+use session::Client;
+
+use crate::control::Control;
+use crate::server::Server;
+
+/// The error for a command of a client that has not logged in.
+#[cold]
+pub fn required(users: &Users) -> Error {
+    if users.is_gated() && users.default_user().nopass { shared::GATED } else { error::common::NOAUTH }
+}
+
+/// Whether this is a primary under `durability replicated` that another node could have replaced.
+pub fn needs_roster(control: &Control) -> bool {
+    let has_slots = |view: &::cluster::View| ::cluster::Slot::all().any(|slot| view.is_mine(slot));
+    control.authority.awaits_commits() && control.cluster.as_deref().is_none_or(has_slots)
+}
+
+/// Judges a login as another user than `_member`. Returns whether its reply must wait like that of a read, because a
+/// successor of this primary may have removed the user.
+pub fn check(server: &Server, control: &Control) -> Result<bool, Error> {
+    let security = &control.config.security;
+    if control.users.is_gated() {
+        return Err(shared::GATED);
+    }
+    if !security.shared_config || security.member_password.is_none() || !needs_roster(control) {
+        return Ok(false);
+    }
+    let has_lease = !server.durability.read_lease().has_expired(server.monotonic_ms());
+    match control.authority.on_data() {
+        Verdict::Refuse(reason) if reason.allows_committed_reads() && has_lease => Ok(false),
+        Verdict::Refuse(_) => Err(shared::GATED),
+        Verdict::Open | Verdict::Hold(_) => Ok(true),
+    }
+}
+
+/// Fails unless the client may run `ACL SETUSER`, with which it could give itself any right.
+pub fn check_admin(server: &Server, control: &Control, client: &Client) -> Result<(), Error> {
+    let id = server.registry.by_fullname(b"acl|setuser").expect("a built-in command");
+    let args = OwnedArgs::from_slices(&["acl", "setuser", "user"]);
+    let asked = super::asked(control, client, id, server.registry.row(id), args.as_args());
+    control.users.check(client.user, &asked).map_err(|_| shared::NOT_ADMIN)
+}
+
+/// The same if there is a `member-password`, for a command that would send it to an address of the client's choice.
+pub fn check_may_dial(server: &Server, control: &Control, client: &Client) -> Result<(), Error> {
+    if control.config.security.member_password.is_some() { check_admin(server, control, client) } else { Ok(()) }
+}

@@ -1,0 +1,100 @@
+//! The two commands with which nodes exchange the value, and the nodes that they go to.
+//!
+//! | Command | Reply |
+//! |---|---|
+//! | `REPLCONF shared-config <stamp> for <purpose>` | The value, or an empty string if it has that stamp |
+//! | `SYNCCONFIG <value> [<base>]` | The value's stamp once it is confirmed, or the node's own if it is refused |
+
+use std::time::Duration;
+
+use cluster_driver::agreement::{Stamp, Words};
+use cluster_driver::fanout::peers;
+use journal::ReplId;
+use node::control::{Control, Role};
+use node::server::Server;
+use platform::sockets::{Peer, PeerReply};
+use resp::args::Args;
+
+use super::value::{Value, Version};
+
+/// How long a node may be silent.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
+const OPTION: &[u8] = b"shared-config";
+
+/// Why a node asks for the value.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    /// It replicates this history.
+    Follow(ReplId),
+    /// It is about to offer a change, and wants an error now if that would be refused.
+    Change,
+    /// It is a cluster primary that has just started.
+    Start,
+}
+
+impl Purpose {
+    pub(super) fn parse(word: &[u8]) -> Option<Purpose> {
+        match word {
+            b"change" => Some(Purpose::Change),
+            b"start" => Some(Purpose::Start),
+            id => ReplId::parse(id).map(Purpose::Follow),
+        }
+    }
+}
+
+pub(crate) fn question(known: Option<Version>, purpose: Purpose) -> Words {
+    let purpose = match purpose {
+        Purpose::Follow(id) => id.as_bytes().to_vec(),
+        Purpose::Change => b"change".to_vec(),
+        Purpose::Start => b"start".to_vec(),
+    };
+    vec![b"REPLCONF".to_vec(), OPTION.to_vec(), known.map(Version::stamp).unwrap_or_default(), b"for".to_vec(), purpose]
+}
+
+/// Whether these are the arguments of such a `REPLCONF`.
+pub(crate) fn is_question(args: &Args<'_>) -> bool {
+    args.len() == 5 && args.at(1).eq_ignore_ascii_case(OPTION)
+}
+
+pub(crate) fn offer(value: &Value, base: Option<&Stamp>) -> Words {
+    [b"SYNCCONFIG".to_vec(), value.encode().into_bytes()].into_iter().chain(base.cloned()).collect()
+}
+
+/// Whether this is the error of Redis, Valkey, an earlier release or a node without `shared-config yes`.
+pub(super) fn is_not_shared(error: &[u8]) -> bool {
+    error.starts_with(resp::error::replication::unknown_replconf(OPTION).text())
+}
+
+/// The reply to a [`question`].
+pub(crate) enum Answer {
+    Same,
+    Value(Value),
+    NotShared,
+}
+
+impl Answer {
+    /// The error is for the log.
+    pub fn of(reply: PeerReply) -> Result<Answer, String> {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        match reply.map_err(|error| error.to_string())? {
+            resp::Value::Bulk(bytes) if bytes.is_empty() => Ok(Answer::Same),
+            resp::Value::Bulk(bytes) => Value::decode(&bytes).map(Answer::Value).map_err(|error| text(error.message())),
+            resp::Value::Error(error) if is_not_shared(&error) => Ok(Answer::NotShared),
+            other => Err(other.as_error().map_or("its reply is malformed".to_owned(), text)),
+        }
+    }
+}
+
+/// A replica's primary.
+pub(crate) fn upstream(control: &Control) -> Option<Peer> {
+    let (Role::Replica { host, port, .. }, config) = (&control.role, &control.config) else { return None };
+    let (source, mut logins) = (config.network.bind_source_addr.clone(), peers::logins(config));
+    // The primary may need no password although this node has one.
+    logins.push(Vec::new());
+    Some(Peer { host: host.clone(), port: *port, is_upstream: true, source, logins })
+}
+
+/// Sends a command in the background.
+pub(crate) fn send(server: &Server, peer: Peer, words: &Words, done: impl FnOnce(PeerReply) + Send + 'static) {
+    server.host.ask(peers::request_to(peer, words, TIMEOUT), Box::new(done));
+}

@@ -1,0 +1,168 @@
+//! The shared value, and its text. The same text is the body of `shared.state` and what nodes send each other.
+//!
+//! ```text
+//!   version 3 7 5be1c0a2 91d04f37       epoch, number, ID, and the ID of the first version; hexadecimal
+//!   after 77aa03e1 91d04f37             the IDs of its latest ancestors, newest first
+//!   retired 1c9e44b0                    tags of the passwords that were removed last
+//!   set "maxmemory" "1073741824"
+//!   user "default" "on" "#9f86…" "~*" "&*" "+@all"
+//! ```
+
+use std::collections::BTreeMap;
+
+use acl::{DEFAULT_USER, Declared, Misdeclared, Users};
+use cluster_driver::agreement::Stamp;
+use command::registry::Registry;
+use config::{Config, Origin, SetError, Update, directives};
+use resp::error::config::shared as error;
+use resp::{Error, inline};
+
+/// The longest text of a value.
+pub(super) const MAX_BYTES: usize = 1 << 20;
+/// How many ancestors and retired passwords a value remembers.
+pub(super) const REMEMBERED: usize = 64;
+/// The name of the user table among the items.
+pub(super) const USERS: &str = "users";
+
+/// Orders the values of a deployment. The default is that of the empty value.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct Version {
+    /// In a cluster, the configuration epoch of the node that ordered the change.
+    pub epoch: u64,
+    /// Counts the changes.
+    pub number: u64,
+    /// Random. A checksum would let a reader of the journal confirm a guessed password.
+    pub id: u64,
+}
+
+impl Version {
+    /// Text that compares like the version.
+    pub fn stamp(self) -> Stamp {
+        format!("{:016x}{:016x}{:016x}", self.epoch, self.number, self.id).into_bytes()
+    }
+}
+
+/// What a deployment shares.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Value {
+    pub version: Version,
+    /// The ID of the first version, which distinguishes deployments.
+    pub(super) origin: u64,
+    ancestors: Vec<u64>,
+    pub(super) retired: Vec<u64>,
+    /// Values of directives, as `CONFIG GET` shows them.
+    pub(super) settings: BTreeMap<&'static str, Vec<u8>>,
+    /// All users, or none if they are not shared.
+    pub(super) users: Vec<Declared>,
+}
+
+impl Value {
+    /// Whether nothing has ever been changed.
+    pub fn is_empty(&self) -> bool {
+        self.version.number == 0
+    }
+
+    /// Whether it is known to be that version, or to descend from it.
+    pub fn includes(&self, version: Version) -> bool {
+        self.version == version || self.ancestors.contains(&version.id)
+    }
+
+    /// `users`, and the names of its directives.
+    pub fn items(&self) -> Vec<&'static str> {
+        (!self.users.is_empty()).then_some(USERS).into_iter().chain(self.settings.keys().copied()).collect()
+    }
+
+    /// Makes it the successor of the version that it has.
+    pub(super) fn advance(&mut self, epoch: u64, id: u64) {
+        if self.is_empty() {
+            self.origin = id;
+        } else {
+            self.ancestors.insert(0, self.version.id);
+            self.ancestors.truncate(REMEMBERED);
+        }
+        self.version =
+            Version { epoch: epoch.max(self.version.epoch), number: self.version.number.saturating_add(1), id };
+    }
+
+    /// The configuration and the users of a node that has this value instead of its own items.
+    pub fn apply(&self, config: &Config, users: &Users, registry: &Registry) -> Result<(Update, Users), Error> {
+        let pairs = Vec::from_iter(self.settings.iter().map(|(name, value)| (name.as_bytes(), &value[..])));
+        let update = set(config, &pairs)?;
+        if self.users.is_empty() {
+            return Ok((update, users.clone()));
+        }
+        match users.replaced_by(&self.users, node::users::vocabulary(&update.config, registry)) {
+            Ok(users) => Ok((update, users)),
+            Err(Misdeclared::Rule { user, .. }) => Err(error::unknown_rule(&user)),
+            Err(Misdeclared::Name) => Err(error::MALFORMED),
+        }
+    }
+
+    /// Its text, which is ASCII.
+    pub fn encode(&self) -> String {
+        let Version { epoch, number, id } = self.version;
+        let hex = |numbers: &[u64]| numbers.iter().map(|n| format!(" {n:x}")).collect::<String>();
+        let version = hex(&[epoch, number, id, self.origin]);
+        let head = format!("version{version}\nafter{}\nretired{}\n", hex(&self.ancestors), hex(&self.retired));
+        let mut text = head.into_bytes();
+        let mut line = |kind: &str, name: &[u8], words: &[Vec<u8>]| {
+            text.extend_from_slice(kind.as_bytes());
+            for word in [name].into_iter().chain(words.iter().map(Vec::as_slice)) {
+                text.push(b' ');
+                inline::quote(&mut text, word);
+            }
+            text.push(b'\n');
+        };
+        self.settings.iter().for_each(|(name, value)| line("set", name.as_bytes(), std::slice::from_ref(value)));
+        self.users.iter().for_each(|user| line("user", &user.name, &user.rules));
+        String::from_utf8_lossy(&text).into_owned()
+    }
+
+    /// Reads a text that [`Value::encode`] has made. [`Value::apply`] checks the values and rules.
+    pub fn decode(text: &[u8]) -> Result<Value, Error> {
+        if text.len() > MAX_BYTES {
+            return Err(error::TOO_LARGE);
+        }
+        let mut lines = text.split(|byte| *byte == b'\n').map(|line| inline::split_owned(line).unwrap_or_default());
+        let mut numbers = |kind: &str| {
+            let words = lines.next().filter(|words| words.len() <= 1 + REMEMBERED)?;
+            let (_, words) = words.split_first().filter(|(first, _)| *first == kind.as_bytes())?;
+            words
+                .iter()
+                .map(|word| u64::from_str_radix(str::from_utf8(word).ok()?, 16).ok())
+                .collect::<Option<Vec<_>>>()
+        };
+        let head = (numbers("version"), numbers("after"), numbers("retired"));
+        let (Some(version), Some(ancestors), Some(retired)) = head else { return Err(error::MALFORMED) };
+        let [epoch, number, id, origin] = version[..] else { return Err(error::MALFORMED) };
+        let mut value =
+            Value { version: Version { epoch, number, id }, origin, ancestors, retired, ..Value::default() };
+        for words in lines {
+            match &words[..] {
+                [kind, name, setting] if kind == b"set" => _ = value.settings.insert(shared(name)?, setting.clone()),
+                [kind, name, rules @ ..] if kind == b"user" => {
+                    value.users.push(Declared { name: name.clone(), rules: rules.to_vec() });
+                }
+                _ => {}
+            }
+        }
+        let has_table = value.users.is_sorted_by(|a, b| a.name < b.name)
+            && (value.users.is_empty() || value.users.iter().any(|user| user.name == DEFAULT_USER));
+        // This also refuses the lines that were skipped above.
+        let is_canonical = value.encode().as_bytes() == text && (!value.is_empty() || value == Value::default());
+        if has_table && is_canonical { Ok(value) } else { Err(error::MALFORMED) }
+    }
+}
+
+/// The main name of a shared directive.
+pub(super) fn shared(name: &[u8]) -> Result<&'static str, Error> {
+    directives::find(name).filter(|it| it.flags.shared).map(|it| it.name).ok_or_else(|| error::not_shareable(name))
+}
+
+/// Sets directives that neither loading nor the client's address restricts.
+pub(super) fn set(config: &Config, pairs: &[(&[u8], &[u8])]) -> Result<Update, Error> {
+    config::set(config, pairs, Origin::default()).map_err(|error| match error {
+        SetError::Refused(refusal) => refusal.error(),
+        SetError::Loading => error::MALFORMED,
+    })
+}

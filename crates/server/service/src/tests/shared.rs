@@ -1,0 +1,215 @@
+//! `shared-config` and `member-password` on one server.
+
+use crate::shared::{SharedConfig, Value};
+use crate::testing::{Node, Peer};
+
+const OK: &str = "+OK\r\n";
+
+/// A primary that admits all users, and a client that is logged in as `_member`.
+fn sharing(more: &str) -> (Node<'static>, Peer) {
+    let mut node = Node::start(&format!("shared-config yes\nmember-password new old\n{more}"));
+    node.pass(100);
+    let member = node.connect();
+    assert_eq!(node.say(member, "AUTH _member new"), OK);
+    (node, member)
+}
+
+/// Lets time pass until a client has its reply.
+fn reply(node: &mut Node, who: Peer) -> String {
+    let replies = (0..2000).map(|_| {
+        node.run_timers(10);
+        node.heard(who)
+    });
+    replies.into_iter().find(|reply| !reply.is_empty()).expect("a reply")
+}
+
+fn run(node: &mut Node, who: Peer, line: &str) -> String {
+    Some(node.say(who, line)).filter(|reply| !reply.is_empty()).unwrap_or_else(|| reply(node, who))
+}
+
+fn call(node: &mut Node, who: Peer, words: &[&str]) -> String {
+    let mut bytes = Vec::new();
+    resp::encode::command(&mut bytes, words);
+    node.send(who, &bytes);
+    reply(node, who)
+}
+
+fn info(node: &mut Node, who: Peer, field: &str) -> String {
+    let text = node.say(who, "INFO server");
+    text.lines().find_map(|line| line.strip_prefix(&format!("shared_config_{field}:"))).expect("the field").to_owned()
+}
+
+#[test]
+fn without_the_directive_nothing_is_shared() {
+    let mut node = Node::start("");
+    let a = node.connect();
+    assert_eq!(node.say(a, "ACL SETUSER _member on\r\nCONFIG SET hz 20 loglevel debug"), OK.repeat(2));
+    assert!(!node.say(a, "INFO").contains("shared_config") && node.disk.get("shared.state").is_none());
+    for line in ["CONFIG UNSHARE users", "SYNCCONFIG x", "REPLCONF shared-config 0 for start"] {
+        assert!(node.say(a, line).starts_with("-ERR"), "{line}");
+    }
+}
+
+#[test]
+fn items_enter_the_value_when_they_are_set_and_leave_it_on_request() {
+    let (mut node, member) = sharing("maxmemory-policy noeviction\nrequirepass first");
+    for line in
+        ["CONFIG SET maxmemory-policy allkeys-lru hz 20", "CONFIG SET loglevel debug", "CONFIG SET requirepass 2"]
+    {
+        assert_eq!(run(&mut node, member, line), OK, "{line}");
+    }
+    let fields = ["version", "items", "overrides", "status"].map(|field| info(&mut node, member, field));
+    assert_eq!(fields, ["2", "users,hz,maxmemory-policy", "users,maxmemory-policy", "ok"]);
+    assert_eq!(
+        run(&mut node, member, "CONFIG UNSHARE users") + &run(&mut node, member, "CONFIG UNSHARE HZ"),
+        OK.repeat(2)
+    );
+    assert_eq!(info(&mut node, member, "items"), "maxmemory-policy");
+    assert!(node.say(member, "CONFIG GET hz").contains("20"), "it stays until the next start");
+    assert_eq!(node.say(member, "AUTH 2"), OK);
+}
+
+#[test]
+fn bad_changes_are_refused_and_change_nothing() {
+    let (mut node, member) = sharing("");
+    for (line, error) in [
+        ("CONFIG SET maxmemory 1gb replica-priority 1", "Shared and local"),
+        ("CONFIG SET maxmemory x", "must be a memory value"),
+        ("CONFIG SET maxmemory 1gb nope 1", "Unknown option"),
+        ("CONFIG SET member-password 'a b c'", "at most one previous"),
+        ("CONFIG UNSHARE port", "neither 'users' nor"),
+        ("ACL SETUSER app +nope", "Unknown command"),
+        ("ACL SETUSER app <never", "does not exist"),
+        ("ACL SETUSER _member off", "member-password only"),
+        ("ACL DELUSER default", "cannot be removed"),
+        ("MULTI\r\nACL SETUSER app on\r\nEXEC", "inside a transaction"),
+        ("SYNCCONFIG 'version 0 1 1 1'", "malformed"),
+    ] {
+        let reply = run(&mut node, member, line);
+        assert!(reply.contains(error), "{line}: {reply}");
+    }
+    let head = "version 0 1 1 1\nafter\nretired\n";
+    for (items, error) in [
+        ("set \"dir\" \"/\"\n", "neither 'users' nor"),
+        ("set \"hz\" \"x\"\n", "integer"),
+        ("user \"app\" \"on\"\n", "malformed"),
+        ("user \"default\" \"+nope\"\n", "does not know a rule"),
+    ] {
+        let reply = call(&mut node, member, &["SYNCCONFIG", &format!("{head}{items}")]);
+        assert!(reply.contains(error), "{items}: {reply}");
+    }
+    let pattern = format!("~{}", "k".repeat(1 << 20));
+    assert!(call(&mut node, member, &["ACL", "SETUSER", "app", &pattern]).contains("exceed 1 MB"));
+    assert_eq!((info(&mut node, member, "version"), node.disk.get("shared.state")), ("0".to_owned(), None));
+}
+
+#[test]
+fn without_a_member_password_the_default_user_keeps_its_rights() {
+    let mut node = Node::start("shared-config yes\nrequirepass first");
+    let a = node.connect();
+    assert_eq!(node.say(a, "AUTH first"), OK);
+    for line in ["CONFIG SET requirepass second", "ACL SETUSER default -psync", "ACL SETUSER default off"] {
+        assert!(run(&mut node, a, line).contains("lock out"), "{line}");
+    }
+    assert_eq!(run(&mut node, a, "ACL SETUSER default >second"), OK);
+}
+
+#[test]
+fn a_repeated_command_changes_nothing_more() {
+    let (mut node, member) = sharing("");
+    assert_eq!(run(&mut node, member, "ACL SETUSER app on >first"), OK);
+    for _ in 0..3 {
+        assert_eq!(call(&mut node, member, &["ACL", "SETUSER", "app", ">second", "<first", "(+get ~\u{e9})"]), OK);
+        assert_eq!(info(&mut node, member, "version"), "2");
+    }
+    let value = SharedConfig::of(node.server).unwrap().value();
+    assert_eq!(Value::decode(value.encode().as_bytes()).as_ref(), Ok(&*value));
+}
+
+#[test]
+fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
+    let (mut node, member) = sharing("");
+    assert_eq!(run(&mut node, member, "ACL SETUSER ops on nopass +@all -acl"), OK);
+    let ops = node.connect();
+    assert_eq!(node.say(ops, "AUTH ops x"), OK);
+    for pattern in ["*", "member-password", "MEMBER-*"] {
+        assert!(node.say(member, &format!("CONFIG GET {pattern}")).contains("new old"));
+        assert!(!node.say(ops, &format!("CONFIG GET {pattern}")).contains("new old"));
+    }
+    for line in [
+        "CONFIG SET member-password mine",
+        "CONFIG SET member-password 'new old'",
+        "CONFIG UNSHARE users",
+        "SYNCCONFIG x",
+        "REPLCONF shared-config 0 for start",
+        "REPLICAOF 127.0.0.1 7000",
+        "FAILOVER",
+    ] {
+        assert!(run(&mut node, ops, line).starts_with("-NOPERM"), "{line}");
+    }
+    assert_eq!(run(&mut node, ops, "CONFIG SET maxmemory 1gb"), OK);
+    assert!(!node.say(member, "ACL LIST").contains("_member"));
+    assert_eq!(run(&mut node, member, "ACL DELUSER _member"), ":0\r\n");
+    let logins =
+        ["old", "'newer new'", "'a b new'", "other"].map(|it| node.say(ops, &format!("AUTH _member {it}")) == OK);
+    assert_eq!(logins, [true, true, false, false]);
+}
+
+#[test]
+fn a_user_that_removes_its_own_rights_gets_its_reply() {
+    let (mut node, member) = sharing("");
+    assert_eq!(run(&mut node, member, "ACL SETUSER admin on nopass +@all"), OK);
+    assert_eq!(node.say(member, "AUTH admin x"), OK);
+    node.stall_files(true);
+    assert_eq!(node.say(member, "ACL SETUSER admin -acl"), "");
+    node.stall_files(false);
+    assert_eq!(reply(&mut node, member), OK);
+    assert!(node.say(member, "ACL SETUSER admin +acl").starts_with("-NOPERM"));
+}
+
+#[test]
+fn only_the_member_is_admitted_until_the_value_is_confirmed() {
+    let mut node = Node::start("shared-config yes\nmember-password secret");
+    let (member, other) = (node.connect(), node.connect());
+    assert_eq!(node.say(member, "AUTH _member secret\r\nREPLICAOF 127.0.0.1 7000"), OK.repeat(2));
+    node.pass(1000);
+    for line in ["GET k", "AUTH default x", "HELLO 3"] {
+        assert!(node.say(other, line).starts_with("-LOADING"), "{line}");
+    }
+    assert_eq!(info(&mut node, member, "status"), "the link to the primary is down");
+    assert!(run(&mut node, member, "ACL SETUSER app").starts_with("-ERR The change was not applied"));
+    assert_eq!(node.say(member, "REPLICAOF NO ONE"), OK);
+    node.pass(100);
+    assert_eq!(node.say(other, "PING"), "+PONG\r\n");
+}
+
+#[test]
+fn a_change_that_cannot_be_saved_says_that_it_has_taken_effect() {
+    let (mut node, member) = sharing("");
+    node.disk.refuse_new_files();
+    let reply = run(&mut node, member, "CONFIG SET hz 20");
+    assert!(reply.starts_with("-UNCONFIRMED The change has taken effect") && reply.contains("shared.state"), "{reply}");
+    assert!(info(&mut node, member, "status").starts_with("cannot write shared.state"));
+    assert!(run(&mut node, member, "CONFIG SET hz 30").starts_with("-ERR The change was not applied"));
+    assert!(node.say(member, "CONFIG GET hz").contains("20"));
+}
+
+#[test]
+fn the_reply_waits_for_the_replicas_that_share_and_for_no_other() {
+    let (mut node, member) = sharing("");
+    let id = "a".repeat(40);
+    node.server.journal.wake(journal::ReplId::parse(id.as_bytes()).unwrap());
+    let [_, replica] = ["psync2", "shared-config"].map(|capability| {
+        let replica = node.connect();
+        assert_eq!(node.say(replica, &format!("REPLCONF capa {capability}")), OK);
+        assert!(node.say(replica, &format!("PSYNC {id} 1")).starts_with("+CONTINUE"));
+        replica
+    });
+    let reply_without_ack = run(&mut node, member, "CONFIG SET hz 20");
+    assert!(reply_without_ack.starts_with("-UNCONFIRMED"), "{reply_without_ack}");
+    assert!(reply_without_ack.contains("has not confirmed"), "{reply_without_ack}");
+    assert_eq!(node.say(member, "CONFIG SET hz 20"), "", "a repetition waits too");
+    assert!(node.streamed(replica).contains("rubellite:optional:shared-config:1 "));
+    node.say(replica, &format!("REPLCONF ACK {}", node.server.journal.end()));
+    assert_eq!(reply(&mut node, member), OK);
+}
