@@ -47,6 +47,8 @@ pub enum Class {
     Nodes(Merge),
     /// `PUBSUB`. In a cluster, subscribers stay on a primary that has become a replica.
     Subscribers(Merge),
+    /// A change of the users, for all nodes.
+    Users(Merge),
     /// `CONFIG SET`, which is allowed for keyspace notifications only.
     ConfigSet,
     /// Describes one node, so it has no meaning in front of a cluster.
@@ -98,7 +100,7 @@ impl Handling {
         let is_script = matches!(class, Class::Eval | Class::EvalSha | Class::Fcall);
         let writes = row.flags.intersects(Flags::WRITE.union(Flags::MAY_REPLICATE))
             || (is_script && !row.has(Flags::READONLY))
-            || matches!(class, Class::Nodes(Merge::First));
+            || matches!(class, Class::Nodes(Merge::First) | Class::Users(_));
         Handling { class, writes }
     }
 }
@@ -139,6 +141,10 @@ fn class(row: &Row) -> Class {
         "role" => Class::Role,
         "info" => Class::Info,
         "config|get" | "module|list" | "acl|list" | "acl|users" | "acl|getuser" | "acl|dryrun" => Class::Forward,
+        "config|unshare" => Class::Forward,
+        "acl|setuser" => Class::Users(Merge::First),
+        // With `shared-config`, only the node that is the first to run it still finds the users.
+        "acl|deluser" => Class::Users(Merge::Max),
         "acl|log" => Class::PerNode,
         "config|set" => Class::ConfigSet,
         "script|debug" | "config|rewrite" | "config|resetstat" => Class::Refused,

@@ -106,13 +106,14 @@ fn dispatch_slowly(
         Class::ConfigSet
             if args.from(2).iter().step_by(2).all(|name| name.eq_ignore_ascii_case(b"notify-keyspace-events")) =>
         {
-            fan_out::nodes(args, Merge::First, true)
+            fan_out::configure(args, Merge::First)
         }
         Class::Refused | Class::ConfigSet => reject(client, &errors::unsupported(row.fullname)),
         Class::Primaries(merge) if is_cluster => fan_out::primaries(args, merge, writes, client.via()),
         Class::ScriptFlush => fan_out::flush_scripts(args),
         Class::ScriptLoad if is_cluster => fan_out::load_script(args),
         Class::Nodes(merge) => fan_out::nodes(args, merge, writes),
+        Class::Users(merge) => fan_out::configure(args, merge),
         Class::Kill => fan_out::primaries(args, Merge::Any, false, Via::Private),
         Class::Stateful => {
             client.is_dedicated = true;

@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::frame;
 use crate::part::{Part, State, Target, Via};
 use crate::router::Router;
-use crate::topology::Node;
+use crate::topology::{Node, Topology};
 
 /// One target for each shard, which follows the shard through a failover.
 pub fn shards(router: &Router) -> Vec<Target> {
@@ -116,23 +116,54 @@ fn send(
     let topology = router.topology.clone();
     Some(Task::new(move |_, client, mut parts| {
         parts.retain(|part| !is_irrelevant(part));
-        let failed: Vec<&Part> = parts.iter().filter(|part| frame::error(part.reply()).is_some()).collect();
-        if writes && let Some(first) = failed.first().filter(|_| failed.len() < parts.len()) {
-            let nodes = failed.iter().filter_map(|part| match part.target {
-                Target::Node(node) => Some(node),
-                Target::Slot(slot) => topology.shard_of(slot).map(|shard| shard.primary),
-                _ => None,
-            });
-            let nodes: Vec<String> = nodes.map(|node| topology.nodes[node].address.to_string()).collect();
-            return fail(
-                client,
-                &errors::not_on_all_nodes(nodes.join(", "), frame::error(first.reply()).unwrap_or_default()),
-            );
+        if writes && let Some(error) = partial_failure(&topology, &parts) {
+            return fail(client, &error);
         }
         let replies: Vec<&[u8]> = parts.iter().map(Part::reply).collect();
         client.answer(|reply| merge(how, &replies, &[], writes, reply));
         None
     }))
+}
+
+/// A change of users or directives, for all nodes. With `shared-config yes` one success is enough, because that node has
+/// confirmed the change for the deployment.
+pub fn configure(args: Args<'_>, how: Merge) -> Flow {
+    let request = encoded(args);
+    start(move |router, client| {
+        for target in [shards(router), others(router, |_| true)].concat() {
+            router.submit(client, Part::new(request.to_vec(), target, true).via(Via::Shared).for_task());
+        }
+        let topology = router.topology.clone();
+        let answer = move |client: &mut Client, parts: &[Part]| {
+            let replies: Vec<&[u8]> = parts.iter().map(Part::reply).collect();
+            client.answer(|reply| merge(how, &replies, &[], true, reply));
+            None
+        };
+        Some(Task::new(move |router, client, mut parts| {
+            parts.retain(|part| !is_irrelevant(part));
+            let Some(error) = partial_failure(&topology, &parts) else { return answer(client, &parts) };
+            parts.retain(|part| frame::error(part.reply()).is_none());
+            let question = crate::link::request(&["CONFIG", "GET", "shared-config"]);
+            router.submit(client, Part::new(question, parts[0].target, false).via(Via::Shared).for_task());
+            Some(Task::new(move |_, client, asked| match asked[0].reply().ends_with(b"\r\nyes\r\n") {
+                true => answer(client, &parts),
+                false => fail(client, &error),
+            }))
+        }))
+    })
+}
+
+/// The error for a write that has succeeded on some nodes only.
+fn partial_failure(topology: &Topology, parts: &[Part]) -> Option<resp::Error> {
+    let failed: Vec<&Part> = parts.iter().filter(|part| frame::error(part.reply()).is_some()).collect();
+    let first = failed.first().filter(|_| failed.len() < parts.len())?;
+    let nodes = failed.iter().filter_map(|part| match part.target {
+        Target::Node(node) => Some(node),
+        Target::Slot(slot) => topology.shard_of(slot).map(|shard| shard.primary),
+        _ => None,
+    });
+    let nodes: Vec<String> = nodes.map(|node| topology.nodes[node].address.to_string()).collect();
+    Some(errors::not_on_all_nodes(nodes.join(", "), frame::error(first.reply()).unwrap_or_default()))
 }
 
 /// Whether a node without slots has failed in a way that leaves the result complete: it cannot be read, it has become a

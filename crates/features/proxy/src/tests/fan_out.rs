@@ -3,15 +3,20 @@
 use super::rig::Rig;
 
 #[test]
-fn a_change_names_the_replica_that_it_did_not_reach() {
-    for command in ["ACL DELUSER u", "CONFIG SET notify-keyspace-events Ex"] {
-        let mut rig = Rig::cluster(&[]);
-        let client = rig.client();
-        rig.set_primaries([4, 2, 3]);
-        rig.fail(1);
-        rig.send(client, &[command]);
-        (2..=4).for_each(|server| rig.serve(server, &[command], "+OK"));
-        assert!(rig.replies(client).starts_with("-ERR The command was applied on some nodes, but failed on host:1:"));
+fn a_change_names_the_replica_that_it_did_not_reach_unless_the_nodes_share_it() {
+    for command in ["ACL SETUSER u", "CONFIG SET notify-keyspace-events Ex"] {
+        for (shares, reply) in
+            [("no", "-ERR The command was applied on some nodes, but failed on host:1:"), ("yes", "+OK")]
+        {
+            let mut rig = Rig::cluster(&[]);
+            let client = rig.client();
+            rig.set_primaries([4, 2, 3]);
+            rig.fail(1);
+            rig.send(client, &[command]);
+            (2..=4).for_each(|server| rig.serve(server, &[command], "+OK"));
+            rig.serve(4, &["CONFIG GET shared-config"], &format!("*2|$13|shared-config|${}|{shares}", shares.len()));
+            assert!(rig.replies(client).starts_with(reply));
+        }
     }
 }
 
