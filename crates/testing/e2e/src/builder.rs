@@ -104,6 +104,13 @@ impl Builder {
             .sentinel_config(&format!("sentinel auth-pass {NAME} {password}"))
     }
 
+    /// `shared-config yes`. The servers, the Sentinels and the test log in as `_member` with this password.
+    pub fn shared(mut self, password: &str) -> Builder {
+        self.access.login = Some(("_member", password.to_owned()));
+        let directive = format!("member-password {password}");
+        self.config("shared-config yes").config(&directive).sentinel_config(&directive)
+    }
+
     /// The servers and the Sentinels speak mutual TLS and nothing else.
     pub fn tls(mut self) -> Builder {
         let [certificate, key, authority] = ["server.crt", "server.key", "authority.crt"].map(tls::file);

@@ -30,6 +30,8 @@ pub fn manager(program: &Program, line: &str) -> Command {
 fn manage_at(node: &Server, line: &str) -> Output {
     let mut command = manager(&Program::ours(), line);
     command.args(if node.access.tls { tls::client_flags() } else { Vec::new() });
+    let user = node.access.login.iter().map(|(user, _)| *user).find(|user| *user != "default");
+    command.args(user.into_iter().flat_map(|user| ["--user", user]));
     command.envs(node.access.login.iter().map(|(_, password)| ("REDISCLI_AUTH", password)));
     Output::of(command)
 }

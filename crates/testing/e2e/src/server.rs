@@ -257,6 +257,11 @@ impl Server {
         self.access.login = Some(("default", password.to_string()));
     }
 
+    /// The same for the user `_member`.
+    pub fn set_member_password(&mut self, password: &str) {
+        self.access.login = Some(("_member", password.to_string()));
+    }
+
     /// The process ignores a signal (`XFSZ`) from the next start on.
     pub fn ignore_signal(&mut self, name: &str) {
         self.ignored.push(name.to_string());

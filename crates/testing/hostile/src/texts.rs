@@ -29,6 +29,19 @@ pub fn acl_file(bytes: &[u8]) {
     assert_eq!(acl::acl_lines(&again).concat(), text);
 }
 
+/// The body of `shared.state`, which is also the argument of `SYNCCONFIG`. A value has one text, and applying it twice
+/// changes nothing more.
+pub fn shared_config(bytes: &[u8]) {
+    static REGISTRY: OnceLock<Registry> = OnceLock::new();
+    let registry = REGISTRY.get_or_init(|| Registry::new(Mode::Server));
+    let Ok(value) = service::shared::Value::decode(bytes) else { return };
+    assert_eq!(value.encode().as_bytes(), bytes);
+    let Ok((update, users)) = value.apply(&config::Config::default(), &Users::default(), registry) else { return };
+    assert!(update.changed.iter().all(|directive| directive.flags.shared));
+    let (again, same) = value.apply(&update.config, &users, registry).expect("it applied before");
+    assert!(again.changed.is_empty() && acl::lines(&same) == acl::lines(&users));
+}
+
 /// A server's configuration, which includes nothing.
 pub fn config_file(bytes: &[u8]) {
     let Ok(loaded) = config::load(bytes, config::Mode::Server, &mut Alone) else { return };

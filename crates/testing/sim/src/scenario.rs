@@ -12,6 +12,7 @@
 //!   archive    yes           the servers share an archive, and the run draws its own faults
 //!   clients    1..3
 //!   proxy-clients 2          so many more clients use a proxy in front of the cluster or the Sentinels
+//!   administrators 2         so many more clients add and remove users; it needs `shared-config yes`
 //!   second-deployment yes    another primary, replica and Sentinels with the same group name take over reused addresses
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
@@ -118,6 +119,8 @@ pub struct Scenario {
     pub clients: Span,
     /// Clients that use the proxy. Without them there is no proxy.
     pub proxy_clients: usize,
+    /// Clients that change the shared users.
+    pub administrators: usize,
     /// How long a client thinks between two writes, on average, in ms.
     pub think_ms: Span,
     /// How long nothing happens at first.
@@ -180,6 +183,7 @@ impl Scenario {
             second_deployment: false,
             clients: one(2),
             proxy_clients: 0,
+            administrators: 0,
             think_ms: one(20),
             calm_ms: 300,
             run_ms: 6000,
@@ -239,6 +243,7 @@ impl Scenario {
             "second-deployment" if value == "yes" => self.second_deployment = true,
             "clients" => self.clients = Span::parse(value)?,
             "proxy-clients" => self.proxy_clients = value.parse().ok()?,
+            "administrators" => self.administrators = value.parse().ok()?,
             "think-ms" => self.think_ms = Span::parse(value)?,
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,

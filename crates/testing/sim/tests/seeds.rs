@@ -71,6 +71,8 @@ scenarios! {
     sentinel_groups: "sentinel-groups.txt",
     sentinel_hung_disk: "sentinel-hung-disk.txt",
     sentinel_zones: "sentinel-zones.txt",
+    shared_cluster: "shared-cluster.txt",
+    shared_sentinel: "shared-sentinel.txt",
     sites: "sites.txt",
     sites_cluster: "sites-cluster.txt",
     sites_cluster_failover: "sites-cluster-failover.txt",
@@ -161,6 +163,17 @@ fn ranking_copies_by_their_offsets_alone_is_caught() {
     let template = Template::new(&scenario.server);
     let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
     assert!((0..100).filter_map(violation).any(|it| it.what.contains("ranks first")));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_replica_that_acknowledges_shared_users_without_fetching_them_is_caught() {
+    for file in ["shared-sentinel.txt", "shared-cluster.txt"] {
+        let scenario = Scenario { weakened: Some(Rule::SharedConfig), ..scenario(file) };
+        let template = Template::new(&scenario.server);
+        let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
+        assert!((0..20).filter_map(violation).any(|it| it.what.contains("admits a removed user")), "{file}");
+    }
 }
 
 #[test]

@@ -46,6 +46,7 @@ mod resident;
 mod restore;
 mod saved_files;
 mod sentinel_process;
+mod shared;
 mod sites;
 mod sites_bad_input;
 mod sites_expiry;

@@ -29,3 +29,9 @@ pub fn is_rubellite(feature: &str) -> bool {
     }
     is_ours
 }
+
+/// Whether a server accepts this login now.
+pub fn admits(server: &e2e::Server, user: &'static str, password: &str) -> bool {
+    let access = e2e::Access { login: Some((user, password.to_owned())), ..e2e::Access::default() };
+    e2e::Connection::open_with(server.address(), &access, e2e::wait::PATIENCE).is_ok()
+}

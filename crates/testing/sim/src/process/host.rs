@@ -10,11 +10,12 @@ use engine::ticket::Wake;
 use keyspace::Db;
 use parking_lot::Mutex;
 use platform::process::{CpuFacts, Crash, MemoryFacts, ProcessFacts};
-use platform::sockets::{Order, Sent};
+use platform::sockets::{Order, PeerRequest, Sent};
 use platform::{Background, LogLevel, Platform, Process, Sockets};
 use value::Value;
 
 use super::migrator::Done;
+use super::peers;
 use crate::disk::SimDisk;
 use crate::random::Random;
 use crate::world::{Clock, Micros};
@@ -38,6 +39,8 @@ pub struct Desk {
     pub events: Mutex<Vec<(Micros, String, String)>>,
     /// Migrations to be made.
     pub migrations: Mutex<Vec<(Order, Done)>>,
+    /// Requests to other nodes that are to be sent.
+    pub requests: Mutex<Vec<(PeerRequest, peers::Done)>>,
     entropy: Mutex<Random>,
 }
 
@@ -52,6 +55,7 @@ impl Desk {
             votes: Mutex::default(),
             events: Mutex::default(),
             migrations: Mutex::default(),
+            requests: Mutex::default(),
             entropy: Mutex::new(entropy),
         })
     }
@@ -200,6 +204,11 @@ impl Sockets for SimHost {
 
     fn migrate_later(&self, order: Order, done: Box<dyn FnOnce(Sent) + Send>) {
         self.desk.migrations.lock().push((order, done));
+        self.wake_control();
+    }
+
+    fn ask(&self, request: PeerRequest, done: peers::Done) {
+        self.desk.requests.lock().push((request, done));
         self.wake_control();
     }
 

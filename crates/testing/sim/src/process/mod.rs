@@ -12,6 +12,7 @@ use bytes::Bytes;
 use command::registry::{Mode, Registry};
 use config::Config;
 
+pub mod administrator;
 pub mod appender;
 mod bus;
 pub mod client;
@@ -19,6 +20,7 @@ pub mod host;
 mod links;
 mod migrator;
 pub mod operator;
+mod peers;
 pub mod proxy;
 pub mod proxy_client;
 pub mod roamer;

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use config::directives::aof::AppendFsync;
+use config::directives::security::MEMBER_USER;
 use config::{Endpoint, Mode};
 use journal::{ReplId, ReplOffset};
 use node::control::Role;
@@ -40,6 +41,7 @@ use super::bus::{BUS_PORT, BusSide};
 use super::host::{self, Desk, Ended};
 use super::links::Arrival;
 use super::migrator::Migrator;
+use super::peers::Peers;
 use super::sentinel::Watcher;
 use super::site_links::SiteSide;
 use super::threads::{self, Threads};
@@ -120,6 +122,7 @@ pub struct ServerProgram<'s> {
     /// The links to other sites, in an active-active site.
     site: Option<SiteSide<'s>>,
     migrator: Migrator,
+    peers: Peers,
     /// When the primary was last heard.
     heard: Micros,
 }
@@ -175,6 +178,7 @@ impl<'s> ServerProgram<'s> {
             watcher: Watcher::of(pid, server, clock.clone()),
             site: SiteSide::of(pid, server, background(server, assemble::SITE), disk.clone()),
             migrator: Migrator::default(),
+            peers: Peers::default(),
             heard: 0,
             pid,
             server,
@@ -207,6 +211,13 @@ impl<'s> ServerProgram<'s> {
         info.addr = Some(SocketAddr::new(address(from), 40_000));
         info.laddr = Some(SocketAddr::new(address(self.pid), PORT));
         self.threads.of(token).accepted(token, info);
+        if token == LOCAL
+            && self.server.control.load().users.member_named(MEMBER_USER).is_some()
+            && let Some(client) = self.threads.of(token).client(token)
+        {
+            client.auth.set(true);
+            self.server.clients.become_user(client, acl::UserId::MEMBER, MEMBER_USER);
+        }
     }
 
     /// Somebody has connected.
@@ -278,8 +289,15 @@ impl<'s> ServerProgram<'s> {
         self.settle(u);
     }
 
-    /// False if the connection is not a link of the bus, a Sentinel or a site.
-    fn arrived(&mut self, conn: ConnId, arrival: Arrival<'_>, u: &Universe) -> bool {
+    /// False if the connection is not a link of the bus, a Sentinel or a site, nor that of a request.
+    fn arrived(&mut self, conn: ConnId, arrival: Arrival<'_>, u: &mut Universe) -> bool {
+        if self.peers.arrived(conn, arrival, u) {
+            // The link may be waiting for the reply.
+            if let Link::Stands { look, .. } = &mut self.link {
+                *look = u.now;
+            }
+            return true;
+        }
         self.bus.as_mut().is_some_and(|bus| bus.arrived(conn, arrival, u))
             || self.watcher.as_mut().is_some_and(|watcher| watcher.arrived(conn, arrival, u))
             || self.site.as_mut().is_some_and(|site| site.arrived(conn, arrival, u))
@@ -343,7 +361,13 @@ impl<'s> ServerProgram<'s> {
         let node = self.server.cluster.as_ref().map_or(Micros::MAX, |node| node.deadline() * 1000).min(bus);
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
         let tick = (self.cron.next_tick() * 1000).min(self.site.as_ref().map_or(Micros::MAX, SiteSide::deadline));
-        tick.min(watcher).min(worker).min(link).min(job).min(node).min(self.migrator.deadline())
+        tick.min(watcher)
+            .min(worker)
+            .min(link)
+            .min(job)
+            .min(node)
+            .min(self.migrator.deadline())
+            .min(self.peers.deadline())
     }
 
     /// It does.
@@ -368,6 +392,7 @@ impl<'s> ServerProgram<'s> {
             bus.look();
         }
         self.migrator.look(u);
+        self.peers.look(u);
         self.settle(u);
     }
 
@@ -429,6 +454,9 @@ impl<'s> ServerProgram<'s> {
             }
             for (order, done) in std::mem::take(&mut *self.desk.migrations.lock()) {
                 self.migrator.submit(self.pid, order, done, u);
+            }
+            for (request, done) in std::mem::take(&mut *self.desk.requests.lock()) {
+                self.peers.submit(self.pid, request, done, u);
             }
             if self.threads.is_calm() {
                 self.look_after_link(u);

@@ -184,7 +184,9 @@ impl World<'_> {
     pub(super) fn begin_cluster(&mut self) {
         let Some(watch) = &self.cluster else { return };
         let pid = Pid(self.servers as u16);
-        let slots = watch.tags.iter().map(|(_, slot)| *slot).collect();
+        // The owner of the lowest slot orders the changes of the shared configuration.
+        let lowest = Slot::all().take(usize::from(self.scenario.administrators > 0));
+        let slots = lowest.chain(watch.tags.iter().map(|(_, slot)| *slot)).collect();
         let operator = Operator {
             nodes: (0..self.servers).map(|n| Pid(n as u16)).collect(),
             replicas: self.servers / watch.shards - 1,

@@ -17,6 +17,7 @@ mod operator;
 mod outages;
 mod proxy;
 mod recovery;
+mod shared;
 mod site_values;
 mod site_watch;
 mod sites;
@@ -24,14 +25,16 @@ mod spread;
 mod startup;
 mod watch;
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 use node::server::Server;
 
 use crate::check::{Ledger, Violation};
 use crate::fault::{Fault, plan, stretch};
 use crate::net::{CALLED, ConnId, Packet};
+use crate::process::administrator::Roll;
 use crate::process::client::{ClientProgram, Finding};
 use crate::process::host::CONFIG;
 use crate::process::sentinel;
@@ -180,6 +183,8 @@ struct World<'s> {
     cluster: Option<cluster::Watch>,
     /// What is known of rosters and the history, where that must be linearizable.
     durable: Option<durable::Watch>,
+    /// What the administrators of shared users were told.
+    roll: Rc<RefCell<Roll>>,
 }
 
 impl<'s> World<'s> {
@@ -225,6 +230,7 @@ impl<'s> World<'s> {
             healed_in: 0,
             cluster,
             durable,
+            roll: Rc::default(),
             u,
             settings,
             scenario,
@@ -335,6 +341,7 @@ impl<'s> World<'s> {
             self.begin();
             self.begin_proxy();
         }
+        self.begin_administering();
         self.begin_faults()?;
         self.cluster.iter().for_each(|watch| watch.bench.borrow_mut().is_ready = true);
         while self.u.now < self.faults_end {
@@ -460,6 +467,7 @@ impl<'s> World<'s> {
         self.watch_node(pid)?;
         self.watch_save(pid);
         self.watch_durability(pid)?;
+        self.watch_users(pid)?;
         if self.processes[pid.index()].has_ended() {
             // The power has failed in the middle of something; or the server did not want to go on.
             let dark = self.processes[pid.index()].disk.is_dark();
@@ -505,6 +513,7 @@ impl<'s> World<'s> {
             self.revive(Pid(n as u16));
         }
         self.quieten_proxy();
+        self.roll.borrow_mut().is_healed = true;
         for process in &mut self.processes[self.servers..] {
             if let Some(client) = process.client_mut() {
                 client.quiet = true;
@@ -546,7 +555,7 @@ impl<'s> World<'s> {
         if let Some(process) = self.processes[..self.servers].iter().find(|it| it.server().is_some_and(is_stopping)) {
             return Some(format!("server {} is shutting down", process.pid.0));
         }
-        if let Some(why) = self.lost_witness() {
+        if let Some(why) = self.lost_witness().or_else(|| self.users_disagreement()) {
             return Some(why);
         }
         if self.cluster.is_some() {

@@ -259,7 +259,10 @@ impl World<'_> {
 
     /// The text of a Sentinel's first file.
     pub(super) fn first_paper(&self, primary: Pid, sentinels: usize) -> Vec<u8> {
-        format!("port {PORT}\nprotected-mode no\n{}", self.monitor_lines(GROUP, primary, sentinels)).into_bytes()
+        let member = self.scenario.server.lines().find(|line| line.starts_with("member-password"));
+        let member = member.map(|line| format!("{line}\n")).unwrap_or_default();
+        format!("port {PORT}\nprotected-mode no\n{member}{}", self.monitor_lines(GROUP, primary, sentinels))
+            .into_bytes()
     }
 
     pub(super) fn monitor_lines(&self, group: &str, primary: Pid, sentinels: usize) -> String {

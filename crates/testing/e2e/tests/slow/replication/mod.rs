@@ -8,6 +8,7 @@ mod peers;
 mod redis_8_8;
 mod replicated;
 mod rollback;
+pub mod shared;
 mod sites;
 mod sites_cluster;
 mod slow_link;

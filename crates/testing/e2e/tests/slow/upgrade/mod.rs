@@ -114,3 +114,8 @@ fn two_active_active_sites_lose_no_write() {
         load.verify_at(&Endpoint::sentinels(peer));
     }
 }
+
+#[test]
+fn the_last_release_follows_a_primary_with_shared_config() {
+    crate::replication::shared::replicates_in_both_directions_with(&Program::released());
+}

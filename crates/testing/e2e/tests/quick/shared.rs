@@ -1,0 +1,144 @@
+//! `shared-config yes` with real processes. `service` tests its refusals, and the simulator its failovers.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use e2e::load::{Endpoint, Job, Load, keys};
+use e2e::{Access, Builder, Connection, Server, wait};
+
+use crate::support::{admits, is_rubellite};
+
+/// Appends through the primary as the user `app`.
+fn start_load(primary: &Server, password: &str) -> Load {
+    let access = Access { login: Some(("app", password.to_owned())), ..Access::default() };
+    Load::start(Endpoint { access, ..Endpoint::fixed(primary) }, [Job::append(keys(password, 10))])
+}
+
+fn set_member_password(server: &mut Server, passwords: &str) {
+    let mut connection = server.connect();
+    connection.expect(&format!("CONFIG SET member-password '{passwords}'"), "OK");
+    connection.expect("CONFIG REWRITE", "OK");
+    server.set_member_password(passwords);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn passwords_are_rotated_under_load_while_a_node_is_away() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().config_file().config("appendonly yes; requirepass unused").shared("old-member");
+    let mut group = builder.durable().group(2, 3);
+    group.servers[0].connect().expect("ACL SETUSER app on >first ~* +@all", "OK");
+    let mut first = start_load(&group.servers[0], "first");
+    first.wait_for(10);
+    assert!(group.servers[2].shut_down("").success());
+
+    group.servers[..2].iter_mut().for_each(|server| set_member_password(server, "new-member old-member"));
+    group.servers[1].connect().expect("ACL SETUSER app >second", "OK");
+    let mut second = start_load(&group.servers[0], "second");
+    assert_eq!(first.finish(), []);
+    group.servers[1].connect().expect("ACL SETUSER app <first", "OK");
+
+    // It knows neither new password.
+    group.servers[2].boot();
+    assert!(!admits(&group.servers[2], "app", "first"));
+    group.servers[2].wait_for_sync();
+    assert!(admits(&group.servers[2], "app", "second") && !admits(&group.servers[2], "app", "first"));
+
+    set_member_password(&mut group.servers[2], "new-member old-member");
+    for sentinel in &mut group.sentinels {
+        assert!(sentinel.shut_down("").success());
+        let file = sentinel.file("sentinel.conf");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("old-member", "new-member")).unwrap();
+        sentinel.boot();
+    }
+    group.servers.iter_mut().for_each(|server| set_member_password(server, "new-member"));
+    for server in &group.servers {
+        assert!(!admits(server, "_member", "old-member"));
+        assert!(server.run("CLIENT KILL USER _member").integer() > 0);
+    }
+    group.settle();
+    assert_eq!(second.finish(), []);
+
+    group.servers.iter().for_each(|server| server.wait_for_info("durability_member", "1"));
+    let successor = group.fail_over();
+    wait::until("the successor to lead", || admits(&group.servers[successor], "app", "second"));
+    assert!(!admits(&group.servers[successor], "app", "first"));
+}
+
+#[test]
+fn hashes_are_in_the_private_state_file_and_nowhere_else() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().config("appendonly yes; loglevel debug; slowlog-log-slower-than 0").shared("member");
+    let primary = builder.server();
+    let (replica, mut monitor) = (builder.replica_of(&primary), primary.connect());
+    monitor.expect("MONITOR", "OK");
+    replica.connect().expect("ACL SETUSER app on >app-password", "OK");
+    let hash = replica.run("ACL LIST").to_string().split('#').nth(1).unwrap()[..64].to_owned();
+    primary.connect().expect("SET last 1", "OK");
+    let mut seen = String::new();
+    while !seen.contains("last") {
+        seen += &monitor.receive().unwrap().text();
+    }
+    for server in [&primary, &replica] {
+        server.connect().expect("SAVE", "OK");
+        let aof = fs::read_dir(server.file("appendonlydir")).unwrap().map(|entry| entry.unwrap().path());
+        let files = aof.chain([server.file("dump.rdb")]).filter_map(|path| fs::read(path).ok());
+        seen.extend(files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()));
+        seen += &(server.run("SLOWLOG GET -1").to_string() + &server.log());
+        let state = server.file("shared.state");
+        assert!(fs::read_to_string(&state).unwrap().contains(&hash));
+        assert_eq!(fs::metadata(state).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    assert!(seen.contains("SYNCCONFIG") && !seen.contains(&hash) && !seen.contains("app-password"), "{seen}");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_chain_of_replicas_passes_changes_on_and_refills_a_wiped_primary() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().tls().shared("member");
+    let mut primary = builder.server();
+    let middle = builder.replica_of(&primary);
+    let last = builder.replica_of(&middle);
+    last.connect().expect("CONFIG SET maxmemory 1gb", "OK");
+    assert_eq!(primary.info("maxmemory"), "1073741824");
+    last.wait_for_info("maxmemory", "1073741824");
+
+    primary.kill();
+    fs::remove_file(primary.file("shared.state")).unwrap();
+    primary.boot();
+    primary.wait_for_info("maxmemory", "1073741824");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut cluster = Builder::ours().config("requirepass unused").shared("member").cluster(3, 1);
+    let proxy = cluster.proxy(&["--upstream-user", "_member", "--upstream-password", "member"]);
+    let mut client = Connection::open(proxy.port()).unwrap();
+    wait::until("the proxy to find the cluster", || !client.run("AUTH _member member").is_error());
+    // The proxy repeats each of these on every node.
+    client.expect("ACL SETUSER app on >first (+get ~a)", "OK");
+    client.expect("ACL SETUSER other on", "OK");
+    let away = cluster.replica_of(cluster.primaries()[0]);
+    cluster.nodes[away].kill();
+    client.expect("ACL SETUSER app >second <first", "OK");
+    assert_eq!(client.run("ACL DELUSER other").integer(), 1);
+
+    cluster.nodes[away].boot();
+    for node in &cluster.nodes {
+        node.wait_for_info("shared_config_status", "ok");
+        node.wait_for_info("shared_config_version", "4");
+        assert!(admits(node, "app", "second") && !admits(node, "app", "first"));
+        assert_eq!(node.run("ACL LIST").to_string().matches("+get").count(), 1);
+    }
+}
