@@ -59,7 +59,7 @@ impl User {
     pub fn allows_all_of(&self, before: &User) -> bool {
         let keeps_passwords = !before.nopass && before.passwords.iter().all(|hash| self.passwords.contains(hash));
         let keeps_rights = self.is_free() || before.all_selectors().all(|old| self.all_selectors().any(|it| it == old));
-        self.on >= before.on && (self.nopass || keeps_passwords) && keeps_rights
+        (self.on || !before.on) && (self.nopass || keeps_passwords) && keeps_rights
     }
 
     /// The rules that make an equal user out of a new one.

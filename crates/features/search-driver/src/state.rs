@@ -213,7 +213,7 @@ impl Feature for Search {
             self.linker.start(&self.resources.platform, installed.contents());
             let catalog = &installed.catalog;
             if *catalog != Catalog::default() {
-                // The base is above the stamps of all earlier epochs, and below those of this one, so a flushed node declines.
+                // The base is above the stamps of all earlier epochs, and below those of this one.
                 let (base, encoded) = (catalog.epoch.to_be_bytes().to_vec(), LazyCell::new(|| catalog.encode()));
                 let offer = |insists: bool| sync_command((*encoded).clone(), (!insists).then_some(&base));
                 self.announcer.tick(server, &installed.stamp, offer);

@@ -1,7 +1,7 @@
 //! Sends an owner's value to the other primaries, whenever the value or the set of primaries has changed.
 //!
-//! So a new node has it before it has keys, and a node that missed a change catches up by itself. A node that was flushed
-//! gets its indexes back only after a delay, in which a client can flush the other shards too.
+//! So a new node has it before it has keys, and a node that missed a change catches up by itself. A node that was
+//! flushed gets its indexes back only after a delay, in which a client can flush the other shards too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

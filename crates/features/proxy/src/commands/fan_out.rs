@@ -125,8 +125,8 @@ fn send(
     }))
 }
 
-/// A change of users or directives, for all nodes. With `shared-config yes` one success is enough, because that node has
-/// confirmed the change for the deployment.
+/// A change of users or directives, for all nodes. With `shared-config yes` one success is enough, because that node
+/// has confirmed the change for the deployment.
 pub fn configure(args: Args<'_>, how: Merge) -> Flow {
     let request = encoded(args);
     start(move |router, client| {

@@ -1,5 +1,5 @@
-//! Sends the requests of cluster-wide queries and of the shared configuration to other nodes. Each request in flight has a
-//! thread and a connection, and both are reused.
+//! Sends the requests of cluster-wide queries and of the shared configuration to other nodes. Each request in flight
+//! has a thread and a connection, and both are reused.
 
 use std::io;
 use std::sync::Arc;

@@ -31,8 +31,7 @@ fn get(call: &mut Call<'_, '_>) -> Done {
     let patterns: Vec<&[u8]> = call.args.from(2).iter().collect();
     let control = call.executor.control();
     let mut shown = config::get(&control.config, &patterns);
-    let may_see = |_: &_| login::check_admin(call.executor.server, &control, call.client).is_ok();
-    if !control.config.security.member_password.as_ref().is_none_or(may_see) {
+    if login::protect_member(call.executor.server, &control, call.client).is_err() {
         shown.retain(|(name, _)| !is_member_password(name));
     }
     call.client.out.map(shown.len());
@@ -58,6 +57,10 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     let pairs: Vec<(&[u8], &[u8])> =
         (2..call.args.len()).step_by(2).map(|at| (call.args.at(at), call.args.at(at + 1))).collect();
+    let sets_password = |name| config::directives::find(name).is_some_and(|it| it.effect == Effect::Password);
+    if !call.is_resumed() && pairs.iter().any(|(name, _)| sets_password(name)) {
+        login::protect_member(call.executor.server, &control, call.client)?;
+    }
     if shared::applies(call) && shared::concerns(pairs.iter().map(|(name, _)| *name))? {
         return shared::change(call, Edit::Set);
     }

@@ -259,7 +259,7 @@ fn failover(call: &mut Call<'_, '_>) -> Done {
     }
     let aborts = call.args.len() == 2 && call.args.at(1).eq_ignore_ascii_case(b"abort");
     if !aborts {
-        login::check_may_dial(call.executor.server, &call.executor.control(), call.client)?;
+        login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
         failover::begin(call.executor, &call.args)?;
     } else if !failover::abort(call.executor, log_text::failover::ABORTED) {
         return Err(error::replication::FAILOVER_NONE);
@@ -412,7 +412,7 @@ pub(super) fn follow(call: &mut Call<'_, '_>, at: usize) -> Done {
     if call.client.info.is(Flag::Replica) {
         return Err(error::replication::REPLICAOF_FROM_REPLICA);
     }
-    login::check_may_dial(server, &control, call.client)?;
+    login::protect_member(server, &control, call.client)?;
     let port = number::parse_i64(port).and_then(|n| u16::try_from(n).ok()).ok_or(error::replication::PRIMARY_PORT)?;
     let host = String::from_utf8_lossy(host).into_owned();
     if let Role::Replica { host: present, port: same, .. } = &control.role

@@ -33,7 +33,7 @@ pub(super) const TABLE: &[ControlBinding] = &[
 ];
 
 fn monitor(call: &mut Call<'_, '_>) -> Done {
-    login::check_may_dial(call.executor.server, &call.executor.control(), call.client)?;
+    login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
     ask(call)
 }
 

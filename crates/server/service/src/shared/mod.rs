@@ -1,8 +1,9 @@
 //! `shared-config yes`: users and directives that belong to the deployment.
 //!
 //! ```text
-//!   ACL SETUSER ─► change: read the newest value, edit it ─► SYNCCONFIG ─► each primary: install, save, journal its version
-//!                                                                            └─► each replica: fetch, install, save, acknowledge
+//!   ACL SETUSER ─► any node: read the newest value, edit it
+//!                  └─ SYNCCONFIG ─► each primary: install, save, journal its version
+//!                                   └─► each replica: fetch, install, save, acknowledge
 //! ```
 //!
 //! Invariants

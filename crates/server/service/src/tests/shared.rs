@@ -16,11 +16,11 @@ fn sharing(more: &str) -> (Node<'static>, Peer) {
 
 /// Lets time pass until a client has its reply.
 fn reply(node: &mut Node, who: Peer) -> String {
-    let replies = (0..2000).map(|_| {
+    let mut replies = (0..2000).map(|_| {
         node.run_timers(10);
         node.heard(who)
     });
-    replies.into_iter().find(|reply| !reply.is_empty()).expect("a reply")
+    replies.find(|reply| !reply.is_empty()).expect("a reply")
 }
 
 fn run(node: &mut Node, who: Peer, line: &str) -> String {
@@ -139,6 +139,7 @@ fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
     for line in [
         "CONFIG SET member-password mine",
         "CONFIG SET member-password 'new old'",
+        "CONFIG SET requirepass mine",
         "CONFIG UNSHARE users",
         "SYNCCONFIG x",
         "REPLCONF shared-config 0 for start",
@@ -153,6 +154,13 @@ fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
     let logins =
         ["old", "'newer new'", "'a b new'", "other"].map(|it| node.say(ops, &format!("AUTH _member {it}")) == OK);
     assert_eq!(logins, [true, true, false, false]);
+}
+
+#[test]
+fn the_limit_of_clients_per_user_locks_out_no_node() {
+    let (mut node, _) = sharing("maxclients-per-user 1");
+    let second = node.connect();
+    assert_eq!(node.say(second, "AUTH _member new"), OK);
 }
 
 #[test]

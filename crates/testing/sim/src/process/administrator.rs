@@ -1,4 +1,4 @@
-//! Clients of `shared-config`: administrators who add and remove users on any server, and a former user who keeps trying.
+//! Clients of `shared-config`: administrators who add and remove users on any server, and a removed user who retries.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -73,6 +73,7 @@ pub fn has_room(executor: &mut Executor<'_>, info: &ClientInfo, user: &[u8]) -> 
     let most = executor.control().config.clients.per_user as usize;
     most == 0
         || user == acl::DEFAULT_USER
+        || executor.present().users.member_named(user).is_some()
         || info.texts.lock().user == user
         || executor.server.clients.connected.of_user(user) < most
 }

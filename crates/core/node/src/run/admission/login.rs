@@ -48,7 +48,8 @@ pub fn check_admin(server: &Server, control: &Control, client: &Client) -> Resul
     control.users.check(client.user, &asked).map_err(|_| shared::NOT_ADMIN)
 }
 
-/// The same if there is a `member-password`, for a command that would send it to an address of the client's choice.
-pub fn check_may_dial(server: &Server, control: &Control, client: &Client) -> Result<(), Error> {
+/// The same if there is a `member-password`, for a command that could reveal it: by showing it, by sending it to an
+/// address of the client's choice, or by setting the password of the default user.
+pub fn protect_member(server: &Server, control: &Control, client: &Client) -> Result<(), Error> {
     if control.config.security.member_password.is_some() { check_admin(server, control, client) } else { Ok(()) }
 }

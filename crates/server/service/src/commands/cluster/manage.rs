@@ -17,7 +17,7 @@ fn note(call: &mut Call<'_, '_>, what: impl FnOnce(&str) -> String) {
 
 pub(super) fn meet(call: &mut Call<'_, '_>) -> Done {
     node(call)?;
-    ::node::run::admission::login::check_may_dial(call.executor.server, &call.executor.control(), call.client)?;
+    ::node::run::admission::login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
     let args = call.args;
     if args.len() > 5 {
         return syntax(call);
