@@ -88,6 +88,9 @@ impl LineError {
             Some(why) => Reason::new(format!("{reason} ({why})")),
             None => reason,
         };
+        // Redis and Valkey show every bad line, but have no password that grants all rights on all nodes.
+        let is_secret = text.to_ascii_lowercase().starts_with(b"member-password");
+        let text = if is_secret { &b"member-password (redacted)"[..] } else { text };
         LineError { place: place.clone(), line: Some((number, text.to_vec())), reason }
     }
 

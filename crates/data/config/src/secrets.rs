@@ -155,6 +155,14 @@ mod tests {
     }
 
     #[test]
+    fn a_bad_member_password_is_not_shown() {
+        for line in ["member-password hidden b c", "MEMBER-PASSWORD \"hidden"] {
+            let message = load(line.as_bytes(), Mode::Server, &mut Secret("")).unwrap_err().message("0");
+            assert!(message.contains("member-password") && !message.contains("hidden"), "{message}");
+        }
+    }
+
+    #[test]
     fn a_line_of_the_user_keeps_overriding() {
         let main = rewritten(b"include secret.conf\nrequirepass mine\n", "requirepass first", "second");
         assert_eq!(password(&main, "requirepass third"), "second");
