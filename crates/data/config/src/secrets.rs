@@ -92,13 +92,15 @@ fn behind_includes(text: &[u8]) -> BTreeMap<usize, Key> {
     lines[last..].iter().filter_map(|line| Some((line.number, credential(&line.words)?.0))).collect()
 }
 
-fn credential(words: &[Vec<u8>]) -> Option<(Key, &[u8])> {
+fn credential(words: &[Vec<u8>]) -> Option<(Key, Vec<u8>)> {
     match words {
-        [name, value] => directives::find(name).filter(|it| it.flags.sensitive).map(|it| (it.name.into(), &value[..])),
         [name, option, primary @ .., value] if name.eq_ignore_ascii_case(b"sentinel") => {
             let option = option.to_ascii_lowercase();
             matches!(&option[..], b"auth-pass" | b"auth-user" | b"sentinel-pass" | b"sentinel-user")
-                .then(|| ([option, primary.concat()].join(&b' '), &value[..]))
+                .then(|| ([option, primary.concat()].join(&b' '), value.clone()))
+        }
+        [name, values @ ..] if !values.is_empty() => {
+            directives::find(name).filter(|it| it.flags.sensitive).map(|it| (it.name.into(), values.join(&b' ')))
         }
         _ => None,
     }
@@ -149,6 +151,14 @@ mod tests {
             assert_eq!(password(&pruned, secret), password(MAIN, secret));
             let cleaned = String::from_utf8(rewritten(&main, "requirepass third", "third")).unwrap();
             assert!(!cleaned.contains("requirepass") && !cleaned.contains("next line"), "{cleaned}");
+        }
+    }
+
+    #[test]
+    fn a_bad_member_password_is_not_shown() {
+        for line in ["member-password hidden b c", "MEMBER-PASSWORD \"hidden"] {
+            let message = load(line.as_bytes(), Mode::Server, &mut Secret("")).unwrap_err().message("0");
+            assert!(message.contains("member-password") && !message.contains("hidden"), "{message}");
         }
     }
 

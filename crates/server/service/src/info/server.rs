@@ -60,6 +60,13 @@ pub(super) fn write(page: &mut Page<'_>) {
     if !server.is_sentinel() {
         page.flag("acl_unsaved", !server.files.has_saved(&page.control.users));
     }
+    if let Some(shared) = crate::shared::SharedConfig::of(server) {
+        let (value, status) = (shared.value(), shared.status(&server.control.load()));
+        page.field("shared_config_version", value.version.number);
+        page.field("shared_config_items", value.items().join(","));
+        page.field("shared_config_overrides", shared.overrides().join(","));
+        page.field("shared_config_status", status);
+    }
 }
 
 /// Each kind of listener has a number of its own, as with the peers.
