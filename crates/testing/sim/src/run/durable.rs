@@ -187,7 +187,7 @@ impl World<'_> {
         }
     }
 
-    /// Whether each running member of a group has restarted, and needs a comparison with a copy that no server has any more.
+    /// Whether each running member of a group has restarted, and a comparison needs a copy that no server has any more.
     fn awaits_lost_copy(&self, group: GroupId) -> bool {
         let state_of = |pid: Pid| {
             let server = self.processes[pid.index()].server()?.server;
@@ -197,11 +197,16 @@ impl World<'_> {
             let mut all = (0..self.servers).map(|n| state_of(Pid(n as u16)));
             all.any(|state| state.is_none_or(|(_, it)| it.copy == *copy || it.marks.former == Some(*copy)))
         };
-        self.members(group).into_iter().all(|pid| {
-            state_of(pid).is_some_and(|(is_unverified, it)| {
-                is_unverified && !it.roster.iter().flat_map(|it| &it.members).chain(&it.marks.dropping).all(exists)
+        let awaits = |pid: &Pid| {
+            state_of(*pid).is_some_and(|(_, it)| {
+                !it.roster.iter().flat_map(|it| &it.members).chain(&it.marks.dropping).all(exists)
             })
-        })
+        };
+        // A primary also awaits the copies that it was dropping (rule 14), and is not replaced while it compares.
+        let is_primary = |pid: &Pid| self.processes[pid.index()].server().is_some_and(|it| it.is_primary());
+        let members = self.members(group);
+        members.iter().all(|pid| state_of(*pid).is_some_and(|(is_unverified, _)| is_unverified))
+            && (members.iter().all(awaits) || members.iter().any(|pid| is_primary(pid) && awaits(pid)))
     }
 
     /// Why a roster could not survive the failure of a witness that is running.
