@@ -23,6 +23,7 @@ use crate::run::Pending;
 use crate::run::admission::limits;
 use crate::run::dispatch::busy::answer_busy;
 use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::task;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
 
 /// How many arguments memory is kept for between requests.
@@ -132,7 +133,12 @@ impl<'s> Worker<'s> {
             && client.is_parked()
             && let Some(Wait::Parked(_, args)) = client.resume()
         {
-            client.request.finish();
+            // The error depends on whether the command has run some of its steps.
+            if task::began(client).is_some() {
+                client.request.attempt.reset();
+            } else {
+                client.request.finish();
+            }
             self.answer(client, args.as_args());
         }
     }

@@ -221,3 +221,17 @@ fn the_reply_waits_for_the_replicas_that_share_and_for_no_other() {
     node.say(replica, &format!("REPLCONF ACK {}", node.server.journal.end()));
     assert_eq!(reply(&mut node, member), OK);
 }
+
+#[test]
+fn a_change_that_is_refused_between_its_steps_says_that_it_may_have_taken_effect() {
+    let mut node = Node::start("shared-config yes\nmember-password secret");
+    // It connects before the value is confirmed, so it is admitted only while no password is needed.
+    let early = node.connect();
+    node.pass(100);
+    node.stall_files(true);
+    assert_eq!(node.say(early, "CONFIG SET requirepass x"), "");
+    node.stall_files(false);
+    let reply = reply(&mut node, early);
+    assert!(reply.starts_with("-UNCONFIRMED"), "{reply}");
+    assert_eq!(node.say(early, "AUTH x"), OK);
+}

@@ -241,7 +241,7 @@ impl Executor<'_> {
             }
             Admission::Refuse(e) => Err(self.refuse(client, Some(id), e)),
             // A change of the shared users checks the caller's rights itself, and may have just removed them.
-            Admission::Deny(_) if row.group == command::Group::Server && task::began(client).is_some() => Ok(()),
+            Admission::Deny(_) if task::is_changing_config(client, row) => Ok(()),
             Admission::Deny(denied) => {
                 let e = denials::note(self, client, row, &args, denied);
                 Err(self.refuse(client, Some(id), e))
@@ -325,8 +325,11 @@ impl Executor<'_> {
     }
 
     #[cold]
-    pub(crate) fn refuse(&mut self, client: &mut Client, id: Option<RowId>, e: Error) -> Outcome {
+    pub(crate) fn refuse(&mut self, client: &mut Client, id: Option<RowId>, mut e: Error) -> Outcome {
         if let Some(id) = id {
+            if task::is_changing_config(client, self.server.registry.row(id)) {
+                e = error::config::shared::unknown_outcome(&e);
+            }
             add(&self.counters.commands[id.index()].rejected, 1);
         }
         self.note_error(e.code());

@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 
 use command::binding::Class;
+use command::row::{Group, Row};
 use engine::lease::Taken;
 use keyspace::{ShardId, UnixMillis};
 use parking_lot::Mutex;
@@ -219,6 +220,12 @@ impl Drop for Suspended {
 /// When the client's suspended command began.
 pub(crate) fn began(client: &Client) -> Option<u64> {
     client.request.progress()?.task.as_ref()?.downcast_ref::<Suspended>().map(|it| it.began)
+}
+
+/// Whether the client's command changes the shared configuration, and has run some of its steps. No other command of
+/// its group has steps.
+pub(crate) fn is_changing_config(client: &Client, row: &Row) -> bool {
+    row.group == Group::Server && began(client).is_some()
 }
 
 impl FeatureCall<'_, '_> {
