@@ -265,7 +265,8 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     let config = Arc::new(self::config(config));
     let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
     let (users, registry) = (node::users::with_member(&users, &config), Registry::new(Mode::Server));
-    let (shared, mut control) = SharedConfig::open(config.clone(), users, &registry, &platform).expect("no file");
+    let stored = node::server::files::Stored { config: config.clone(), users: Arc::new(users) };
+    let (shared, mut control) = SharedConfig::open(&stored, &registry, &platform).expect("no file");
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform).expect("a new node"));
     control.cluster = member.as_ref().map(ClusterNode::view);
     let mut server = crate::features::attach(control, shards, &platform, |control| {
@@ -274,6 +275,7 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
     server.features.attach(Arc::new(shared));
     server.cluster = member;
     server.files.monitor = monitor;
+    *server.files.stored.get_mut() = stored;
     (server, Machine { notes, disk, clock })
 }
 

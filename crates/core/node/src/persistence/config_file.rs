@@ -16,8 +16,9 @@ pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Er
         host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
         return Err(error::config::rewrite_failed(&why.text));
     }
+    server.files.stored.lock().config = control.config.clone();
     if control.config.security.aclfile.is_empty() {
-        server.files.note_saved(&control.users);
+        server.files.stored.lock().users = control.users.clone();
     }
     host.log(LogLevel::Notice, log_text::config::REWRITTEN);
     Ok(())

@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use ::acl::Users;
+use config::Config;
 use config::directives::aof::AppendFsync;
 use parking_lot::Mutex;
 use platform::DiskThread;
@@ -25,22 +27,21 @@ pub struct Files {
     pub monitor: Arc<DiskMonitor>,
     /// How many writes of the ACL file have been requested.
     pub acl_version: AtomicU64,
-    /// The digest of the users that were last read from the ACL or configuration file, or written to it.
-    saved_users: AtomicU64,
+    /// What was last read from the configuration and ACL files, or written to them.
+    pub stored: Mutex<Stored>,
     jobs: Mutex<Vec<Job>>,
 }
 
+/// What a node's own files and flags say, without the shared configuration.
+#[derive(Clone, Default)]
+pub struct Stored {
+    /// The directives.
+    pub config: Arc<Config>,
+    /// The users.
+    pub users: Arc<Users>,
+}
+
 impl Files {
-    /// Notes that the next start would find these users.
-    pub fn note_saved(&self, users: &::acl::Users) {
-        self.saved_users.store(users.digest().into(), Ordering::Relaxed);
-    }
-
-    /// Whether these are the users that were last loaded or saved.
-    pub fn has_saved(&self, users: &::acl::Users) -> bool {
-        self.saved_users.load(Ordering::Relaxed) == u64::from(users.digest())
-    }
-
     /// Has the thread run `job`, after the earlier ones. Returns the pass by which it has. A job must not lock the keyspace.
     pub fn submit(&self, job: impl FnOnce(&Server) + Send + 'static) -> u64 {
         self.jobs.lock().push(Box::new(job));

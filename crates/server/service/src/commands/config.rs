@@ -15,7 +15,7 @@ use resp::error;
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::reconfigure;
-use crate::shared::{self, Edit, SharedConfig};
+use crate::shared::{self, Edit};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
@@ -128,12 +128,7 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
         return Err(error::config::NO_FILE);
     }
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
-    call.reply_after(move |server| {
-        config_file::rewrite(server, &control, every)?;
-        let users = control.config.security.aclfile.is_empty().then(|| control.users.clone());
-        SharedConfig::of(server).inspect(|shared| shared.note_files(Some(control.config.clone()), users));
-        Ok(())
-    });
+    call.reply_after(move |server| config_file::rewrite(server, &control, every));
     Ok(())
 }
 

@@ -8,6 +8,7 @@ use config::Config;
 use node::cluster::ClusterNode;
 use node::control::Role;
 use node::server::Server;
+use node::server::files::Stored;
 use node::users;
 use persistence::load::LoadError;
 use platform::Platform;
@@ -53,7 +54,8 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
     let has_data = registry.mode() == Mode::Server;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
-    let (shared, mut control) = SharedConfig::open(config, users, &registry, &platform)?;
+    let stored = Stored { config, users: Arc::new(users) };
+    let (shared, mut control) = SharedConfig::open(&stored, &registry, &platform)?;
     let config = control.config.clone();
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
     (control.loading, control.recovering) = (has_data, has_data);
@@ -69,7 +71,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     server.features.attach(Arc::new(shared));
     server.cluster = member;
     server.files.monitor = monitor;
-    server.files.note_saved(&server.control.load().users);
+    *server.files.stored.get_mut() = stored;
     Ok(server)
 }
 

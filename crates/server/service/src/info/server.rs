@@ -57,14 +57,15 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("threads_in_use", server.life.threads_in_use.load(std::sync::atomic::Ordering::Relaxed));
     page.field("shards", server.engine.map.shards());
     page.field("config_pending_restart", config::pending_restart(&server.startup_config, &config).join(","));
+    let stored = server.files.stored.lock().clone();
     if !server.is_sentinel() {
-        page.flag("acl_unsaved", !server.files.has_saved(&page.control.users));
+        page.flag("acl_unsaved", stored.users.digest() != page.control.users.digest());
     }
     if let Some(shared) = crate::shared::SharedConfig::of(server) {
         let (value, status) = (shared.value(), shared.status(&server.control.load()));
         page.field("shared_config_version", value.version.number);
         page.field("shared_config_items", value.items().join(","));
-        page.field("shared_config_overrides", shared.overrides().join(","));
+        page.field("shared_config_overrides", value.overrides(&stored).join(","));
         page.field("shared_config_status", status);
     }
 }

@@ -12,8 +12,7 @@ use resp::error::config::shared as error;
 use session::Client;
 use structures::crc64::crc64;
 
-use super::state::table;
-use super::value::{self, REMEMBERED, USERS, Value};
+use super::value::{self, REMEMBERED, USERS, Value, table};
 
 /// A command that changes the value. Its arguments are the client's.
 pub(crate) enum Edit {

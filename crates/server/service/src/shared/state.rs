@@ -4,14 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use acl::{Declared, Users};
 use cluster_driver::agreement::Announcer;
 use command::registry::{Mode, Registry};
-use config::{Config, directives};
+use config::directives;
 use node::control::{Control, Role};
 use node::feature::{Event, Feature};
 use node::handle::Handle;
 use node::run::Executor;
+use node::server::files::Stored;
 use node::server::{LogLevel, Server};
 use parking_lot::Mutex;
 use platform::Platform;
@@ -20,7 +20,7 @@ use resp::Error;
 use statefile::SHARED;
 
 use super::protocol;
-use super::value::{USERS, Value, Version};
+use super::value::{Value, Version, table};
 use crate::reconfigure;
 
 /// A write that has failed is repeated after this time.
@@ -43,21 +43,13 @@ struct State {
     is_current: bool,
     /// Why it lacks the value of its primary or of the other owners.
     trouble: Option<String>,
-    /// What the node's own files and flags say.
-    own_config: Arc<Config>,
-    own_users: Arc<Users>,
 }
 
 impl SharedConfig {
-    /// Reads the file, and makes the first control value of it and of the node's own `config` and `users`. The error is
-    /// for the log.
-    pub fn open(
-        config: Arc<Config>,
-        users: Users,
-        registry: &Registry,
-        platform: &Platform,
-    ) -> Result<(SharedConfig, Control), String> {
-        let (is_on, users) = (config.security.shared_config && registry.mode() == Mode::Server, Arc::new(users));
+    /// Reads the file, and makes the first control value of it and of the node's `own` files. The error is for the log.
+    pub fn open(own: &Stored, registry: &Registry, platform: &Platform) -> Result<(SharedConfig, Control), String> {
+        let Stored { config, users } = own;
+        let is_on = config.security.shared_config && registry.mode() == Mode::Server;
         let (mut control, mut value) = (Control::new(config.clone(), users.clone()), Value::default());
         if is_on {
             let unusable = |why: String| {
@@ -65,20 +57,20 @@ impl SharedConfig {
                 format!("Shared configuration: cannot use {}: {why}. {advice}", SHARED.name)
             };
             value = read(&*platform.disk).map_err(unusable)?;
-            let (mut update, users) = value.apply(&config, &users, registry).map_err(|why| unusable(message(&why)))?;
+            let (mut update, users) = value.apply(config, users, registry).map_err(|why| unusable(message(&why)))?;
             // A shared directive cannot fail to apply.
-            let _ = platform.host.config_changed(&config, &mut update.config, &update.changed);
+            let _ = platform.host.config_changed(config, &mut update.config, &update.changed);
             let users = users.with_gate(config.security.member_password.is_some());
             control = Control::new(Arc::new(update.config), Arc::new(users));
         } else if registry.mode() == Mode::Server && platform.disk.len(Path::new(SHARED.name)).is_some() {
             platform.warning(format!("Shared configuration: {} is ignored without shared-config yes", SHARED.name));
         }
-        let (saved, value, own_config, own_users) = (value.version, Arc::new(value), config, users);
-        let state = State { value, saved, failure: None, is_current: false, trouble: None, own_config, own_users };
-        let shared = SharedConfig { is_on: is_on.into(), state: Mutex::new(state), announcer: Announcer::default() };
-        if !shared.value().is_empty() {
-            platform.notice(shared.summary());
+        if !value.is_empty() {
+            platform.notice(summary(&value, own));
         }
+        let (saved, value) = (value.version, Arc::new(value));
+        let state = State { value, saved, failure: None, is_current: false, trouble: None };
+        let shared = SharedConfig { is_on: is_on.into(), state: Mutex::new(state), announcer: Announcer::default() };
         Ok((shared, control))
     }
 
@@ -122,12 +114,13 @@ impl SharedConfig {
     /// Puts a value into effect, and requests its write. The executor holds the global lock. An error changes nothing.
     pub(crate) fn install(&self, executor: &mut Executor<'_>, value: Arc<Value>) -> Result<(), Error> {
         let (server, control) = (executor.server, executor.control());
-        let effective = self.state.lock().with_reverted_items(&value);
+        let own = server.files.stored.lock().clone();
+        let effective = with_reverted_items(&self.value(), &value, &own);
         let (mut update, users) = effective.apply(&control.config, &control.users, &server.registry)?;
         let _ = server.host.config_changed(&control.config, &mut update.config, &update.changed);
+        server.host.log(LogLevel::Notice, &summary(&value, &own));
         self.state.lock().value = value;
         server.files.thread.request();
-        server.host.log(LogLevel::Notice, &self.summary());
         if !effective.users.is_empty() {
             reconfigure::replace_users(executor, None, users);
         }
@@ -154,27 +147,6 @@ impl SharedConfig {
         self.state.lock().trouble = trouble;
     }
 
-    /// The node's configuration file or its users have been written.
-    pub(crate) fn note_files(&self, config: Option<Arc<Config>>, users: Option<Arc<Users>>) {
-        let state = &mut *self.state.lock();
-        state.own_config = config.unwrap_or_else(|| state.own_config.clone());
-        state.own_users = users.unwrap_or_else(|| state.own_users.clone());
-    }
-
-    /// The items for which the node's files or flags say something else.
-    pub fn overrides(&self) -> Vec<&'static str> {
-        let State { value, own_config, own_users, .. } = &*self.state.lock();
-        let (own, mut items) = (table(own_users), value.items());
-        items.retain(|item| match (value.settings.get(item), directives::find(item.as_bytes())) {
-            (Some(shared), Some(it)) => {
-                let is_stated = own_config.sources.names(item) || !it.same(own_config, &Config::default());
-                is_stated && it.show(own_config) != *shared
-            }
-            _ => *item == USERS && own != value.users && own != table(&Users::default()),
-        });
-        items
-    }
-
     /// `ok`, or why this node cannot save or may lack the value.
     pub fn status(&self, control: &Control) -> String {
         let state = self.state.lock();
@@ -186,12 +158,6 @@ impl SharedConfig {
         let trouble = state.trouble.as_deref().filter(|_| waiting.is_some() || control.is_replica());
         let why = state.failure.as_ref().map(|(why, _)| why.as_str()).or(trouble).or(waiting);
         why.unwrap_or("ok").replace(['\r', '\n'], " ")
-    }
-
-    fn summary(&self) -> String {
-        let (number, overrides) = (self.value().version.number, self.overrides().join(", "));
-        let note = if overrides.is_empty() { "" } else { ". It overrides this node's files and flags for: " };
-        format!("Shared configuration: version {number} is in effect{note}{overrides}")
     }
 
     fn save(&self, server: &Handle<'_>) {
@@ -223,23 +189,6 @@ impl SharedConfig {
     }
 }
 
-impl State {
-    /// What is to be applied for the next value. An item that a lost change had added returns to the node's files at
-    /// once, whereas one that `CONFIG UNSHARE` has removed stays as it is until the next start.
-    fn with_reverted_items(&self, next: &Value) -> Value {
-        let mut effective = next.clone();
-        if !next.includes(self.value.version) {
-            for it in self.value.settings.keys().filter_map(|name| directives::find(name.as_bytes())) {
-                effective.settings.entry(it.name).or_insert_with(|| it.show(&self.own_config));
-            }
-            if next.users.is_empty() && !self.value.users.is_empty() {
-                effective.users = table(&self.own_users);
-            }
-        }
-        effective
-    }
-}
-
 impl Feature for SharedConfig {
     fn on_event(&self, server: &Handle<'_>, event: Event<'_>) {
         match event {
@@ -259,9 +208,25 @@ impl Feature for SharedConfig {
     }
 }
 
-/// The users as a value holds them.
-pub(super) fn table(users: &Users) -> Vec<Declared> {
-    users.iter().map(Declared::of).collect()
+/// What is to be applied for the next value. An item that a lost change had added returns to the node's files at once,
+/// whereas one that `CONFIG UNSHARE` has removed stays as it is until the next start.
+fn with_reverted_items(last: &Value, next: &Value, own: &Stored) -> Value {
+    let mut effective = next.clone();
+    if !next.includes(last.version) {
+        for it in last.settings.keys().filter_map(|name| directives::find(name.as_bytes())) {
+            effective.settings.entry(it.name).or_insert_with(|| it.show(&own.config));
+        }
+        if next.users.is_empty() && !last.users.is_empty() {
+            effective.users = table(&own.users);
+        }
+    }
+    effective
+}
+
+fn summary(value: &Value, own: &Stored) -> String {
+    let (number, overrides) = (value.version.number, value.overrides(own).join(", "));
+    let note = if overrides.is_empty() { "" } else { ". It overrides this node's files and flags for: " };
+    format!("Shared configuration: version {number} is in effect{note}{overrides}")
 }
 
 fn message(error: &Error) -> String {

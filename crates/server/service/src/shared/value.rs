@@ -14,6 +14,7 @@ use acl::{DEFAULT_USER, Declared, Misdeclared, Users};
 use cluster_driver::agreement::Stamp;
 use command::registry::Registry;
 use config::{Config, Origin, SetError, Update, directives};
+use node::server::files::Stored;
 use resp::error::config::shared as error;
 use resp::{Error, inline};
 
@@ -70,6 +71,19 @@ impl Value {
     /// `users`, and the names of its directives.
     pub fn items(&self) -> Vec<&'static str> {
         (!self.users.is_empty()).then_some(USERS).into_iter().chain(self.settings.keys().copied()).collect()
+    }
+
+    /// The items for which a node's `own` files or flags say something else.
+    pub fn overrides(&self, own: &Stored) -> Vec<&'static str> {
+        let (users, mut items) = (table(&own.users), self.items());
+        items.retain(|item| match (self.settings.get(item), directives::find(item.as_bytes())) {
+            (Some(shared), Some(it)) => {
+                let is_stated = own.config.sources.names(item) || !it.same(&own.config, &Config::default());
+                is_stated && it.show(&own.config) != *shared
+            }
+            _ => *item == USERS && users != self.users && users != table(&Users::default()),
+        });
+        items
     }
 
     /// Makes it the successor of the version that it has.
@@ -152,6 +166,11 @@ impl Value {
         let is_canonical = value.encode().as_bytes() == text && (!value.is_empty() || value == Value::default());
         if has_table && is_canonical { Ok(value) } else { Err(error::MALFORMED) }
     }
+}
+
+/// The users as a value holds them.
+pub(super) fn table(users: &Users) -> Vec<Declared> {
+    users.iter().map(Declared::of).collect()
 }
 
 /// The main name of a shared directive.

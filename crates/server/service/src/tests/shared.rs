@@ -235,3 +235,14 @@ fn a_change_that_is_refused_between_its_steps_says_that_it_may_have_taken_effect
     assert!(reply.starts_with("-UNCONFIRMED"), "{reply}");
     assert_eq!(node.say(early, "AUTH x"), OK);
 }
+
+#[test]
+fn users_that_are_loaded_from_the_file_are_saved_and_override_nothing() {
+    let (mut node, member) = sharing("aclfile users.acl\nrequirepass first");
+    node.disk.put("users.acl", b"user app on nopass\n");
+    for (line, overrides, unsaved) in [("ACL LOAD", "", 0), ("ACL SETUSER app off", "users", 1), ("ACL SAVE", "", 0)] {
+        assert_eq!(run(&mut node, member, line), OK, "{line}");
+        assert_eq!(info(&mut node, member, "overrides"), overrides, "{line}");
+        assert!(node.say(member, "INFO server").contains(&format!("acl_unsaved:{unsaved}")), "{line}");
+    }
+}

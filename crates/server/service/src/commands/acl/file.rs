@@ -1,5 +1,6 @@
 //! ACL LOAD and SAVE.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use node::server::LogLevel;
@@ -7,22 +8,25 @@ use platform::disk;
 use resp::error;
 
 use crate::commands::{Call, Done};
-use crate::shared::{self, Edit, SharedConfig};
+use crate::shared::{self, Edit};
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
+    if call.is_resumed() {
+        // The change in progress has the text.
+        return shared::change(call, Edit::LoadUsers(Vec::new()));
+    }
     let control = call.executor.control();
     let path = &control.config.security.aclfile;
     if path.is_empty() {
         return Err(error::acl::NO_ACL_FILE);
     }
     let words = super::words(call.executor);
-    let text = if call.is_resumed() { Ok(Vec::new()) } else { call.file_input() };
-    let text = text.map_err(|why| error::acl::load_failed(&why))?;
+    let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
+    let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
+    call.executor.server.files.stored.lock().users = Arc::new(users.clone());
     if shared::applies(call) {
         return shared::change(call, Edit::LoadUsers(text));
     }
-    let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
-    call.executor.server.files.note_saved(&users);
     super::replace(call, users)?;
     call.client.out.ok();
     Ok(())
@@ -42,8 +46,7 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
             server.host.log(LogLevel::Warning, &log_text::acl::save_failed(&why));
             error::acl::SAVE_FAILED
         })?;
-        server.files.note_saved(&users);
-        SharedConfig::of(server).inspect(|shared| shared.note_files(None, Some(control.users.clone())));
+        server.files.stored.lock().users = users;
         Ok(())
     });
     Ok(())
