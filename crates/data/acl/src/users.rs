@@ -100,8 +100,10 @@ impl Users {
     }
 
     /// The same with a member of this name, which has all rights and these space-separated passwords, or without one.
+    /// Then the gate opens, because it would admit nobody.
     pub fn with_member(&self, name: &[u8], passwords: Option<&[u8]>) -> Self {
-        Users { member: passwords.map(|passwords| Arc::new(User::member(name, passwords))), ..self.clone() }
+        let member = passwords.map(|passwords| Arc::new(User::member(name, passwords)));
+        Users { is_gated: self.is_gated && member.is_some(), member, ..self.clone() }
     }
 
     /// The same, admitting only the member or all users.
@@ -148,6 +150,11 @@ impl Users {
     /// The place of a user.
     pub fn id(&self, name: &[u8]) -> Option<UserId> {
         self.names.get(name)
+    }
+
+    /// The ID of the user as which a client has logged in, which may be the member.
+    pub fn id_of_login(&self, name: &[u8]) -> Option<UserId> {
+        self.member_named(name).map(|_| UserId::MEMBER).or_else(|| self.id(name))
     }
 
     /// A user.

@@ -272,8 +272,8 @@ impl Tracker<'_> {
             let actors: BTreeSet<u64> = keys.iter().map(|(_, actor)| *actor).collect();
             let push = Push::changed(&names, &self.clients.tracking.unheard);
             for info in prefixes.clients.get(prefix).into_iter().flatten() {
-                let find = |name: &[u8]| control.users.member_named(name).or_else(|| control.users.named(name));
-                let Some(user) = find(&info.texts.lock().user) else { continue };
+                let id = control.users.id_of_login(&info.texts.lock().user);
+                let Some(user) = id.and_then(|id| control.users.get(id)) else { continue };
                 let skips_own = info.is(Flag::NoLoop) && actors.contains(&info.id);
                 if !skips_own && (user.is_free() || names.iter().all(|name| user.may_read(name))) {
                     self.send(info, &push, offset);

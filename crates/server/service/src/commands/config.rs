@@ -5,6 +5,7 @@
 //! any of its directives fails, the former value simply stays: either all are set or none.
 
 use config::directives::replication::Durability;
+use config::directives::security::MEMBER_USER;
 use config::{Config, Effect, Origin, Reason, Refusal, SetError};
 use keyspace::UnixMillis;
 use node::control::Control;
@@ -74,6 +75,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     let has_password = [&*control.config, &update.config].iter().any(|it| it.security.member_password.is_some());
     if has_password && pairs.iter().any(|(name, _)| is_member_password(name)) {
         login::check_admin(server, &control, call.client)?;
+        if update.config.security.member_password.is_some() && control.users.knows(MEMBER_USER) {
+            return Err(error::config::shared::RESERVED_USER);
+        }
     }
     let switches_off = update.config.replication.durability == Durability::Async
         && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));

@@ -246,3 +246,31 @@ fn users_that_are_loaded_from_the_file_are_saved_and_override_nothing() {
         assert!(node.say(member, "INFO server").contains(&format!("acl_unsaved:{unsaved}")), "{line}");
     }
 }
+
+#[test]
+fn removing_the_member_password_locks_nobody_out() {
+    let mut node = Node::start("shared-config yes\nmember-password secret");
+    let (member, other) = (node.connect(), node.connect());
+    assert_eq!(node.say(member, "AUTH _member secret\r\nREPLICAOF 127.0.0.1 7000"), OK.repeat(2));
+    assert!(node.say(other, "AUTH default x").starts_with("-LOADING"));
+    assert_eq!(node.say(member, "CONFIG SET member-password \"\""), OK);
+    assert_eq!(node.say(other, "AUTH default x"), OK);
+}
+
+#[test]
+fn the_member_cannot_hide_an_ordinary_user() {
+    let mut node = Node::start("");
+    let a = node.connect();
+    assert_eq!(node.say(a, "ACL SETUSER _member on"), OK);
+    assert!(node.say(a, "CONFIG SET member-password secret").contains("member-password only"));
+}
+
+#[test]
+fn the_blocked_command_of_the_member_is_served() {
+    let (mut node, member) = sharing("");
+    let other = node.connect();
+    assert_eq!(run(&mut node, member, "ACL SETUSER restricted on"), OK);
+    assert_eq!(node.say(member, "BLPOP list 0"), "");
+    assert_eq!(node.say(other, "RPUSH list item"), ":1\r\n");
+    assert_eq!(node.heard(member), "*2\r\n$4\r\nlist\r\n$4\r\nitem\r\n");
+}

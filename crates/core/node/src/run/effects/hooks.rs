@@ -161,7 +161,7 @@ impl NodeHooks<'_> {
         let row = self.server.registry.row(id);
         let (db, databases) = (u32::from(waiter.db.0), u32::from(self.control.env.databases));
         let asked = Asked { id, row, args: waiter.args.as_args(), db, databases };
-        users.id(&name).is_some_and(|user| users.check(user, &asked).is_ok())
+        users.id_of_login(&name).is_some_and(|user| users.check(user, &asked).is_ok())
     }
 }
 
