@@ -143,10 +143,8 @@ impl<'s, L: Local> Follower<'s, L> {
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
         let settings = Settings {
-            member_password: config.security.member_password.clone(),
+            logins: config.peer_logins().collect(),
             shares_config: config.security.shared_config,
-            user: options.primaryuser.clone(),
-            password: options.primaryauth.clone(),
             port: if options.replica_announce_port > 0 { options.replica_announce_port } else { config.link_port() },
             ip: options.replica_announce_ip.clone(),
             version: READS_VERSION.to_owned(),

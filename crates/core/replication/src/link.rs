@@ -14,6 +14,7 @@
 //! Bytes go in, [`Action`]s come out, in order. Empty lines between replies are a primary's sign of life while it prepares
 //! its snapshot.
 
+use config::directives::security::MEMBER_USER;
 use journal::{ReplId, ReplOffset};
 use resp::encode;
 use resp::error::proxy::is_connection_limit;
@@ -28,12 +29,8 @@ const MARK: usize = 40;
 /// What a replica says about itself.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// `member-password`. If the primary refuses it, as Redis and Valkey do, the next two fields apply.
-    pub member_password: Option<Vec<u8>>,
-    /// The user to log in as.
-    pub user: Option<Vec<u8>>,
-    /// The password; without one there is no AUTH.
-    pub password: Option<Vec<u8>>,
+    /// The arguments of `AUTH`, as [`config::Config::peer_logins`] gives them. Each is tried if the last is refused.
+    pub logins: Vec<Vec<Vec<u8>>>,
     /// The port that clients of this replica use.
     pub port: u16,
     /// The address to announce, if it is not the connection's.
@@ -92,11 +89,11 @@ pub enum Action {
 #[derive(Debug)]
 enum State {
     Ping,
-    /// The login as `_member`, and whether the primary has answered `PING` without one.
-    MemberAuth {
+    /// The position of the login that was sent, and whether the primary has answered `PING` without one.
+    Auth {
+        at: usize,
         is_open: bool,
     },
-    Auth,
     /// So many replies to REPLCONF are to come.
     Conf(usize),
     /// The first line of a probe's reply is awaited.
@@ -137,7 +134,7 @@ impl Link {
     fn begin(settings: Settings, is_channel: bool, out: &mut Vec<Action>) -> Self {
         let mut link = Link { settings, is_channel, state: State::Ping, line: Vec::new(), replies: Vec::new() };
         if link.settings.skips_ping {
-            link.log_in(false, out);
+            link.log_in(0, false, out);
         } else {
             send(out, &[b"PING"]);
         }
@@ -255,28 +252,32 @@ impl Link {
         let text = String::from_utf8_lossy(line).into_owned();
         let refused = line.first() == Some(&b'-');
         match &mut self.state {
-            State::Ping | State::MemberAuth { .. } | State::Auth | State::Conf(_)
-                if refused && is_connection_limit(&line[1..]) =>
-            {
+            State::Ping | State::Auth { .. } | State::Conf(_) if refused && is_connection_limit(&line[1..]) => {
                 self.state = State::Over;
                 out.push(Action::Crowded(log_text::replica::ping_refused(&text)));
             }
             State::Ping => {
                 let to_log_in = ["-NOAUTH", "-NOPERM", "-ERR operation not permitted"];
                 // A primary that admits only `_member` so far says that it is loading.
-                let may_be_gated = self.settings.member_password.is_some() && text.starts_with("-LOADING");
+                let may_be_gated = self.is_member_login(0) && text.starts_with("-LOADING");
                 if refused && !may_be_gated && !to_log_in.iter().any(|start| text.starts_with(start)) {
                     return self.fail(log_text::replica::ping_refused(&text), out);
                 }
                 out.push(Action::Log(log_text::replica::PONG.to_owned()));
-                self.log_in(!refused, out);
+                self.log_in(0, !refused, out);
             }
-            State::MemberAuth { is_open } if refused && (*is_open || self.settings.password.is_some()) => {
-                self.log_in_as_user(out);
+            State::Auth { at, is_open } if refused => {
+                let (at, is_open) = (*at, *is_open);
+                // Redis and Valkey do not know `_member`, and may need no login.
+                match self.is_member_login(at) {
+                    is_member if at + 1 < self.settings.logins.len() || is_member && is_open => {
+                        self.log_in(at + 1, is_open, out);
+                    }
+                    true => self.fail(log_text::replica::member_refused(&text), out),
+                    false => self.fail(log_text::replica::auth_refused(&text), out),
+                }
             }
-            State::MemberAuth { .. } if refused => self.fail(log_text::replica::member_refused(&text), out),
-            State::Auth if refused => self.fail(log_text::replica::auth_refused(&text), out),
-            State::MemberAuth { .. } | State::Auth => self.introduce(out),
+            State::Auth { .. } => self.introduce(out),
             // Who does not know an option does without it.
             State::Conf(left) => {
                 *left -= 1;
@@ -293,19 +294,14 @@ impl Link {
         }
     }
 
-    fn log_in(&mut self, is_open: bool, out: &mut Vec<Action>) {
-        let Some(passwords) = &self.settings.member_password else { return self.log_in_as_user(out) };
-        send(out, &[b"AUTH", config::directives::security::MEMBER_USER, passwords]);
-        self.state = State::MemberAuth { is_open };
+    fn log_in(&mut self, at: usize, is_open: bool, out: &mut Vec<Action>) {
+        let Some(login) = self.settings.logins.get(at) else { return self.introduce(out) };
+        send(out, &[&b"AUTH"[..]].into_iter().chain(login.iter().map(Vec::as_slice)).collect::<Vec<_>>());
+        self.state = State::Auth { at, is_open };
     }
 
-    fn log_in_as_user(&mut self, out: &mut Vec<Action>) {
-        match (&self.settings.user, &self.settings.password) {
-            (Some(user), Some(password)) => send(out, &[b"AUTH", user, password]),
-            (None, Some(password)) => send(out, &[b"AUTH", password]),
-            _ => return self.introduce(out),
-        }
-        self.state = State::Auth;
+    fn is_member_login(&self, at: usize) -> bool {
+        self.settings.logins.get(at).is_some_and(|login| login.len() == 2 && login[0] == MEMBER_USER)
     }
 
     fn introduce(&mut self, out: &mut Vec<Action>) {
@@ -435,7 +431,7 @@ impl Link {
                 if self.settings.take_over {
                     out.push(Action::NotTaken);
                 }
-                let wants_password = text.starts_with("-NOAUTH") && self.settings.password.is_none();
+                let wants_password = text.starts_with("-NOAUTH") && self.settings.logins.is_empty();
                 let why =
                     if wants_password { log_text::replica::auth_missing } else { log_text::replica::unexpected_reply };
                 self.fail(why(text), out);
@@ -596,8 +592,26 @@ mod tests {
     }
 
     #[test]
+    fn a_primary_that_refuses_the_member_gets_the_next_login_or_none() {
+        let sent = |logins: &[&str], primary: &str| {
+            let logins = logins.iter().map(|login| login.split(' ').map(Vec::from).collect()).collect();
+            let mut out = Vec::new();
+            Link::connected(Settings { logins, ..Settings::default() }, &mut out).handle(primary.as_bytes(), &mut out);
+            match out.pop() {
+                Some(Action::Send(bytes)) => String::from_utf8_lossy(&bytes).into_owned(),
+                other => format!("{other:?}"),
+            }
+        };
+        assert!(sent(&["_member a", "second"], "-NOAUTH\r\n-WRONGPASS\r\n").ends_with("second\r\n"));
+        assert!(sent(&["_member a"], "+PONG\r\n-WRONGPASS\r\n").contains("REPLCONF"));
+        assert!(sent(&["_member a"], "-LOADING\r\n+OK\r\n").contains("REPLCONF"));
+        assert!(sent(&["_member a"], "-NOAUTH\r\n-WRONGPASS\r\n").contains("'member-password'"));
+        assert!(sent(&["second"], "+PONG\r\n-ERR\r\n").contains("'primaryauth'"));
+    }
+
+    #[test]
     fn a_refused_password_ends_it() {
-        let settings = Settings { password: Some(b"x".to_vec()), ..Settings::default() };
+        let settings = Settings { logins: vec![vec![b"x".to_vec()]], ..Settings::default() };
         let actions = talk(settings, b"-NOAUTH\r\n-WRONGPASS no\r\n+OK\r\n", 1000);
         assert!(matches!(&actions[..], [Action::Fail(why)] if why.contains("Unable to AUTH")), "{actions:?}");
     }

@@ -138,7 +138,7 @@ pub fn bus(bytes: &[u8]) {
 pub fn primary(bytes: &[u8]) {
     let Some((&choice, stream)) = bytes.split_first() else { return };
     let settings = Settings {
-        password: (choice & 1 != 0).then(|| b"secret".to_vec()),
+        logins: Vec::from_iter((choice & 1 != 0).then(|| vec![b"secret".to_vec()])),
         resume: ReplId::parse(&[b'a'; 40]).filter(|_| choice & 2 != 0).map(|id| (id, ReplOffset(41))),
         take_over: choice & 4 != 0,
         ..Settings::default()
