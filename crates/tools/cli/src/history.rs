@@ -81,25 +81,14 @@ fn is_sensitive(words: &[Vec<u8>]) -> bool {
     let is = |at: usize, names: &[&str]| {
         words.get(at).is_some_and(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
     };
-    if is(0, &["auth"]) {
+    if is(0, &["auth", "syncconfig"]) {
         return true;
     }
     if is(0, &["acl"]) {
         return is(1, &["deluser", "setuser", "getuser"]);
     }
     if is(0, &["config"]) && is(1, &["set"]) {
-        const SECRETS: &[&str] = &[
-            "masterauth",
-            "masteruser",
-            "primaryauth",
-            "primaryuser",
-            "requirepass",
-            "site-auth",
-            "site-user",
-            "tls-key-file-pass",
-            "tls-client-key-file-pass",
-        ];
-        return (2..words.len()).step_by(2).any(|at| is(at, SECRETS));
+        return words.iter().skip(2).step_by(2).any(|name| config::change::is_sensitive(name));
     }
     if is(0, &["hello"]) {
         // HELLO 3 [SETNAME name] AUTH user password
@@ -134,6 +123,8 @@ mod tests {
             ("acl setuser bob", true),
             ("acl list", false),
             ("config set maxmemory 1 requirepass x", true),
+            ("config set MEMBER-PASSWORD x", true),
+            ("config set masteruser x", true),
             ("config set maxmemory 1", false),
             ("config get requirepass", false),
             ("hello 3 auth u p", true),
