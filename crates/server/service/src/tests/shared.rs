@@ -266,11 +266,11 @@ fn the_member_cannot_hide_an_ordinary_user() {
 }
 
 #[test]
-fn the_blocked_command_of_the_member_is_served() {
+fn the_blocked_command_of_the_member_is_served_before_the_next_command() {
     let (mut node, member) = sharing("");
     let other = node.connect();
     assert_eq!(run(&mut node, member, "ACL SETUSER restricted on"), OK);
     assert_eq!(node.say(member, "BLPOP list 0"), "");
-    assert_eq!(node.say(other, "RPUSH list item"), ":1\r\n");
+    assert_eq!(node.say(other, "RPUSH list item\r\nLLEN list"), ":1\r\n:0\r\n");
     assert_eq!(node.heard(member), "*2\r\n$4\r\nlist\r\n$4\r\nitem\r\n");
 }
