@@ -242,7 +242,19 @@ impl Server {
     /// Whether it has a password with which to log in at a primary.
     pub fn has_primary_password(&self) -> bool {
         let is_set = |name: &&str| !self.config.text(name).is_empty();
-        ["primaryauth", "masterauth"].iter().any(is_set) || self.logins.iter().any(|login| !login.has_no_password())
+        ["primaryauth", "masterauth"].iter().any(is_set)
+            || self.has_member_password()
+            || self.logins.iter().any(|login| !login.has_no_password())
+    }
+
+    /// Whether `member-password` is set. Only then does `CONFIG GET` omit it, for a user who may not administer ACLs.
+    pub(crate) fn has_member_password(&self) -> bool {
+        self.config.get("shared-config").is_some() && self.config.get("member-password") != Some("")
+    }
+
+    /// Whether the shared configuration holds `users`, or a directive.
+    pub fn shares(&self, item: &str) -> bool {
+        self.info.text("shared_config_items").split(',').any(|it| it == item)
     }
 
     /// Whether the Sentinels are told never to promote it.

@@ -42,12 +42,11 @@ pub const CHECKS: &[Check] = &[
         title: "Changes to users are not saved",
         why: "A restart undoes them: new users and passwords are gone, and revoked ones work again.",
         look: Look::Data(|server| {
-            let is_shared = server.info.text("shared_config_items").split(',').any(|item| item == "users");
             let command = match server.config.get("aclfile")? {
                 "" => server.info.get("config_file").filter(|file| !file.is_empty()).map(|_| "CONFIG REWRITE")?,
                 _ => "ACL SAVE",
             };
-            (server.info.is("acl_unsaved", "1") && !is_shared)
+            (server.info.is("acl_unsaved", "1") && !server.shares("users"))
                 .then(|| Case::new("the users differ from those in its files").tell(server, command))
         }),
     },
@@ -89,7 +88,8 @@ pub const CHECKS: &[Check] = &[
 ];
 
 /// Directives whose difference on a replica another check reports, with its own consequences.
-const CHECKED_ELSEWHERE: &[&str] = &["durability", "durability-min-copies", "durability-timeout", "replica-read-only"];
+const CHECKED_ELSEWHERE: &[&str] =
+    &["durability", "durability-min-copies", "durability-timeout", "member-password", "replica-read-only"];
 
 fn is_about(difference: &Difference, names: &[&str]) -> bool {
     matches!(difference, Difference::Setting { directive, .. } if names.contains(&directive.name))

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Gravity::Danger;
 use super::{Case, Check, Finding, Look, Remedy};
 use crate::compare::PASSWORD;
-use crate::doctor::survival::logins::{MEMBER, Problem, Refusal, refusals};
+use crate::doctor::survival::logins::{MEMBER, Problem, Refusal, refusals, refused_after_restart};
 use crate::login::Link;
 use crate::picture::{Picture, Server};
 use crate::text::{listed, shell_word, shown};
@@ -34,7 +34,20 @@ fn cases(picture: &Picture) -> Vec<Case> {
             None => causes.push(vec![refusal]),
         }
     }
-    causes.iter().map(|cause| case(cause)).collect()
+    after_restart(picture).into_iter().chain(causes.iter().map(|cause| case(cause))).collect()
+}
+
+fn after_restart(picture: &Picture) -> Option<Case> {
+    let sentinels = distinct(refused_after_restart(picture).into_iter());
+    (!sentinels.is_empty()).then(|| {
+        let why = "with shared-config, a server that has restarted admits only _member";
+        Case::new(format!("the login of {}, for monitoring: {why}", names(&sentinels)))
+            .say("Restart each Sentinel with member-password, and without auth-pass and auth-user.")
+    })
+}
+
+fn names(servers: &[&Server]) -> String {
+    listed(&Vec::from_iter(servers.iter().map(|it| shown(&it.address.to_string()))))
 }
 
 /// A primary with `requirepass` and without `primaryauth` has a check of its own.
@@ -47,7 +60,6 @@ fn case(cause: &[Refusal<'_>]) -> Case {
     let Refusal { login, problem, .. } = &cause[0];
     let sources = distinct(cause.iter().map(|it| it.source));
     let targets = distinct(cause.iter().map(|it| it.target));
-    let names = |servers: &[&Server]| listed(&Vec::from_iter(servers.iter().map(|it| shown(&it.address.to_string()))));
     let (what, directive, setter) = match login.link {
         Link::Primary => ("replication", "primaryauth", Some("CONFIG SET masterauth".to_owned())),
         Link::Servers => {
@@ -65,7 +77,7 @@ fn case(cause: &[Refusal<'_>]) -> Case {
         Problem::NoUser => format!("the user {user} is missing"),
         Problem::DisabledUser => format!("the user {user} is disabled"),
         Problem::Forbidden { user, rules } => format!("the user {user} lacks {}", rules.join(" ")),
-        Problem::UnknownCommands(names) => format!("rename-command hides {}", names.join(", ")),
+        Problem::UnknownCommands(commands) => format!("rename-command hides {}", commands.join(", ")),
     };
     let case =
         Case::new(format!("the login of {} at {}, for {what}: {}", names(&sources), names(&targets), shown(&why)));

@@ -25,6 +25,8 @@ pub const MEMBER: &str = "_member";
 type Commands = &'static [&'static [&'static str]];
 
 const REPLICATION: Commands = &[&["REPLCONF", "capa", "eof"], &["PSYNC", "?", "-1"]];
+/// A primary shows the shared configuration only to a user with this right.
+const SHARING: Commands = &[&["ACL", "SETUSER", "x"]];
 const MONITORING: Commands = &[&["PING"], &["INFO"], &["SUBSCRIBE", HELLO_CHANNEL], &["PUBLISH", HELLO_CHANNEL, "x"]];
 const WITNESSING: Commands = &[&["DURABILITY", "WITNESS", "x", "1", "x"]];
 const VOTING: Commands = &[&["PING"], &["SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "x", "1", "1", "x"]];
@@ -78,7 +80,9 @@ pub fn refusals(picture: &Picture) -> Vec<Refusal<'_>> {
         // The first login that the target accepts is used.
         let logins = logins(source, link, group, target);
         let accepted = logins.iter().find(|login| admission(source, login, target).is_ok());
-        let login = accepted.or(logins.first())?.clone();
+        // A replica goes on without a login only after its last one.
+        let refused = if open_default(target).is_some() { logins.last() } else { logins.first() };
+        let login = accepted.or(refused)?.clone();
         let problem = problem(source, &login, target)?;
         Some(Refusal { source, target, login, problem })
     };
@@ -94,6 +98,17 @@ pub fn unknown_passwords(picture: &Picture) -> BTreeSet<String> {
             && logins(source, *link, group, target).iter().all(|login| login.passwords.is_none())
     };
     links(picture).into_iter().filter(is_unknown).map(|(source, ..)| source.address.to_string()).collect()
+}
+
+/// The Sentinels that log in as another user than `_member` at a server that, after a restart, admits no other.
+pub fn refused_after_restart(picture: &Picture) -> Vec<&Server> {
+    let is_refused = |(source, link, group, target): &(&Server, Link, &str, &Server)| {
+        *link == Link::Servers
+            && target.shares_config()
+            && target.has_member_password()
+            && logins(source, *link, group, target).iter().any(|login| login.user_name() != MEMBER)
+    };
+    links(picture).into_iter().filter(is_refused).map(|(source, ..)| source).collect()
 }
 
 /// The users as whom Sentinels are connected to a server.
@@ -162,7 +177,7 @@ fn problem(source: &Server, login: &Login, target: &Server) -> Option<Problem> {
 fn commands(source: &Server, link: Link, target: &Server) -> Vec<&'static [&'static str]> {
     let is_ours = source.program().0 == "Rubellite";
     let parts: &[(Commands, bool)] = &match link {
-        Link::Primary => vec![(REPLICATION, true)],
+        Link::Primary => vec![(REPLICATION, true), (SHARING, source.shares_config() && target.shares_config())],
         Link::Servers => {
             vec![
                 (MONITORING, true),

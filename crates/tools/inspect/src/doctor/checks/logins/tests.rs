@@ -133,12 +133,60 @@ fn members_accept_the_passwords_that_they_use() {
         secured("a b | b c | c a", |it| {
             it[0].logins[0] = login(Link::Primary, "_member", first);
             it[1].logins[0] = login(Link::Primary, "_member", second);
+            it[0].config.set("member-password", first.join(" "));
+            it[1].config.set("member-password", second.join(" "));
         })
     };
     check(&with(&["new", "old"], &["old"]), &[]);
     check(&with(&["new"], &["old"]), &["member-password is not a password of the user _member"]);
     let partly = secured(CLUSTER, |it| it[0].logins.insert(0, login(Link::Primary, "_member", &["new"])));
     check(&partly, &[]);
+}
+
+/// Turns `shared-config` on. Without a `member_password`, `CONFIG GET` hides it.
+fn share(servers: &mut [Server], member_password: Option<&str>) {
+    for server in servers {
+        server.info.set("shared_config_version", 1);
+        server.config.set("shared-config", "yes");
+        if let Some(password) = member_password {
+            server.config.set("member-password", password);
+        }
+    }
+}
+
+#[test]
+fn sentinels_of_servers_that_share_must_be_members() {
+    let with = |member_password, user| {
+        secured(SENTINEL, |it| {
+            share(&mut it[..2], member_password);
+            it[..2].iter_mut().for_each(|it| it.logins.insert(0, login(Link::Primary, "_member", &["m"])));
+            it[2..].iter_mut().for_each(|it| it.logins[0] = login(Link::Servers, "_member", &["m"]));
+            it[3].logins[0] = login(Link::Servers, user, &["m", "1"]);
+        })
+    };
+    check(&with(Some("m"), "_member"), &[]);
+    check(&with(Some(""), "peer"), &[]);
+    for member_password in [Some("m"), None] {
+        check(&with(member_password, "peer"), &["the login of b:7003, for monitoring", "admits only _member"]);
+    }
+}
+
+#[test]
+fn a_replica_that_shares_needs_the_right_to_read_the_users() {
+    let picture = secured(CLUSTER, |it| {
+        share(it, Some(""));
+        set_peer(it, "on #1 -@all +psync +replconf");
+    });
+    check(&picture, &["lacks +acl|setuser"]);
+}
+
+#[test]
+fn a_hidden_member_password_counts_as_a_way_back() {
+    let has_password = |member_password| {
+        let picture = changed(SENTINEL, |it| share(&mut it[..2], member_password));
+        picture.servers[0].has_primary_password()
+    };
+    assert_eq!([None, Some("m"), Some("")].map(has_password), [true, true, false]);
 }
 
 #[test]
