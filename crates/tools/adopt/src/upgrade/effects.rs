@@ -8,7 +8,7 @@ use std::path::Path;
 use acl::{Declared, Users, Vocabulary};
 use cluster_admin::order::{Members, Part, Step, Way};
 use command::registry::{Mode as CommandMode, Registry};
-use config::{Config, Included, Mode, Reason, Surroundings, directives};
+use config::{Config, Effect, Included, Mode, Reason, Surroundings, directives};
 use inspect::picture::Server;
 use inspect::text::{shown, shown_bytes};
 
@@ -42,7 +42,7 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         let Ok(told) = settings::ask(&mut fleet.connect(at)?, is_here(&servers[at])) else { continue };
         let file = servers[at].info.text("config_file");
         let can_read = is_here(&servers[at]) && told.file.unreadable.is_empty();
-        let unsaved = unsaved(&told).join(", ");
+        let unsaved = unsaved(&told, |item| servers[at].shares(item)).join(", ");
         if unsaved.is_empty() {
             continue;
         }
@@ -116,8 +116,8 @@ impl Surroundings for Expanded {
     }
 }
 
-/// The settings and users of a server that differ from what its files give.
-fn unsaved(told: &Told) -> Vec<String> {
+/// The settings and users of a server that differ from what its files give. A shared item survives the restart.
+fn unsaved(told: &Told, is_shared: impl Fn(&str) -> bool) -> Vec<String> {
     let line = |words: &Vec<Vec<u8>>| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ") + "\n";
     let text: String = told.file.lines.iter().map(line).collect();
     let stored = match config::load(text.as_bytes(), Mode::Server, &mut Expanded) {
@@ -126,11 +126,13 @@ fn unsaved(told: &Told) -> Vec<String> {
     };
     let differs = |(name, value): &(String, Vec<u8>)| {
         let directive = directives::find(name.as_bytes()).filter(|directive| !DERIVED.contains(&directive.name))?;
-        (directive.show(&stored) != *value).then(|| directive.name.to_owned())
+        let item = if directive.effect == Effect::Password { "users" } else { directive.name };
+        (directive.show(&stored) != *value && !is_shared(item)).then(|| directive.name.to_owned())
     };
     let mut names: Vec<String> =
         told.settings.iter().filter_map(differs).collect::<BTreeSet<_>>().into_iter().collect();
-    names.extend(unsaved_users(told, &stored).unwrap_or_default().iter().map(|name| format!("user {name}")));
+    let users = unsaved_users(told, &stored).filter(|_| !is_shared("users"));
+    names.extend(users.unwrap_or_default().iter().map(|name| format!("user {name}")));
     names
 }
 
@@ -167,6 +169,7 @@ mod tests {
             file: ConfigFile { lines: split(b"maxmemory 1mb\n"), ..ConfigFile::default() },
             ..Told::default()
         };
-        assert_eq!(unsaved(&told), ["appendonly", "user app"]);
+        assert_eq!(unsaved(&told, |_| false), ["appendonly", "user app"]);
+        assert_eq!(unsaved(&told, |item| item == "users"), ["appendonly"]);
     }
 }
