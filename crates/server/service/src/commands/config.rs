@@ -5,6 +5,7 @@
 //! any of its directives fails, the former value simply stays: either all are set or none.
 
 use config::directives::replication::Durability;
+use config::directives::security::MEMBER_USER;
 use config::{Config, Effect, Origin, Reason, Refusal, SetError};
 use keyspace::UnixMillis;
 use node::control::Control;
@@ -15,7 +16,7 @@ use resp::error;
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::reconfigure;
-use crate::shared::{self, Edit, SharedConfig};
+use crate::shared::{self, Edit};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
@@ -74,6 +75,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     let has_password = [&*control.config, &update.config].iter().any(|it| it.security.member_password.is_some());
     if has_password && pairs.iter().any(|(name, _)| is_member_password(name)) {
         login::check_admin(server, &control, call.client)?;
+        if update.config.security.member_password.is_some() && control.users.knows(MEMBER_USER) {
+            return Err(error::config::shared::RESERVED_USER);
+        }
     }
     let switches_off = update.config.replication.durability == Durability::Async
         && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));
@@ -128,12 +132,7 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
         return Err(error::config::NO_FILE);
     }
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
-    call.reply_after(move |server| {
-        config_file::rewrite(server, &control, every)?;
-        let users = control.config.security.aclfile.is_empty().then(|| control.users.clone());
-        SharedConfig::of(server).inspect(|shared| shared.note_files(Some(control.config.clone()), users));
-        Ok(())
-    });
+    call.reply_after(move |server| config_file::rewrite(server, &control, every));
     Ok(())
 }
 

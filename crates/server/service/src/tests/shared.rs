@@ -221,3 +221,56 @@ fn the_reply_waits_for_the_replicas_that_share_and_for_no_other() {
     node.say(replica, &format!("REPLCONF ACK {}", node.server.journal.end()));
     assert_eq!(reply(&mut node, member), OK);
 }
+
+#[test]
+fn a_change_that_is_refused_between_its_steps_says_that_it_may_have_taken_effect() {
+    let mut node = Node::start("shared-config yes\nmember-password secret");
+    // It connects before the value is confirmed, so it is admitted only while no password is needed.
+    let early = node.connect();
+    node.pass(100);
+    node.stall_files(true);
+    assert_eq!(node.say(early, "CONFIG SET requirepass x"), "");
+    node.stall_files(false);
+    let reply = reply(&mut node, early);
+    assert!(reply.starts_with("-UNCONFIRMED"), "{reply}");
+    assert_eq!(node.say(early, "AUTH x"), OK);
+}
+
+#[test]
+fn users_that_are_loaded_from_the_file_are_saved_and_override_nothing() {
+    let (mut node, member) = sharing("aclfile users.acl\nrequirepass first");
+    node.disk.put("users.acl", b"user app on nopass\n");
+    for (line, overrides, unsaved) in [("ACL LOAD", "", 0), ("ACL SETUSER app off", "users", 1), ("ACL SAVE", "", 0)] {
+        assert_eq!(run(&mut node, member, line), OK, "{line}");
+        assert_eq!(info(&mut node, member, "overrides"), overrides, "{line}");
+        assert!(node.say(member, "INFO server").contains(&format!("acl_unsaved:{unsaved}")), "{line}");
+    }
+}
+
+#[test]
+fn removing_the_member_password_locks_nobody_out() {
+    let mut node = Node::start("shared-config yes\nmember-password secret");
+    let (member, other) = (node.connect(), node.connect());
+    assert_eq!(node.say(member, "AUTH _member secret\r\nREPLICAOF 127.0.0.1 7000"), OK.repeat(2));
+    assert!(node.say(other, "AUTH default x").starts_with("-LOADING"));
+    assert_eq!(node.say(member, "CONFIG SET member-password \"\""), OK);
+    assert_eq!(node.say(other, "AUTH default x"), OK);
+}
+
+#[test]
+fn the_member_cannot_hide_an_ordinary_user() {
+    let mut node = Node::start("");
+    let a = node.connect();
+    assert_eq!(node.say(a, "ACL SETUSER _member on"), OK);
+    assert!(node.say(a, "CONFIG SET member-password secret").contains("member-password only"));
+}
+
+#[test]
+fn the_blocked_command_of_the_member_is_served_before_the_next_command() {
+    let (mut node, member) = sharing("");
+    let other = node.connect();
+    assert_eq!(run(&mut node, member, "ACL SETUSER restricted on"), OK);
+    assert_eq!(node.say(member, "BLPOP list 0"), "");
+    assert_eq!(node.say(other, "RPUSH list item\r\nLLEN list"), ":1\r\n:0\r\n");
+    assert_eq!(node.heard(member), "*2\r\n$4\r\nlist\r\n$4\r\nitem\r\n");
+}
