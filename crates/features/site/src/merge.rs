@@ -1,17 +1,14 @@
 //! `SITE MERGE key db delta…`: merges a peer's cells into a shadow, and changes the key to what the shadow then shows.
-//!
-//! A cell is listed if the result differs from what was here, or from what came. The first passes changes on around a broken
-//! link, and returns writes that their site has lost. The second corrects a sender that is behind. An equal merge lists nothing,
-//! so no change circulates for ever.
 
 pub(crate) mod apply;
 pub(crate) mod hash;
 mod list;
+mod origin;
 pub(crate) mod patch;
 
 use std::borrow::Cow;
 
-use crate::crdt::{Cell, Delta, Dot, Header, Kind, Root, Stored, Writer};
+use crate::crdt::{Cell, Delta, Dot, Header, Kind, Root, Stored};
 use command::binding::{self, Binding};
 use command::context::{Context, Done};
 use command::effects::Propagate;
@@ -22,6 +19,7 @@ use smallvec::SmallVec;
 use structures::number;
 
 use self::apply::Difference;
+use self::origin::origin;
 use crate::editor::{Editor, Notes};
 use crate::{Site, record, shadow, visible, whole};
 
@@ -169,9 +167,4 @@ fn apply_string(ctx: &mut Context<'_, '_>, editor: &Editor<'_>, mine: &Root, mer
         shown if shown == mine.string.shown(Kind::String) => {}
         Some(value) => apply::set_string(ctx, &editor.key, Cow::into_owned(value), merged.string.is_counter()),
     }
-}
-
-/// If a merged state must be listed: the node that has it already, if any.
-fn origin<T: PartialEq>(merged: &T, mine: &T, theirs: &T, sender: Writer) -> Option<Writer> {
-    if merged != theirs { Some(Writer::NONE) } else { (merged != mine).then_some(sender) }
 }

@@ -164,6 +164,15 @@ impl Cell {
         Some((self.mark?, self.writes.expired().chain(self.counter.expired()).min()?))
     }
 
+    /// Whether this result of [`Cell::reconcile`] has taken back an expiry of `before`, and so does not include it.
+    pub(crate) fn has_restored(&self, before: &Cell) -> bool {
+        before.mark.is_some() && {
+            let mut merged = self.clone();
+            merged.merge(before);
+            merged != *self
+        }
+    }
+
     /// Cancels the expired entries for good. Protocols 1 and 2 cannot carry them.
     pub fn finalize(&mut self) {
         self.mark = None;
