@@ -49,6 +49,42 @@ struct Entry {
     group: &'static str,
     listener: Listener,
     transport: Transport,
+    options: Options,
+}
+
+/// Whether new connections inherit their TCP options from the listener, which saves five system calls for each.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Options {
+    /// The listener has them, but its queue may hold connections from before.
+    Changed,
+    /// The next connection shows whether the system passes them on.
+    Untested,
+    Inherited,
+    /// They are set on each connection.
+    NotInherited,
+}
+
+impl Entry {
+    /// Gives the listener the options of its connections.
+    fn set_options(&mut self, keepalive: u32) {
+        let is_set = match &self.listener {
+            Listener::Tcp(listener) => cfg!(target_os = "linux") && set_options(&SockRef::from(listener), keepalive),
+            Listener::Unix(..) => false,
+        };
+        self.options = if is_set { Options::Changed } else { Options::NotInherited };
+    }
+
+    /// Accepts a connection. Returns it with whether it has its options.
+    fn accept(&mut self, keepalive: u32) -> io::Result<(Incoming, bool)> {
+        let accepted = accept(&self.listener);
+        self.options = match (self.options, &accepted) {
+            (Options::Changed, Err(e)) if e.kind() == io::ErrorKind::WouldBlock => Options::Untested,
+            (Options::Untested, Ok(incoming)) if has_options(&incoming.stream, keepalive) => Options::Inherited,
+            (Options::Untested, Ok(_)) => Options::NotInherited,
+            (options, _) => options,
+        };
+        Ok((accepted?, self.options == Options::Inherited))
+    }
 }
 
 /// What the connections of a listener use.
@@ -67,7 +103,7 @@ struct Shared {
     waker: mio::Waker,
     listeners: Mutex<BTreeMap<usize, Entry>>,
     next_token: AtomicU64,
-    /// `tcp-keepalive`, in seconds; 0: off.
+    /// `tcp-keepalive`, in seconds; 0: off. It changes under the lock of `listeners`.
     keepalive: AtomicU32,
     over: AtomicBool,
     failures: AtomicU64,
@@ -132,7 +168,9 @@ impl Acceptor {
         for mut listener in listeners {
             let token = self.shared.next_token.fetch_add(1, Ordering::Relaxed) as usize;
             source(&mut listener).register(&self.shared.registry, Token(token), Interest::READABLE)?;
-            table.insert(token, Entry { group, listener, transport: transport.clone() });
+            let mut entry = Entry { group, listener, transport: transport.clone(), options: Options::NotInherited };
+            entry.set_options(self.shared.keepalive.load(Ordering::Relaxed));
+            table.insert(token, entry);
         }
         Ok(())
     }
@@ -149,7 +187,9 @@ impl Acceptor {
 
     /// `tcp-keepalive` of connections from now on.
     pub fn set_keepalive(&self, seconds: u32) {
+        let mut listeners = self.shared.listeners.lock();
         self.shared.keepalive.store(seconds, Ordering::Relaxed);
+        listeners.values_mut().for_each(|entry| entry.set_options(seconds));
     }
 
     /// From now on, refuses connections that would leave too few descriptors for the files and for so many links.
@@ -226,18 +266,22 @@ impl Shared {
                 dealt = 0;
             }
             // The lock is held for one connection at a time, so that a reconfiguration does not wait for a flood.
-            let listeners = self.listeners.lock();
-            let Some(entry) = listeners.get(&token) else { break true };
-            let accepted = accept(&entry.listener);
+            let mut listeners = self.listeners.lock();
+            let Some(entry) = listeners.get_mut(&token) else { break true };
+            let keepalive = self.keepalive.load(Ordering::Relaxed);
+            let accepted = entry.accept(keepalive);
             let transport = entry.transport.clone();
             drop(listeners);
             match accepted {
-                Ok(incoming) if !self.has_room(&incoming.info) => self.refuse(incoming.stream, &transport),
-                Ok(incoming) => {
+                Ok((incoming, _)) if !self.has_room(&incoming.info) => self.refuse(incoming.stream, &transport),
+                Ok((incoming, has_options)) => {
                     if self.complaint.ends() {
                         log::notice(process::ACCEPTS_AGAIN);
                     }
-                    self.prepare(&incoming.stream);
+                    if let (Stream::Tcp(stream), false) = (&incoming.stream, has_options) {
+                        // A connection that ends here and now is found out about by the first read.
+                        set_options(&SockRef::from(stream), keepalive);
+                    }
                     self.let_in(incoming, &transport);
                     dealt += 1;
                 }
@@ -272,14 +316,6 @@ impl Shared {
         }
     }
 
-    fn prepare(&self, stream: &Stream) {
-        if let Stream::Tcp(stream) = stream {
-            // A connection that ends here and now is found out about by the first read.
-            let _ = stream.set_nodelay(true);
-            let _ = set_keepalive(&SockRef::from(stream), self.keepalive.load(Ordering::Relaxed));
-        }
-    }
-
     fn let_in(&self, incoming: Incoming, transport: &Transport) {
         let (config, or_plain) = match transport {
             Transport::Plain => (None, true),
@@ -307,6 +343,18 @@ impl Shared {
             handshakes.begin(newcomer);
         }
     }
+}
+
+/// Sets the options of a client's connection. Returns whether all were accepted.
+fn set_options(socket: &SockRef<'_>, keepalive: u32) -> bool {
+    socket.set_tcp_nodelay(true).and(set_keepalive(socket, keepalive)).is_ok()
+}
+
+fn has_options(stream: &Stream, keepalive: u32) -> bool {
+    let socket = SockRef::from(stream);
+    socket.tcp_nodelay().is_ok_and(|is_on| is_on)
+        && socket.keepalive().is_ok_and(|is_on| is_on == (keepalive > 0))
+        && (keepalive == 0 || socket.tcp_keepalive_time().is_ok_and(|time| time.as_secs() == u64::from(keepalive)))
 }
 
 /// Asks the system to probe a silent peer after `seconds`, then three times at a third of that. 0: never.
@@ -374,5 +422,47 @@ fn source(listener: &mut Listener) -> &mut dyn Source {
     match listener {
         Listener::Tcp(l) => l,
         Listener::Unix(l, _) => l,
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::net::TcpStream;
+
+    use super::*;
+    use crate::listen::{self, TcpOptions};
+
+    /// The next connection, and whether the acceptor takes it to have its options.
+    fn next(entry: &mut Entry, keepalive: u32) -> (Stream, bool) {
+        loop {
+            match entry.accept(keepalive) {
+                Ok((incoming, has_options)) => return (incoming.stream, has_options),
+                Err(e) => assert_eq!(e.kind(), io::ErrorKind::WouldBlock),
+            }
+        }
+    }
+
+    #[test]
+    fn options_are_inherited_only_by_connections_that_came_after_the_listener_got_them() {
+        let options = TcpOptions { backlog: 16, mark: 0 };
+        let listener = listen::tcp(&["127.0.0.1".to_owned()], 0, &options).unwrap().0.remove(0);
+        let Listener::Tcp(tcp) = &listener else { unreachable!("a TCP listener was asked for") };
+        let address = tcp.local_addr().unwrap();
+        let mut entry = Entry { group: "tcp", listener, transport: Transport::Plain, options: Options::NotInherited };
+        for keepalive in [300, 60, 0] {
+            let _early = TcpStream::connect(address).unwrap();
+            entry.set_options(keepalive);
+            let (stream, is_trusted) = next(&mut entry, keepalive);
+            assert!(!is_trusted || has_options(&stream, keepalive));
+            assert!(entry.accept(keepalive).is_err(), "the queue is empty");
+
+            let _late = [(); 2].map(|()| TcpStream::connect(address).unwrap());
+            for _ in 0..2 {
+                let (stream, is_trusted) = next(&mut entry, keepalive);
+                assert!(is_trusted && has_options(&stream, keepalive), "{keepalive}");
+                let interval = SockRef::from(&stream).tcp_keepalive_interval().unwrap();
+                assert!(keepalive == 0 || interval.as_secs() == u64::from(keepalive / 3));
+            }
+        }
     }
 }
