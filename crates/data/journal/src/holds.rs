@@ -114,18 +114,22 @@ impl Holds {
         *self = Holds { next_id: self.next_id, generation: self.generation + 1, ..Holds::default() };
     }
 
-    fn oldest(&self, is_spillable: bool) -> Option<u64> {
-        self.by_id.values().filter(|held| held.fetch.is_some() == is_spillable).map(|held| held.at).min()
+    fn oldest_spillable(&self) -> Option<u64> {
+        self.by_id.values().filter(|held| held.fetch.is_some()).map(|held| held.at).min()
     }
 
     fn refresh(&mut self, memory: ReplOffset) {
-        let spillable = self.oldest(true);
+        let (mut spillable, mut pinned) = (None, None);
+        for held in self.by_id.values() {
+            let oldest: &mut Option<u64> = if held.fetch.is_some() { &mut spillable } else { &mut pinned };
+            *oldest = Some(oldest.map_or(held.at, |at| at.min(held.at)));
+        }
         match spillable {
             _ if self.on_disk.is_empty() => {}
             Some(at) if self.on_disk.contains(&at) => self.on_disk.start = self.on_disk.start.max(at.min(memory.0)),
             _ => (self.on_disk, self.generation) = (0..0, self.generation + 1),
         }
-        self.floor = spillable.map(|at| at.max(self.on_disk.end)).into_iter().chain(self.oldest(false)).min();
+        self.floor = spillable.map(|at| at.max(self.on_disk.end)).into_iter().chain(pinned).min();
     }
 
     /// Reads before the start of memory. If the bytes are not ready, `waiter` is called when they are.
@@ -166,7 +170,7 @@ impl Holds {
     /// spillable hold is `slack` bytes before them, and stops at half of that, so that a reader can leave the disk behind.
     pub fn work(&self, end: u64, keep: u64, slack: u64) -> (SpillWork, Range<u64>) {
         let until = end.saturating_sub(keep);
-        let unwritten = match self.oldest(true) {
+        let unwritten = match self.oldest_spillable() {
             Some(at) if !self.on_disk.is_empty() && at + slack / 2 < until => self.on_disk.end..until,
             _ if !self.on_disk.is_empty() => 0..0,
             Some(at) if at + slack < until => at..until,

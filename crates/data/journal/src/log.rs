@@ -224,8 +224,8 @@ impl Journal {
     #[inline]
     fn trim(&self, mut state: MutexGuard<'_, State>) {
         let (limit, keep) = (state.holds.floor(), state.backlog_size);
-        let trimmed = state.tail.trim(limit, keep);
-        if !trimmed.is_empty() {
+        if state.tail.can_trim(limit, keep) {
+            let trimmed = state.tail.trim(limit, keep);
             self.leaving.fetch_add(trimmed.memory(), Ordering::Relaxed);
             drop(state);
             trimmed.free(|bytes| self.leaving.fetch_sub(bytes, Ordering::Release));

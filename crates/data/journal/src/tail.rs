@@ -109,10 +109,6 @@ impl Block {
 pub(crate) struct Trimmed(Vec<Block>);
 
 impl Trimmed {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub(crate) fn memory(&self) -> u64 {
         self.0.iter().map(Block::memory).sum()
     }
@@ -189,14 +185,16 @@ impl Tail {
         }
         let mut chunk = Chunk { start: from, end: ReplOffset(until), pieces: SmallVec::new() };
         let mut at = from.0;
-        let first = self.blocks.partition_point(|block| block.end() <= at);
-        for block in self.blocks.range(first..) {
-            if at >= until {
-                break;
+        if at < self.open_start {
+            let first = self.blocks.partition_point(|block| block.end() <= at);
+            for block in self.blocks.range(first..) {
+                if at >= until {
+                    break;
+                }
+                let to = until.min(block.end());
+                chunk.pieces.push(block.bytes.slice((at - block.start) as usize..(to - block.start) as usize));
+                at = to;
             }
-            let to = until.min(block.end());
-            chunk.pieces.push(block.bytes.slice((at - block.start) as usize..(to - block.start) as usize));
-            at = to;
         }
         if at < until {
             let open = &self.open[(at - self.open_start) as usize..(until - self.open_start) as usize];
@@ -205,17 +203,21 @@ impl Tail {
         Ok(chunk)
     }
 
+    /// Whether [`Tail::trim`] has a block to let go of.
+    #[inline]
+    pub(crate) fn can_trim(&self, limit: ReplOffset, keep: u64) -> bool {
+        self.blocks.front().is_some_and(|first| first.end() <= limit.0 && self.end().0 - first.end() > keep)
+    }
+
     /// Lets go of whole blocks that end at or before `limit`, as long as more than `keep` bytes remain.
     pub(crate) fn trim(&mut self, limit: ReplOffset, keep: u64) -> Trimmed {
-        let end = self.end().0;
         let mut trimmed = Trimmed::default();
-        while let Some(first) = self.blocks.front()
-            && first.end() <= limit.0
-            && end - first.end() > keep
+        while self.can_trim(limit, keep)
+            && let Some(first) = self.blocks.pop_front()
         {
             self.start = first.end();
             self.floor = first.ends.last == first.bytes.len() as u64;
-            trimmed.0.extend(self.blocks.pop_front());
+            trimmed.0.push(first);
         }
         while self.dbs.get(1).is_some_and(|&(at, _)| at <= self.start) {
             self.dbs.pop_front();

@@ -11,11 +11,12 @@
 //! No lost call: who waits puts itself in the list, publishes the earliest offset waited for, and then looks at the level;
 //! who advances raises the level and then looks at the earliest offset. Both sequentially consistent, so one sees the other.
 //!
-//! Costs: advancing past nobody is an atomic maximum and a load; waiting is a short lock and O(log waiters).
+//! Costs: advancing past nobody is an atomic maximum and a load; waiting is a short lock and O(waiters), of which there
+//! are a few for each thread. Neither allocates.
 
 use crate::sync::{AtomicU64, Mutex, Ordering};
 use newtypes::ReplOffset;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Somebody who waits for a level. Called without locks held, from the thread that advanced; short, and never blocking.
@@ -36,7 +37,14 @@ pub struct Watermark {
 #[derive(Default)]
 struct Waits {
     next: u64,
-    list: BTreeMap<(ReplOffset, u64), (Arc<dyn Reached>, u64)>,
+    /// Ordered by offset, and then by age.
+    list: VecDeque<Wait>,
+}
+
+struct Wait {
+    id: WaitId,
+    owner: Arc<dyn Reached>,
+    token: u64,
 }
 
 /// The name of a wait, by which it can be withdrawn.
@@ -60,6 +68,7 @@ impl Watermark {
     }
 
     /// Raises the level to `to`, if it is below, and calls everybody who waited for that.
+    #[inline]
     pub fn advance(&self, to: ReplOffset) {
         self.level.fetch_max(to.0, Ordering::SeqCst);
         let earliest = self.earliest.load(Ordering::SeqCst);
@@ -87,7 +96,7 @@ impl Watermark {
             self.earliest.store(0, Ordering::SeqCst);
             std::mem::take(&mut waits.list)
         };
-        all.into_values().for_each(|(owner, token)| owner.reached(token));
+        all.into_iter().for_each(|wait| wait.owner.reached(wait.token));
     }
 
     /// Asks to be called once when the level has reached `offset`; `None` if it has already, and no call will come.
@@ -95,12 +104,13 @@ impl Watermark {
         let mut waits = self.waits.lock();
         let id = WaitId(offset, waits.next);
         waits.next += 1;
-        waits.list.insert((id.0, id.1), (owner, token));
+        let index = waits.list.iter().rposition(|wait| wait.id.0 <= offset).map_or(0, |before| before + 1);
+        waits.list.insert(index, Wait { id, owner, token });
         self.publish_earliest(&waits);
         if self.get() < offset {
             return Some(id);
         }
-        waits.list.remove(&(id.0, id.1));
+        waits.list.remove(index);
         self.publish_earliest(&waits);
         None
     }
@@ -108,7 +118,7 @@ impl Watermark {
     /// Withdraws a wait; its call may be under way already.
     pub fn cancel(&self, id: WaitId) {
         let mut waits = self.waits.lock();
-        waits.list.remove(&(id.0, id.1));
+        waits.list.retain(|wait| wait.id != id);
         self.publish_earliest(&waits);
     }
 
@@ -118,21 +128,23 @@ impl Watermark {
     }
 
     fn publish_earliest(&self, waits: &Waits) {
-        let earliest = waits.list.first_key_value().map_or(0, |((offset, _), _)| offset.0.saturating_add(1));
+        let earliest = waits.list.front().map_or(0, |wait| wait.id.0.0.saturating_add(1));
         self.earliest.store(earliest, Ordering::SeqCst);
     }
 
+    #[inline(never)]
     fn call_reached(&self) {
-        let reached = {
+        loop {
             let mut waits = self.waits.lock();
-            let later = match self.get().0.checked_add(1) {
-                Some(next) => waits.list.split_off(&(ReplOffset(next), 0)),
-                None => BTreeMap::new(),
-            };
-            let reached = std::mem::replace(&mut waits.list, later);
+            let level = self.get();
+            let Some(wait) = waits.list.pop_front_if(|wait| wait.id.0 <= level) else { return };
             self.publish_earliest(&waits);
-            reached
-        };
-        reached.into_values().for_each(|(owner, token)| owner.reached(token));
+            let is_last = waits.list.front().is_none_or(|next| next.id.0 > level);
+            drop(waits);
+            wait.owner.reached(wait.token);
+            if is_last {
+                return;
+            }
+        }
     }
 }
