@@ -302,8 +302,8 @@ impl Feeds {
         self.list.iter().filter(|feed| !is_parked(feed.replica.id())).for_each(|feed| feed.replica.note_served());
     }
 
-    /// Lists the clients for which there is something to send, and asks for a wakeup when the journal grows.
-    pub fn due(&mut self, source: &Source<'_>, into: &mut Vec<u64>) {
+    /// Reports the clients for which there is something to send, and asks for a wakeup when the journal grows.
+    pub fn due(&mut self, source: &Source<'_>, mut report: impl FnMut(u64)) {
         let Some(first) = self.list.first() else { return };
         let mut end = source.journal.end();
         if !std::mem::replace(&mut self.is_watching, true) {
@@ -311,7 +311,7 @@ impl Feeds {
                 end = source.journal.end();
             }
         }
-        into.extend(self.list.iter().filter(|feed| feed.is_due(source, end)).map(|feed| feed.replica.id()));
+        self.list.iter().filter(|feed| feed.is_due(source, end)).for_each(|feed| report(feed.replica.id()));
     }
 
     /// Gives a client its next piece. Returns false if there is none for now.

@@ -464,6 +464,12 @@ impl<'e> Lease<'e> {
         }
     }
 
+    /// The same for a caller that has read the clock since the requests arrived.
+    #[inline]
+    pub fn begin_run_at(&mut self, now: UnixMillis) {
+        (self.batch.in_pipeline, self.now, self.operations) = (true, now, 0);
+    }
+
     /// The pipeline is over, or has to wait.
     pub fn end_run(&mut self) {
         (self.in_group, self.batch.in_pipeline) = (false, false);

@@ -6,7 +6,6 @@
 //! The CPU's time stamp counter is not read directly: some machines reset it on suspend, and a restored checkpoint meets another one.
 
 use std::sync::LazyLock;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The monotonic clock that goes on while the machine is suspended. Leases depend on that, because other machines keep running.
 #[cfg(all(target_os = "linux", not(miri)))]
@@ -16,8 +15,7 @@ const MONOTONIC: libc::clockid_t = libc::CLOCK_MONOTONIC;
 
 /// Microseconds since the Unix epoch.
 pub fn unix_us() -> i64 {
-    // A clock before 1970 reads as the epoch itself.
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_micros() as i64)
+    (read_ns(libc::CLOCK_REALTIME) / 1000) as i64
 }
 
 /// Milliseconds since the Unix epoch.
@@ -27,16 +25,18 @@ pub fn unix_ms() -> i64 {
 
 /// Nanoseconds since some moment at the start of the process; never steps. Every command is measured by it.
 pub fn monotonic_ns() -> u64 {
-    static START: LazyLock<u64> = LazyLock::new(read_monotonic_ns);
+    static START: LazyLock<u64> = LazyLock::new(|| read_ns(MONOTONIC));
     let start = *START;
-    read_monotonic_ns().saturating_sub(start)
+    read_ns(MONOTONIC).saturating_sub(start)
 }
 
-fn read_monotonic_ns() -> u64 {
+/// A wall clock before 1970 reads as the epoch itself.
+#[inline]
+fn read_ns(clock: libc::clockid_t) -> u64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is valid for the write. The call fails only for an unknown clock.
-    unsafe { libc::clock_gettime(MONOTONIC, &raw mut time) };
-    time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
+    unsafe { libc::clock_gettime(clock, &raw mut time) };
+    u64::try_from(time.tv_sec).map_or(0, |seconds| seconds * 1_000_000_000 + time.tv_nsec as u64)
 }
 
 /// The same in microseconds.

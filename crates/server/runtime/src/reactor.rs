@@ -30,6 +30,7 @@
 //! 4. A turn reads a bounded amount from each connection; who has more waits for the others.
 
 mod balance;
+mod bell;
 mod crowd;
 mod inbox;
 mod linger;
@@ -51,14 +52,15 @@ use tls::Caller;
 
 pub use balance::Placement;
 pub use inbox::{ConnInfo, Inbox, Incoming};
-pub use pool::{DiskWork, Pool};
+pub use pool::{DiskWork, Pool, Workload};
 pub use waker::Waker;
 pub use zero_copy::set_zero_copy;
 
+use self::bell::{Bell, Sleep};
 use self::crowd::Crowd;
 use self::linger::Lingering;
 use self::low_water::Mark;
-use self::poller::{Poller, Readiness, SocketId};
+use self::poller::{Poller, SocketId};
 use self::transfer::{fill, send};
 use self::zero_copy::ZeroCopySender;
 pub use crate::stream::{MAX_SLICES, Stream, hang_up, send_to};
@@ -137,6 +139,13 @@ pub trait Handler: Connections {
     fn woken(&mut self, io: &mut dyn Reenter);
     /// Everything that was ready has been served; nothing is written yet.
     fn end_of_turn(&mut self, _io: &mut dyn Reenter) {}
+    /// Whether the last turn has left output that waits for the [`DiskWork`] of a [`Pool`].
+    fn awaits_disk_work(&self) -> bool {
+        false
+    }
+    /// That work `is_done` or left to another thread, or its first part is done. Output is written afterwards, without
+    /// a turn.
+    fn after_disk_work(&mut self, _is_done: bool) {}
     /// When `timeout` is due, in Unix milliseconds.
     fn deadline(&self) -> Option<i64>;
     /// The deadline has come; `now` is in Unix milliseconds.
@@ -241,7 +250,10 @@ struct Core {
     buffers: Vec<Vec<u8>>,
     /// A long argument or reply is under way, which a pause for a batch would only delay.
     streams: bool,
-    crowd: Crowd,
+    /// Only a [`Reactor`] has it.
+    crowd: Option<Crowd>,
+    /// Only a loop of a [`Pool`] has it.
+    monitor: Option<Arc<Bell>>,
     sender: ZeroCopySender,
     lingering: Lingering,
     low_water: Option<Mark>,
@@ -253,7 +265,8 @@ impl Reactor {
     /// A loop without connections.
     pub fn new() -> io::Result<Self> {
         let poller = Poller::new()?;
-        Ok(Reactor { core: Core::new(0, Waker::new(Arc::new([poller.alarm.clone()])), Some(poller)) })
+        let core = Core::new(0, Waker::new(Arc::new([poller.alarm.clone()])));
+        Ok(Reactor { core: Core { poller: Some(poller), crowd: Some(Crowd::new(Instant::now())), ..core } })
     }
 
     /// Where connections for this loop go, and its waker.
@@ -276,11 +289,11 @@ impl Reactor {
         let (core, gathering) = (&mut self.core, handler.gathering());
         let timeout = core.timeout(handler);
         let is_urgent = std::mem::take(&mut core.streams) || timeout == Some(Duration::ZERO);
-        if !gathering.is_zero() && core.crowd.end_turn(Instant::now()) && !is_urgent {
+        if !gathering.is_zero() && core.crowd.as_mut().is_some_and(|it| it.end_turn(Instant::now())) && !is_urgent {
             std::thread::sleep(gathering);
         }
         lent(&mut core.poller).wait(timeout)?;
-        core.crowd.begin_turn(Instant::now());
+        core.crowd.iter_mut().for_each(|crowd| crowd.begin_turn(Instant::now()));
         core.turn(handler);
         Ok(())
     }
@@ -291,10 +304,10 @@ fn lent(poller: &mut Option<Box<Poller>>) -> &mut Poller {
 }
 
 impl Core {
-    fn new(index: usize, waker: Waker, poller: Option<Box<Poller>>) -> Self {
+    fn new(index: usize, waker: Waker) -> Self {
         Core {
             index,
-            poller,
+            poller: None,
             inbox: Arc::new(Inbox::new(Arc::new(waker))),
             conns: Vec::new(),
             free: Vec::new(),
@@ -303,7 +316,8 @@ impl Core {
             running: NOBODY,
             buffers: Vec::new(),
             streams: false,
-            crowd: Crowd::new(Instant::now()),
+            crowd: None,
+            monitor: None,
             sender: ZeroCopySender::default(),
             lingering: Lingering::default(),
             low_water: None,
@@ -315,7 +329,7 @@ impl Core {
         self.take_events();
         let woken = self.inbox.waker().take();
         if woken {
-            self.crowd.hurry();
+            self.crowd.iter_mut().for_each(Crowd::hurry);
             self.welcome(handler);
         }
         for _ in 0..self.ready.len() {
@@ -359,10 +373,12 @@ impl Core {
 
     /// Marks the connections for which the poll has events.
     fn take_events(&mut self) {
-        let is_ours = |event: &mut Readiness| event.socket.event_loop == self.index;
-        for event in lent(&mut self.poller).ready.extract_if(.., is_ours) {
-            let token = event.socket.token;
-            let Some(Some(conn)) = self.conns.get_mut(token) else { continue };
+        lent(&mut self.poller).ready.retain(|event| {
+            let SocketId { event_loop, token } = event.socket;
+            if event_loop != self.index {
+                return true;
+            }
+            let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
             // A TLS handshake also continues on input.
             if conn.connecting || (event.may_write && conn.full) {
                 conn.full = false;
@@ -376,10 +392,12 @@ impl Core {
                     self.ready.push_back(token);
                 }
             }
-        }
+            false
+        });
     }
 
     /// Moves all sockets into the poll of `thread`, which is the caller's.
+    #[cold]
     fn move_sockets(&mut self, thread: usize) {
         let former = self.inbox.waker().move_to(thread).selector;
         let poller = lent(&mut self.poller);
@@ -397,6 +415,7 @@ impl Core {
     }
 
     /// Takes in the connections that were dealt to this loop.
+    #[inline(never)]
     fn welcome<C: Connections + ?Sized>(&mut self, handler: &mut C) {
         for Incoming { stream, info } in self.inbox.take() {
             let token = self.place(Conn::new(stream, true));
@@ -448,7 +467,9 @@ impl Core {
         self.lower_mark(token);
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         conn.queued = false;
-        self.crowd.serve(&mut conn.served);
+        if let Some(crowd) = &mut self.crowd {
+            crowd.serve(&mut conn.served);
+        }
         let mut is_lent = false;
         let mut read = 0;
         loop {
@@ -588,6 +609,7 @@ impl Core {
     }
 
     /// Keeps a broken connection while its input is being executed. Returns false when it can be closed.
+    #[cold]
     fn drain<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) -> bool {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
         let has_input = conn.paused || conn.readable && !conn.eof || !handler.wants_input(token);
@@ -602,6 +624,7 @@ impl Core {
         true
     }
 
+    #[cold]
     fn abort<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         if let Some(Some(conn)) = self.conns.get_mut(token) {
             conn.stream.forget_unsent();
@@ -609,6 +632,7 @@ impl Core {
         self.close(handler, token);
     }
 
+    #[cold]
     fn linger<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return };
         // The duplicate would keep the socket in the poll.
@@ -620,6 +644,7 @@ impl Core {
         }
     }
 
+    #[inline(never)]
     fn close<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) {
         // The handler hears of it while the socket is still open: until then others may know its number.
         handler.closed(token);
@@ -627,6 +652,7 @@ impl Core {
     }
 
     /// Looks whether a connection attempt has ended; true when the connection stands.
+    #[cold]
     fn finish_connecting<C: Connections + ?Sized>(&mut self, handler: &mut C, token: usize) -> bool {
         let Some(Some(conn)) = self.conns.get_mut(token) else { return false };
         let result = match conn.stream.is_connected() {
@@ -650,6 +676,8 @@ impl Core {
 
 impl Reenter for Core {
     fn serve_limited(&mut self, handler: &mut dyn LimitedHandler) -> io::Result<()> {
+        // The thread's other loops wait for the long command too.
+        self.monitor.iter().for_each(|monitor| monitor.ring(Sleep::Doze));
         lent(&mut self.poller).poll(Some(Duration::ZERO))?;
         self.take_events();
         self.welcome(handler);

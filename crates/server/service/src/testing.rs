@@ -303,7 +303,7 @@ impl<'s> Node<'s> {
         }
     }
 
-    fn worker(&mut self, thread: usize) -> &mut Worker<'s> {
+    pub(crate) fn worker(&mut self, thread: usize) -> &mut Worker<'s> {
         self.workers[thread].as_mut().expect("the worker is not at work")
     }
 

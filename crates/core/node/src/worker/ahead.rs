@@ -96,11 +96,17 @@ impl Ahead {
 
     /// The request at the start of `input`, with the memory of that, if nearly all of it is one argument: then a value, the
     /// journal and replies can go on using it. What has come behind the request is all that stays.
+    #[inline]
     pub fn take_long(&self, input: &mut Vec<u8>, ranges: &[ArgRange]) -> Option<Bytes> {
         let [request] = &self.requests[..] else { return None };
         if request.bytes.len() < LONG || request.bytes.start > 0 || request.kind == RequestKind::Inline {
             return None;
         }
+        Self::take_input(request, input, ranges)
+    }
+
+    #[inline(never)]
+    fn take_input(request: &Request, input: &mut Vec<u8>, ranges: &[ArgRange]) -> Option<Bytes> {
         let longest = ranges[request.args.clone()].iter().map(|range| range.len as usize).max()?;
         is_nearly_all(longest, input.capacity()).then(|| {
             let rest = input.split_off(request.bytes.end);

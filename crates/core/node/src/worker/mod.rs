@@ -23,6 +23,7 @@ use structures::trim::Trim;
 use self::ahead::Ahead;
 use self::hot::Hot;
 use self::release::Held;
+use crate::clients::memory::STATIC_OUTPUT;
 use crate::expiry::Sweep;
 use crate::run::admission::{limits, reserve};
 use crate::run::effects::subscriptions;
@@ -77,6 +78,12 @@ pub struct Worker<'s> {
     /// Clients whose input is executed at the next [`Worker::timeout`], or answered during a busy script.
     resumed: VecDeque<usize>,
     turn_usage: pipeline::TurnUsage,
+    /// The time that was read when input arrived, until that input runs.
+    arrival: Option<UnixMillis>,
+    /// Input has arrived in this iteration, so the clock has been read.
+    has_received: bool,
+    /// The same for the iteration whose output is being sent.
+    is_time_recent: bool,
     /// Memory of looks ahead.
     ahead: Ahead,
     /// Active expiry in the shards that the control thread has missed.
@@ -106,6 +113,9 @@ impl<'s> Worker<'s> {
             care_due: None,
             resumed: VecDeque::new(),
             turn_usage: pipeline::TurnUsage::default(),
+            arrival: None,
+            has_received: false,
+            is_time_recent: false,
             ahead: Ahead::default(),
             expiry: Sweep::default(),
         }
@@ -162,6 +172,7 @@ impl<'s> Worker<'s> {
             if worker.executor.scripts.beside == 0 {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
+            (worker.arrival, worker.has_received) = (Some(now), true);
             let has_new_input = worker.count_input(client) > 0;
             if client.input.is_owned() && worker.executor.server.clients.memory.is_limited() {
                 client.note_input(client.input.len(), client.input.capacity());
@@ -176,6 +187,7 @@ impl<'s> Worker<'s> {
                 // A partial request has had its turn. Waiting for another would keep the rest of it from being read.
                 worker.process(client, Some(turn));
             }
+            worker.arrival = None;
         });
     }
 
@@ -209,6 +221,7 @@ impl<'s> Worker<'s> {
         add(&self.executor.counters.bytes_out, n as u64);
         add(&self.executor.counters.writes, 1);
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_deref_mut) else { return };
+        let was_counted = client.out.len() > STATIC_OUTPUT;
         client.out.bytes.sent(n);
         client.replies.advance(n);
         crate::clients::count(&client.info.bytes_out, n as u64);
@@ -217,14 +230,16 @@ impl<'s> Worker<'s> {
             add(&self.executor.counters.repl_bytes_out, n as u64);
         } else if n > 0 && !client.info.is(Flag::SlotImport) {
             // On a link between servers only input shows that the other side is alive.
-            client.info.last_seen.store(self.executor.server.engine.now().0, Ordering::Relaxed);
+            let engine = &self.executor.server.engine;
+            let now = if self.is_time_recent { engine.latest() } else { engine.now() };
+            client.info.last_seen.store(now.0, Ordering::Relaxed);
         }
         self.spare_buffers.limit(client);
         if self.spare_buffers.is_full {
             self.care_due.get_or_insert(UnixMillis(self.executor.server.engine.now().0 + CARE_MS));
         }
         client.backlog.sent(n);
-        if client.memory.total > 0 {
+        if client.memory.total > 0 && (was_counted || self.executor.server.clients.memory.is_limited()) {
             self.executor.server.weigh(self.executor.counters, client);
         }
         if n > 0 && matches!(client.wait(), Some(Wait::Output(_))) {
@@ -255,16 +270,21 @@ impl<'s> Worker<'s> {
     /// The connection is gone.
     pub fn closed(&mut self, token: usize) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
-            self.spare_buffers.forget(&mut client);
             client.info.line.close();
             self.hot.forget(client.id());
-            self.held.forget(token, &client);
-            self.tokens.remove(&client.id());
-            client.note_input(0, 0);
-            waiting::forget(&mut self.executor, &mut client);
+            self.forget(token, &mut client);
         } else if self.at_work.contains(&token) {
             self.gone.push(token);
         }
+    }
+
+    #[inline(never)]
+    fn forget(&mut self, token: usize, client: &mut Client) {
+        self.spare_buffers.forget(client);
+        self.held.forget(token, client);
+        self.tokens.remove(&client.id());
+        client.note_input(0, 0);
+        waiting::forget(&mut self.executor, client);
     }
 
     /// Takes the tokens whose output or fate may have changed.
@@ -330,7 +350,8 @@ impl<'s> Worker<'s> {
 
     /// Reads the mailbox.
     pub fn read_mailbox(&mut self, turn: &mut dyn Turn<'s>) {
-        let mailbox = self.executor.server.clients.mailboxes[self.executor.me].clone();
+        let server = self.executor.server;
+        let mailbox = &server.clients.mailboxes[self.executor.me];
         mailbox.take(&mut self.messages);
         let mut later = Vec::new();
         while let Some(message) = self.messages.pop_front() {
@@ -351,7 +372,7 @@ impl<'s> Worker<'s> {
     /// Ends a turn within the turn. If commands have run in it, it ends like any other.
     pub fn end_of_turn_meanwhile(&mut self) {
         if self.executor.scripts.beside == 0 {
-            return self.release(Vec::new());
+            return self.release(Vec::new(), false);
         }
         self.read_mailbox(&mut NoTurn);
         if self.deadline().is_some_and(|at| at <= self.executor.server.engine.now()) {
@@ -362,7 +383,23 @@ impl<'s> Worker<'s> {
 
     /// The turn is over: nothing is held until the next.
     pub fn end_of_turn(&mut self) {
-        let _working = self.executor.server.life.activity[self.executor.me].begin(0);
+        self.end_turn(false);
+    }
+
+    /// The same on a thread that serves deferred flush requests next. If it then [`Worker::awaits_flush`], it needs a
+    /// call of [`Worker::after_flush`] or another turn before its thread sleeps.
+    pub fn end_of_turn_before_flush(&mut self) {
+        self.end_turn(true);
+    }
+
+    fn end_turn(&mut self, flushes_next: bool) {
+        let server = self.executor.server;
+        let activity = &server.life.activity[self.executor.me];
+        let _working = activity.begin(0);
+        if self.at_work.is_empty() {
+            activity.end_clients();
+        }
+        self.is_time_recent = std::mem::take(&mut self.has_received);
         crate::replication::primary::ask_for_acks(&mut self.executor);
         self.executor.account_turn();
         self.turn_usage = pipeline::TurnUsage::default();
@@ -371,8 +408,10 @@ impl<'s> Worker<'s> {
         let mut attempt = self.executor.new_attempt(OwnTask::InPassing);
         self.expiry.catch_up(&mut self.executor, &mut attempt);
         drop(attempt);
-        self.flush_and_release();
-        self.touch_replicas();
+        self.flush_and_release(flushes_next);
+        if !self.awaits_flush() {
+            self.touch_replicas();
+        }
         self.executor.make_changes();
         waiting::sweep(&mut self.executor);
         self.trim();
@@ -389,7 +428,9 @@ impl<'s> Worker<'s> {
         self.tokens.trim();
         self.messages.trim();
         self.paused.trim();
-        self.wants_global_lock.retain(|id| self.tokens.contains_key(id));
+        if !self.wants_global_lock.is_empty() {
+            self.wants_global_lock.retain(|id| self.tokens.contains_key(id));
+        }
         self.wants_global_lock.trim();
         self.resumed.trim();
     }
@@ -453,6 +494,7 @@ impl<'s> Worker<'s> {
     }
 
     /// All that there was for a client has left: others may send it what they have.
+    #[inline]
     pub fn rest(&mut self, token: usize) {
         if let Some(client) = self.client(token)
             && !client.rests
@@ -464,21 +506,34 @@ impl<'s> Worker<'s> {
     }
 
     /// Names the replicas for which there is something to send; [`Worker::refill`] fetches it when the socket has room.
-    fn touch_replicas(&mut self) {
+    #[inline]
+    pub fn touch_replicas(&mut self) {
+        if !self.executor.pending.feeds.is_empty() {
+            self.touch_due_replicas();
+        }
+    }
+
+    #[inline(never)]
+    fn touch_due_replicas(&mut self) {
         let client = |id: u64| self.peek(*self.tokens.get(&id)?);
         let is_parked = |id| client(id).is_some_and(|client| client.is_parked());
         self.executor.pending.feeds.note_served(is_parked);
-        let mut due = Vec::new();
         let Executor { server, seen, pending, .. } = &mut *self.executor;
-        pending.feeds.due(&server.feed_source(&seen.latest().config), &mut due);
-        self.touched.extend(due.iter().filter_map(|id| self.tokens.get(id)));
+        pending.feeds.due(&server.feed_source(&seen.latest().config), |id| {
+            if let Some(token) = self.tokens.get(&id) {
+                self.touched.push(*token);
+            }
+        });
     }
 
     /// Gives a replica its next piece. False when there is none for now; then nothing is lost: it will be named as touched.
+    #[inline]
     pub fn refill(&mut self, token: usize) -> bool {
-        if self.executor.pending.feeds.is_empty() {
-            return false;
-        }
+        !self.executor.pending.feeds.is_empty() && self.pump(token)
+    }
+
+    #[inline(never)]
+    fn pump(&mut self, token: usize) -> bool {
         let Some(client) = self.clients.get_mut(token).and_then(Option::as_mut) else { return false };
         let Executor { server, seen, pending, .. } = &mut *self.executor;
         pending.feeds.pump(&server.feed_source(&seen.get(&server.control).config), client)
@@ -521,10 +576,12 @@ impl<'s> Worker<'s> {
     }
 
     fn take_spare(&mut self) -> Box<Executor<'s>> {
-        let spare = self.spares.get_mut(self.lent).and_then(Option::take);
-        spare.unwrap_or_else(|| {
-            Box::new(Executor::stand_in(self.executor.server, self.executor.controls, self.executor.me))
-        })
+        self.spares.get_mut(self.lent).and_then(Option::take).unwrap_or_else(|| self.new_spare())
+    }
+
+    #[cold]
+    fn new_spare(&self) -> Box<Executor<'s>> {
+        Box::new(Executor::stand_in(self.executor.server, self.executor.controls, self.executor.me))
     }
 
     /// Answers commands that wait for what an operation has that runs for long. What has come behind them runs, if there is a `turn`.
@@ -587,7 +644,12 @@ impl<'s> Worker<'s> {
 
     fn with(&mut self, token: usize, f: impl FnOnce(&mut Self, &mut Client)) {
         if let Some(mut client) = self.clients.get_mut(token).and_then(Option::take) {
-            let _working = self.executor.server.life.activity[self.executor.me].begin(client.id());
+            let server = self.executor.server;
+            let activity = &server.life.activity[self.executor.me];
+            let _working = activity.begin(client.id());
+            if self.at_work.is_empty() {
+                activity.next_client();
+            }
             self.at_work.push(token);
             if !client.replies.awaits_journal() {
                 client.replies.epoch = self.executor.server.journal.epoch();
@@ -606,12 +668,7 @@ impl<'s> Worker<'s> {
 
             if self.gone.contains(&token) {
                 self.gone.retain(|gone| *gone != token);
-                self.spare_buffers.forget(&mut client);
-                self.held.forget(token, &client);
-                self.tokens.remove(&client.id());
-                client.note_input(0, 0);
-                waiting::forget(&mut self.executor, &mut client);
-                return;
+                return self.forget(token, &mut client);
             }
             limits::check_output(&mut self.executor, &mut client);
             client.input.end_turn();
@@ -627,9 +684,11 @@ impl<'s> Worker<'s> {
                 client.info.args_bytes.store(0, Ordering::Relaxed);
             }
             self.executor.server.weigh(self.executor.counters, &mut client);
-            self.held.note(token, &client);
+            // A client with only held output is touched when its holds are checked.
+            if !self.held.note(token, &client) || client.sendable_len() > 0 {
+                self.touched.push(token);
+            }
             self.clients[token] = Some(client);
-            self.touched.push(token);
         }
     }
 

@@ -12,6 +12,7 @@
 
 use keyspace::UnixMillis;
 use resp::args::{Args, OwnedArgs};
+use resp::error::Error;
 use resp::request::{Parser, RequestLimits};
 use session::{Client, Flag, Message, Wait};
 
@@ -97,7 +98,7 @@ impl Meanwhile for Others<'_, '_> {
 
 /// Executes the request at the cursor, or imports it if its client is the source of a slot migration. Some of the following requests
 /// may run with it. The cursor is left after the last that has.
-#[inline]
+#[inline(always)]
 fn execute(executor: &mut Executor<'_>, client: &mut Client, cursor: &mut Cursor<'_>, others: &mut dyn Meanwhile) {
     if client.info.is(Flag::SlotImport) {
         let following = cursor.requests[1..].iter().map(|next| next.args).take_while(|args| !args.is_empty());
@@ -113,6 +114,7 @@ fn execute(executor: &mut Executor<'_>, client: &mut Client, cursor: &mut Cursor
 
 impl<'s> Worker<'s> {
     /// Answers a command without the gate, while an operation somewhere runs for long.
+    #[cold]
     fn answer(&mut self, client: &mut Client, args: Args<'_>) {
         let start = client.out.len();
         if self.lent > 0 {
@@ -127,6 +129,7 @@ impl<'s> Worker<'s> {
     }
 
     /// Answers the parked command of a client in the same way.
+    #[cold]
     pub(super) fn answer_parked_command(&mut self, client: &mut Client) {
         if !client.info.is(Flag::SlotImport)
             && client.is_parked()
@@ -175,15 +178,13 @@ impl<'s> Worker<'s> {
         }
         let mut lent = turn.is_some().then(|| self.lend_core());
         if let Some(executor) = &mut lent {
-            executor.lease.begin_run();
+            match self.arrival.take() {
+                Some(now) => executor.lease.begin_run_at(now),
+                None => executor.lease.begin_run(),
+            }
             executor.begin_run();
             if let (Some(args), Some(turn)) = (parked, &mut turn) {
-                let mut plan = Plan::default();
-                plan.add(server, args.as_args());
-                execute(executor, client, &mut plan.cursor(), &mut Others::new(self, &mut **turn));
-                if self.is_behind_a_busy_operation(client) {
-                    self.answer_parked_command(client);
-                }
+                self.run_parked(executor, client, args, &mut **turn);
             }
         }
         while client.is_ready() && at < input.len() {
@@ -263,13 +264,7 @@ impl<'s> Worker<'s> {
                     client.input.want = if is_long { need_len.saturating_sub(input.len() - at) } else { 0 };
                     break;
                 }
-                Stop::Error(e) => {
-                    self.executor.tell_protocol_error(client, &e, &input[at..]);
-                    migration::protocol_error(self.executor.server, client, &e);
-                    self.executor.note_error(e.code());
-                    client.out.error(&e);
-                    client.close_after_reply = true;
-                }
+                Stop::Error(e) => self.refuse_input(client, &e, &input[at..]),
             }
         }
         if let Some(mut executor) = lent {
@@ -278,7 +273,9 @@ impl<'s> Worker<'s> {
         }
 
         // A request with very many arguments is rare: what it took is not kept for the next one.
-        ranges.shrink_to(LARGE_REQUEST);
+        if ranges.capacity() > LARGE_REQUEST {
+            ranges.shrink_to(LARGE_REQUEST);
+        }
         self.ahead = ahead;
         client.input.put_back(input, at);
         client.input.ranges = ranges;
@@ -286,6 +283,32 @@ impl<'s> Worker<'s> {
             limits::check_input(&mut self.executor, &control, client);
         }
         self.note_wait(client);
+    }
+
+    #[inline(never)]
+    fn run_parked(
+        &mut self,
+        executor: &mut Executor<'s>,
+        client: &mut Client,
+        args: OwnedArgs,
+        turn: &mut dyn Turn<'s>,
+    ) {
+        let mut plan = Plan::default();
+        plan.add(executor.server, args.as_args());
+        execute(executor, client, &mut plan.cursor(), &mut Others::new(self, turn));
+        if self.is_behind_a_busy_operation(client) {
+            self.answer_parked_command(client);
+        }
+    }
+
+    /// Answers a protocol error, and closes the connection after that.
+    #[cold]
+    fn refuse_input(&mut self, client: &mut Client, error: &Error, input: &[u8]) {
+        self.executor.tell_protocol_error(client, error, input);
+        migration::protocol_error(self.executor.server, client, error);
+        self.executor.note_error(error.code());
+        client.out.error(error);
+        client.close_after_reply = true;
     }
 
     /// Between two requests: a client with too much output is closed, one with enough waits until it has read.

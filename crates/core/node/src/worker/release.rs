@@ -1,6 +1,10 @@
 //! Releases held replies and pushes when the watermarks reach them, and ends `WAIT` and `WAITAOF`.
 //!
 //! The work is proportional to the clients that wait. A thread registers once per level, for the lowest offset that it needs.
+//!
+//! A thread that flushes the AOF right after its iteration postpones that, and the check of the new holds, until
+//! [`Worker::after_flush`]. Mostly they are satisfied by then, so that a write needs no waiter, message or second
+//! iteration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,17 +38,23 @@ pub(super) struct Held {
     resets: u64,
     /// For each level, the lowest offset at which the thread will be woken.
     armed: [Option<u64>; Level::ALL.len()],
+    /// The last check was before a flush by this thread.
+    awaits_flush: bool,
+    /// It has left out a registration.
+    is_unarmed: bool,
     /// Ids of clients that wait for acknowledgements.
     ack_waiters: BTreeSet<u64>,
 }
 
 impl Held {
-    /// The client has run, and may have new holds.
+    /// The client has run, and may have new holds. Returns whether it has any.
     #[inline]
-    pub(super) fn note(&mut self, token: usize, client: &Client) {
-        if !client.replies.is_empty() && self.fresh.last() != Some(&token) {
+    pub(super) fn note(&mut self, token: usize, client: &Client) -> bool {
+        let is_held = !client.replies.is_empty();
+        if is_held && self.fresh.last() != Some(&token) {
             self.fresh.push(token);
         }
+        is_held
     }
 
     /// The connection is closed.
@@ -54,13 +64,19 @@ impl Held {
     }
 
     fn is_idle(&self) -> bool {
-        self.fresh.is_empty() && self.counted == 0 && self.deferred.is_empty()
+        self.fresh.is_empty() && !self.has_older()
+    }
+
+    /// Whether anything is held from before the last check.
+    fn has_older(&self) -> bool {
+        self.counted > 0 || !self.deferred.is_empty()
     }
 }
 
 impl<'s> Worker<'s> {
-    /// Starts the flush that this iteration needs, and releases what is durable.
-    pub(super) fn flush_and_release(&mut self) {
+    /// Starts the flush that this iteration needs, and releases what is durable. `flushes_next`: this thread serves
+    /// deferred requests after the iteration.
+    pub(super) fn flush_and_release(&mut self, flushes_next: bool) {
         let (server, counters) = (self.executor.server, self.executor.counters);
         if server.clients.owed(counters).has_any() && server.engine.tells_all() {
             server.tracker(counters).broadcast();
@@ -72,17 +88,40 @@ impl<'s> Worker<'s> {
             self.executor.flush_up_to(server.journal.end().0);
         }
         self.executor.start_flush(self.held.fresh.len());
-        self.release(owed);
+        self.release(owed, flushes_next && server.persistence.aof.requests.is_deferred() && !server.is_over());
         self.executor.follow_aof_fault();
+    }
+
+    /// Whether replies and replicas wait for [`Worker::after_flush`].
+    pub fn awaits_flush(&self) -> bool {
+        self.held.awaits_flush
+    }
+
+    /// The deferred flush is done, or left to another thread: releases what is durable, and waits for the rest.
+    pub fn after_flush(&mut self) {
+        self.release(Vec::new(), false);
+        self.touch_replicas();
+        if self.executor.server.persistence.aof.has_failed() {
+            // A client that gets its reply now must find writes refused.
+            self.executor.follow_aof_fault();
+            self.executor.make_changes();
+        }
     }
 
     /// Delivers pushes and releases replies as far as they are durable. Pushes go first, so that a subscriber has a message before
     /// its publisher has the reply. `owed` are the clients that have new pushes.
-    pub(super) fn release(&mut self, owed: Vec<Subscriber>) {
-        let server = self.executor.server;
-        if owed.is_empty() && self.held.is_idle() || server.is_mute() {
-            return;
+    #[inline]
+    pub(super) fn release(&mut self, owed: Vec<Subscriber>, awaits_flush: bool) {
+        self.held.awaits_flush = awaits_flush;
+        let has_holds = self.held.has_older() || !awaits_flush && !self.held.fresh.is_empty();
+        if (has_holds || !owed.is_empty()) && !self.executor.server.is_mute() {
+            self.check_holds(owed);
         }
+    }
+
+    #[inline(never)]
+    fn check_holds(&mut self, owed: Vec<Subscriber>) {
+        let server = self.executor.server;
         // In this order, so that the levels of a new epoch are never applied to an old one.
         let (progress, epoch) = (self.executor.progress(), server.journal.epoch());
         let resets = server.journal.committed.resets();
@@ -100,18 +139,27 @@ impl<'s> Worker<'s> {
         let has_moved = std::mem::replace(&mut self.held.progress, progress) != progress || is_abandoned || was_lowered;
         let pass = server.files.thread.done();
         let has_moved = std::mem::replace(&mut self.held.file_pass, pass) != pass || has_moved;
-        let deferred = if has_moved { std::mem::take(&mut self.held.deferred) } else { BTreeMap::new() };
-        deferred.into_values().chain(owed).for_each(|who| self.deliver(who));
-        if has_moved {
+        let checks_older = !self.held.awaits_flush && std::mem::take(&mut self.held.is_unarmed) || has_moved;
+        if checks_older && !self.held.deferred.is_empty() {
+            std::mem::take(&mut self.held.deferred).into_values().for_each(|who| self.deliver(who));
+        }
+        owed.into_iter().for_each(|who| self.deliver(who));
+        if checks_older && !self.held.clients.is_empty() {
             for token in std::mem::take(&mut self.held.clients) {
                 self.release_client(token);
                 self.touched.push(token);
             }
         }
-        while let Some(token) = self.held.fresh.pop() {
-            self.release_client(token);
+        if !self.held.awaits_flush {
+            // The oldest has the lowest offset, so its registration covers the others.
+            for index in 0..self.held.fresh.len() {
+                let token = self.held.fresh[index];
+                self.release_client(token);
+                self.touched.push(token);
+            }
+            self.held.fresh.clear();
+            self.held.fresh.trim();
         }
-        self.held.fresh.trim();
         let count = self.held.clients.len();
         let before = std::mem::replace(&mut self.held.counted, count);
         if count != before {
@@ -173,6 +221,10 @@ impl<'s> Worker<'s> {
     fn arm(&mut self, level: Level, offset: u64) {
         let armed = &mut self.held.armed[level as usize];
         if armed.is_some_and(|at| at > self.held.progress.of(level) && at <= offset) {
+            return;
+        }
+        if self.held.awaits_flush {
+            self.held.is_unarmed = true;
             return;
         }
         *armed = Some(offset);

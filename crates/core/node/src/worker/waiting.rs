@@ -20,8 +20,15 @@ use crate::run::{Executor, OwnTask};
 
 impl<'s> Worker<'s> {
     /// Registers a client that may have been suspended with whatever will resume it.
+    #[inline]
     pub(super) fn note_wait(&mut self, client: &Client) {
-        let Some(wait) = client.wait() else { return };
+        if let Some(wait) = client.wait() {
+            self.schedule(client, wait);
+        }
+    }
+
+    #[inline(never)]
+    fn schedule(&mut self, client: &Client, wait: &Wait) {
         if let Some(at) = wait.deadline() {
             self.drop_stale_timers();
             self.timers.push(Reverse((at, client.id())));
@@ -225,10 +232,15 @@ pub(crate) fn take_posts(executor: &mut Executor<'_>, client: &mut Client) {
 }
 
 /// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
+#[inline]
 pub fn sweep(executor: &mut Executor<'_>) {
-    if executor.pending.tombstones.is_empty() && executor.pending.stale_watches.is_empty() {
-        return;
+    if !executor.pending.tombstones.is_empty() || !executor.pending.stale_watches.is_empty() {
+        sweep_shards(executor);
     }
+}
+
+#[inline(never)]
+fn sweep_shards(executor: &mut Executor<'_>) {
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
     if executor.server.engine.gate.global_lock_wanted() {
         return;

@@ -9,6 +9,7 @@
 //! Each message has its own gap, because a replica can stand between any two. The journal knows only where the last message ends, so a
 //! chunk that begins before that is parsed here.
 
+use std::borrow::Cow;
 use std::io::Write;
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -30,17 +31,17 @@ static RENAMED: LazyLock<[Vec<u8>; 2]> = LazyLock::new(|| {
 });
 
 /// What the AOF stores of a part of the stream.
-pub(super) struct Stored {
-    pub(super) pieces: Vec<Bytes>,
+pub(super) struct Stored<'c> {
+    pub(super) pieces: Cow<'c, [Bytes]>,
     /// A message was left out without an annotation, so offsets cannot be counted across this part.
     pub(super) loses_offsets: bool,
 }
 
 /// Removes the messages from a chunk of whole commands. Those at or after the offset `gaps_from` leave an annotation.
-pub(super) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> Stored {
+pub(super) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> Stored<'_> {
     let messages = if may_have_messages { find(Cursor::new(chunk)) } else { Vec::new() };
     if messages.is_empty() {
-        return Stored { pieces: chunk.pieces.to_vec(), loses_offsets: false };
+        return Stored { pieces: Cow::Borrowed(&chunk.pieces), loses_offsets: false };
     }
     let loses_offsets = messages[0].start < gaps_from;
     let (mut cursor, mut pieces, mut open) = (Cursor::new(chunk), Vec::new(), Vec::new());
@@ -63,7 +64,7 @@ pub(super) fn omit(chunk: &Chunk, may_have_messages: bool, gaps_from: u64) -> St
     }
     pieces.push(open.into());
     pieces.retain(|piece: &Bytes| !piece.is_empty());
-    Stored { pieces, loses_offsets }
+    Stored { pieces: Cow::Owned(pieces), loses_offsets }
 }
 
 /// The length of the message that an annotation stands for.
@@ -175,11 +176,8 @@ mod tests {
 
     fn stored(stream: &str, piece: usize, gaps_from: u64) -> (String, bool) {
         let pieces = stream.as_bytes().chunks(piece).map(Bytes::copy_from_slice).collect();
-        let stored = omit(
-            &Chunk { start: ReplOffset(100), end: ReplOffset(100 + stream.len() as u64), pieces },
-            true,
-            gaps_from,
-        );
+        let chunk = Chunk { start: ReplOffset(100), end: ReplOffset(100 + stream.len() as u64), pieces };
+        let stored = omit(&chunk, true, gaps_from);
         (String::from_utf8(stored.pieces.concat()).unwrap(), stored.loses_offsets)
     }
 

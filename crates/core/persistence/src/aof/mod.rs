@@ -357,18 +357,16 @@ impl Aof {
         }
     }
 
-    /// The same for an I/O thread, which serves the request itself after its iteration if that takes no fsync.
+    /// The same for an I/O thread, which serves the request itself after its iteration if that is quick.
     pub fn defer_flush(&self, to: u64, clients: usize, config: &Config) {
-        if config.aof.appendfsync == AppendFsync::Always {
-            self.request_flush(to, clients, config);
-        } else if !self.is_flushed(to, config) {
+        if !self.is_flushed(to, config) {
             self.requests.defer(clients);
         }
     }
 
-    /// Whether a flush now would probably be one quick `write`. An fsync in progress can block that.
-    pub fn is_quick_to_flush(&self) -> bool {
-        let is_short = self.journal.end().0.saturating_sub(self.journal.written.get().0) <= QUICK_BYTES;
+    /// Whether a flush now would only append a little, and sync that. An fsync in progress can block it.
+    pub fn is_quick_to_flush(&self, config: &Config) -> bool {
+        let is_short = self.journal.end().0.saturating_sub(self.flushed(config)) <= QUICK_BYTES;
         let only_appends = |state: &State| state.next.is_none() && state.log.cut.is_none() && !state.log.is_over;
         is_short
             && !self.syncing.is_locked()
@@ -440,12 +438,17 @@ impl Aof {
         Ok(())
     }
 
-    /// The same after a write of the journal so far, whose failure is left to [`Aof::flush`] to report.
+    /// The same after [`Aof::write_ahead`].
     pub fn write_and_sync(&self, config: &Config) -> Result<(), AofError> {
+        self.write_ahead(config);
+        self.sync()
+    }
+
+    /// Writes the journal so far, without an fsync. A failure is left to [`Aof::flush`] to report.
+    pub fn write_ahead(&self, config: &Config) {
         if let Some(state) = &mut *self.lock() {
             let _ = self.write(state, config);
         }
-        self.sync()
     }
 
     /// Syncs one of the logs, while others append to it.
@@ -454,9 +457,11 @@ impl Aof {
             Some(log) if log.owes_sync() => log.begin_sync(&self.journal)?,
             _ => return Ok(()),
         };
+        let began = self.platform.clock.nanos();
         let result = sync.run();
+        self.requests.note_fsync(began, self.platform.clock.nanos());
         if let Some(log) = self.lock().as_mut().and_then(&which) {
-            log.end_sync(&sync, result.is_ok(), &self.journal);
+            log.end_sync(sync, result.is_ok(), &self.journal);
         }
         result
     }
@@ -475,9 +480,7 @@ impl Aof {
     pub fn pass_cut(&self, config: &Config) {
         // Most of it while others write.
         let _ = self.sync();
-        if let Some(state) = &mut *self.lock() {
-            let _ = self.write(state, config);
-        }
+        self.write_ahead(config);
     }
 
     /// The base of the rewrite is complete at `path`, as a `snapshot` or as commands: the manifest is switched, and what it

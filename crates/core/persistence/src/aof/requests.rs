@@ -1,7 +1,8 @@
 //! Flush requests from the event loops, and the timing of group commits.
 //!
-//! A request that needs no fsync is *deferred*: the flush thread is not woken, and the next I/O thread that is between two
-//! iterations either writes the AOF itself ([`FlushRequests::claim`]) or hands the request over.
+//! The request of an I/O thread is *deferred*: the flush thread is not woken, and the next I/O thread that is between
+//! two iterations either flushes the AOF itself ([`FlushRequests::claim`]) or hands the request over. It makes an fsync
+//! only while those are known to be fast, so the first one, and all on a slow disk, run on the flush thread.
 //!
 //! A thread that fsyncs again at once splits its clients into two groups that take turns: those it has just released are not back
 //! yet. Each client then waits for two fsyncs. So the thread first gives them a moment to return ([`FlushRequests::gather`]).
@@ -16,8 +17,11 @@ const MAX_GATHER: Duration = Duration::from_millis(2);
 
 /// A write that takes longer than this is worth the round trip to the flush thread.
 const SLOW_WRITE_NANOS: u64 = 200_000;
-/// After such a write, the flush thread does all writes for this many times its duration.
+/// An fsync that takes longer than this would delay other clients too much.
+const SLOW_FSYNC_NANOS: u64 = 1_000_000;
+/// After such a call, the flush thread makes all of its kind for this many times its duration, up to the limit.
 const SLOW_FACTOR: u64 = 20;
+const LONGEST_PENALTY_NANOS: u64 = 10_000_000_000;
 
 /// The requests that the flush thread has not taken yet.
 #[derive(Default)]
@@ -37,6 +41,15 @@ struct State {
     is_closed: bool,
     /// No I/O thread may write before this time; `u64::MAX` while one is writing.
     no_claim_before: u64,
+    /// No I/O thread may fsync before this time, nor unless the last fsync was fast.
+    no_fsync_before: u64,
+    was_fsync_fast: bool,
+}
+
+/// If a call has taken longer than `limit`, returns until when I/O threads make none.
+fn penalty(began: u64, ended: u64, limit: u64) -> Option<u64> {
+    let took = Some(ended.saturating_sub(began)).filter(|took| *took > limit)?;
+    Some(ended + took.saturating_mul(SLOW_FACTOR).min(LONGEST_PENALTY_NANOS))
 }
 
 impl FlushRequests {
@@ -65,25 +78,36 @@ impl FlushRequests {
     /// Leaves a deferred request to the flush thread.
     pub fn hand_over(&self) {
         if self.is_deferred() {
-            let _state = self.state.lock();
+            let state = self.state.lock();
             self.is_deferred.store(false, Ordering::Relaxed);
-            self.changed.notify_one();
+            if state.clients.unwrap_or(0) >= state.expected {
+                drop(state);
+                self.changed.notify_one();
+            }
         }
     }
 
-    /// Runs `flush` on the calling thread, unless another I/O thread is writing or a recent write was slow. Then it hands over.
-    pub fn claim(&self, nanos: impl Fn() -> u64, flush: impl FnOnce()) {
+    /// Runs `flush` on the calling thread, unless another I/O thread is writing or a recent call was slow. Returns
+    /// whether it has.
+    pub fn claim(&self, needs_fsync: bool, nanos: impl Fn() -> u64, flush: impl FnOnce()) -> bool {
         let (began, mut state) = (nanos(), self.state.lock());
-        if began < state.no_claim_before {
-            drop(state);
-            return self.hand_over();
+        if began < state.no_claim_before || needs_fsync && (!state.was_fsync_fast || began < state.no_fsync_before) {
+            return false;
         }
         state.no_claim_before = u64::MAX;
         drop(state);
         flush();
-        let ended = nanos();
-        let took = Some(ended - began).filter(|took| *took > SLOW_WRITE_NANOS);
-        self.state.lock().no_claim_before = took.map_or(0, |took| ended + took * SLOW_FACTOR);
+        let limit = SLOW_WRITE_NANOS + if needs_fsync { SLOW_FSYNC_NANOS } else { 0 };
+        let until = penalty(began, nanos(), limit);
+        self.state.lock().no_claim_before = until.unwrap_or(0);
+        true
+    }
+
+    /// Any thread has made an fsync of the log between these times.
+    pub(super) fn note_fsync(&self, began: u64, ended: u64) {
+        let (until, mut state) = (penalty(began, ended, SLOW_FSYNC_NANOS), self.state.lock());
+        state.was_fsync_fast = until.is_none();
+        state.no_fsync_before = state.no_fsync_before.max(until.unwrap_or(0));
     }
 
     /// Whether a flush is requested.
@@ -127,13 +151,25 @@ mod tests {
 
     use super::*;
 
-    /// Defers a request at `now`, and returns whether the caller flushed it, which takes `nanos`.
+    /// Returns whether an I/O thread may write at `now`, which takes `nanos`.
     fn is_claimed(requests: &FlushRequests, now: u64, nanos: u64) -> bool {
         let clock = Cell::new(now);
-        requests.defer(1);
-        requests.claim(|| clock.get(), || (requests.take(), clock.set(now + nanos)).1);
-        assert!(!requests.is_deferred());
-        requests.take().is_none()
+        requests.claim(false, || clock.get(), || clock.set(now + nanos))
+    }
+
+    #[test]
+    fn an_io_thread_fsyncs_only_while_fsyncs_are_fast() {
+        const MS: u64 = 1_000_000;
+        let requests = FlushRequests::default();
+        let may_fsync = |now| requests.claim(true, || now, || ());
+        assert!(!may_fsync(0), "the disk is unknown");
+        requests.note_fsync(0, MS / 2);
+        assert!(may_fsync(MS));
+        requests.note_fsync(MS, 6 * MS);
+        assert!(is_claimed(&requests, 7 * MS, 5_000), "a write without an fsync");
+        assert!(!may_fsync(60_000 * MS), "time alone says nothing about the disk");
+        requests.note_fsync(8 * MS, 8 * MS + MS / 2);
+        assert_eq!([105 * MS, 106 * MS].map(may_fsync), [false, true]);
     }
 
     #[test]
@@ -148,6 +184,6 @@ mod tests {
     #[test]
     fn only_one_io_thread_writes_at_a_time() {
         let requests = FlushRequests::default();
-        requests.claim(|| 0, || assert!(!is_claimed(&requests, 1, 1)));
+        assert!(requests.claim(false, || 0, || assert!(!is_claimed(&requests, 1, 1))));
     }
 }

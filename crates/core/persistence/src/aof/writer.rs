@@ -93,6 +93,8 @@ pub(super) struct Writer {
     /// The working directory under which it was opened.
     pub(super) home: Vec<u8>,
     file: Box<dyn AppendFile>,
+    /// That of `file`, kept between two syncs.
+    syncer: Option<Box<dyn Syncer>>,
     /// How many increments it has opened.
     files: u64,
     /// `file` is of a history that is over, and the increment of the new one could not be opened yet.
@@ -160,6 +162,7 @@ impl Writer {
             manifest,
             home: config.general.dir.clone(),
             file,
+            syncer: None,
             files: 0,
             is_over: false,
             at,
@@ -322,8 +325,8 @@ impl Writer {
     /// database that the stream is in.
     fn head(&mut self, platform: &Platform, journal: &Journal, config: &Config) -> Vec<u8> {
         let mut out = Vec::new();
-        let now = platform.clock.unix_millis() / 1000;
-        if config.aof.aof_timestamp_enabled && (self.begins || now != self.stamped) {
+        let now = config.aof.aof_timestamp_enabled.then(|| platform.clock.unix_millis() / 1000);
+        if let Some(now) = now.filter(|now| self.begins || *now != self.stamped) {
             self.stamped = now;
             Annotation::Timestamp(now).write(&mut out);
         }
@@ -363,6 +366,7 @@ impl Writer {
     /// The increment has nothing yet.
     fn start_empty(&mut self) {
         self.files += 1;
+        self.syncer = None;
         self.begins = true;
         self.position.next_increment();
         self.start = self.at;
@@ -395,7 +399,7 @@ impl Writer {
     pub(super) fn settle(&mut self, journal: &Arc<Journal>) -> Result<(), AofError> {
         let sync = self.begin_sync(journal)?;
         let result = sync.run();
-        self.end_sync(&sync, result.is_ok(), journal);
+        self.end_sync(sync, result.is_ok(), journal);
         result
     }
 
@@ -409,12 +413,12 @@ impl Writer {
         }
         self.dirty = false;
         let to = Mark { at: self.at, len: self.whole };
-        let syncer = self.file.syncer().inspect_err(|_| self.dirty = true)?;
+        let syncer = self.syncer.take().map_or_else(|| self.file.syncer(), Ok).inspect_err(|_| self.dirty = true)?;
         Ok(Sync { syncer, to, from: self.synced, file: self.files, point: self.position.written() })
     }
 
     /// A sync has succeeded or failed.
-    pub(super) fn end_sync(&mut self, sync: &Sync, good: bool, journal: &Arc<Journal>) {
+    pub(super) fn end_sync(&mut self, sync: Sync, good: bool, journal: &Arc<Journal>) {
         let same = sync.file == self.files && sync.from == self.synced;
         match (good, same) {
             (true, true) if self.unsynced != Unsynced::Lost => {
@@ -441,6 +445,9 @@ impl Writer {
                 self.dirty = true;
                 self.unsynced = Unsynced::Lost;
             }
+        }
+        if sync.file == self.files {
+            self.syncer = Some(sync.syncer);
         }
     }
 

@@ -162,8 +162,7 @@ impl AppendFile for Appended {
     }
 
     fn syncer(&self) -> Result<Box<dyn Syncer>> {
-        let syncer = self.0.syncer().map_err(failed(Operation::Sync, self.0.path()))?;
-        Ok(Box::new(Synced { syncer, path: self.0.path().to_owned() }))
+        Ok(Box::new(Synced { syncer: self.0.syncer(), path: self.0.path().to_owned() }))
     }
 }
 

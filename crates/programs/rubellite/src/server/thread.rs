@@ -4,14 +4,17 @@ use std::borrow::BorrowMut;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use engine::control::Reader;
+use node::control::Control;
 use node::server::Server;
 use node::worker::Turn;
 use node::worker::Worker;
-use runtime::reactor::{DiskWork, Placement, Pool};
+use runtime::reactor::{DiskWork, Placement, Pool, Workload};
 use runtime::{ConnInfo, Connections, Handler, LimitedHandler, Reenter, Verdict, Waker, errno, log};
 use service::drive::flush;
-use session::{ClientInfo, Flag, Notify};
+use session::{Client, ClientInfo, Flag, Notify};
 use smallvec::SmallVec;
 
 /// How often a replica is given its next piece in one turn.
@@ -45,6 +48,17 @@ pub struct EventLoop<'s, W> {
 impl<'s> EventLoop<'s, Worker<'s>> {
     fn new(server: &'s Server, index: usize) -> Self {
         EventLoop { worker: Worker::new(server, service::commands::table(), index), server, index }
+    }
+
+    /// Reads the mailbox in this iteration instead of the next. Returns whether it had anything.
+    #[inline]
+    fn read_mail(&mut self, io: &mut dyn Reenter) -> bool {
+        let has_mail = !self.server.clients.mailboxes[self.index].is_empty();
+        if has_mail {
+            io.inbox().take_wakeup();
+            self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
+        }
+        has_mail
     }
 }
 
@@ -101,10 +115,10 @@ impl<'s, W: BorrowMut<Worker<'s>>> EventLoop<'s, W> {
             if left == 0 {
                 return !is_held;
             }
-            let slices: SmallVec<[IoSlice<'_>; SLICES]> = client.sendable().take(SLICES).map(IoSlice::new).collect();
-            let offered: usize = slices.iter().map(|slice| slice.len()).sum();
-            let n = send(&slices);
-            drop(slices);
+            let (offered, n) = match client.out.bytes.piece(0).get(..left) {
+                Some(all) => (left, send(&[IoSlice::new(all)])),
+                None => send_blocks(client, send),
+            };
             self.worker().sent(token, n);
             if n < offered || n == left {
                 return n == left && !is_held;
@@ -116,6 +130,13 @@ impl<'s, W: BorrowMut<Worker<'s>>> EventLoop<'s, W> {
             }
         }
     }
+}
+
+/// Offers the first blocks of a client's output. Returns how many bytes they have, and how many were taken.
+#[inline(never)]
+fn send_blocks(client: &Client, send: &mut dyn FnMut(&[IoSlice<'_>]) -> usize) -> (usize, usize) {
+    let slices: SmallVec<[IoSlice<'_>; SLICES]> = client.sendable().take(SLICES).map(IoSlice::new).collect();
+    (slices.iter().map(|slice| slice.len()).sum(), send(&slices))
 }
 
 impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
@@ -212,12 +233,20 @@ impl<'s> Handler for EventLoop<'s, Worker<'s>> {
     }
 
     fn end_of_turn(&mut self, io: &mut dyn Reenter) {
-        self.worker.end_of_turn();
-        // What this turn's own commands have caused (messages to subscribers of this very thread) leaves with it.
-        if !self.server.clients.mailboxes[self.index].is_empty() {
-            self.worker.read_mailbox(&mut InTurn { io, server: self.server, index: self.index });
-            self.worker.end_of_turn();
+        // What this iteration causes for clients of the same loop leaves with it: by its commands, and by its pushes.
+        self.read_mail(io);
+        self.worker.end_of_turn_before_flush();
+        if self.read_mail(io) {
+            self.worker.end_of_turn_before_flush();
         }
+    }
+
+    fn awaits_disk_work(&self) -> bool {
+        self.worker.awaits_flush()
+    }
+
+    fn after_disk_work(&mut self, is_done: bool) {
+        if is_done { self.worker.after_flush() } else { self.worker.touch_replicas() }
     }
 
     fn deadline(&self) -> Option<i64> {
@@ -247,12 +276,16 @@ pub fn pool(server: &Server) -> io::Result<IoPool<'_>> {
     Ok(pool)
 }
 
-/// Writes the AOF between two iterations.
+/// Flushes the AOF between two iterations.
 struct WriteAof<'s>(&'s Server);
 
 impl DiskWork for WriteAof<'_> {
     fn is_due(&self) -> bool {
         self.0.persistence.aof.requests.is_deferred()
+    }
+
+    fn prepare(&self) -> bool {
+        flush::write_for_replicas(self.0)
     }
 
     fn run(&self) {
@@ -270,17 +303,46 @@ pub fn run(server: &Server, pool: &IoPool<'_>, index: usize) -> io::Result<()> {
     pool.run(index, &WriteAof(server))
 }
 
-/// Assigns the loops to threads until the server is over.
-pub fn balance(server: &Server, pool: &IoPool<'_>) {
-    let mut control = server.control.reader();
-    pool.monitor(|threads| {
+/// The server, as the pool's monitor sees it.
+struct Monitored<'s> {
+    server: &'s Server,
+    control: Reader<Control>,
+}
+
+impl Monitored<'_> {
+    fn loops(&self) -> std::ops::Range<usize> {
+        0..self.server.clients.mailboxes.len()
+    }
+}
+
+impl Workload for Monitored<'_> {
+    fn commands(&self) -> u64 {
+        self.loops().map(|index| self.server.stats.counters[index].processed.get()).sum()
+    }
+
+    fn current_client(&self, event_loop: usize) -> u32 {
+        self.server.life.activity[event_loop].current_client()
+    }
+
+    fn take_slowest(&self) -> Duration {
+        let nanos = self.loops().map(|index| self.server.life.activity[index].take_slowest_nanos()).max();
+        Duration::from_nanos(nanos.unwrap_or(0))
+    }
+
+    fn report(&mut self, threads: usize) -> Placement {
+        let server = self.server;
         server.life.threads_in_use.store(threads, Ordering::Relaxed);
         if server.life.switches.shuffles_loops.is_on() {
             Placement::Shuffle
-        } else if control.get(&server.control).config.threads.io_threads_always_active {
+        } else if self.control.get(&server.control).config.threads.io_threads_always_active {
             Placement::Spread
         } else {
             Placement::Adaptive
         }
-    });
+    }
+}
+
+/// Assigns the loops to threads until the server is over.
+pub fn balance(server: &Server, pool: &IoPool<'_>) {
+    pool.monitor(&mut Monitored { server, control: server.control.reader() });
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::read_full_at;
 use crate::errno;
@@ -12,7 +13,7 @@ use crate::errno;
 /// See the head of this file.
 #[derive(Debug)]
 pub struct AppendFile {
-    file: File,
+    file: Arc<File>,
     path: PathBuf,
     len: u64,
 }
@@ -32,7 +33,7 @@ impl AppendFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).read(true).create(true).open(path)?;
         let len = file.metadata()?.len();
-        Ok(AppendFile { file, path: path.to_owned(), len })
+        Ok(AppendFile { file: Arc::new(file), path: path.to_owned(), len })
     }
 
     /// Its length.
@@ -54,7 +55,7 @@ impl AppendFile {
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), ShortWrite> {
         let mut written = 0;
         while written < bytes.len() {
-            match io::Write::write(&mut self.file, &bytes[written..]) {
+            match io::Write::write(&mut &*self.file, &bytes[written..]) {
                 Ok(0) => return Err(ShortWrite { written: written as u64, error: io::ErrorKind::WriteZero.into() }),
                 Ok(n) => {
                     written += n;
@@ -94,9 +95,9 @@ impl AppendFile {
         Ok(())
     }
 
-    /// A second descriptor of the same file, for a thread that syncs while this one goes on writing.
-    pub fn syncer(&self) -> io::Result<Syncer> {
-        Ok(Syncer(self.file.try_clone()?))
+    /// Shares the descriptor with a thread that syncs while this one goes on writing.
+    pub fn syncer(&self) -> Syncer {
+        Syncer(self.file.clone())
     }
 
     /// Returns when everything appended so far is on the disk.
@@ -112,7 +113,7 @@ impl AppendFile {
 
 /// Syncs a file that another thread appends to.
 #[derive(Debug)]
-pub struct Syncer(File);
+pub struct Syncer(Arc<File>);
 
 impl Syncer {
     /// Returns when everything that was written before the call is on the disk.
@@ -136,7 +137,7 @@ mod tests {
         let mut file = AppendFile::open(&path).unwrap();
         assert_eq!(file.len(), 3);
         file.append(b"two").unwrap();
-        file.syncer().unwrap().sync().unwrap();
+        file.syncer().sync().unwrap();
         file.truncate(4).unwrap();
         file.append(b"x").unwrap();
         let mut buf = [0; 8];

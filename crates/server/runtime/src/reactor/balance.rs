@@ -2,23 +2,36 @@
 //!
 //! | Observation | Decision |
 //! |---|---|
-//! | A thread has been in one iteration or disk write for [`STALL`] | Its other loops move to a free thread |
+//! | One client or disk call has taken [`STALL`], and as long as a move | The other loops move to a free thread |
 //! | A thread is saturated, and has several loops with load | Half of the load moves to a free thread |
+//! | That split has not added throughput (`split.rs`) | It is undone, and the next one is delayed |
 //! | The loops of a thread have over [`MOST_SHARED`] connections | Half of the loops move to a free thread |
-//! | The load of two threads fits into one | They merge |
+//! | The load of two threads fits into one, or only a past stall has separated them | They merge |
 //! | Threads wait for a CPU, and get little of one each | Two merge, and the next split is delayed |
 //!
-//! After a long command the threads stay apart for a while, since the next one would delay the other loops until it is noticed.
+//! After long or frequent slow commands the threads stay apart for a while, since the next one would delay the other
+//! loops until it is noticed.
+
+mod split;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
-/// An iteration that has run for this long gives up the other loops of its thread.
+use self::split::{Average, Split};
+
+/// A thread that has served one client for this long is stalled.
 const STALL: Duration = Duration::from_millis(1);
-/// A longer stall is taken for a long command, since the scheduler rarely causes one.
+/// The same for other work in an iteration, such as sending all replies. A command is long if it takes this time.
 const LONG_STALL: Duration = Duration::from_millis(8);
-/// After such a stall, no threads merge for this many times its length, and at most for `LONGEST_HOLD`.
+/// Slow commands are frequent if they follow each other within this many times their length.
+const FREQUENT_FACTOR: u32 = 50;
+/// After a long or frequent slow command, or a move, no threads merge for this many times its length, and at most for
+/// `LONGEST_HOLD`.
 const HOLD_FACTOR: u32 = 100;
 const LONGEST_HOLD: Duration = Duration::from_secs(10);
+/// What it costs to move a connection to another thread and back.
+const ROUND_TRIP: Duration = Duration::from_micros(5);
 
 /// A move takes about 2 µs for each connection, and its loop serves no client meanwhile. So only this many connections may depend
 /// on a move to escape a stall: loops with more do not share a thread, and their thread does no disk work.
@@ -29,16 +42,20 @@ const MOST_MERGED: usize = 1500;
 /// Load is the share of the time that a thread works.
 const SATURATED: f32 = 0.9;
 const FITS: f32 = 0.7;
+const LIGHT: f32 = 0.5;
 /// Less load than this is not worth a thread.
 const LEAST_SPLIT: f32 = 0.15;
 /// Threads are starved if they get less than this share of a CPU each, and wait for one for at least that share of the time.
 const STARVED_CPU: f32 = 0.55;
 const STARVED_WAIT: f32 = 0.1;
-/// The weight of the last window in the threads' CPU time, which the kernel updates only at each tick.
+/// The weight of the last window in an average. Throughput is noisy, and the kernel updates CPU times only at each
+/// tick.
 const SMOOTHING: f32 = 0.25;
-/// The pause after a split that found no free CPU. It doubles while that repeats.
+/// The pause after a split that was undone. It doubles while that repeats.
 const FIRST_BACKOFF: Duration = Duration::from_millis(80);
-const LONGEST_BACKOFF: Duration = Duration::from_millis(640);
+/// Its limits after a split that found no free CPU, and after one that added no throughput, which takes longer to see.
+const LONGEST_STARVED_BACKOFF: Duration = Duration::from_millis(640);
+const LONGEST_BACKOFF: Duration = Duration::from_millis(1280);
 
 /// How a pool uses its threads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,11 +69,29 @@ pub enum Placement {
 }
 
 /// What a thread is in the middle of.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Work {
-    /// `None` for a disk write.
+    /// `None` for disk work.
     pub(super) event_loop: Option<usize>,
-    pub(super) elapsed: Duration,
+    pub(super) began: Duration,
+    /// The position in this iteration of the client that it serves, from 1; 0 if it serves none.
+    pub(super) client: u32,
+}
+
+/// Work that a check has found.
+#[derive(Clone, Copy, Debug)]
+struct Seen {
+    work: Work,
+    /// It has made no progress since then.
+    since: Duration,
+}
+
+impl Seen {
+    /// How long it has been stalled, if it is.
+    fn stall(&self, now: Duration) -> Option<Duration> {
+        let limit = if self.work.event_loop.is_some() && self.work.client == 0 { LONG_STALL } else { STALL };
+        Some(now.saturating_sub(self.since)).filter(|stall| *stall >= limit)
+    }
 }
 
 /// The measurements of one window. Times are shares of its length.
@@ -66,6 +101,8 @@ pub(super) struct Load {
     pub(super) loops: Vec<f32>,
     /// The connections of each loop at its end.
     pub(super) connections: Vec<usize>,
+    /// The commands per second of all loops.
+    pub(super) throughput: f32,
     /// How long the threads in use ran on a CPU, and waited for one, in all. Both are 0 where the system does not say.
     pub(super) cpu: f32,
     pub(super) cpu_wait: f32,
@@ -76,9 +113,19 @@ pub(super) struct Balance {
     /// The thread of each loop.
     threads: Vec<usize>,
     /// What each thread was doing at the last check.
-    work: Vec<Option<Work>>,
+    seen: Vec<Option<Seen>>,
     /// The number of threads in the last window, and the average CPU time of so many.
     cpu: (usize, f32),
+    /// The latest windows in a row with that number of threads, of which one was saturated.
+    saturated: Average,
+    /// The splits that are in force, oldest first.
+    splits: Vec<Split>,
+    /// The throughput at which the last split added none.
+    futile_at: Option<f32>,
+    is_light: bool,
+    last_slow_command: Option<Duration>,
+    /// Another slow command is expected until then.
+    alert_until: Duration,
     no_merge_before: Duration,
     no_split_before: Duration,
     backoff: Duration,
@@ -90,8 +137,14 @@ impl Balance {
     pub(super) fn new(loops: usize, threads: usize) -> Self {
         Balance {
             threads: vec![0; loops],
-            work: vec![None; threads],
+            seen: vec![None; threads],
             cpu: (0, 0.0),
+            saturated: Average::default(),
+            splits: Vec::new(),
+            futile_at: None,
+            is_light: true,
+            last_slow_command: None,
+            alert_until: Duration::ZERO,
             no_merge_before: Duration::ZERO,
             no_split_before: Duration::ZERO,
             backoff: FIRST_BACKOFF,
@@ -111,59 +164,132 @@ impl Balance {
         threads
     }
 
-    /// Moves the loops that wait for a stalled thread. `work` has an element for each thread.
-    pub(super) fn check(&mut self, now: Duration, work: impl Iterator<Item = Option<Work>>) {
-        self.work.clear();
-        self.work.extend(work);
-        for thread in 0..self.work.len() {
-            let Some(work) = self.work[thread].filter(|work| work.elapsed >= STALL) else { continue };
-            if work.elapsed >= LONG_STALL && work.event_loop.is_some() {
-                self.no_merge_before = self.no_merge_before.max(now + (work.elapsed * HOLD_FACTOR).min(LONGEST_HOLD));
+    /// Whether checks may be rare: the load is light, and no stall is in sight.
+    pub(super) fn is_calm(&self, now: Duration) -> bool {
+        let is_long = |seen: &Seen| now.saturating_sub(seen.work.began) >= STALL;
+        self.is_light && now >= self.alert_until && !self.seen.iter().flatten().any(is_long)
+    }
+
+    /// The slowest command that has ended since the last check `took` so long.
+    pub(super) fn note_command(&mut self, now: Duration, took: Duration) {
+        if took < STALL {
+            return;
+        }
+        self.alert_until = self.alert_until.max(end_of_hold(now, took));
+        let is_frequent = self.last_slow_command.replace(now).is_some_and(|last| now - last < took * FREQUENT_FACTOR);
+        if took >= LONG_STALL || is_frequent {
+            self.no_merge_before = self.no_merge_before.max(end_of_hold(now, took));
+        }
+    }
+
+    /// Moves the loops that wait for a stalled thread. `work` has an element for each thread, and `connections` counts
+    /// those of a loop.
+    pub(super) fn check(
+        &mut self,
+        now: Duration,
+        work: impl Iterator<Item = Option<Work>>,
+        connections: impl Fn(usize) -> usize,
+    ) {
+        for (seen, work) in self.seen.iter_mut().zip(work) {
+            *seen = work.map(|work| match *seen {
+                Some(seen) if seen.work == work => seen,
+                _ if work.event_loop.is_none() || work.client == 1 => Seen { work, since: work.began },
+                _ => Seen { work, since: now },
+            });
+        }
+        for thread in 0..self.seen.len() {
+            let Some(seen) = self.seen[thread] else { continue };
+            let Some(stall) = seen.stall(now) else { continue };
+            let waiting: Vec<usize> = self.loops_of(thread).filter(|it| Some(*it) != seen.work.event_loop).collect();
+            // The rest of a stall is unknown, so it is taken to be as long as its past.
+            let cost = ROUND_TRIP * waiting.iter().map(|it| connections(*it) as u32).sum::<u32>();
+            if stall >= cost && self.move_to_free_thread(&waiting) {
+                self.no_merge_before = self.no_merge_before.max(end_of_hold(now, cost));
             }
-            let waiting: Vec<usize> = self.loops_of(thread).filter(|it| Some(*it) != work.event_loop).collect();
-            self.move_to_free_thread(&waiting);
         }
     }
 
     /// Splits or merges threads at the end of a window.
     pub(super) fn adapt(&mut self, now: Duration, load: &Load) {
+        let is_starved = self.record(load);
         for thread in self.in_use() {
             if self.connections_of(thread, load) > MOST_SHARED {
                 let leaving: Vec<usize> = self.loops_of(thread).skip(1).step_by(2).collect();
                 self.move_to_free_thread(&leaving);
             }
         }
-        let load_of = |thread| self.loops_of(thread).map(|it| load.loops[it]).sum::<f32>();
-        let mut threads: Vec<(usize, f32)> = self.in_use().into_iter().map(|it| (it, load_of(it))).collect();
-        threads.sort_by(|a, b| a.1.total_cmp(&b.1));
-        let count = threads.len() as f32;
-        let former = Some(self.cpu).filter(|(among, _)| *among == threads.len()).map_or(load.cpu, |(_, cpu)| cpu);
-        let cpu = former + (load.cpu - former) * SMOOTHING;
-        self.cpu = (threads.len(), cpu);
-        let is_starved = cpu < STARVED_CPU * count && load.cpu_wait >= STARVED_WAIT * count;
-        let mut pairs = (0..threads.len()).flat_map(|second| (0..second).map(move |first| (first, second)));
-        let connections: Vec<usize> = threads.iter().map(|(thread, _)| self.connections_of(*thread, load)).collect();
-        if let Some((first, second)) = pairs.find(|(one, other)| connections[*one] + connections[*other] <= MOST_MERGED)
-        {
-            let ((lightest, one), (second, other)) = (threads[first], threads[second]);
-            if one + other <= FITS && now >= self.no_merge_before || is_starved {
-                if one + other > FITS {
-                    self.no_split_before = now + self.backoff;
-                    self.backoff = (self.backoff * 2).min(LONGEST_BACKOFF);
-                }
-                return self.merge(lightest, second);
+        let may_merge = now >= self.no_merge_before;
+        if let Some(pair) = self.lightest_pair(load) {
+            let fits = pair.iter().map(|thread| self.load_of(*thread, load)).sum::<f32>() <= FITS;
+            if fits && may_merge {
+                self.merge_lightest(now, load);
+                return;
             }
-            if now >= self.no_split_before + LONGEST_BACKOFF {
+            if !fits && is_starved {
+                self.merge_lightest(now, load);
+                return self.back_off(now, LONGEST_STARVED_BACKOFF);
+            }
+            if may_merge && let Some(split) = self.splits.pop_if(|split| split.has_failed()) {
+                return self.undo(now, &split, load);
+            }
+            if now >= self.no_split_before + LONGEST_STARVED_BACKOFF {
                 self.backoff = FIRST_BACKOFF;
             }
         }
-        if now >= self.no_split_before {
-            threads.iter().filter(|(_, load)| *load >= SATURATED).for_each(|(thread, _)| self.split(*thread, load));
+        let is_on_trial = self.splits.last().is_some_and(Split::is_undecided);
+        if now >= self.no_split_before && !is_on_trial {
+            self.split_saturated(load);
         }
+        if may_merge && self.in_use().len() > self.splits.last().map_or(1, |split| split.to) {
+            self.merge_lightest(now, load);
+        }
+    }
+
+    /// Adds a window to the averages. Returns whether the threads lack CPUs.
+    fn record(&mut self, load: &Load) -> bool {
+        let threads = self.in_use();
+        let heaviest = threads.iter().map(|thread| self.load_of(*thread, load)).fold(0.0, f32::max);
+        let former_cpu = Some(self.cpu).filter(|(among, _)| *among == threads.len()).map(|(_, cpu)| cpu);
+        let cpu = former_cpu.map_or(load.cpu, |former| former + (load.cpu - former) * SMOOTHING);
+        self.cpu = (threads.len(), cpu);
+        self.is_light = heaviest < LIGHT;
+        if heaviest < SATURATED || former_cpu.is_none() {
+            self.saturated = Average::default();
+        }
+        if heaviest >= SATURATED {
+            self.saturated.add(load);
+        }
+        if let Some(split) = self.splits.last_mut() {
+            split.add(load);
+        }
+        // A pause in the load, or a very different throughput, is taken for another workload.
+        let has_changed = |former: &mut f32| {
+            self.is_light || self.saturated.throughput().is_some_and(|it| it < *former / 2.0 || it > *former * 2.0)
+        };
+        if self.futile_at.take_if(has_changed).is_some() {
+            (self.no_split_before, self.backoff) = (Duration::ZERO, FIRST_BACKOFF);
+        }
+        let count = threads.len() as f32;
+        cpu < STARVED_CPU * count && load.cpu_wait >= STARVED_WAIT * count
+    }
+
+    fn undo(&mut self, now: Duration, split: &Split, load: &Load) {
+        while self.in_use().len() > split.from && self.merge_lightest(now, load) {}
+        // Otherwise the workload has changed, and the next window measures it anew.
+        if !split.has_passed {
+            self.futile_at = split.before.throughput();
+            self.back_off(now, LONGEST_BACKOFF);
+        }
+    }
+
+    fn back_off(&mut self, now: Duration, longest: Duration) {
+        self.no_split_before = now + self.backoff.min(longest);
+        self.backoff = (self.backoff * 2).min(LONGEST_BACKOFF);
     }
 
     /// Gives each loop its own thread.
     pub(super) fn spread(&mut self) {
+        self.splits.clear();
         for event_loop in 1..self.threads.len() {
             if self.threads[..event_loop].contains(&self.threads[event_loop]) {
                 self.move_to_free_thread(&[event_loop]);
@@ -173,10 +299,11 @@ impl Balance {
 
     /// Moves each loop to an arbitrary thread that is not at work.
     pub(super) fn shuffle(&mut self) {
+        self.splits.clear();
         for thread in &mut self.threads {
             self.shuffles = self.shuffles.wrapping_mul(0x9e37_79b1).wrapping_add(1);
-            let other = (self.shuffles >> 16) % self.work.len();
-            if self.work[other].is_none() {
+            let other = (self.shuffles >> 16) % self.seen.len();
+            if self.seen[other].is_none() {
                 *thread = other;
             }
         }
@@ -188,6 +315,21 @@ impl Balance {
 
     fn connections_of(&self, thread: usize, load: &Load) -> usize {
         self.loops_of(thread).map(|it| load.connections[it]).sum()
+    }
+
+    fn load_of(&self, thread: usize, load: &Load) -> f32 {
+        self.loops_of(thread).map(|it| load.loops[it]).sum()
+    }
+
+    fn split_saturated(&mut self, load: &Load) {
+        let mut threads = self.in_use();
+        let from = threads.len();
+        threads.retain(|thread| self.load_of(*thread, load) >= SATURATED);
+        threads.into_iter().for_each(|thread| self.split(thread, load));
+        let to = self.in_use().len();
+        if to > from {
+            self.splits.push(Split::new(from, to, self.saturated));
+        }
     }
 
     fn split(&mut self, thread: usize, load: &Load) {
@@ -207,124 +349,39 @@ impl Balance {
         }
     }
 
-    /// The lower thread stays in use, so that light load keeps to one allocator arena.
-    fn merge(&mut self, one: usize, other: usize) {
-        let is_stalled = |thread: usize| self.work[thread].is_some_and(|work| work.elapsed >= STALL);
-        if !is_stalled(one) && !is_stalled(other) {
-            self.threads.iter_mut().filter(|it| **it == one.max(other)).for_each(|it| *it = one.min(other));
-        }
+    /// The two threads with the least load among those whose connections fit into one.
+    fn lightest_pair(&self, load: &Load) -> Option<[usize; 2]> {
+        let describe = |thread| (thread, self.load_of(thread, load), self.connections_of(thread, load));
+        let mut threads: Vec<(usize, f32, usize)> = self.in_use().into_iter().map(describe).collect();
+        threads.sort_by(|a, b| a.1.total_cmp(&b.1));
+        let mut pairs = (0..threads.len()).flat_map(|second| (0..second).map(move |first| [first, second]));
+        let pair = pairs.find(|[first, second]| threads[*first].2 + threads[*second].2 <= MOST_MERGED)?;
+        Some(pair.map(|index| threads[index].0))
     }
 
-    fn move_to_free_thread(&mut self, loops: &[usize]) {
-        let is_free = |thread: &usize| self.work[*thread].is_none() && !self.threads.contains(thread);
-        if let Some(free) = loops.first().and_then(|_| (0..self.work.len()).find(is_free)) {
-            loops.iter().for_each(|it| self.threads[*it] = free);
-        }
+    /// Returns whether two threads have merged. The lower one stays in use, so that light load keeps to one thread's
+    /// caches.
+    fn merge_lightest(&mut self, now: Duration, load: &Load) -> bool {
+        let is_stalled = |thread: &usize| self.seen[*thread].is_some_and(|seen| seen.stall(now).is_some());
+        let Some([one, other]) = self.lightest_pair(load).filter(|pair| !pair.iter().any(is_stalled)) else {
+            return false;
+        };
+        self.threads.iter_mut().filter(|it| **it == one.max(other)).for_each(|it| *it = one.min(other));
+        let count = self.in_use().len();
+        self.splits.retain(|split| split.from < count);
+        self.splits.iter_mut().for_each(|split| split.to = split.to.min(count));
+        true
+    }
+
+    /// Returns whether there were loops to move, and a thread for them.
+    fn move_to_free_thread(&mut self, loops: &[usize]) -> bool {
+        let is_free = |thread: &usize| self.seen[*thread].is_none() && !self.threads.contains(thread);
+        let Some(free) = loops.first().and_then(|_| (0..self.seen.len()).find(is_free)) else { return false };
+        loops.iter().for_each(|it| self.threads[*it] = free);
+        true
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ms(millis: u64) -> Duration {
-        Duration::from_millis(millis)
-    }
-
-    /// Runs windows of 20 ms in which each loop wants `demand` of a CPU, with `cpus` free. Returns the threads in use after each.
-    fn run(balance: &mut Balance, millis: std::ops::Range<u64>, demand: &[f32], cpus: f32) -> Vec<usize> {
-        let window = |now| {
-            let wanted = |thread| balance.loops_of(thread).map(|it| demand[it]).sum::<f32>();
-            let busy: f32 = balance.in_use().into_iter().map(|thread| wanted(thread).min(1.0)).sum();
-            let loops = demand.iter().zip(balance.threads()).map(|(own, thread)| own / wanted(*thread).max(1.0));
-            let load = Load {
-                loops: loops.collect(),
-                connections: vec![10; demand.len()],
-                cpu: busy.min(cpus),
-                cpu_wait: (busy - cpus).max(0.0),
-            };
-            balance.adapt(ms(now), &load);
-            balance.in_use().len()
-        };
-        millis.step_by(20).map(window).collect()
-    }
-
-    fn stall(balance: &mut Balance, now: u64, event_loop: Option<usize>, millis: u64) {
-        let threads = balance.work.len();
-        let work = Work { event_loop, elapsed: ms(millis) };
-        balance.check(ms(now), (0..threads).map(|thread| (thread == 0).then_some(work)));
-    }
-
-    #[test]
-    fn threads_follow_the_load_in_both_directions() {
-        let mut balance = Balance::new(8, 9);
-        assert_eq!(run(&mut balance, 0..100, &[0.1; 8], 8.0), [1; 5]);
-        assert_eq!(run(&mut balance, 100..200, &[0.3; 8], 8.0), [2, 4, 4, 4, 4]);
-        assert_eq!(run(&mut balance, 200..240, &[1.0; 8], 8.0), [8, 8]);
-        assert_eq!(run(&mut balance, 240..400, &[0.01; 8], 8.0), [7, 6, 5, 4, 3, 2, 1, 1]);
-        assert_eq!(balance.in_use(), [0]);
-    }
-
-    #[test]
-    fn one_busy_loop_is_not_split() {
-        assert_eq!(run(&mut Balance::new(2, 3), 0..100, &[1.0, 0.05], 2.0), [1; 5]);
-    }
-
-    #[test]
-    fn without_a_free_cpu_a_split_is_rare_and_brief() {
-        let mut balance = Balance::new(2, 3);
-        let threads = run(&mut balance, 0..10_000, &[0.7; 2], 1.0);
-        assert!(threads.iter().filter(|count| **count > 1).count() * 20 < threads.len(), "{threads:?}");
-        let threads = run(&mut balance, 10_000..11_000, &[0.7; 2], 2.0);
-        assert_eq!(threads[35..], [2; 15], "a CPU has become free");
-    }
-
-    #[test]
-    fn a_split_survives_a_brief_lack_of_cpu() {
-        let mut balance = Balance::new(2, 3);
-        assert_eq!(run(&mut balance, 0..100, &[0.7; 2], 2.0), [2; 5]);
-        assert_eq!(run(&mut balance, 100..220, &[0.7; 2], 1.0), [2, 2, 2, 2, 1, 1]);
-    }
-
-    #[test]
-    fn a_stalled_thread_loses_its_other_loops() {
-        let mut balance = Balance::new(3, 4);
-        stall(&mut balance, 0, Some(1), 0);
-        assert_eq!(balance.threads(), [0, 0, 0]);
-        stall(&mut balance, 2, Some(1), 2);
-        assert_eq!(balance.threads(), [1, 0, 1]);
-
-        let mut balance = Balance::new(1, 2);
-        stall(&mut balance, 2, None, 2);
-        assert_eq!(balance.threads(), [1], "a disk write");
-    }
-
-    #[test]
-    fn threads_stay_apart_after_a_long_command_only() {
-        for (millis, threads) in [(3, 1), (50, 2)] {
-            let mut balance = Balance::new(2, 3);
-            stall(&mut balance, 0, Some(0), millis);
-            balance.check(ms(2), [None; 3].into_iter());
-            assert_eq!(run(&mut balance, 20..4000, &[0.01; 2], 2.0).pop(), Some(threads));
-            assert_eq!(run(&mut balance, 4000..6000, &[0.01; 2], 2.0).pop(), Some(1));
-        }
-    }
-
-    #[test]
-    fn loops_with_many_connections_do_not_share_a_thread() {
-        let mut balance = Balance::new(4, 5);
-        let threads = [500, 501, 400, 1500, 700, 375].map(|each| {
-            let load = Load { loops: vec![0.0; 4], connections: vec![each; 4], ..Load::default() };
-            (0..10).for_each(|_| balance.adapt(ms(0), &load));
-            balance.in_use().len()
-        });
-        assert_eq!(threads, [1, 2, 2, 4, 2, 1]);
-    }
-
-    #[test]
-    fn spreading_gives_each_loop_a_thread() {
-        let mut balance = Balance::new(4, 5);
-        balance.spread();
-        assert_eq!(balance.threads(), [0, 1, 2, 3]);
-    }
+fn end_of_hold(now: Duration, cause: Duration) -> Duration {
+    now + (cause * HOLD_FACTOR).min(LONGEST_HOLD)
 }

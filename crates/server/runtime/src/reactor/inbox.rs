@@ -77,6 +77,13 @@ impl Inbox {
         }
     }
 
+    /// Withdraws a pending call of `woken`. For the loop's own handler, which is about to do that work in this turn.
+    pub fn take_wakeup(&self) {
+        if self.waker.take() {
+            self.call_if_any();
+        }
+    }
+
     /// How many connections the reactor has, those on their way to it included.
     pub fn connections(&self) -> usize {
         self.connections.load(Ordering::Relaxed)

@@ -4,39 +4,43 @@
 //!   light load                         heavy load, or a long command in loop 0
 //!   thread 0: loop 0, loop 1           thread 0: loop 0
 //!   thread 1: asleep                   thread 1: loop 1
-//!   monitor:  checks every 2 ms while there is work, and reassigns loops (`balance.rs`)
+//!   monitor:  checks the threads while there is work, and reassigns loops (`pool/monitor.rs`)
 //! ```
 //!
 //! A connection stays with its loop for life, and a loop moves with all its connections between two of its iterations. So a
 //! handler notices nothing, and a loop can be taken from a thread that is stuck in something else. The new thread moves the
 //! sockets into its own poll, which takes two system calls for each.
 //!
-//! Between iterations a thread may do [`DiskWork`]. If that stalls, it loses all its loops; the pool has one more thread than
-//! loops for this.
+//! ```text
+//!   poll ─► iterations ─► loops that those have woken ─► disk work ─► output that waited for it ─► poll
+//! ```
+//!
+//! If its [`DiskWork`] stalls, a thread loses all its loops; the pool has one more thread than loops for this.
 //!
 //! Invariants
 //! 1. Only the thread that a loop is assigned to starts an iteration of it, and only under the loop's lock.
 //! 2. No thread waits for that lock. One that finds it taken is woken by the holder.
 //! 3. A poll reports the current readiness of a socket that is added, so no event is lost in a move.
+//! 4. A handler that awaits disk work is called after it, or has another iteration. A thread starts with one for each
+//!    new loop.
+
+mod monitor;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 
-use super::balance::{Balance, Load, MOST_SHARED, Placement, Work};
+pub use self::monitor::Workload;
+use super::balance::MOST_SHARED;
+use super::bell::{Bell, Sleep};
 use super::poller::Poller;
 use super::waker::{Alarm, Waker};
 use super::{Core, Handler, Inbox};
-use crate::usage::{Scheduled, Scheduler};
+use crate::usage::Scheduler;
 use crate::{clock, trace};
-
-/// How often the monitor looks for stalls. Each look costs a wakeup.
-const CHECK: Duration = Duration::from_millis(2);
-/// How long load is measured before threads are split or merged.
-const WINDOW: Duration = Duration::from_millis(20);
 
 /// The value of [`Thread::event_loop`] during disk work.
 const DISK: usize = usize::MAX;
@@ -46,7 +50,9 @@ const IDLE: u64 = u64::MAX;
 /// Disk calls that iterations ask for, and that mostly return at once.
 pub trait DiskWork {
     fn is_due(&self) -> bool;
-    /// At most one thread may block in this at a time.
+    /// Does a first part, if there is one whose result the loops should see before the rest. Returns whether it has.
+    fn prepare(&self) -> bool;
+    /// At most one thread may block in this or in [`DiskWork::prepare`] at a time.
     fn run(&self);
     /// Leaves the work to a thread outside the pool.
     fn hand_over(&self);
@@ -61,8 +67,7 @@ pub struct Pool<H> {
     /// The loops whose handler is not over.
     running: AtomicUsize,
     is_over: AtomicBool,
-    is_monitor_parked: AtomicBool,
-    monitor: (Mutex<()>, Condvar),
+    bell: Arc<Bell>,
 }
 
 #[repr(align(128))]
@@ -91,7 +96,27 @@ struct Assigned {
     index: usize,
     /// When it needs an iteration without an event, on the monotonic clock.
     due: u64,
+    awaits_disk_work: bool,
     _traceable: trace::Registered,
+}
+
+/// What a thread does for a loop.
+#[derive(Clone, Copy)]
+enum Step {
+    Iteration,
+    /// See [`Handler::after_disk_work`].
+    AfterDiskWork {
+        is_done: bool,
+    },
+}
+
+/// A thread's own state while it runs.
+struct Running<'p> {
+    me: usize,
+    /// `None` while a loop has it.
+    poller: &'p mut Option<Box<Poller>>,
+    /// When its latest poll or piece of work ended.
+    now: u64,
 }
 
 impl<H: Handler + Send> Pool<H> {
@@ -99,8 +124,9 @@ impl<H: Handler + Send> Pool<H> {
     pub fn new(handlers: Vec<H>) -> io::Result<Self> {
         let pollers = (0..=handlers.len()).map(|_| Poller::new()).collect::<io::Result<Vec<_>>>()?;
         let alarms: Arc<[_]> = pollers.iter().map(|poller| poller.alarm.clone()).collect();
+        let bell = Arc::new(Bell::default());
         let new_loop = |(index, handler)| {
-            let core = Core::new(index, Waker::new(alarms.clone()), None);
+            let core = Core { monitor: Some(bell.clone()), ..Core::new(index, Waker::new(alarms.clone())) };
             let (inbox, state) = (core.inbox.clone(), Mutex::new((Some(handler), core)));
             Loop { state, inbox, assigned: AtomicUsize::new(0), busy_nanos: AtomicU64::new(0) }
         };
@@ -117,8 +143,7 @@ impl<H: Handler + Send> Pool<H> {
             threads: pollers.into_iter().map(new_thread).collect(),
             assignments: AtomicUsize::new(1),
             is_over: AtomicBool::new(false),
-            is_monitor_parked: AtomicBool::new(false),
-            monitor: Default::default(),
+            bell,
         })
     }
 
@@ -145,30 +170,33 @@ impl<H: Handler + Send> Pool<H> {
     }
 
     fn serve(&self, me: usize, poller: &mut Option<Box<Poller>>, disk: &dyn DiskWork) -> io::Result<()> {
-        let (mut mine, mut seen, mut has_polled) = (Vec::<Assigned>::new(), 0, true);
+        let (mut mine, mut seen, mut thread) = (Vec::<Assigned>::new(), 0, Running { me, poller, now: 0 });
         while !self.is_over.load(SeqCst) {
             let assignments = self.assignments.load(SeqCst);
             if std::mem::replace(&mut seen, assignments) != assignments {
                 mine.clear();
-                let indexes = (0..self.loops.len()).filter(|index| self.loops[*index].assigned.load(SeqCst) == me);
-                mine.extend(indexes.map(|index| Assigned { index, due: 0, _traceable: trace::register(index) }));
+                mine = self.assigned_to(me);
             }
-            let mut now = clock::monotonic_ns();
-            self.iterate(me, &mut mine, poller, &mut now);
-            let poller = poller.as_mut().expect("no loop has it");
-            if disk.is_due() {
-                let connections: usize = mine.iter().map(|it| self.loops[it.index].inbox.connections()).sum();
-                match mine.first().filter(|_| connections <= MOST_SHARED) {
-                    Some(first) => self.timed(me, DISK, first.index, &mut now, || disk.run()),
-                    None => disk.hand_over(),
-                }
-                // The replies that waited for it leave without another poll.
-                if std::mem::take(&mut has_polled) {
-                    poller.alarm.reset();
-                    continue;
+            thread.now = clock::monotonic_ns();
+            for assigned in &mut mine {
+                let events = thread.poller.iter().flat_map(|poller| &poller.ready);
+                let has_events = || events.map(|event| event.socket.event_loop).any(|it| it == assigned.index);
+                if assigned.due <= thread.now || self.is_woken(me, assigned) || has_events() {
+                    self.step(&mut thread, assigned, Step::Iteration);
                 }
             }
-            let mut due = mine.iter().map(|it| it.due).min().unwrap_or(u64::MAX);
+            self.iterate_woken(&mut thread, &mut mine);
+            if disk.is_due() || mine.iter().any(|it| it.awaits_disk_work) {
+                self.work_on_disk(&mut thread, &mut mine, disk);
+                self.iterate_woken(&mut thread, &mut mine);
+            }
+            let poller = thread.poller.as_mut().expect("no loop has it");
+            // The alarm may have rung for loops that have had their iteration since. All its other reasons are checked
+            // after this.
+            poller.alarm.reset();
+            let has_news = self.assignments.load(SeqCst) != seen || self.is_over.load(SeqCst);
+            let due_of = |it: &Assigned| if self.is_woken(me, it) { 0 } else { it.due };
+            let mut due = if has_news { 0 } else { mine.iter().map(due_of).min().unwrap_or(u64::MAX) };
             // A turn within a turn may have found events for other loops.
             poller.ready.retain(|event| {
                 let event_loop = &self.loops[event.socket.event_loop];
@@ -177,189 +205,139 @@ impl<H: Handler + Send> Pool<H> {
                 }
                 event_loop.inbox.waker().thread() == me
             });
-            poller.wait((due != u64::MAX).then(|| Duration::from_nanos(due.saturating_sub(now))))?;
-            has_polled = true;
+            poller.wait((due != u64::MAX).then(|| Duration::from_nanos(due.saturating_sub(thread.now))))?;
         }
         Ok(())
     }
 
-    /// Runs one iteration of each loop that needs one.
-    fn iterate(&self, me: usize, mine: &mut [Assigned], poller: &mut Option<Box<Poller>>, now: &mut u64) {
-        for Assigned { index, due, .. } in mine {
-            let event_loop = &self.loops[*index];
-            let waker = event_loop.inbox.waker();
-            let events = poller.iter().flat_map(|poller| &poller.ready);
-            let has_events = || events.map(|event| event.socket.event_loop).any(|it| it == *index);
-            if *due > *now && !waker.is_pending() && waker.thread() == me && !has_events() {
-                continue;
-            }
-            *due = u64::MAX;
-            if event_loop.assigned.load(SeqCst) != me {
-                continue;
-            }
-            let Some(mut state) = event_loop.state.try_lock() else { continue };
-            if let (Some(handler), core) = &mut *state {
-                core.poller = poller.take();
-                if waker.thread() != me {
-                    core.move_sockets(me);
-                    *now = clock::monotonic_ns();
-                }
-                self.timed(me, *index, *index, now, || core.turn(handler));
-                let is_over = handler.is_over();
-                if is_over {
-                    core.finish(handler);
-                } else if let Some(timeout) = core.timeout(handler) {
-                    *due = now.saturating_add(timeout.as_nanos().try_into().unwrap_or(u64::MAX));
-                }
-                *poller = core.poller.take();
-                if is_over {
-                    state.0 = None;
-                    if self.running.fetch_sub(1, SeqCst) == 1 {
-                        self.end();
-                    }
-                }
-            } else if let Some(poller) = poller {
-                poller.ready.retain(|event| event.socket.event_loop != *index);
-            }
-            drop(state);
-            // Orders the unlock before the load, as `assign` orders its store before the other thread's `try_lock`.
-            std::sync::atomic::fence(SeqCst);
-            let assigned = event_loop.assigned.load(SeqCst);
-            if assigned != me {
-                self.assignments.fetch_add(1, SeqCst);
-                self.threads[assigned].alarm.ring();
+    #[cold]
+    fn assigned_to(&self, me: usize) -> Vec<Assigned> {
+        let indexes = (0..self.loops.len()).filter(|index| self.loops[*index].assigned.load(SeqCst) == me);
+        indexes
+            .map(|index| Assigned { index, due: 0, awaits_disk_work: false, _traceable: trace::register(index) })
+            .collect()
+    }
+
+    /// Whether a loop has a notification for which this thread's alarm rings.
+    fn is_woken(&self, me: usize, assigned: &Assigned) -> bool {
+        let waker = self.loops[assigned.index].inbox.waker();
+        waker.is_pending() && waker.thread() == me
+    }
+
+    /// Serves the loops that others have woken since the poll, such as one with a replica after a write.
+    #[inline]
+    fn iterate_woken(&self, thread: &mut Running<'_>, mine: &mut [Assigned]) {
+        for assigned in mine {
+            if self.is_woken(thread.me, assigned) {
+                self.step(thread, assigned, Step::Iteration);
             }
         }
     }
 
-    /// Does `work` where the monitor can see it, and counts it as the load of loop `charged`.
-    fn timed(&self, me: usize, event_loop: usize, charged: usize, now: &mut u64, work: impl FnOnce()) {
-        let thread = &self.threads[me];
-        thread.event_loop.store(event_loop, Relaxed);
-        thread.began.store(*now, SeqCst);
-        if (self.loops.len() > 1 || event_loop == DISK) && self.is_monitor_parked.load(SeqCst) {
-            self.wake_monitor();
+    /// Does the disk work or hands it over, and calls the handlers that await it. Another thread may have taken it
+    /// meanwhile.
+    #[inline(never)]
+    fn work_on_disk(&self, thread: &mut Running<'_>, mine: &mut [Assigned], disk: &dyn DiskWork) {
+        let connections: usize = mine.iter().map(|it| self.loops[it.index].inbox.connections()).sum();
+        let charged = mine.first().map(|it| it.index).filter(|_| connections <= MOST_SHARED);
+        let mut resume = |thread: &mut Running<'_>, is_done| {
+            for assigned in mine.iter_mut().filter(|it| it.awaits_disk_work) {
+                self.step(thread, assigned, Step::AfterDiskWork { is_done });
+            }
+        };
+        match charged {
+            _ if !disk.is_due() => {}
+            Some(charged) => {
+                self.begin(thread, DISK);
+                if disk.prepare() {
+                    self.finish(thread, charged);
+                    resume(thread, false);
+                    self.begin(thread, DISK);
+                }
+                disk.run();
+                self.finish(thread, charged);
+            }
+            None => disk.hand_over(),
         }
-        work();
-        thread.began.store(IDLE, Relaxed);
-        let began = std::mem::replace(now, clock::monotonic_ns());
-        self.loops[charged].busy_nanos.fetch_add(now.saturating_sub(began), Relaxed);
+        resume(thread, true);
     }
 
-    fn wake_monitor(&self) {
-        let _lock = self.monitor.0.lock();
-        self.is_monitor_parked.store(false, SeqCst);
-        self.monitor.1.notify_one();
+    /// Runs a loop, unless it belongs to another thread by now, or its former thread still has it.
+    #[inline(never)]
+    fn step(&self, thread: &mut Running<'_>, assigned: &mut Assigned, step: Step) {
+        let (me, index, event_loop) = (thread.me, assigned.index, &self.loops[assigned.index]);
+        (assigned.due, assigned.awaits_disk_work) = (u64::MAX, false);
+        if event_loop.assigned.load(SeqCst) != me {
+            return;
+        }
+        let Some(mut state) = event_loop.state.try_lock() else { return };
+        if let (Some(handler), core) = &mut *state {
+            core.poller = thread.poller.take();
+            if event_loop.inbox.waker().thread() != me {
+                core.move_sockets(me);
+                thread.now = clock::monotonic_ns();
+            }
+            self.begin(thread, index);
+            match step {
+                Step::Iteration => core.turn(handler),
+                Step::AfterDiskWork { is_done } => {
+                    handler.after_disk_work(is_done);
+                    core.write(handler);
+                }
+            }
+            self.finish(thread, index);
+            let is_over = handler.is_over();
+            if is_over {
+                core.finish(handler);
+            } else if handler.awaits_disk_work() {
+                (assigned.due, assigned.awaits_disk_work) = (0, true);
+            } else if let Some(timeout) = core.timeout(handler) {
+                assigned.due = thread.now.saturating_add(timeout.as_nanos().try_into().unwrap_or(u64::MAX));
+            }
+            *thread.poller = core.poller.take();
+            if is_over {
+                state.0 = None;
+                if self.running.fetch_sub(1, SeqCst) == 1 {
+                    self.end();
+                }
+            }
+        } else if let Some(poller) = thread.poller {
+            poller.ready.retain(|event| event.socket.event_loop != index);
+            event_loop.inbox.waker().take();
+        }
+        drop(state);
+        // Orders the unlock before the load, as `assign` orders its store before the other thread's `try_lock`.
+        std::sync::atomic::fence(SeqCst);
+        let owner = event_loop.assigned.load(SeqCst);
+        if owner != me {
+            self.assignments.fetch_add(1, SeqCst);
+            self.threads[owner].alarm.ring();
+        }
+    }
+
+    /// Shows the monitor that the thread works for a loop, or on the [`DISK`].
+    #[inline]
+    fn begin(&self, thread: &Running<'_>, event_loop: usize) {
+        let shown = &self.threads[thread.me];
+        shown.event_loop.store(event_loop, Relaxed);
+        shown.began.store(thread.now, SeqCst);
+        if self.loops.len() > 1 || event_loop == DISK {
+            self.bell.ring(Sleep::Park);
+        }
+    }
+
+    /// Counts that work as the load of loop `charged`.
+    #[inline]
+    fn finish(&self, thread: &mut Running<'_>, charged: usize) {
+        self.threads[thread.me].began.store(IDLE, Relaxed);
+        let began = std::mem::replace(&mut thread.now, clock::monotonic_ns());
+        self.loops[charged].busy_nanos.fetch_add(thread.now.saturating_sub(began), Relaxed);
     }
 
     /// Ends all threads.
     fn end(&self) {
         self.is_over.store(true, SeqCst);
         self.threads.iter().for_each(|thread| thread.alarm.ring());
-        self.wake_monitor();
-    }
-
-    /// Runs the monitor until all handlers are over. It calls `report` with the number of threads in use after each check, and
-    /// gets the placement for the next.
-    pub fn monitor(&self, mut report: impl FnMut(usize) -> Placement) {
-        let mut balance = Balance::new(self.loops.len(), self.threads.len());
-        let mut start = self.sample(&balance);
-        let (mut placement, mut last_busy) = (report(1), 0);
-        while !self.is_over.load(SeqCst) {
-            std::thread::sleep(CHECK);
-            let now = Duration::from_nanos(clock::monotonic_ns());
-            balance.check(now, self.threads.iter().map(|thread| thread.work(now)));
-            let mut is_window_idle = false;
-            match placement {
-                Placement::Adaptive if now >= start.at + WINDOW => {
-                    let end = self.sample(&balance);
-                    balance.adapt(now, &end.load_since(&start));
-                    is_window_idle = end.busy == start.busy;
-                    start = end;
-                }
-                Placement::Adaptive => {}
-                Placement::Spread => balance.spread(),
-                Placement::Shuffle => balance.shuffle(),
-            }
-            let has_moved = self.assign(balance.threads());
-            if has_moved {
-                start = self.sample(&balance);
-            }
-            let in_use = balance.in_use().len();
-            placement = report(in_use);
-            let busy = self.loops.iter().map(|it| it.busy_nanos.load(Relaxed)).sum();
-            let is_settled = match placement {
-                Placement::Adaptive => in_use == 1 || is_window_idle && !has_moved,
-                Placement::Spread => in_use == self.loops.len(),
-                Placement::Shuffle => false,
-            };
-            if std::mem::replace(&mut last_busy, busy) == busy && is_settled {
-                self.park_monitor();
-            }
-        }
-    }
-
-    /// Sleeps until a thread begins to work.
-    fn park_monitor(&self) {
-        let mut lock = self.monitor.0.lock();
-        self.is_monitor_parked.store(true, SeqCst);
-        if self.threads.iter().all(|thread| thread.began.load(SeqCst) == IDLE) && !self.is_over.load(SeqCst) {
-            self.monitor.1.wait_while(&mut lock, |()| self.is_monitor_parked.load(SeqCst));
-        }
-        self.is_monitor_parked.store(false, SeqCst);
-    }
-
-    /// Publishes the thread of each loop. Returns whether one has changed.
-    fn assign(&self, threads: &[usize]) -> bool {
-        let moves = self.loops.iter().zip(threads).filter(|(it, thread)| it.assigned.load(Relaxed) != **thread);
-        let moves: Vec<_> = moves.collect();
-        moves.iter().for_each(|(it, thread)| it.assigned.store(**thread, SeqCst));
-        if !moves.is_empty() {
-            self.assignments.fetch_add(1, SeqCst);
-        }
-        moves.iter().for_each(|(_, thread)| self.threads[**thread].alarm.ring());
-        !moves.is_empty()
-    }
-
-    fn sample(&self, balance: &Balance) -> Sample {
-        let (at, in_use) = (Duration::from_nanos(clock::monotonic_ns()), balance.in_use());
-        let mut busy: Vec<Duration> =
-            self.loops.iter().map(|it| Duration::from_nanos(it.busy_nanos.load(Relaxed))).collect();
-        for work in self.threads.iter().filter_map(|thread| thread.work(at)) {
-            work.event_loop.inspect(|index| busy[*index] += work.elapsed);
-        }
-        let read = |thread: &usize| self.threads[*thread].scheduler.get()?.read();
-        let scheduled = if in_use.len() > 1 { in_use.iter().map(read).collect() } else { None };
-        Sample { at, busy, connections: self.loops.iter().map(|it| it.inbox.connections()).collect(), scheduled }
-    }
-}
-
-impl Thread {
-    fn work(&self, now: Duration) -> Option<Work> {
-        let began = Some(self.began.load(SeqCst)).filter(|began| *began != IDLE)?;
-        let event_loop = Some(self.event_loop.load(Relaxed)).filter(|index| *index != DISK);
-        Some(Work { event_loop, elapsed: now.saturating_sub(Duration::from_nanos(began)) })
-    }
-}
-
-/// The counters at one moment.
-struct Sample {
-    at: Duration,
-    busy: Vec<Duration>,
-    connections: Vec<usize>,
-    /// Of the threads in use, if there are several.
-    scheduled: Option<Vec<Scheduled>>,
-}
-
-impl Sample {
-    fn load_since(&self, start: &Sample) -> Load {
-        let share = |to: Duration, from: Duration| to.saturating_sub(from).div_duration_f32(self.at - start.at);
-        let threads = || self.scheduled.iter().flatten().zip(start.scheduled.iter().flatten());
-        Load {
-            loops: self.busy.iter().zip(&start.busy).map(|(to, from)| share(*to, *from)).collect(),
-            connections: self.connections.clone(),
-            cpu: threads().map(|(to, from)| share(to.running, from.running)).sum(),
-            cpu_wait: threads().map(|(to, from)| share(to.waiting, from.waiting)).sum(),
-        }
+        self.bell.wake();
     }
 }

@@ -67,7 +67,19 @@ pub(super) fn fill(conn: &mut Conn, input: &mut Vec<u8>, want: usize) -> usize {
 }
 
 /// Writes until all has left or the socket is full, and answers how much that was.
+#[inline]
 pub(super) fn send(conn: &mut Conn, sender: &mut ZeroCopySender, slices: &[IoSlice<'_>]) -> usize {
+    match slices {
+        [only] if (1..zero_copy::LEAST.min(SEND_STEP)).contains(&only.len()) && conn.has_room() => {
+            let result = conn.stream.send(slices);
+            conn.note_sent(result, only.len())
+        }
+        _ => send_in_steps(conn, sender, slices),
+    }
+}
+
+#[inline(never)]
+fn send_in_steps(conn: &mut Conn, sender: &mut ZeroCopySender, slices: &[IoSlice<'_>]) -> usize {
     let slices = &slices[..slices.len().min(MAX_SLICES)];
     let total: usize = slices.iter().map(|slice| slice.len()).sum();
     let may_skip_copy = total >= zero_copy::LEAST && !matches!(conn.stream, Stream::Tls(_));
@@ -115,6 +127,7 @@ impl Conn {
     }
 
     /// Notes what a write of `len` bytes has told about the connection, and answers how many have left.
+    #[inline]
     fn note_sent(&mut self, result: io::Result<usize>, len: usize) -> usize {
         match &result {
             Ok(n) => self.full = *n < len || self.stream.has_unsent(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use config::Config;
 use config::directives::aof::AppendFsync;
 use node::run::effects::durability::flush_aof;
 use node::server::Server;
@@ -21,12 +22,27 @@ pub fn run(server: &Server) {
 
 /// Serves a deferred request on an I/O thread that runs no event loop now. What may be slow goes to the flush thread.
 pub fn between_iterations(server: &Server) {
-    let aof = &server.persistence.aof;
-    if !aof.is_quick_to_flush() {
-        return aof.requests.hand_over();
+    if !claim(server, &server.control.load().config, || _ = step(server)) {
+        server.persistence.aof.requests.hand_over();
     }
+}
+
+/// Makes the write of a deferred request ahead of its fsync, if replicas wait for it. They can then apply and sync it
+/// during this server's fsync. Returns whether it has.
+pub fn write_for_replicas(server: &Server) -> bool {
+    if server.replication.replica_count() == 0 || server.is_mute() {
+        return false;
+    }
+    let config = &server.control.load().config;
+    config.aof.appendfsync == AppendFsync::Always
+        && claim(server, config, || server.persistence.aof.write_ahead(config))
+}
+
+/// Runs `flush` on this I/O thread, if it will probably be quick. Returns whether it has.
+fn claim(server: &Server, config: &Config, flush: impl FnOnce()) -> bool {
+    let (aof, needs_fsync) = (&server.persistence.aof, config.aof.appendfsync == AppendFsync::Always);
     let _blocking = event_loop::exempt(Exemption::BetweenIterations);
-    aof.requests.claim(|| server.engine.clock().nanos(), || _ = step(server));
+    aof.is_quick_to_flush(config) && aof.requests.claim(needs_fsync, || server.engine.clock().nanos(), flush)
 }
 
 /// Ends [`run`].

@@ -14,6 +14,7 @@ mod cut_aof;
 mod eviction;
 mod expiry;
 mod failover;
+mod flush;
 mod functions;
 mod group;
 mod hot;

@@ -35,12 +35,14 @@ fn a_stalled_write_of_the_aof_delays_only_the_replies_that_need_it() {
     if !e2e::Program::ours().is_rubellite() {
         return e2e::absent("event loops that change threads");
     }
-    for threads in ["1", "2"] {
-        let mut server = Server::start(&["--threads", threads, "--appendonly", "yes", "--appendfsync", "no"]);
+    for (threads, policy) in [("1", "no"), ("2", "no"), ("1", "always"), ("2", "always")] {
+        let mut server = Server::start(&["--threads", threads, "--appendonly", "yes", "--appendfsync", policy]);
         let (mut writer, mut readers) = (server.connect(), [(); 3].map(|()| server.connect()));
+        // After a fast fsync the I/O thread makes the next one itself.
+        writer.expect("SET earlier value", "OK");
         writer.expect("DEBUG AOF-FLUSH-SLEEP 600000000", "OK");
         writer.send(&["SET", "key", "value"]).unwrap();
-        wait::until("the SET to have run", || readers[0].run("INFO keyspace").text().contains("keys=1"));
+        wait::until("the SET to have run", || readers[0].run("INFO keyspace").text().contains("keys=2"));
         readers.iter_mut().for_each(|reader| reader.expect("PING", "PONG"));
         server.kill();
         assert!(writer.receive().is_err(), "a write that is not in the AOF has no reply");

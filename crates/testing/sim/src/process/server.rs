@@ -61,6 +61,8 @@ const SNAPSHOT: (Micros, Micros) = (1_000, 60_000);
 
 /// How long the flush thread takes, at least and at most.
 const FLUSH: (Micros, Micros) = (50, 3_000);
+/// Of a thousand deferred flushes, an I/O thread tries so many itself.
+const INLINE_FLUSH_PER_MILLE: u64 = 500;
 
 /// The address of a process.
 pub fn address(pid: Pid) -> IpAddr {
@@ -418,6 +420,9 @@ impl<'s> ServerProgram<'s> {
         for _ in 0..10_000 {
             self.threads.turn(&mut u.random);
             self.flush(u);
+            if self.threads.all().iter().any(|worker| worker.awaits_flush()) {
+                self.flush_aof(u);
+            }
             if self.desk.woken.swap(false, Ordering::Relaxed) {
                 self.cron.woken();
             }
@@ -460,6 +465,22 @@ impl<'s> ServerProgram<'s> {
             }
         }
         panic!("the threads of a server wake each other without end");
+    }
+
+    /// What an I/O thread does after an iteration that has deferred a flush. That takes no time here, so a disk that is
+    /// slow or hangs is left to the flush thread.
+    fn flush_aof(&mut self, u: &mut Universe) {
+        if self.hung_call.is_none() && self.disk.delay() == 0 && u.random.chance(INLINE_FLUSH_PER_MILLE) {
+            if flush::write_for_replicas(self.server) {
+                self.threads.all().iter_mut().for_each(|worker| worker.touch_replicas());
+                self.flush(u);
+            }
+            flush::between_iterations(self.server);
+        } else {
+            self.server.persistence.aof.requests.hand_over();
+        }
+        self.threads.all().iter_mut().for_each(|worker| worker.after_flush());
+        self.flush(u);
     }
 
     /// Sends what may leave, and closes whom the server wants closed.

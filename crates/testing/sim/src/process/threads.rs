@@ -67,7 +67,7 @@ impl<'s> Threads<'s> {
         self.workers.iter().filter_map(Worker::deadline).min().map(|at| at.0)
     }
 
-    /// Lets each worker read its mailbox and end its turn, in a random order.
+    /// Lets each worker read its mailbox and end its turn, in a random order. A deferred flush must be served next.
     pub fn turn(&mut self, random: &mut Random) {
         let count = self.workers.len();
         let first = if count > 1 && self.has_mail() { random.below(count as u64) as usize } else { 0 };
@@ -75,7 +75,7 @@ impl<'s> Threads<'s> {
             if !self.server.clients.mailboxes[index].is_empty() {
                 self.workers[index].read_mailbox(&mut NoTurn);
             }
-            self.workers[index].end_of_turn();
+            self.workers[index].end_of_turn_before_flush();
         }
     }
 

@@ -99,11 +99,16 @@ pub fn counted_output(client: &Client) -> usize {
 }
 
 /// Closes a client whose output has grown beyond its limit.
+#[inline]
 pub fn check_output(executor: &mut Executor<'_>, client: &mut Client) {
     let large = executor.server.life.switches.large_replies.is_on();
-    if client.out.len() <= STATIC_OUTPUT && client.backlog.soft_limit_since.is_none() && !large && !client.out.is_cut {
-        return;
+    if client.out.len() > STATIC_OUTPUT || client.backlog.soft_limit_since.is_some() || large || client.out.is_cut {
+        check_large_output(executor, client, large);
     }
+}
+
+#[inline(never)]
+fn check_large_output(executor: &mut Executor<'_>, client: &mut Client, large: bool) {
     if client.close_asap {
         return;
     }

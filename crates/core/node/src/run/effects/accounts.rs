@@ -228,6 +228,7 @@ impl Executor<'_> {
         let nanos = end.saturating_sub(start);
         if nanos >= LONG_NANOS {
             self.lease.renew_now();
+            self.server.life.activity[self.me].note_slow_command(nanos);
             let event = if ready.row.has(Flags::FAST) { "fast-command" } else { "command" };
             let now = self.server.engine.now();
             self.report(0, move |executor| executor.server.stats.latency.note(event, nanos, now));
@@ -294,6 +295,7 @@ impl Executor<'_> {
     /// Logs a slow or large command that could not be logged when it ended.
     pub(crate) fn log_notable(&mut self, client: &Client, id: RowId, args: &Args<'_>, nanos: u64, reply: usize) {
         if nanos >= LONG_NANOS {
+            self.server.life.activity[self.me].note_slow_command(nanos);
             let event = if self.server.registry.row(id).has(Flags::FAST) { "fast-command" } else { "command" };
             self.server.stats.latency.note(event, nanos, self.server.engine.now());
         }

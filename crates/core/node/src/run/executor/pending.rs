@@ -52,11 +52,19 @@ impl Pending {
     }
 
     /// Takes over the work of a spare executor, which has run only commands that need no lock.
+    #[inline]
     pub(crate) fn absorb(&mut self, spare: &mut Pending) {
+        if !(spare.tombstones.is_empty() && spare.stale_watches.is_empty() && spare.changes.is_empty()) {
+            self.absorb_lists(spare);
+        }
+        self.turn_hold = self.turn_hold.max(std::mem::take(&mut spare.turn_hold));
+        self.rests_on_nodes |= std::mem::take(&mut spare.rests_on_nodes);
+    }
+
+    #[cold]
+    fn absorb_lists(&mut self, spare: &mut Pending) {
         self.tombstones.append(&mut spare.tombstones);
         self.stale_watches.append(&mut spare.stale_watches);
         self.changes.append(&mut spare.changes);
-        self.turn_hold = self.turn_hold.max(std::mem::take(&mut spare.turn_hold));
-        self.rests_on_nodes |= std::mem::take(&mut spare.rests_on_nodes);
     }
 }
