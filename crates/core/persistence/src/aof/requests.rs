@@ -19,7 +19,8 @@ const MAX_GATHER: Duration = Duration::from_millis(2);
 const SLOW_WRITE_NANOS: u64 = 200_000;
 /// An fsync that takes longer than this would delay other clients too much.
 const SLOW_FSYNC_NANOS: u64 = 1_000_000;
-/// After such a call, the flush thread makes all of its kind for this many times its duration, up to the limit.
+/// After an I/O thread has made such a call, the flush thread makes all for this many times its duration, up to the
+/// limit.
 const SLOW_FACTOR: u64 = 20;
 const LONGEST_PENALTY_NANOS: u64 = 10_000_000_000;
 
@@ -41,15 +42,8 @@ struct State {
     is_closed: bool,
     /// No I/O thread may write before this time; `u64::MAX` while one is writing.
     no_claim_before: u64,
-    /// No I/O thread may fsync before this time, nor unless the last fsync was fast.
-    no_fsync_before: u64,
+    /// No I/O thread may fsync otherwise.
     was_fsync_fast: bool,
-}
-
-/// If a call has taken longer than `limit`, returns until when I/O threads make none.
-fn penalty(began: u64, ended: u64, limit: u64) -> Option<u64> {
-    let took = Some(ended.saturating_sub(began)).filter(|took| *took > limit)?;
-    Some(ended + took.saturating_mul(SLOW_FACTOR).min(LONGEST_PENALTY_NANOS))
 }
 
 impl FlushRequests {
@@ -91,23 +85,23 @@ impl FlushRequests {
     /// whether it has.
     pub fn claim(&self, needs_fsync: bool, nanos: impl Fn() -> u64, flush: impl FnOnce()) -> bool {
         let (began, mut state) = (nanos(), self.state.lock());
-        if began < state.no_claim_before || needs_fsync && (!state.was_fsync_fast || began < state.no_fsync_before) {
+        if began < state.no_claim_before || needs_fsync && !state.was_fsync_fast {
             return false;
         }
         state.no_claim_before = u64::MAX;
         drop(state);
         flush();
         let limit = SLOW_WRITE_NANOS + if needs_fsync { SLOW_FSYNC_NANOS } else { 0 };
-        let until = penalty(began, nanos(), limit);
-        self.state.lock().no_claim_before = until.unwrap_or(0);
+        let ended = nanos();
+        let took = Some(ended - began).filter(|took| *took > limit);
+        let penalty = took.map(|took| took.saturating_mul(SLOW_FACTOR).min(LONGEST_PENALTY_NANOS));
+        self.state.lock().no_claim_before = penalty.map_or(0, |penalty| ended + penalty);
         true
     }
 
     /// Any thread has made an fsync of the log between these times.
     pub(super) fn note_fsync(&self, began: u64, ended: u64) {
-        let (until, mut state) = (penalty(began, ended, SLOW_FSYNC_NANOS), self.state.lock());
-        state.was_fsync_fast = until.is_none();
-        state.no_fsync_before = state.no_fsync_before.max(until.unwrap_or(0));
+        self.state.lock().was_fsync_fast = ended.saturating_sub(began) <= SLOW_FSYNC_NANOS;
     }
 
     /// Whether a flush is requested.
@@ -169,7 +163,9 @@ mod tests {
         assert!(is_claimed(&requests, 7 * MS, 5_000), "a write without an fsync");
         assert!(!may_fsync(60_000 * MS), "time alone says nothing about the disk");
         requests.note_fsync(8 * MS, 8 * MS + MS / 2);
-        assert_eq!([105 * MS, 106 * MS].map(may_fsync), [false, true]);
+        let clock = Cell::new(9 * MS);
+        assert!(requests.claim(true, || clock.get(), || clock.set(14 * MS)));
+        assert_eq!([113 * MS, 114 * MS].map(may_fsync), [false, true], "a slow one on an I/O thread");
     }
 
     #[test]
