@@ -167,8 +167,11 @@ impl Run<'_> {
     }
 
     /// Sets without metatables; `index` counts from 1. A frozen table stays as it is.
+    #[inline]
     pub fn set_element(&mut self, table: Value, index: usize, value: Value) {
-        self.tables.set(table.handle(), Value::number(index as f64), value, &self.strings);
+        if !self.tables.get_mut(table.handle()).is_some_and(|table| table.append(index, value)) {
+            self.tables.set(table.handle(), Value::number(index as f64), value, &self.strings);
+        }
     }
 
     pub fn set_field(&mut self, table: Value, name: &str, value: Value) {
@@ -191,6 +194,7 @@ impl Run<'_> {
     // --- reading values
 
     /// The text of a string; None for other values.
+    #[inline(always)]
     pub fn bytes_of(&self, value: Value) -> Option<&[u8]> {
         if value.is_string() { Some(self.strings.get(value)) } else { None }
     }

@@ -40,6 +40,7 @@ mod host;
 mod json;
 mod libraries;
 mod register;
+mod request;
 mod runner;
 mod scripts;
 mod server_table;

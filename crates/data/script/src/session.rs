@@ -2,14 +2,15 @@
 
 use std::cell::Cell;
 
-use lua::{Arguments, Kind, Run, Thrown, Value, Wish};
+use lua::{Arguments, Run, Thrown, Value, Wish};
 use newtypes::LogLevel;
 use resp::error::{Error, script};
-use resp::{ArgRange, Args, Proto, Reply, double, encode};
+use resp::{Proto, Reply, double};
 
 use crate::debugger::Debugger;
 use crate::host::Host;
 use crate::register::{self, Registered};
+use crate::request::Request;
 use crate::server_table::{self as table, throw, until_zero};
 use crate::to_lua;
 
@@ -24,8 +25,7 @@ const KEPT: usize = 64 << 10;
 
 /// Buffers that stay from run to run.
 pub struct Buffers {
-    request: Vec<u8>,
-    ranges: Vec<ArgRange>,
+    request: Request,
     reply: Reply,
     /// The longest reply that `reply` has held.
     longest_reply: usize,
@@ -33,7 +33,7 @@ pub struct Buffers {
 
 impl Default for Buffers {
     fn default() -> Self {
-        Buffers { request: Vec::new(), ranges: Vec::new(), reply: Reply::new(Proto::Resp2), longest_reply: 0 }
+        Buffers { request: Request::default(), reply: Reply::new(Proto::Resp2), longest_reply: 0 }
     }
 }
 
@@ -107,11 +107,11 @@ impl Session<'_> {
             let error = table::error_table(run, error.text());
             return if throws { Err(run.throw(error)) } else { run.give(arguments, error) };
         }
-        let Buffers { request, ranges, reply, longest_reply } = &mut *self.buffers;
+        let Buffers { request, reply, longest_reply } = &mut *self.buffers;
         reply.bytes.clear();
         reply.proto = self.protocol.get();
         (reply.limit, reply.is_strict, reply.is_cut) = (run.longest_string(), true, false);
-        let args = Args::new(request, ranges, true);
+        let args = request.args();
         let result = match &mut self.debugger {
             Some(debugger) => debugger.call(args, self.host, reply),
             None => self.host.call(args, reply),
@@ -133,8 +133,7 @@ impl Session<'_> {
         if let Err(error) = self.buffers.take(run, arguments) {
             return Err(throw(run, &error));
         }
-        let Buffers { request, ranges, .. } = &*self.buffers;
-        match self.host.may_run(Args::new(request, ranges, true)) {
+        match self.host.may_run(self.buffers.request.args()) {
             Some(answer) => run.give(arguments, Value::boolean(answer)),
             None => Err(throw(run, &script::ACL_CHECK_COMMAND)),
         }
@@ -205,6 +204,7 @@ fn whole(run: &Run<'_>, arguments: Arguments) -> i64 {
 }
 
 /// Refuses arguments that are too long together.
+#[cold]
 fn measure(run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
     let length = |at| run.bytes_of(run.argument(arguments, at)).map_or(0, <[u8]>::len);
     let most = MOST_BYTES.min(run.memory_limit);
@@ -227,36 +227,30 @@ impl Buffers {
 
     /// Makes a request of the arguments on the stack, straight from there.
     fn take(&mut self, run: &Run<'_>, arguments: Arguments) -> Result<(), Error> {
-        let Buffers { request, ranges, .. } = self;
-        request.clear();
-        ranges.clear();
         if arguments.count == 0 {
             return Err(script::CALL_NO_ARGS);
         }
-        encode::begin(request, arguments.count);
-        let mut is_measured = false;
-        for at in 0..arguments.count {
-            let value = run.argument(arguments, at);
-            let len = match value.kind() {
-                Kind::String(text) => {
-                    let text = run.bytes_of(text).unwrap_or_default();
-                    if request.len() + text.len() > LONG && !is_measured {
-                        measure(run, arguments)?;
-                        is_measured = true;
-                    }
-                    encode::arg(request, text);
-                    text.len()
-                }
-                Kind::Number(number) => {
-                    // Adding nothing takes the sign from a zero.
-                    let text = double::format(number + 0.0);
-                    encode::arg(request, text.as_bytes());
-                    text.as_bytes().len()
-                }
-                _ => return Err(script::CALL_ARG_TYPE),
+        let (request, mut unmeasured) = (&mut self.request, LONG);
+        request.begin(arguments.count);
+        for &value in run.arguments(arguments) {
+            let Some(text) = run.bytes_of(value) else {
+                push_number(request, value)?;
+                continue;
             };
-            ranges.push(ArgRange { start: (request.len() - 2 - len) as u32, len: len as u32 });
+            if request.size() + text.len() > unmeasured {
+                measure(run, arguments)?;
+                unmeasured = usize::MAX;
+            }
+            request.push(text);
         }
         Ok(())
     }
+}
+
+#[inline(never)]
+fn push_number(request: &mut Request, value: Value) -> Result<(), Error> {
+    let Some(number) = value.as_number() else { return Err(script::CALL_ARG_TYPE) };
+    // Adding nothing takes the sign from a zero.
+    request.push(double::format(number + 0.0).as_bytes());
+    Ok(())
 }

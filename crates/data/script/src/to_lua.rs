@@ -38,8 +38,10 @@ struct Reader<'b> {
 
 impl<'b> Reader<'b> {
     /// The next line without its end.
+    #[inline(always)]
     fn line(&mut self) -> &'b [u8] {
-        let end = memchr::memchr(b'\r', self.rest).unwrap_or(self.rest.len());
+        // Nearly all lines have a few bytes.
+        let end = self.rest.iter().position(|byte| *byte == b'\r').unwrap_or(self.rest.len());
         let line = &self.rest[..end];
         self.rest = self.rest.get(end + 2..).unwrap_or_default();
         line
@@ -53,16 +55,21 @@ impl<'b> Reader<'b> {
         text
     }
 
+    #[inline(always)]
     fn value(&mut self, run: &mut Run<'_>, depth: usize) -> Value {
         let Some((&kind, line)) = self.line().split_first() else { return Value::NIL };
-        // How many bytes or elements follow; None for what is not there.
-        let count = || integer::parse(line).and_then(|count| usize::try_from(count).ok());
         match kind {
-            b'$' => match count() {
-                Some(length) => run.text(self.text(length)),
-                None => Value::FALSE,
-            },
+            b'$' => count(line).map_or(Value::FALSE, |length| run.text(self.text(length))),
             b':' => Value::number(integer::parse(line).unwrap_or(0) as f64),
+            _ => self.other_value(run, depth, kind, line),
+        }
+    }
+
+    /// A value that is neither a string nor an integer.
+    #[inline(never)]
+    fn other_value(&mut self, run: &mut Run<'_>, depth: usize, kind: u8, line: &[u8]) -> Value {
+        let count = || count(line);
+        match kind {
             b'+' => {
                 let text = run.text(line);
                 single(run, "ok", text)
@@ -129,6 +136,12 @@ impl<'b> Reader<'b> {
             _ => Value::NIL,
         }
     }
+}
+
+/// How many bytes or elements a line announces; `None` for a null.
+#[inline(always)]
+fn count(line: &[u8]) -> Option<usize> {
+    integer::parse_unsigned(line).and_then(|count| usize::try_from(count).ok())
 }
 
 /// A table of one field, which tells the type.
