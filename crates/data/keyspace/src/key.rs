@@ -85,6 +85,12 @@ impl ShardMap {
         ShardId((hash as u16) & self.mask)
     }
 
+    /// The hash slot of a key.
+    #[inline]
+    pub fn slot_of(self, key: &Key<'_>) -> u16 {
+        if self.by_slot { slot_of_hash(key.hash) } else { crc16::slot(key.bytes) }
+    }
+
     /// The shard of a slot, where shards are groups of slots.
     pub fn of_slot(self, slot: u16) -> ShardId {
         ShardId(slot & self.mask)

@@ -14,8 +14,9 @@
 use ::cluster::{Asker, Hold, NodeIndex, Slot, View};
 use authority::Reason;
 use command::row::{Flags, Row};
+use command::traits::Traits;
 use engine::lease::Lease;
-use keyspace::{DbIndex, OnExpired};
+use keyspace::{DbIndex, Key, OnExpired, ShardMap};
 use resp::args::Args;
 use resp::error::{self, Error};
 use session::{Client, Flag};
@@ -26,19 +27,30 @@ use crate::control::Control;
 
 /// Whether a command is routed at all: whatever names keys or shard channels, and transactions.
 pub fn concerns(row: &Row) -> bool {
-    row.has_keys() || !row.key_specs.is_empty() || row.name() == "exec"
+    row.has_keys() || !row.key_specs.is_empty() || row.is(Traits::RUNS_QUEUE)
 }
 
 /// The slot of a command's keys; `None` without keys.
 pub fn slot_of(row: &Row, args: &Args<'_>) -> Result<Option<u16>, Error> {
-    let mut slot = None;
-    for at in row.routed_by(args).into_iter().flatten() {
-        let here = crc16::slot(args.at(at.index as usize));
-        if *slot.get_or_insert(here) != here {
-            return Err(error::cluster::CROSSSLOT);
+    match row.only_key(*args) {
+        Some(key) => Ok(Some(crc16::slot(key))),
+        None => {
+            let keys = row.routed_by(args).unwrap_or_default();
+            common_slot(keys.iter().map(|at| crc16::slot(args.at(at.index as usize))))
         }
     }
-    Ok(slot)
+}
+
+/// The same from keys that are hashed already.
+#[inline(always)]
+pub(crate) fn slot_of_keys(map: ShardMap, keys: &[Key<'_>]) -> Result<Option<u16>, Error> {
+    common_slot(keys.iter().map(|key| map.slot_of(key)))
+}
+
+#[inline(always)]
+fn common_slot(mut slots: impl Iterator<Item = u16>) -> Result<Option<u16>, Error> {
+    let first = slots.next();
+    if slots.all(|slot| Some(slot) == first) { Ok(first) } else { Err(error::cluster::CROSSSLOT) }
 }
 
 /// How a slot is on its way.
@@ -49,6 +61,7 @@ enum Open {
     Comes,
 }
 
+#[inline]
 fn open(view: &View, client: &Client, slot: Slot) -> Open {
     if !view.has_open_slots() || !view.me().is_primary && !client.info.is(Flag::ReadOnly) {
         return Open::No;
@@ -61,9 +74,9 @@ fn open(view: &View, client: &Client, slot: Slot) -> Open {
 }
 
 /// What is asked of a command and of EXEC alike.
-struct Asked {
-    slot: Slot,
-    flags: Flags,
+pub(crate) struct Asked {
+    pub slot: Slot,
+    pub flags: Flags,
 }
 
 /// Judges a command; an error redirects its client. What depends on the keys of a slot that is on its way is left to
@@ -81,6 +94,20 @@ pub fn route(
     lease_has_expired: bool,
 ) -> Result<(), Error> {
     let Some(asked) = asked(client, row, flags, &args)? else { return Ok(()) };
+    route_slot(control, view, client, row, asked, args, lease_has_expired)
+}
+
+/// The same for a command whose slot is known.
+#[inline(always)]
+pub(crate) fn route_slot(
+    control: &Control,
+    view: &View,
+    client: &Client,
+    row: &Row,
+    asked: Asked,
+    args: Args<'_>,
+    lease_has_expired: bool,
+) -> Result<(), Error> {
     let slot = asked.slot;
     let Some(owner) = view.owner(slot) else { return Err(error::cluster::NOT_SERVED) };
     let open = open(view, client, slot);
@@ -130,7 +157,7 @@ pub fn is_held(
     flags: Flags,
     args: Args<'_>,
 ) -> Result<bool, Error> {
-    let is_queued = client.multi.is_some() && row.name() != "exec";
+    let is_queued = client.multi.is_some() && !row.is(Traits::RUNS_QUEUE);
     let Some(Asked { slot, flags }) = asked(client, row, flags, &args)?.filter(|_| !is_queued) else {
         return Ok(false);
     };
@@ -149,8 +176,8 @@ pub fn is_held(
 
 /// `None`: it has no keys.
 fn asked(client: &Client, row: &Row, mut flags: Flags, args: &Args<'_>) -> Result<Option<Asked>, Error> {
-    let slot = match (&client.multi, row.name()) {
-        (Some(multi), "exec") => {
+    let slot = match &client.multi {
+        Some(multi) if row.is(Traits::RUNS_QUEUE) => {
             flags = flags.union(multi.flags);
             if multi.is_cross_slot() {
                 return Err(error::cluster::CROSSSLOT);
@@ -164,6 +191,7 @@ fn asked(client: &Client, row: &Row, mut flags: Flags, args: &Args<'_>) -> Resul
 
 /// MOVE, and COPY to another database: not while the slot is on its way, because what is missing in the other database may
 /// have been missing before.
+#[cold]
 fn moves_between_databases(client: &Client, row: &Row, args: &Args<'_>) -> bool {
     let other = |db: &[u8]| number::parse_i64(db) != Some(i64::from(client.db.0));
     let moves = |args: &Args<'_>| {
@@ -171,8 +199,8 @@ fn moves_between_databases(client: &Client, row: &Row, args: &Args<'_>) -> bool 
         let elsewhere = |at: usize| is(at, b"db") && other(args.at(at + 1));
         is(0, b"move") || is(0, b"copy") && (3..args.len().saturating_sub(1)).any(elsewhere)
     };
-    match (&client.multi, row.name()) {
-        (Some(multi), "exec") => multi.commands().any(|(_, args)| moves(&args)),
+    match &client.multi {
+        Some(multi) if row.is(Traits::RUNS_QUEUE) => multi.commands().any(|(_, args)| moves(&args)),
         _ => moves(args),
     }
 }
@@ -224,7 +252,7 @@ pub fn open_slot(
                 false => missing = true,
             }
             // A linked key that has moved, or has not come yet, would miss the write.
-            if row.is(command::traits::Traits::FOLLOWS_LINKS)
+            if row.is(Traits::FOLLOWS_LINKS)
                 && row.has(Flags::WRITE)
                 && let Some(shard) = space.shard_ref(space.map().of(key.hash))
             {
@@ -270,6 +298,7 @@ pub struct Blocked<'k> {
 }
 
 /// A MOVED or ASK error with the address and port that suit the client's connection.
+#[cold]
 fn redirect(kind: fn(u16, &[u8], u16) -> Error, view: &View, asker: Asker, slot: Slot, to: NodeIndex) -> Error {
     let node = view.node(to);
     if !node.has_address() {

@@ -170,6 +170,21 @@ fn a_transaction_over_two_slots_is_refused_although_it_arrives_whole() {
 }
 
 #[test]
+fn a_follower_is_routed_although_its_command_was_admitted_with_other_keys() {
+    let mut node = Node::with_threads("cluster-enabled yes", 2, 64);
+    node.restart_in_cluster("");
+    // Slot 0 is another node's.
+    for (requests, error) in [
+        (["SET a 1", "SET b 1", "SET {06S} 1", "SET c 1"], "-MOVED 0 "),
+        (["MSET a 1", "MSET {b}1 1 {b}2 1", "MSET a 1 b 1", "MSET c 1"], "-CROSSSLOT "),
+    ] {
+        let (_, replies) = ask(&mut node, &requests);
+        let replies: Vec<_> = replies.lines().collect();
+        assert!(matches!(replies[..], ["+OK", "+OK", third, "+OK"] if third.starts_with(error)), "{replies:?}");
+    }
+}
+
+#[test]
 fn a_group_appends_once_whatever_the_settings() {
     for (config, setup) in [
         ("", "PING"),

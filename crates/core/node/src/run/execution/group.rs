@@ -25,11 +25,12 @@
 
 use std::sync::atomic::Ordering;
 
+use ::cluster::Slot;
 use command::registry::RowId;
 use command::row::{Flags, Row};
 use engine::lease::Taken;
 use keyspace::shadow::shadows_of;
-use keyspace::{DbIndex, Key};
+use keyspace::{DbIndex, Key, ShardMap};
 use session::{Client, Flag, ReplyMode};
 
 use crate::cluster::route;
@@ -81,8 +82,8 @@ impl Executor<'_> {
             if admission.is_none() && !is_new {
                 break;
             }
-            let mut is_awaited = false;
-            for key in cursor.keys_of(next) {
+            let (keys, mut is_awaited) = (cursor.keys_of(next), false);
+            for key in keys {
                 let Some(shard) = self.lease.lock_ahead(map.of(key.hash), &mut client.request.attempt) else {
                     break 'requests;
                 };
@@ -90,7 +91,7 @@ impl Executor<'_> {
             }
             locked += 1;
             let Some(admitted) = &mut admission else { continue };
-            if !admitted.admits(self, client, control, next, is_awaited) {
+            if !admitted.admits(self, client, control, (next, keys), is_awaited) {
                 admission = None;
             } else if admitted.transaction == Stage::Outside {
                 followers = locked - 1;
@@ -135,8 +136,9 @@ impl Executor<'_> {
             may_open,
             how: Circumstances { out_of_memory: self.op.lacks_memory, ..Circumstances::default() },
             may_write: None,
-            goes_by_row: control.cluster.is_none() && server.features.shadows.is_none(),
-            is_free: control.users.is_free(client.user),
+            goes_by_row: server.features.shadows.is_none()
+                && control.cluster.as_ref().is_none_or(|view| view.jobs().is_empty()),
+            is_unchecked: control.cluster.is_none() && control.users.is_free(client.user),
         })
     }
 
@@ -217,10 +219,10 @@ struct Admitted {
     how: Circumstances,
     /// Whether no write has to wait; `None` before the first.
     may_write: Option<bool>,
-    /// Only the ACL check depends on a command's arguments.
+    /// Only the ACL check and routing depend on a command's arguments.
     goes_by_row: bool,
-    /// The user passes every ACL check.
-    is_free: bool,
+    /// The user passes every ACL check, and nothing is routed.
+    is_unchecked: bool,
 }
 
 impl Admitted {
@@ -231,12 +233,12 @@ impl Admitted {
         executor: &Executor<'_>,
         client: &Client,
         control: &Control,
-        next: &Planned<'_>,
+        (next, keys): (&Planned<'_>, &[Key<'_>]),
         is_awaited: bool,
     ) -> bool {
         let row = match (next.role, self.transaction) {
             (Role::Data(row, _), Stage::Outside) => Some(row),
-            _ => self.step_transaction(control, next),
+            _ => self.step_transaction(control, executor.server.engine.map, next, keys),
         };
         let (Some(row), Some(id)) = (row, next.id) else { return false };
         // Serving blocked clients may need their other shards.
@@ -244,18 +246,27 @@ impl Admitted {
         if row.has(Flags::WRITE) && (needs_more || !self.may_write(executor, control)) {
             return false;
         }
-        let is_known = self.goes_by_row && (self.rows[0] == id || self.rows.contains(&id));
-        is_known && self.is_free || self.judge(executor, client, control, (id, row), next, is_known)
+        if self.goes_by_row && (self.rows[0] == id || self.rows.contains(&id)) {
+            self.is_unchecked || self.check_arguments(executor, client, control, (id, row), (next, keys))
+        } else {
+            self.judge(executor, client, control, (id, row), next)
+        }
     }
 
     /// Returns the command if it can be the next part of a transaction. Each part is then admitted as if it stood
     /// alone.
     #[inline]
-    fn step_transaction(&mut self, control: &Control, next: &Planned<'_>) -> Option<&'static Row> {
+    fn step_transaction(
+        &mut self,
+        control: &Control,
+        map: ShardMap,
+        next: &Planned<'_>,
+        keys: &[Key<'_>],
+    ) -> Option<&'static Row> {
         self.transaction = match (next.role, self.transaction) {
             (Role::Multi(_), Stage::Outside) if self.may_open => Stage::Opened,
             (Role::Data(row, _), stage) if !row.has(Flags::NO_MULTI) => {
-                let slot = if control.cluster.is_some() { route::slot_of(row, &next.args).ok()? } else { None };
+                let slot = if control.cluster.is_some() { route::slot_of_keys(map, keys).ok()? } else { None };
                 Some(Stage::Filled(slot)).filter(|filled| stage == Stage::Opened || stage == *filled)?
             }
             (Role::Exec(_), Stage::Filled(_)) => Stage::Outside,
@@ -272,6 +283,28 @@ impl Admitted {
         })
     }
 
+    /// The checks that remain when the same command has been admitted with other arguments.
+    #[inline(never)]
+    fn check_arguments(
+        &self,
+        executor: &Executor<'_>,
+        client: &Client,
+        control: &Control,
+        (id, row): (RowId, &'static Row),
+        (next, keys): (&Planned<'_>, &[Key<'_>]),
+    ) -> bool {
+        if let Some(view) = &control.cluster {
+            let Ok(slot) = route::slot_of_keys(executor.server.engine.map, keys) else { return false };
+            if let Some(asked) = slot.and_then(Slot::new).map(|slot| route::Asked { slot, flags: row.flags })
+                && route::route_slot(control, view, client, row, asked, next.args, self.how.lease_has_expired).is_err()
+            {
+                return false;
+            }
+        }
+        control.users.is_free(client.user)
+            || control.users.check(client.user, &asked(control, client, id, row, next.args)).is_ok()
+    }
+
     #[inline(never)]
     fn judge(
         &mut self,
@@ -280,11 +313,7 @@ impl Admitted {
         control: &Control,
         (id, row): (RowId, &'static Row),
         next: &Planned<'_>,
-        is_known: bool,
     ) -> bool {
-        if is_known {
-            return control.users.check(client.user, &asked(control, client, id, row, next.args)).is_ok();
-        }
         self.rows.copy_within(..7, 1);
         self.rows[0] = id;
         matches!(judge(executor.server, control, client, id, row, next.args, &self.how), Admission::Run)
