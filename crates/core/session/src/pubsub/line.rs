@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use resp::reply::Proto;
+use smallvec::SmallVec;
 
 use crate::pubsub::{Message, Push};
 
@@ -78,8 +79,8 @@ impl What {
         if sent == 0 {
             return [Some(self), None];
         }
-        let left = self.bytes(proto).slice(sent..);
-        let rest = (!left.is_empty()).then_some(What::Rest(left));
+        let bytes = self.bytes(proto);
+        let rest = (sent < bytes.len()).then(|| What::Rest(bytes.slice(sent..)));
         match self {
             What::Served { len, failed, .. } => [rest, Some(What::Served { reply: Bytes::new(), len, failed })],
             _ => [rest, None],
@@ -176,24 +177,29 @@ impl Line {
             return true;
         }
         let (Some(proto), Some(socket)) = (*rests, *socket) else { return false };
-        let pieces: Vec<IoSlice<'_>> = posts.range(..ready).map(|post| IoSlice::new(post.what.bytes(proto))).collect();
-        let total: usize = pieces.iter().map(|piece| piece.len()).sum();
+        let (mut pieces, mut total) = (SmallVec::<[IoSlice<'_>; 4]>::with_capacity(ready), 0);
+        for bytes in posts.iter().take(ready).map(|post| post.what.bytes(proto)) {
+            total += bytes.len();
+            pieces.push(IoSlice::new(bytes));
+        }
         let Some(sent) = (if total > 0 { send(socket, &pieces) } else { Some(0) }) else {
             *rests = None;
             return false;
         };
+        drop(pieces);
         self.sent.fetch_add(sent as u64, Ordering::Relaxed);
-        let all = sent == total;
-        let mut left = sent;
-        let mut kept = VecDeque::new();
-        for Post { what, offset } in posts.drain(..ready) {
+        let (all, mut left, deferred) = (sent == total, sent, posts.len() - ready);
+        // What remains of these posts goes to the back, and then the deferred ones move after it again.
+        for _ in 0..ready {
+            let Some(Post { what, offset }) = posts.pop_front() else { break };
             let part = left.min(what.bytes(proto).len());
             left -= part;
-            kept.extend(what.after(part, proto).into_iter().flatten().map(|what| Post { what, offset }));
+            let [rest, served] = what.after(part, proto);
+            rest.into_iter().chain(served).for_each(|what| posts.push_back(Post { what, offset }));
         }
-        let done = all && kept.is_empty() && posts.len() <= MAX_DEFERRED;
-        kept.append(posts);
-        *posts = kept;
+        let done = all && posts.len() == deferred && deferred <= MAX_DEFERRED;
+        posts.rotate_left(deferred);
+        posts.shrink_to(if posts.is_empty() { 0 } else { 2 * posts.len().max(2) });
         if !all {
             *rests = None;
         }
@@ -244,6 +250,15 @@ mod tests {
             assert!(!line.deliver(0, |_, _| unreachable!()));
             assert_eq!(left(&line), b"abcdef"[sent..]);
         }
+    }
+
+    #[test]
+    fn the_rest_of_a_short_write_stays_before_posts_that_wait_for_the_journal() {
+        let line = line(&[b"ab", b"cd"]);
+        line.put(What::Monitored(Bytes::from_static(b"ef")), 9);
+        line.rest(Proto::Resp2);
+        assert!(!line.deliver(0, |_, _| Some(1)));
+        assert_eq!(left(&line), b"bcdef");
     }
 
     #[test]
