@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use command::registry::RowId;
 use command::row::Flags;
-use keyspace::{DbIndex, WatchFlag};
+use keyspace::{DbIndex, Key, WatchFlag};
 use resp::args::{ArgRange, Args, OwnedArgs, SHARE_MIN};
 
 /// An open transaction.
@@ -181,4 +181,11 @@ pub struct WatchedKey {
     pub hash: u64,
     /// It had an expiry at `WATCH`. Any other key can only expire after a change, which raises the flag.
     pub may_expire: bool,
+}
+
+impl WatchedKey {
+    /// Its name and hash.
+    pub fn key(&self) -> Key<'_> {
+        Key::hashed(&self.name, self.hash)
+    }
 }

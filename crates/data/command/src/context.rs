@@ -243,8 +243,15 @@ impl<'a> Context<'a, '_> {
     /// Says that a key has changed, `by` so many changes, and with which event: watchers, blocked clients,
     /// notifications, `dirty` and the journal follow from it.
     pub fn changed(&mut self, key: &Key<'_>, class: u32, event: &'static str, by: u64) {
-        self.space.touch(key);
         self.effects.dirty += by;
+        if self.space.is_observed(key) || self.env.notify != 0 {
+            self.report_change(key, class, event);
+        }
+    }
+
+    #[inline(never)]
+    fn report_change(&mut self, key: &Key<'_>, class: u32, event: &'static str) {
+        self.space.touch(key);
         self.notify(key, class, event);
         self.awaken(key);
     }

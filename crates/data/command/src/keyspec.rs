@@ -186,6 +186,17 @@ struct Span {
     step: u32,
 }
 
+impl Span {
+    fn add_to(self, found: &mut Keys, flags: KeyFlags) {
+        found.reserve(((self.last - self.first) / self.step) as usize + 1);
+        let mut index = self.first;
+        while index <= self.last {
+            found.push(KeyAt { index, flags });
+            index += self.step;
+        }
+    }
+}
+
 fn find_keyword(args: &Args<'_>, word: &str, from: i16) -> Option<usize> {
     let is_word = |i: &usize| args.get(*i).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
     if from > 0 {
@@ -317,16 +328,16 @@ impl Row {
     pub fn keys_of(&self, args: &Args<'_>) -> Result<Keys, InvalidKeys> {
         match self.plan {
             Plan::None => Ok(Keys::new()),
-            Plan::First(flags) if args.len() > 1 => Ok(SmallVec::from_slice(&[KeyAt { index: 1, flags }])),
+            Plan::First(flags) if args.len() > 1 => Ok(Keys::from_buf_and_len([KeyAt { index: 1, flags }; 4], 1)),
             Plan::First(_) => Err(InvalidKeys),
             Plan::Range { first, last, step, flags } => {
                 let last = if last >= 0 { last as usize } else { args.len().saturating_sub(-last as usize) };
                 if last < usize::from(first) || last >= args.len() {
                     return Err(InvalidKeys);
                 }
-                let (first, step) = (u32::from(first), u32::from(step));
-                let count = (last as u32 - first) / step + 1;
-                Ok((0..count).map(|nth| KeyAt { index: first + nth * step, flags }).collect())
+                let mut found = Keys::new();
+                Span { first: first.into(), last: last as u32, step: step.into() }.add_to(&mut found, flags);
+                Ok(found)
             }
             Plan::Specs => by_specs(self.key_specs, args),
             Plan::Rule(rule) => rule::find(rule, args),
@@ -375,8 +386,7 @@ impl Row {
 
 fn take(spec: &KeySpec, args: &Args<'_>, found: &mut Keys) -> Result<(), InvalidKeys> {
     if let Some(span) = spec.span(args)? {
-        let indexes = (span.first..=span.last).step_by(span.step as usize);
-        found.extend(indexes.map(|index| KeyAt { index, flags: spec.flags }));
+        span.add_to(found, spec.flags);
     }
     Ok(())
 }

@@ -66,6 +66,8 @@ pub enum Taken {
 pub enum Scope<'k> {
     /// That of the only key of a command, which then does not pay for all shards of its operation.
     Key(&'k [u8]),
+    /// The same for a key whose shard is known.
+    Shard(ShardId),
     /// Those of the operation in progress.
     Operation,
     /// Also those that are locked ahead, in no order.
@@ -251,6 +253,17 @@ impl<'e> Lease<'e> {
         is_taken
     }
 
+    /// Makes `ids`, which include the shards of an operation that has not run yet, its shards without unlocking any. Fails
+    /// if one is taken or has waiters; the caller then drops its shards and takes them all in order.
+    pub fn try_widen(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> bool {
+        if !(ids.iter().all(|id| self.held.lock_ahead(*id).is_some()) && self.held.select(ids)) {
+            return false;
+        }
+        attempt.heat.note_use(ids);
+        self.now = self.engine.latest();
+        true
+    }
+
     /// Takes one more shard for the operation in progress, if it can be had within microseconds. What the operation has stays as it is.
     pub fn extend(&mut self, id: ShardId) -> bool {
         (0..=SPINS).any(|spin| {
@@ -383,12 +396,14 @@ impl<'e> Lease<'e> {
     /// The same with more or fewer shards.
     #[inline(always)]
     pub fn space_for(&mut self, db: DbIndex, scope: Scope<'_>) -> Space<'_> {
-        let (shards, places) = match scope {
-            Scope::Key(key) if self.held.ids().len() > 1 => {
-                let id = self.engine.map.of_key(key);
-                (self.held.get_mut(id).map(|shard| (id, shard)).into_iter().collect(), &[][..])
-            }
-            _ => self.held.list(matches!(scope, Scope::Group)),
+        let only = match scope {
+            Scope::Key(key) if self.held.ids().len() > 1 => Some(self.engine.map.of_key(key)),
+            Scope::Shard(id) => Some(id),
+            _ => None,
+        };
+        let (shards, places) = match only {
+            Some(id) => (self.held.list_one(id), &[][..]),
+            None => self.held.list(matches!(scope, Scope::Group)),
         };
         let mut space = Space::indexed(self.engine.map, shards, places, db, self.now);
         space.clock = self.engine.access_clock(self.now);

@@ -486,9 +486,9 @@ impl<'u> Operation<'u> {
 
     /// Registers a client that has to wait with each of its keys, under the locks under which it found nothing.
     pub fn wait(&mut self, entry: &Arc<WaitEntry>) {
-        for name in entry.keys.awaited() {
-            if let Some(waiting) = self.waiting(name) {
-                waiting.wait(entry.db, name, entry);
+        for key in entry.awaited() {
+            if let Some(waiting) = self.waiting(&key) {
+                waiting.wait(&key, entry);
             }
         }
     }

@@ -25,8 +25,8 @@
 //!    otherwise two operations, each the head of one shard and wanting the other's, would wait for each other for ever.
 //! 4. A ticket is in at most one FIFO. Whoever fails at another shard than the one it has its [`Turn`] in gives that
 //!    turn up, and the next in line is woken. So nobody reserves a shard while waiting for another.
-//! 5. Sets are taken in ascending order and never waited for while something is held. Shards that are locked ahead for a pipeline
-//!    are only tried, and never while they have waiters.
+//! 5. Sets are taken in ascending order and never waited for while something is held. Shards that are locked ahead for a pipeline,
+//!    or for the blocked clients that a write may serve, are only tried, and never while they have waiters.
 //!
 //! An operation can thus be passed over again and again only by operations that hold tickets of other shards; the caller bounds that
 //! by sending an operation that was parked a few times through the gate ([`crate::gate`]), where it is alone.
@@ -375,7 +375,7 @@ impl<'a, T> Held<'a, T> {
     ///
     /// It passes a reservation: what a script has done so far would otherwise have to be rolled back.
     pub fn try_extend(&mut self, id: ShardId) -> bool {
-        let mut at = match self.position(id) {
+        let from = match self.position(id) {
             Some(at) if at < self.own => return true,
             Some(at) => at,
             None => {
@@ -384,12 +384,16 @@ impl<'a, T> Held<'a, T> {
                 self.ids.len() - 1
             }
         };
-        self.swap(self.own, at);
-        (at, self.own) = (self.own, self.own + 1);
-        while at > 0 && self.ids[at - 1] > id {
-            self.swap(at - 1, at);
-            at -= 1;
+        self.swap(self.own, from);
+        let to = self.ids[..self.own].partition_point(|own| *own < id);
+        self.own += 1;
+        let (ids, guards) = (&mut self.ids[to..self.own], &mut self.guards[to..self.own]);
+        for at in (1..ids.len()).rev() {
+            guards.swap(at - 1, at);
+            ids[at] = ids[at - 1];
+            self.places[ids[at].index()] += 1;
         }
+        (ids[0], self.places[id.index()]) = (id, to as u16);
         true
     }
 
@@ -452,6 +456,16 @@ impl<'a, T> Held<'a, T> {
         (list, &self.places)
     }
 
+    /// A list of one own shard; empty if it is not one.
+    #[inline(always)]
+    pub fn list_one(&mut self, id: ShardId) -> List<'_, T> {
+        let mut list = List::new();
+        if let Some(data) = self.get_mut(id) {
+            list.push((id, data));
+        }
+        list
+    }
+
     /// The own shards, ascending.
     pub fn ids(&self) -> &[ShardId] {
         &self.ids[..self.own]
@@ -494,9 +508,14 @@ impl<'a, T> Held<'a, T> {
 
 #[inline(never)]
 fn list_of<'h, T>(ids: &[ShardId], guards: &'h mut [MutexGuard<'_, T>]) -> List<'h, T> {
-    let (is_short, all) = (guards.len() <= 4, ids.iter().zip(guards).map(|(id, guard)| (*id, &mut **guard)));
-    // A plain list is filled without a check for room at each step.
-    if is_short { all.collect() } else { List::from_vec(all.collect()) }
+    let all = ids.iter().zip(guards).map(|(id, guard)| (*id, &mut **guard));
+    if all.len() > 4 {
+        // A plain list is filled without a check for room at each step.
+        return List::from_vec(all.collect());
+    }
+    let mut list = List::new();
+    all.for_each(|shard| list.push(shard));
+    list
 }
 
 impl<T> Drop for Held<'_, T> {

@@ -436,6 +436,28 @@ fn groups_do_not_starve_a_waiter() {
     shuttle::check_random(scenario, 1);
 }
 
+#[test]
+fn widening_overtakes_no_waiter_and_leaves_the_own_shards_in_order() {
+    let scenario = || {
+        let engine = Engine::new(1, 8);
+        _ = engine.shards.park(ShardId(7), ticket::Ticket { id: 9, wake: Sleeper::new() });
+        let (mut lease, mut attempt) = (Lease::new(&engine, ExecutorId(0), Sleeper::new()), Attempt::new(1));
+        assert_eq!((lease.enter(&mut attempt), lease.take(&[ShardId(3)], &mut attempt)), (Taken::Yes, Taken::Yes));
+        assert!(!lease.try_widen(&[3, 4, 7].map(ShardId), &mut attempt));
+        assert!(lease.try_widen(&[1, 3, 5].map(ShardId), &mut attempt));
+        assert!(lease.shards().eq([1, 3, 5].map(ShardId)));
+        for id in [2, 6, 0, 4].map(ShardId) {
+            assert!(lease.extend(id));
+            lease.shard_mut(id).expect("it was added").last_offset = id.0.into();
+        }
+        assert!(lease.shards().eq((0..7).map(ShardId)));
+        let offsets: Vec<_> = lease.all_shards().map(|shard| shard.last_offset).collect();
+        assert_eq!(offsets, [0, 0, 2, 0, 4, 0, 6]);
+        assert!(lease.covers(&[0, 1, 2, 3, 4, 5, 6].map(ShardId)));
+    };
+    shuttle::check_random(scenario, 1);
+}
+
 /// Whoever is alone finds every shard free: a lease gives its shards back before it leaves the gate.
 #[test]
 fn the_global_lock_finds_every_shard_free() {

@@ -99,6 +99,15 @@ impl Space<'_> {
         lists.into_iter().map(view).collect()
     }
 
+    /// A view of the same shards that finds each without a search. `places` stores its index.
+    pub fn with_index<'v>(&'v mut self, places: &'v mut Vec<u16>) -> Space<'v> {
+        places.resize(self.map.shards(), 0);
+        self.shard_ids().zip(0..).for_each(|(id, at)| places[id.index()] = at);
+        let mut space = self.divide(Groups::new(self.map, 1)).remove(0);
+        space.places = places;
+        space
+    }
+
     /// Stores entries in order, each in its own database. Whatever was under their keys is gone.
     pub fn insert_all(&mut self, mut entries: impl Iterator<Item = NewEntry>) {
         let mut chunk = Vec::with_capacity(PREFETCHED);

@@ -26,6 +26,7 @@
 #![forbid(unsafe_code)]
 
 mod bulk;
+mod by_key;
 mod counts;
 mod databases;
 mod db;

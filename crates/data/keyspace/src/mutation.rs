@@ -22,7 +22,9 @@ use crate::tables::KeyTable;
 use crate::timed::first_due;
 use crate::undo::Extent;
 use crate::watched::After;
-use crate::{AccessClock, Among, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Space, Typed, UnixMillis};
+use crate::{
+    AccessClock, Among, Changed, DbIndex, Expiry, Key, Lookup, Note, OnExpired, Shard, Space, Typed, UnixMillis,
+};
 
 /// Strings up to this many bytes live inside their entry's allocation.
 pub(crate) const EMBED_MAX: usize = 512;
@@ -122,7 +124,7 @@ impl Space<'_> {
             return Ok(None);
         }
         let access = self.access(key);
-        let (table, mut observers) = self.change_as(key, kind);
+        let (table, mut observers) = self.change_as(key, kind, Extent::Part);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return Ok(None) };
         access.note(&mut found);
         match found.into_payload_mut() {
@@ -266,7 +268,7 @@ impl Space<'_> {
         if self.drop_expired(key).is_none() {
             return false;
         }
-        let (table, mut observers) = self.change_as(key, ChangeKind::KeyTtl);
+        let (table, mut observers) = self.change_as(key, ChangeKind::KeyTtl, Extent::Part);
         let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { return false };
         found.get_mut().set_expire(expire.map(|at| at.0));
         found.set_flag(expire.is_some());
@@ -403,6 +405,13 @@ impl Space<'_> {
         self.has_changed(key, false);
     }
 
+    /// Whether [`Space::touch`] has anything to do for a key, or a client may be blocked on it.
+    #[inline(always)]
+    pub fn is_observed(&mut self, key: &Key<'_>) -> bool {
+        let Shard { watched, waiting, .. } = self.shard(key);
+        !(watched.is_empty() && watched.tracked.is_empty() && waiting.is_empty()) || self.tells_all || self.clock.lrm
+    }
+
     /// Notes the time of a change where the policy of eviction asks for it.
     #[inline]
     pub fn date_change(&mut self, key: &Key<'_>) {
@@ -434,7 +443,7 @@ impl Space<'_> {
         let (db, tells_all) = (self.db, self.tells_all);
         let shard = self.shard(key);
         if !shard.watched.is_empty() {
-            shard.watched.touch(db, key.bytes, exists);
+            shard.watched.touch(db, key, exists);
         }
         if tells_all || !shard.watched.tracked.is_empty() {
             let readers = shard.watched.tracked.take(key.bytes);
@@ -455,7 +464,7 @@ impl Space<'_> {
     pub fn awaited(&mut self, key: &Key<'_>) -> bool {
         let db = self.db;
         let shard = self.shard(key);
-        !shard.waiting.is_empty() && shard.waiting.has(db, key.bytes)
+        !shard.waiting.is_empty() && shard.waiting.has(db, key)
     }
 
     /// Deletes a key whose time has come.
@@ -469,10 +478,7 @@ impl Space<'_> {
     }
 
     fn take_entry(&mut self, key: &Key<'_>) -> Option<Entry<Value>> {
-        if self.undo.is_some() {
-            self.remember(key, Extent::Whole);
-        }
-        let (table, mut observers) = self.change(key);
+        let (table, mut observers) = self.change_as(key, ChangeKind::Value, Extent::Whole);
         table.remove(key.hash, key.bytes, &mut observers)
     }
 
@@ -485,10 +491,7 @@ impl Space<'_> {
         if let New::Value(value) = &new {
             self.note_features(key, RdbFeatures::of(value));
         }
-        if self.undo.is_some() {
-            self.remember(key, Extent::Whole);
-        }
-        let (table, mut observers) = self.change(key);
+        let (table, mut observers) = self.change_as(key, ChangeKind::Value, Extent::Whole);
         let (mut found, old, expire, made) = match table.probe(key.hash, key.bytes, &mut observers) {
             Probe::Found(mut found) => {
                 let present = found.get().expire();
@@ -549,13 +552,13 @@ impl Space<'_> {
     /// take the change back is noted.
     #[inline(always)]
     pub(crate) fn change(&mut self, key: &Key<'_>) -> (&mut KeyTable, Observers<'_>) {
-        self.change_as(key, ChangeKind::Value)
+        self.change_as(key, ChangeKind::Value, Extent::Part)
     }
 
     #[inline(always)]
-    fn change_as(&mut self, key: &Key<'_>, kind: ChangeKind) -> (&mut KeyTable, Observers<'_>) {
+    fn change_as(&mut self, key: &Key<'_>, kind: ChangeKind, extent: Extent) -> (&mut KeyTable, Observers<'_>) {
         if self.undo.is_some() {
-            self.remember(key, Extent::Part);
+            self.remember(key, extent);
         }
         let db = self.db;
         let shard = self.shard(key);

@@ -275,7 +275,7 @@ fn not_named(key: &Key<'_>) -> ! {
 pub struct Space<'a> {
     pub(crate) shards: SmallVec<[(ShardId, &'a mut Shard); 4]>,
     /// The position of each shard in `shards`, by its number. Entries of shards that are not there are missing or wrong.
-    places: &'a [u16],
+    pub(crate) places: &'a [u16],
     /// The keys of the command in progress, if their hashes are known, and which of them it is likely to name next.
     known: &'a [Key<'a>],
     next_known: Cell<usize>,

@@ -16,11 +16,12 @@
 //! Costs: without an `Undo`, one comparison for each change. With one, a copy of each embedded string, listpack or intset that
 //! changes. All other values record their changes ([`Value::recorder`]), so the cost does not depend on their size.
 
+use hashbrown::HashTable;
 use structures::entry::{Entry, Payload, PayloadMut};
-use structures::hash::{Map, Set};
 use structures::undo::Meter;
 use value::Value;
 
+use crate::by_key::table_hash;
 use crate::snapshot::{Orphan, word};
 use crate::timed::first_due;
 use crate::{DbIndex, Deletion, Key, Space};
@@ -43,8 +44,8 @@ pub(crate) enum Extent {
 #[derive(Default)]
 pub struct Undo {
     steps: Vec<Step>,
-    /// Once there are many steps: by database and hash, the one that knows what a key was.
-    index: Map<(DbIndex, u64), usize>,
+    /// Once there are many steps: the positions of those that restore a whole key.
+    index: HashTable<usize>,
     /// Keys that have changed, whether they were there afterwards, and whether nobody has done it: for those who watch them or
     /// keep copies.
     touched: Vec<(DbIndex, Box<[u8]>, bool, bool)>,
@@ -92,12 +93,18 @@ impl Step {
         }
     }
 
-    /// Whether it makes the whole key what it was.
+    fn restores_whole_key(&self) -> bool {
+        matches!(self.was, Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. })
+    }
+
+    /// Whether it restores all of this key.
+    #[inline(always)]
     fn knows(&self, db: DbIndex, key: &Key<'_>) -> bool {
-        self.hash == key.hash
-            && self.db == db
-            && matches!(self.was, Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. })
-            && *self.key() == *key.bytes
+        self.hash == key.hash && self.db == db && self.restores_whole_key() && *self.key() == *key.bytes
+    }
+
+    fn table_hash(&self) -> u64 {
+        table_hash(self.db, self.hash)
     }
 }
 
@@ -122,21 +129,32 @@ impl Undo {
         if self.steps.len() <= FEW {
             return self.steps.iter().any(|step| step.knows(db, key));
         }
-        self.index.get(&(db, key.hash)).is_some_and(|at| self.steps[*at].knows(db, key))
+        self.index.find(table_hash(db, key.hash), |at| self.steps[*at].knows(db, key)).is_some()
     }
 
+    #[inline(always)]
     fn push(&mut self, db: DbIndex, hash: u64, was: Was) {
         self.steps.push(Step { db, hash, was });
-        let from = match self.steps.len() {
-            ..=FEW => return,
-            n if n == FEW + 1 => 0,
-            n => n - 1,
-        };
-        for (at, step) in self.steps.iter().enumerate().skip(from) {
-            if !matches!(step.was, Was::Counted(..) | Was::Left(..) | Was::Lent(..) | Was::Taken(_) | Was::Came(_)) {
-                self.index.entry((step.db, step.hash)).or_insert(at);
-            }
+        match self.steps.len() {
+            ..=FEW => {}
+            len if len == FEW + 1 => (0..len).for_each(|at| self.add_to_index(at)),
+            len => self.add_to_index(len - 1),
         }
+    }
+
+    #[inline(never)]
+    fn add_to_index(&mut self, at: usize) {
+        let Undo { steps, index, .. } = self;
+        if steps[at].restores_whole_key() {
+            index.insert_unique(steps[at].table_hash(), at, |at| steps[*at].table_hash());
+        }
+    }
+
+    /// Makes room for the changes of about this many keys.
+    pub fn reserve(&mut self, keys: usize) {
+        let Undo { steps, index, .. } = self;
+        steps.reserve(keys);
+        index.reserve(keys, |at| steps[*at].table_hash());
     }
 
     /// Logs the access word of a key whose LFU counter a read has changed.
@@ -150,10 +168,11 @@ impl Undo {
         self.is_owed = false;
         self.meter.reset();
         if !self.index.is_empty() || self.steps.capacity().max(self.touched.capacity()) > 4 * FEW {
+            // It is empty when it shrinks, so no entry is hashed.
             self.index.clear();
             self.touched.shrink_to(4 * FEW);
             self.steps.shrink_to(4 * FEW);
-            self.index.shrink_to(4 * FEW);
+            self.index.shrink_to(4 * FEW, |_| 0);
         }
     }
 }
@@ -289,38 +308,15 @@ impl Space<'_> {
     /// Leaves every key as it is, and tells those who watch those that have changed. Returns the `Undo`, empty, for another operation.
     pub fn keep(&mut self) -> Option<Box<Undo>> {
         let mut undo = self.undo.take()?;
-        let is_plain = |step: &Step| matches!(step.was, Was::Absent(_) | Was::Small(..));
-        if undo.touched.is_empty() && undo.steps.iter().all(is_plain) {
-            undo.steps.clear();
-            undo.clear();
-            return Some(undo);
-        }
         let selected = self.db;
-        // Where the values are that record.
-        let mut noting = Set::default();
-        for Step { db, was, .. } in undo.steps.drain(..) {
+        for Step { db, hash, was } in undo.steps.drain(..) {
             match was {
-                Was::Elsewhere { key, notes: true, .. } | Was::Came(key) => drop(noting.insert((db, key))),
-                Was::Taken(key) => drop(noting.remove(&(db, key))),
-                Was::Left(key, value) => {
-                    noting.remove(&(db, key));
-                    self.free(value, Deletion::Lazy);
+                Was::Elsewhere { key, notes: true, .. } | Was::Came(key) => {
+                    self.end_recording(db, &Key::hashed(&key, hash));
                 }
-                Was::Lent(key, loan) => {
-                    noting.remove(&(db, key));
-                    loan.release().into_iter().for_each(|value| self.free(value, Deletion::Lazy));
-                }
-                Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. } | Was::Counted(..) => {}
-            }
-        }
-        for (db, name) in noting {
-            let key = self.key(&name);
-            let (table, _) = self.shard(&key).parts(db, key.hash);
-            if let Some(found) = table.find_mut(key.hash, key.bytes, &mut ())
-                && let PayloadMut::Value(value) = found.into_payload_mut()
-                && let Some(recorder) = value.recorder()
-            {
-                recorder.commit();
+                Was::Left(_, value) => self.free(value, Deletion::Lazy),
+                Was::Lent(_, loan) => loan.release().into_iter().for_each(|value| self.free(value, Deletion::Lazy)),
+                Was::Absent(_) | Was::Small(..) | Was::Elsewhere { .. } | Was::Counted(..) | Was::Taken(_) => {}
             }
         }
         for (db, name, exists, by_itself) in undo.touched.drain(..) {
@@ -330,6 +326,18 @@ impl Space<'_> {
         self.db = selected;
         undo.clear();
         Some(undo)
+    }
+
+    /// Drops the log of the value that is under a key now. One that has been renamed has a later step for its new name.
+    fn end_recording(&mut self, db: DbIndex, key: &Key<'_>) {
+        let (table, _) = self.shard(key).parts(db, key.hash);
+        if let Some(found) = table.find_mut(key.hash, key.bytes, &mut ())
+            && let PayloadMut::Value(value) = found.into_payload_mut()
+            && let Some(recorder) = value.recorder()
+            && recorder.is_recording()
+        {
+            recorder.commit();
+        }
     }
 
     fn clear(&mut self, key: &Key<'_>) {
@@ -539,7 +547,7 @@ mod tests {
             drop(space);
             let wanted = state(&shard);
             for name in KEYS {
-                shard.watched.watch(DbIndex(0), name, &flag, false);
+                shard.watched.watch(DbIndex(0), &map.key(name), &flag, false);
             }
             let mut space = space_of(&mut shard, map, 100);
             space.undo = Some(Box::default());

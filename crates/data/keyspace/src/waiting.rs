@@ -18,10 +18,8 @@ use resp::args::OwnedArgs;
 use resp::reply::Proto;
 use smallvec::SmallVec;
 
-use structures::hash::{Map, slot_bytes};
-use structures::trim::Trim;
-
-use crate::{DbIndex, ShardMap, UnixMillis};
+use crate::by_key::ByKey;
+use crate::{DbIndex, Key, UnixMillis};
 
 /// Who has ended a wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,7 +38,7 @@ pub enum WaitState {
 }
 
 /// Clients that wait for the same thing: if a key has nothing for one of them, it has nothing for the later ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lane {
     /// An element of a list.
     List,
@@ -52,51 +50,41 @@ pub enum Lane {
     Client(u64),
 }
 
-/// The keys of a blocked command.
-#[derive(Debug)]
+impl Lane {
+    fn number(self) -> u64 {
+        match self {
+            Lane::List => 0,
+            Lane::SortedSet => 1,
+            Lane::Client(id) => id + 2,
+            Lane::Group(hash) => hash | 1 << 63,
+        }
+    }
+}
+
+/// The keys of a blocked command, each as its index among the arguments and its hash.
+#[derive(Default, Debug)]
 pub struct WaitKeys {
     /// The awaited keys, then the destinations.
-    names: SmallVec<[Box<[u8]>; 2]>,
+    keys: SmallVec<[(usize, u64); 4]>,
     awaited: usize,
-    hashes: SmallVec<[u64; 2]>,
     /// Equal for commands with the same keys, in any order.
     digest: u64,
 }
 
 impl WaitKeys {
-    /// The keys that a command waits for, and those that it pushes to when it is served.
-    pub fn new<'a>(
-        map: ShardMap,
-        awaited: impl IntoIterator<Item = &'a [u8]>,
-        destinations: impl IntoIterator<Item = &'a [u8]>,
-    ) -> Self {
-        let mut names: SmallVec<[Box<[u8]>; 2]> = awaited.into_iter().map(Box::from).collect();
-        let awaited = names.len();
-        names.extend(destinations.into_iter().map(Box::from));
-        let hashes: SmallVec<[u64; 2]> = names.iter().map(|name| map.hash(name)).collect();
-        let sum = |hashes: &[u64]| hashes.iter().copied().fold(0, u64::wrapping_add);
-        let digest = sum(&hashes[..awaited]) ^ sum(&hashes[awaited..]).rotate_left(17);
-        WaitKeys { names, awaited, hashes, digest }
+    /// Adds a key that the command waits for.
+    #[inline]
+    pub fn add_awaited(&mut self, index: usize, hash: u64) {
+        debug_assert_eq!(self.awaited, self.keys.len(), "destinations come last");
+        self.keys.push((index, hash));
+        self.awaited += 1;
+        self.digest = self.digest.wrapping_add(hash);
     }
 
-    /// The keys that it waits for, in the order in which it names them.
-    pub fn awaited(&self) -> &[Box<[u8]>] {
-        &self.names[..self.awaited]
-    }
-
-    /// The keys that it pushes to.
-    pub fn destinations(&self) -> &[Box<[u8]>] {
-        &self.names[self.awaited..]
-    }
-
-    /// The keys of both kinds.
-    pub fn all(&self) -> &[Box<[u8]>] {
-        &self.names
-    }
-
-    /// Their hashes.
-    pub fn hashes(&self) -> &[u64] {
-        &self.hashes
+    /// Adds a key that it pushes to when it is served.
+    pub fn add_destination(&mut self, index: usize, hash: u64) {
+        self.keys.push((index, hash));
+        self.digest = self.digest.wrapping_add(hash.rotate_left(17));
     }
 }
 
@@ -121,10 +109,9 @@ pub struct WaitEntry {
     pub db: DbIndex,
     /// The whole command; it is run again when a key is ready.
     pub args: OwnedArgs,
-    /// The command's keys.
-    pub keys: Arc<WaitKeys>,
-    lane: Lane,
-    number: u64,
+    keys: WaitKeys,
+    /// Its place in the queue of each key: its lane in the high half, and [`WaitEntry::number`] in the low one.
+    place: u128,
     /// The form of the reply.
     pub proto: Proto,
     /// When it blocked.
@@ -153,7 +140,7 @@ impl WaitEntry {
         begins_again: bool,
     ) -> Arc<Self> {
         static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
-        let (keys, number) = (Arc::new(keys), NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
+        let place = u128::from(lane.number()) << 64 | u128::from(NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
         let state = AtomicU8::new(WaitState::Waiting as u8);
         Arc::new(WaitEntry {
             client,
@@ -162,8 +149,7 @@ impl WaitEntry {
             db,
             args,
             keys,
-            lane,
-            number,
+            place,
             proto,
             since,
             deadline,
@@ -174,7 +160,35 @@ impl WaitEntry {
 
     /// The order of blocking; lower is earlier.
     pub fn number(&self) -> u64 {
-        self.number
+        self.place as u64
+    }
+
+    /// The last place of its lane.
+    fn lane_end(&self) -> u128 {
+        self.place | u128::from(u64::MAX)
+    }
+
+    /// The keys that it waits for, in the order in which it names them.
+    #[inline]
+    pub fn awaited(&self) -> impl Iterator<Item = Key<'_>> + Clone {
+        self.named(&self.keys.keys[..self.keys.awaited])
+    }
+
+    /// The keys that it pushes to.
+    #[inline]
+    pub fn destinations(&self) -> impl Iterator<Item = Key<'_>> {
+        self.named(&self.keys.keys[self.keys.awaited..])
+    }
+
+    /// The hashes of the keys of both kinds.
+    #[inline]
+    pub fn hashes(&self) -> impl Iterator<Item = u64> {
+        self.keys.keys.iter().map(|(_, hash)| *hash)
+    }
+
+    #[inline]
+    fn named<'e>(&'e self, keys: &'e [(usize, u64)]) -> impl Iterator<Item = Key<'e>> + Clone {
+        keys.iter().map(|(index, hash)| Key::hashed(self.args.as_args().at(*index), *hash))
     }
 
     /// Whether nobody has ended the wait yet.
@@ -198,12 +212,13 @@ impl WaitEntry {
         );
     }
 
-    /// The memory of the wait, if no other client waits for its keys: each has three copies of its name, and a queue.
+    /// The memory of the wait, if no other client waits for its keys: each has two copies of its name, and a queue.
     pub fn bytes(&self) -> usize {
         // A tree's smallest node has room for eleven entries.
-        let key_sets = if self.keys.names.len() > 1 { size_of::<(u64, Arc<WaitKeys>, usize)>() } else { 0 };
-        let queue = 11 * (size_of::<(Lane, u64, Arc<WaitEntry>)>() + key_sets) + slot_bytes::<(Box<[u8]>, Queues)>();
-        size_of::<Self>() + self.keys.awaited().iter().map(|name| 3 * name.len() + queue).sum::<usize>()
+        let key_sets = if self.keys.keys.len() > 1 { size_of::<(u64, Arc<WaitEntry>, usize)>() } else { 0 };
+        let nodes = 11 * (size_of::<u128>() + size_of::<Arc<WaitEntry>>() + key_sets);
+        let each = nodes + ByKey::<Queue>::ENTRY_BYTES + size_of::<(usize, u64)>();
+        size_of::<Self>() + self.awaited().map(|key| 2 * key.bytes.len() + each).sum::<usize>()
     }
 
     /// Tries to end the wait as `who`; true for exactly one caller.
@@ -216,104 +231,88 @@ impl WaitEntry {
 /// The clients that are blocked on one key.
 #[derive(Default)]
 struct Queue {
-    clients: BTreeMap<(Lane, u64), Arc<WaitEntry>>,
-    /// The different sets of several keys among them, by digest, each with its number of clients.
-    key_sets: BTreeMap<u64, (Arc<WaitKeys>, usize)>,
+    /// By their places.
+    clients: BTreeMap<u128, Arc<WaitEntry>>,
+    /// The different sets of several keys among them, by digest. Each is represented by its first client, which may have
+    /// left, and has its number of clients.
+    key_sets: BTreeMap<u64, (Arc<WaitEntry>, usize)>,
 }
-
-/// The queues of one key name, by database.
-type Queues = SmallVec<[(DbIndex, Queue); 1]>;
 
 /// The blocked clients of one shard.
 #[derive(Default)]
 pub struct Waiting {
-    /// By name first, so that a lookup needs no copy of it.
-    keys: Map<Box<[u8]>, Queues>,
+    keys: ByKey<Queue>,
 }
 
 impl Waiting {
-    /// Whether nobody waits here; the only thing that an ordinary write asks.
+    /// Whether no client is blocked here; the only thing that an ordinary write asks.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// Registers a client with one of its keys, behind those who came before.
-    pub fn wait(&mut self, db: DbIndex, key: &[u8], entry: &Arc<WaitEntry>) {
-        let queue = match self.queue_mut(db, key) {
-            Some(queue) => queue,
-            None => {
-                let queues = self.keys.entry(key.into()).or_default();
-                queues.insert(0, (db, Queue::default()));
-                &mut queues[0].1
-            }
-        };
-        if queue.clients.insert((entry.lane, entry.number), entry.clone()).is_none() && entry.keys.names.len() > 1 {
-            queue.key_sets.entry(entry.keys.digest).or_insert_with(|| (entry.keys.clone(), 0)).1 += 1;
+    /// Registers a client with one of its keys, after those that came before.
+    pub fn wait(&mut self, key: &Key<'_>, entry: &Arc<WaitEntry>) {
+        let queue = self.keys.get_or_default(entry.db, key);
+        if queue.clients.insert(entry.place, entry.clone()).is_none() && entry.keys.keys.len() > 1 {
+            queue.key_sets.entry(entry.keys.digest).or_insert_with(|| (entry.clone(), 0)).1 += 1;
         }
     }
 
     /// Whether a client is still blocked on this key.
-    pub fn has(&self, db: DbIndex, key: &[u8]) -> bool {
-        self.queue(db, key).is_some_and(|queue| queue.clients.values().any(|entry| entry.is_waiting()))
+    pub fn has(&self, db: DbIndex, key: &Key<'_>) -> bool {
+        self.keys.get(db, key).is_some_and(|queue| queue.clients.values().any(|entry| entry.is_waiting()))
     }
 
     /// The first client of each lane of a key. Its wait may have ended.
-    pub fn heads<'w>(&'w self, db: DbIndex, key: &[u8]) -> impl Iterator<Item = &'w Arc<WaitEntry>> + use<'w> {
-        let clients = self.queue(db, key).map(|queue| &queue.clients);
-        std::iter::successors(clients.and_then(|clients| clients.values().next()), move |head| {
-            clients?.range((head.lane, u64::MAX)..).next().map(|(_, next)| next)
+    pub fn heads<'w>(&'w self, db: DbIndex, key: &Key<'_>) -> impl Iterator<Item = &'w Arc<WaitEntry>> + use<'w> {
+        let clients = self.keys.get(db, key).map(|queue| &queue.clients);
+        let first = clients.and_then(BTreeMap::first_key_value).map(|(_, first)| first);
+        std::iter::successors(first, move |head| {
+            // Most keys have one lane, which needs no search.
+            let clients = clients.filter(|all| all.last_key_value().is_some_and(|last| *last.0 > head.lane_end()))?;
+            clients.range(head.lane_end()..).next().map(|(_, next)| next)
         })
     }
 
     /// The client that follows `entry` in its lane, whether or not `entry` has left.
-    pub fn after(&self, key: &[u8], entry: &WaitEntry) -> Option<&Arc<WaitEntry>> {
-        let later = (entry.lane, entry.number + 1)..(entry.lane, u64::MAX);
-        self.queue(entry.db, key)?.clients.range(later).next().map(|(_, next)| next)
+    pub fn after(&self, key: &Key<'_>, entry: &WaitEntry) -> Option<&Arc<WaitEntry>> {
+        let clients = &self.keys.get(entry.db, key)?.clients;
+        let first = clients.first_key_value().filter(|(place, _)| **place > entry.place);
+        let (place, next) = first.or_else(|| clients.range(entry.place + 1..).next())?;
+        (*place <= entry.lane_end()).then_some(next)
     }
 
-    /// The different sets of keys of the clients that are blocked on this key and have others too; `None` if there is no such client.
+    /// One client for each different set of keys, of those that are blocked on this key and have other keys too. `None` if
+    /// there is no such client.
+    #[inline]
     pub fn key_sets<'w>(
         &'w self,
         db: DbIndex,
-        key: &[u8],
-    ) -> Option<impl ExactSizeIterator<Item = &'w WaitKeys> + use<'w>> {
-        let sets = &self.queue(db, key)?.key_sets;
-        (!sets.is_empty()).then(|| sets.values().map(|(keys, _)| &**keys))
+        key: &Key<'_>,
+    ) -> Option<impl ExactSizeIterator<Item = &'w WaitEntry> + use<'w>> {
+        let sets = &self.keys.get(db, key)?.key_sets;
+        (!sets.is_empty()).then(|| sets.values().map(|(entry, _)| &**entry))
     }
 
     /// Removes a client from one of its keys.
-    pub fn leave(&mut self, db: DbIndex, key: &[u8], entry: &WaitEntry) {
-        let Some(queue) = self.queue_mut(db, key) else { return };
-        if queue.clients.remove(&(entry.lane, entry.number)).is_some()
-            && let Entry::Occupied(mut set) = queue.key_sets.entry(entry.keys.digest)
-        {
-            set.get_mut().1 -= 1;
-            if set.get().1 == 0 {
-                set.remove();
+    pub fn leave(&mut self, key: &Key<'_>, entry: &WaitEntry) {
+        self.keys.retain_one(entry.db, key, |queue| {
+            if queue.clients.remove(&entry.place).is_some()
+                && let Entry::Occupied(mut set) = queue.key_sets.entry(entry.keys.digest)
+            {
+                set.get_mut().1 -= 1;
+                if set.get().1 == 0 {
+                    set.remove();
+                }
             }
-        }
-        if queue.clients.is_empty()
-            && let Some(queues) = self.keys.get_mut(key)
-        {
-            queues.retain(|(other, _)| *other != db);
-            if queues.is_empty() {
-                self.keys.remove(key);
-                self.keys.trim();
-            }
-        }
+            !queue.clients.is_empty()
+        });
     }
 
-    fn queue(&self, db: DbIndex, key: &[u8]) -> Option<&Queue> {
-        self.keys.get(key)?.iter().find(|(other, _)| *other == db).map(|(_, queue)| queue)
-    }
-
-    fn queue_mut(&mut self, db: DbIndex, key: &[u8]) -> Option<&mut Queue> {
-        self.keys.get_mut(key)?.iter_mut().find(|(other, _)| *other == db).map(|(_, queue)| queue)
-    }
-
-    /// Every key that somebody waits for (FLUSHALL, SWAPDB, DEBUG).
+    /// Every key on which a client is blocked (FLUSHALL, SWAPDB, DEBUG).
     pub fn keys(&self) -> impl Iterator<Item = (DbIndex, &[u8])> {
-        self.keys.iter().flat_map(|(key, queues)| queues.iter().map(|(db, _)| (*db, &**key)))
+        self.keys.keys()
     }
 }
 
@@ -323,11 +322,22 @@ mod tests {
 
     const DB: DbIndex = DbIndex(0);
 
+    fn key(name: &str) -> Key<'_> {
+        crate::ShardMap::new(1).key(name.as_bytes())
+    }
+
     fn entry(client: u64, lane: Lane, awaited: &str, destination: Option<&str>) -> Arc<WaitEntry> {
-        let keys =
-            WaitKeys::new(ShardMap::new(1), awaited.split(' ').map(str::as_bytes), destination.map(str::as_bytes));
-        let owner = WaitOwner { client: Weak::<()>::new(), row: 0 };
-        WaitEntry::new(client, 0, owner, DB, OwnedArgs::default(), keys, lane, Proto::Resp2, UnixMillis(0), None, false)
+        let (mut keys, mut words) = (WaitKeys::default(), Vec::new());
+        for name in awaited.split(' ') {
+            keys.add_awaited(words.len(), key(name).hash);
+            words.push(name);
+        }
+        if let Some(name) = destination {
+            keys.add_destination(words.len(), key(name).hash);
+            words.push(name);
+        }
+        let (owner, args) = (WaitOwner { client: Weak::<()>::new(), row: 0 }, OwnedArgs::from_slices(&words));
+        WaitEntry::new(client, 0, owner, DB, args, keys, lane, Proto::Resp2, UnixMillis(0), None, false)
     }
 
     #[test]
@@ -343,15 +353,34 @@ mod tests {
         let mut waiting = Waiting::default();
         let entries =
             [(1, Lane::List), (2, Lane::SortedSet), (3, Lane::List)].map(|(id, lane)| entry(id, lane, "k", None));
-        entries.iter().for_each(|entry| waiting.wait(DB, b"k", entry));
-        assert_eq!(waiting.heads(DB, b"k").map(|head| head.client).collect::<Vec<_>>(), [1, 2]);
-        waiting.leave(DB, b"k", &entries[0]);
-        assert_eq!(entries.each_ref().map(|entry| Some(waiting.after(b"k", entry)?.client)), [Some(3), None, None]);
-        assert!(waiting.has(DB, b"k"));
+        entries.iter().for_each(|entry| waiting.wait(&key("k"), entry));
+        assert_eq!(waiting.heads(DB, &key("k")).map(|head| head.client).collect::<Vec<_>>(), [1, 2]);
+        waiting.leave(&key("k"), &entries[0]);
+        assert_eq!(
+            entries.each_ref().map(|entry| Some(waiting.after(&key("k"), entry)?.client)),
+            [Some(3), None, None]
+        );
+        assert!(waiting.has(DB, &key("k")));
         assert!(entries.iter().all(|entry| entry.end(WaitState::Killed)));
-        assert!(!waiting.has(DB, b"k"));
-        entries.iter().for_each(|entry| waiting.leave(DB, b"k", entry));
+        assert!(!waiting.has(DB, &key("k")));
+        entries.iter().for_each(|entry| waiting.leave(&key("k"), entry));
         assert!(waiting.is_empty());
+    }
+
+    #[test]
+    fn a_client_is_followed_by_the_next_of_its_own_lane() {
+        let lanes =
+            [Lane::Client(0), Lane::Group(0), Lane::Client(1), Lane::Group(u64::MAX), Lane::SortedSet, Lane::List];
+        let entries: Vec<_> = (0..).zip(lanes.repeat(3)).map(|(id, lane)| entry(id, lane, "k", None)).collect();
+        let mut waiting = Waiting::default();
+        entries.iter().for_each(|entry| waiting.wait(&key("k"), entry));
+        assert_eq!(waiting.heads(DB, &key("k")).map(|head| head.client).collect::<Vec<_>>(), [5, 4, 0, 2, 1, 3]);
+        for entry in &entries {
+            let next = Some(entry.client + 6).filter(|next| *next < 18);
+            assert_eq!(waiting.after(&key("k"), entry).map(|next| next.client), next);
+            waiting.leave(&key("k"), entry);
+            assert_eq!(waiting.after(&key("k"), entry).map(|next| next.client), next);
+        }
     }
 
     #[test]
@@ -359,11 +388,11 @@ mod tests {
         let mut waiting = Waiting::default();
         let entries = [("k a", None), ("a k", None), ("k", Some("a")), ("k", None)]
             .map(|(awaited, destination)| entry(1, Lane::List, awaited, destination));
-        entries.iter().chain(&entries).for_each(|entry| waiting.wait(DB, b"k", entry));
+        entries.iter().chain(&entries).for_each(|entry| waiting.wait(&key("k"), entry));
         for (entry, sets) in entries.iter().zip([2, 2, 1, 0]) {
-            assert_eq!(waiting.key_sets(DB, b"k").map_or(0, Iterator::count), sets);
-            waiting.leave(DB, b"k", entry);
-            waiting.leave(DB, b"k", entry);
+            assert_eq!(waiting.key_sets(DB, &key("k")).map_or(0, Iterator::count), sets);
+            waiting.leave(&key("k"), entry);
+            waiting.leave(&key("k"), entry);
         }
     }
 }

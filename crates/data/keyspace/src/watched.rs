@@ -5,15 +5,13 @@
 //! while it holds all watched shards, so that two transactions that watch each other's keys cannot both commit. Clients
 //! that keep copies of keys want to know it, too: see `tracked.rs`.
 
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use smallvec::SmallVec;
-use structures::hash::Map;
-use structures::trim::Trim;
 
-use crate::{DbIndex, Tracked};
+use crate::by_key::ByKey;
+use crate::{DbIndex, Key, Tracked};
 
 /// Raised when any key that its client watches has been touched.
 #[derive(Debug, Default)]
@@ -54,7 +52,7 @@ pub enum After {
 /// The watched keys of one shard.
 #[derive(Default)]
 pub struct Watched {
-    keys: Map<(DbIndex, Box<[u8]>), Watches>,
+    keys: ByKey<Watches>,
     /// How many keys there are, readable without the lock.
     count: Arc<AtomicUsize>,
     /// Keys of which clients keep copies. It stands here because every write asks for both.
@@ -64,10 +62,11 @@ pub struct Watched {
 impl Watched {
     /// The memory of one client's watch of a key.
     pub fn bytes_of(key: &[u8]) -> usize {
-        structures::packed::size_class(key.len()) + structures::hash::slot_bytes::<((DbIndex, Box<[u8]>), Watches)>()
+        structures::packed::size_class(key.len()) + ByKey::<Watches>::ENTRY_BYTES
     }
 
     /// Whether nobody watches anything here.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
@@ -79,8 +78,8 @@ impl Watched {
 
     /// Registers `flag` with a key. A client that watches a key twice is registered once: false the second time.
     /// `stale`: the key is there, but its time has come.
-    pub fn watch(&mut self, db: DbIndex, key: &[u8], flag: &Arc<WatchFlag>, stale: bool) -> bool {
-        let watches = self.keys.entry((db, key.into())).or_default();
+    pub fn watch(&mut self, db: DbIndex, key: &Key<'_>, flag: &Arc<WatchFlag>, stale: bool) -> bool {
+        let watches = self.keys.get_or_default(db, key);
         let is_new = !watches.iter().any(|w| Arc::ptr_eq(&w.flag, flag));
         if is_new {
             watches.push(Watch { flag: flag.clone(), stale });
@@ -90,26 +89,26 @@ impl Watched {
     }
 
     /// Whether the key's time had come already when this client began to watch it, or what stands there now.
-    pub fn is_stale(&self, db: DbIndex, key: &[u8], flag: &Arc<WatchFlag>) -> bool {
-        let watches = self.keys.get(&(db, key.into()));
+    pub fn is_stale(&self, db: DbIndex, key: &Key<'_>, flag: &Arc<WatchFlag>) -> bool {
+        let watches = self.keys.get(db, key);
         watches.into_iter().flatten().any(|w| w.stale && Arc::ptr_eq(&w.flag, flag))
     }
 
     /// Forgets a registration.
-    pub fn unwatch(&mut self, db: DbIndex, key: &[u8], flag: &Arc<WatchFlag>) {
-        if let Entry::Occupied(mut watches) = self.keys.entry((db, key.into())) {
-            watches.get_mut().retain(|w| !Arc::ptr_eq(&w.flag, flag));
-            if watches.get().is_empty() {
-                watches.remove();
-                self.keys.trim();
+    pub fn unwatch(&mut self, db: DbIndex, key: &Key<'_>, flag: &Arc<WatchFlag>) {
+        self.keys.retain_one(db, key, |watches| {
+            if let Some(at) = watches.iter().position(|w| Arc::ptr_eq(&w.flag, flag)) {
+                watches.swap_remove(at);
             }
-        }
+            !watches.is_empty()
+        });
         self.count.store(self.keys.len(), Ordering::Relaxed);
     }
 
     /// Raises the flags of everybody who watches this key, which `exists` or not after the change.
-    pub fn touch(&mut self, db: DbIndex, key: &[u8], exists: bool) {
-        for watch in self.keys.get_mut(&(db, key.into())).into_iter().flatten() {
+    pub fn touch(&mut self, db: DbIndex, key: &Key<'_>, exists: bool) {
+        let Some(watches) = self.keys.get_mut(db, key) else { return };
+        for watch in watches {
             if watch.stale && !exists {
                 watch.stale = false;
             } else {
@@ -121,8 +120,8 @@ impl Watched {
     /// Raises the flags of watched keys after FLUSHDB or SWAPDB. `what` tells of a key whether it was there, and what
     /// is there now; `None` when its database was not concerned.
     pub fn touch_all(&mut self, mut what: impl FnMut(DbIndex, &[u8]) -> Option<(bool, After)>) {
-        for ((db, key), watches) in &mut self.keys {
-            let Some((was, after)) = what(*db, key) else { continue };
+        for (db, key, watches) in self.keys.iter_mut() {
+            let Some((was, after)) = what(db, key) else { continue };
             if !was && after == After::Gone {
                 continue;
             }
@@ -144,17 +143,17 @@ mod tests {
 
     #[test]
     fn a_touch_raises_only_the_flags_of_its_key() {
-        let mut watched = Watched::default();
+        let (mut watched, key) = (Watched::default(), crate::ShardMap::new(1).key(b"k"));
         let (a, b) = (Arc::new(WatchFlag::default()), Arc::new(WatchFlag::default()));
-        watched.watch(DbIndex(0), b"k", &a, false);
-        watched.watch(DbIndex(0), b"k", &a, false);
-        watched.watch(DbIndex(1), b"k", &b, false);
-        watched.touch(DbIndex(0), b"k", true);
+        watched.watch(DbIndex(0), &key, &a, false);
+        watched.watch(DbIndex(0), &key, &a, false);
+        watched.watch(DbIndex(1), &key, &b, false);
+        watched.touch(DbIndex(0), &key, true);
         assert!(a.raised() && !b.raised());
-        watched.unwatch(DbIndex(0), b"k", &a);
-        watched.unwatch(DbIndex(1), b"k", &b);
+        watched.unwatch(DbIndex(0), &key, &a);
+        watched.unwatch(DbIndex(1), &key, &b);
         assert!(watched.is_empty());
-        watched.touch(DbIndex(1), b"k", true);
+        watched.touch(DbIndex(1), &key, true);
         assert!(!b.raised());
     }
 }

@@ -162,7 +162,7 @@ fn take_view(executor: &mut Executor<'_>, node: &ClusterNode, view: Arc<View>) {
             continue;
         }
         let Some(entry) = info.wait.lock().clone() else { continue };
-        let Some(key) = entry.keys.awaited().first() else { continue };
+        let Some(key) = entry.awaited().next().map(|key| key.bytes) else { continue };
         let writes = match server.registry.lookup(&entry.args.as_args()) {
             Lookup::Found(id) => server.registry.row(id).has(Flags::WRITE),
             _ => true,

@@ -158,7 +158,7 @@ impl<'a> Plan<'a> {
     fn run_list(&self, control: &Control, list: &[usize], space: &mut Space<'_>, seed: u64) -> Outcome {
         let (server, env) = (self.server, &*control.env_obeying);
         let (mut tallies, mut notable, mut has_failed) = (Vec::<(RowId, Tally)>::new(), Vec::new(), false);
-        let part = Part::run(space, &server.quiet, seed, |part| {
+        let part = Part::run(space, &server.quiet, seed, list.len(), |part| {
             let (mut start, mut spent) = (server.engine.clock().nanos(), 0);
             for chunk in list.chunks(PREFETCHED) {
                 self.prefetch(chunk, part.space());

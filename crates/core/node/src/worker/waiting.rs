@@ -238,8 +238,8 @@ pub fn sweep(executor: &mut Executor<'_>) {
     }
     let map = executor.server.engine.map;
     let engine = executor.lease.engine();
-    let with = |name: &[u8], f: &mut dyn FnMut(&mut keyspace::Shard)| {
-        let id = map.of_key(name);
+    let with = |hash: u64, f: &mut dyn FnMut(&mut keyspace::Shard)| {
+        let id = map.of(hash);
         match engine.shards.try_acquire(&[id], None) {
             Ok(mut held) => held.get_mut(id).map(f).is_some(),
             Err(_) => false,
@@ -248,14 +248,14 @@ pub fn sweep(executor: &mut Executor<'_>) {
     executor.lease.drop_shards();
     executor.pending.tombstones.retain(|entry| {
         let mut all = true;
-        for name in entry.keys.awaited() {
-            all &= with(name, &mut |shard| shard.waiting.leave(entry.db, name, entry));
+        for key in entry.awaited() {
+            all &= with(key.hash, &mut |shard| shard.waiting.leave(&key, entry));
         }
         !all
     });
     executor.pending.stale_watches.retain_mut(|set| {
         let flag = &set.flag;
-        set.keys.retain(|key| !with(&key.name, &mut |shard| shard.watched.unwatch(key.db, &key.name, flag)));
+        set.keys.retain(|key| !with(key.hash, &mut |shard| shard.watched.unwatch(key.db, &key.key(), flag)));
         !set.keys.is_empty()
     });
     executor.lease.release();

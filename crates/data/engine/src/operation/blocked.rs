@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use command::row::{Flags, Group, Row};
-use keyspace::{DbIndex, Lookup, WaitEntry, WaitState, Waiting};
+use keyspace::{DbIndex, Key, Lookup, WaitEntry, WaitState, Waiting};
 use resp::reply::Reply;
 use smallvec::SmallVec;
 
@@ -24,7 +24,7 @@ impl Operation<'_> {
         let mut next = 0;
         while let Some((db, name)) = self.scratch.ready.get_mut(next).map(|(db, name)| (*db, std::mem::take(name))) {
             next += 1;
-            self.serve_key(db, &name, hooks, end);
+            self.serve_key(db, &self.space.map().key(&name), hooks, end);
         }
         // Clients that stay blocked may have deleted expired keys.
         let own = self.append(hooks);
@@ -37,38 +37,39 @@ impl Operation<'_> {
         self.space.now = now;
     }
 
-    fn serve_key(&mut self, db: DbIndex, name: &[u8], hooks: &mut dyn Hooks, end: &mut Option<u64>) {
-        let Some(waiting) = self.waiting(name) else { return };
+    fn serve_key(&mut self, db: DbIndex, key: &Key<'_>, hooks: &mut dyn Hooks, end: &mut Option<u64>) {
+        let Some(waiting) = self.waiting(key) else { return };
         // The client that has blocked first is the last.
-        let mut heads: SmallVec<[Arc<WaitEntry>; 4]> = waiting.heads(db, name).cloned().collect();
+        let mut heads = SmallVec::<[Arc<WaitEntry>; 4]>::new();
+        waiting.heads(db, key).for_each(|head| heads.push(head.clone()));
         heads.sort_unstable_by_key(|head| std::cmp::Reverse(head.number()));
         while let Some(waiter) = heads.pop() {
-            if waiter.is_waiting() && self.serve_client(&waiter, name, hooks, end).is_break() {
+            if waiter.is_waiting() && self.serve_client(&waiter, key, hooks, end).is_break() {
                 continue;
             }
-            let Some(waiting) = self.waiting(name) else { return };
+            let Some(waiting) = self.waiting(key) else { return };
             if !waiter.is_waiting() {
-                waiting.leave(db, name, &waiter);
+                waiting.leave(key, &waiter);
             }
-            if let Some(next) = waiting.after(name, &waiter) {
+            if let Some(next) = waiting.after(key, &waiter) {
                 heads.insert(heads.partition_point(|head| head.number() > next.number()), next.clone());
             }
         }
     }
 
-    /// Breaks if the key has nothing for the client's lane.
+    /// Breaks if the key has nothing for the client's lane. A client that is served leaves the queues of its other keys.
     fn serve_client(
         &mut self,
         waiter: &Arc<WaitEntry>,
-        name: &[u8],
+        key: &Key<'_>,
         hooks: &mut dyn Hooks,
         end: &mut Option<u64>,
     ) -> ControlFlow<()> {
         let Some(admitted) = hooks.admit(waiter) else { return ControlFlow::Continue(()) };
         self.space.select(waiter.db);
         // An expired key is left to the next command that reads it.
-        let kind = self.space.glance(&self.space.key(name)).map(|view| view.type_name());
-        let may_have_migrated = kind.is_none() && hooks.may_have_migrated(name);
+        let kind = self.space.glance(key).map(|view| view.type_name());
+        let may_have_migrated = kind.is_none() && hooks.may_have_migrated(key.bytes);
         if !may_have_migrated && !serves(admitted.row, kind) {
             return ControlFlow::Break(());
         }
@@ -86,9 +87,9 @@ impl Operation<'_> {
             waiter.release();
             return ControlFlow::Break(());
         }
-        for name in waiter.keys.awaited() {
-            if let Some(waiting) = self.waiting(name) {
-                waiting.leave(waiter.db, name, waiter);
+        for other in waiter.awaited().filter(|other| other.hash != key.hash || other.bytes != key.bytes) {
+            if let Some(waiting) = self.waiting(&other) {
+                waiting.leave(&other, waiter);
             }
         }
         let own = self.append(hooks);
@@ -103,15 +104,16 @@ impl Operation<'_> {
     }
 
     /// The blocked clients of a key's shard, if that is locked.
-    pub(super) fn waiting(&mut self, name: &[u8]) -> Option<&mut Waiting> {
-        let id = self.space.map().of_key(name);
+    #[inline]
+    pub(super) fn waiting(&mut self, key: &Key<'_>) -> Option<&mut Waiting> {
+        let id = self.space.map().of(key.hash);
         self.space.shard_mut(id).map(|shard| &mut shard.waiting)
     }
 
     /// Whether all keys of a client are locked, and none is held by a script. Writes make sure of that before they run. Expiry and
     /// eviction do not, but they can only end a wait with an error, for which the client needs no place in the queue.
     fn has_keys_of(&self, waiter: &WaitEntry) -> bool {
-        waiter.keys.hashes().iter().all(|&hash| {
+        waiter.hashes().all(|hash| {
             self.space.shard_ref(self.space.map().of(hash)).is_some_and(|shard| shard.kept.keeper(hash).is_none())
         })
     }

@@ -5,7 +5,7 @@
 
 use command::context::Random;
 use command::effects::Event;
-use keyspace::{Changes, Groups, Space, SpaceStats, Undo};
+use keyspace::{Changes, Space, SpaceStats, Undo};
 use resp::reply::Reply;
 use value::Value;
 
@@ -32,14 +32,21 @@ pub struct RunningPart<'p> {
 }
 
 impl Part {
-    /// Runs the commands of a part. No client may be blocked in `space`, and `sink` must have no reader.
-    pub fn run(space: &mut Space<'_>, sink: &dyn Sink, seed: u64, commands: impl FnOnce(&mut RunningPart<'_>)) -> Part {
+    /// Runs the `count` commands of a part. No client may be blocked in `space`, and `sink` must have no reader.
+    pub fn run(
+        space: &mut Space<'_>,
+        sink: &dyn Sink,
+        seed: u64,
+        count: usize,
+        commands: impl FnOnce(&mut RunningPart<'_>),
+    ) -> Part {
         debug_assert!(!sink.is_awake(), "the records of parts would be in no order");
         let (mut part, mut scratch, mut random) = (Part::default(), Scratch::default(), Random::new(seed));
-        let mut events = Vec::new();
+        let (mut events, mut places) = (Vec::new(), Vec::new());
         scratch.open();
+        scratch.undo.iter_mut().for_each(|undo| undo.reserve(count));
         // A view that lives no longer than the scratch.
-        let space = space.divide(Groups::new(space.map(), 1)).remove(0);
+        let space = space.with_index(&mut places);
         let operation = Operation::resume(space, sink, &mut scratch, &mut random);
         let mut running = RunningPart { operation, events: &mut events, reply: Reply::default() };
         commands(&mut running);

@@ -18,7 +18,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     let mut deadlines = 0;
     for info in &connected {
         if let Some(wait) = info.wait.lock().as_ref().filter(|wait| wait.is_waiting()) {
-            let keys = wait.keys.awaited().iter().map(|key| (wait.db.0, key.clone()));
+            let keys = wait.awaited().map(|key| (wait.db.0, key.bytes.to_vec()));
             // Readers in a group are told when it is gone with its stream.
             if wait.args.as_args().at(0).eq_ignore_ascii_case(b"xreadgroup") {
                 awaited_if_gone.extend(keys.clone());

@@ -224,6 +224,24 @@ fn many_movers_are_served_in_order_and_along_their_chains() {
 }
 
 #[test]
+fn a_push_waits_for_the_shard_of_a_key_that_it_reaches_only_through_a_destination() {
+    let (mut node, [mover, popper, pusher]) = start("", [0, 0, 0]);
+    let mut shards = std::collections::BTreeSet::new();
+    let mut keys = (0..).map(|n| format!("key:{n}"));
+    let [source, destination, other] = [(); 3].map(|()| {
+        keys.find(|key| shards.insert(node.server.engine.map.of_key(key.as_bytes()))).expect("there are many shards")
+    });
+    assert_eq!(node.say(mover, &format!("BLMOVE {source} {destination} LEFT LEFT 0")), "");
+    assert_eq!(node.say(popper, &format!("BLPOP {destination} {other} 0")), "");
+    let holder = lock_shard_of(&node, &other);
+    assert_eq!(node.say(pusher, &format!("RPUSH {source} job")), "");
+    drop(holder);
+    node.pass(1);
+    assert_eq!([pusher, mover].map(|client| node.heard(client)), [":1\r\n", "$3\r\njob\r\n"]);
+    assert!(node.heard(popper).ends_with("$3\r\njob\r\n"));
+}
+
+#[test]
 fn a_pop_does_not_lock_the_keys_of_blocked_clients() {
     let (mut node, [mover, popper]) = start("", [0, 1]);
     let own = key_apart_from(&node, "jobs");

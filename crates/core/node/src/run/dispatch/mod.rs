@@ -27,9 +27,8 @@ use crate::run::effects::accounts::{Cost, show_command};
 use crate::run::effects::denials;
 use crate::run::eviction;
 use crate::run::execution::busy::Meanwhile;
-use crate::run::locking::ascending;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
-use crate::run::{Executor, Outcome, Purpose, Ready, Shards, transaction};
+use crate::run::{Executor, Outcome, Purpose, Ready, transaction};
 use crate::server::LogLevel;
 use stats::add;
 
@@ -297,12 +296,7 @@ impl Executor<'_> {
         keys: &[Key<'_>],
     ) -> Result<(), Outcome> {
         let commands = [(ready.row, ready.args)];
-        let map = self.server.engine.map;
-        let mut shards = match (class, keys) {
-            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); 8], 1),
-            (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
-            _ => self.plan(ready.row, class, ready.args),
-        };
+        let mut shards = self.plan_hashed(ready.row, class, ready.args, keys);
         if let Some(rerun) = client.request.rerun() {
             shards.extend(rerun.shards.iter().copied());
             shards.sort_unstable();

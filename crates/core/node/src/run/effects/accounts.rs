@@ -143,7 +143,7 @@ impl Executor<'_> {
         else {
             return;
         };
-        if let Some(slot) = waited.keys.awaited().first().map(|name| Slot::of(name)) {
+        if let Some(slot) = waited.awaited().next().map(|key| Slot::of(key.bytes)) {
             node.stats.request(slot, &waited.args.as_args(), false);
             node.stats.of(slot).add_out(reply as u64);
         }

@@ -119,9 +119,9 @@ impl Hooks for NodeHooks<'_> {
             return;
         };
         let max = self.control.config.clients.tracking_table_max_keys;
-        for name in waiter.keys.awaited() {
-            if let Some(shard) = space.shard_mut(self.server.engine.map.of_key(name)) {
-                self.server.tracker(self.counters).remember_served(&info, name, shard, max);
+        for key in waiter.awaited() {
+            if let Some(shard) = space.shard_mut(self.server.engine.map.of(key.hash)) {
+                self.server.tracker(self.counters).remember_served(&info, key.bytes, shard, max);
             }
         }
     }

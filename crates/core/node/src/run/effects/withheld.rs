@@ -54,21 +54,27 @@ impl Withheld {
     }
 
     /// Counts a command.
+    #[inline]
     pub fn count(&mut self, id: RowId, tally: Tally) {
         self.calls.push((id, tally));
         if self.calls.len() >= FIRST_MERGE.max(2 * self.merged) {
-            // Calls whose durations share a bucket of the latency histogram need not be told apart.
-            let bucket = |(id, tally): &(RowId, Tally)| (id.index(), times::place(tally.nanos / tally.calls));
-            self.calls.sort_by_cached_key(bucket);
-            self.calls.dedup_by(|next, first| {
-                let is_same = bucket(next) == bucket(first);
-                if is_same {
-                    first.1 += next.1;
-                }
-                is_same
-            });
-            self.merged = self.calls.len();
+            self.merge();
         }
+    }
+
+    /// Calls whose durations share a bucket of the latency histogram need not be told apart.
+    #[cold]
+    fn merge(&mut self) {
+        let bucket = |(id, tally): &(RowId, Tally)| (id.index(), times::place(tally.nanos / tally.calls));
+        self.calls.sort_by_cached_key(bucket);
+        self.calls.dedup_by(|next, first| {
+            let is_same = bucket(next) == bucket(first);
+            if is_same {
+                first.1 += next.1;
+            }
+            is_same
+        });
+        self.merged = self.calls.len();
     }
 
     /// Whether another line of `redis.log` may be withheld.

@@ -25,7 +25,7 @@ use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::lease::Scope;
 use engine::operation::{Call as OperationCall, Operation, expiry_policy};
-use keyspace::{Deletion, Lookup as Trace, OnExpired, Space};
+use keyspace::{Deletion, Key, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag};
 
@@ -37,7 +37,7 @@ use crate::handlers::{Bound, Role};
 use crate::run::admission::narrowed;
 use crate::run::effects::accounts::show_command;
 use crate::run::effects::hooks::NodeHooks;
-use crate::run::locking::plan::Cursor;
+use crate::run::locking::plan::{Cursor, Planned};
 use crate::run::waiting::blocking;
 use crate::run::{Executor, Purpose, Ready};
 use crate::server::Server;
@@ -61,6 +61,21 @@ impl Executor<'_> {
         meanwhile: &mut dyn Meanwhile,
     ) {
         self.perform_for(self.op.purpose, client, control, ready, &mut Cursor::default(), meanwhile);
+    }
+
+    /// The same for a call of a script, with the keys that it names.
+    #[inline(always)]
+    pub(super) fn perform_call(
+        &mut self,
+        client: &mut Client,
+        control: &Control,
+        ready: &Ready<'_>,
+        keys: &[Key<'_>],
+        meanwhile: &mut dyn Meanwhile,
+    ) {
+        let request = [Planned { args: ready.args, id: Some(ready.id), role: Role::Alone, keys: (0, keys.len()) }];
+        let purpose = Purpose::Script { obeys: self.obeys() };
+        self.perform_for(purpose, client, control, ready, &mut Cursor::new(&request, keys), meanwhile);
     }
 
     /// The same with its followers. Leaves the cursor at the last command that has run, and returns where its reply
@@ -162,11 +177,11 @@ impl Executor<'_> {
         let sink = self.sink(control);
         // A command that ends its operation needs all shards of it, for blocked clients.
         let is_part = !purpose.is_one_command() && ready.bound.class() == Class::Keys && !row.is(Traits::FOLLOWS_LINKS);
-        let scope = match row.only_key(args) {
+        let scope = match cursor.current_keys() {
             _ if cursor.followers > 0 && purpose == Purpose::Client => Scope::Group,
-            _ if cursor.followers > 0 => Scope::Operation,
-            Some(key) if is_part => Scope::Key(key),
-            _ => Scope::Operation,
+            _ if cursor.followers > 0 || !is_part => Scope::Operation,
+            [key] => Scope::Shard(self.server.engine.map.of(key.hash)),
+            _ => row.only_key(args).map_or(Scope::Operation, Scope::Key),
         };
         if purpose.is_one_command() {
             self.scratch.begin();

@@ -59,7 +59,7 @@ impl Executor<'_> {
 
     /// The keys of the blocked clients that a change of the `fed` keys may serve.
     pub(crate) fn reached_keys<'a>(&'a self, fed: Names<'a>) -> Hashes {
-        self.reached(fed).iter().flat_map(|(_, keys)| keys.hashes()).copied().collect()
+        self.reached(fed).iter().flat_map(|(_, waiter)| waiter.hashes()).collect()
     }
 
     /// The conflict with a long script, other than that of client `me`, that holds one of these keys.

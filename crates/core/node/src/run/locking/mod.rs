@@ -15,12 +15,13 @@ use command::registry::RowId;
 use command::row::{Flags, Row};
 use command::traits::Traits;
 use engine::lease::Taken;
-use keyspace::{DbIndex, ShardId, ShardMap};
+use keyspace::{DbIndex, Key, ShardId, ShardMap};
 use resp::args::Args;
 use session::Client;
 use structures::number;
 
 use self::links::follows_links;
+pub(crate) use self::reach::Widened;
 use crate::run::{Executor, Shards};
 use crate::server::Server;
 
@@ -68,6 +69,17 @@ impl Executor<'_> {
             _ => return self.plan_several(row, class, args),
         };
         Shards::from_buf_and_len([only; 8], 1)
+    }
+
+    /// The same from its hashed `keys`, unless there are none.
+    #[inline(always)]
+    pub(crate) fn plan_hashed(&self, row: &Row, class: Class, args: Args<'_>, keys: &[Key<'_>]) -> Shards {
+        let map = self.server.engine.map;
+        match (class, keys) {
+            (Class::Keys, [key]) => Shards::from_buf_and_len([map.of(key.hash); 8], 1),
+            (Class::Keys, [_, ..]) => ascending(keys.iter().map(|key| map.of(key.hash))),
+            _ => self.plan(row, class, args),
+        }
     }
 
     #[inline(never)]
@@ -174,16 +186,29 @@ impl Executor<'_> {
         let mut is_linked = false;
         self.links(db, commands, |db, linked| is_linked |= server.frozen.holds(db, linked.bytes));
         let reached = self.reached(self.fed_keys(db, commands));
-        is_linked || reached.iter().any(|(db, keys)| keys.all().iter().any(|name| server.frozen.holds(*db, name)))
+        is_linked
+            || reached.iter().any(|(db, waiter)| {
+                waiter.awaited().chain(waiter.destinations()).any(|key| server.frozen.holds(*db, key.bytes))
+            })
     }
 
     fn take_wide(&mut self, client: &mut Client, shards: &mut Shards, commands: &[(&Row, Args<'_>)]) -> Taken {
-        let mut widened = 0;
-        while self.widen_by_links(client.db, shards, commands) || self.widen(client.db, shards, commands) {
-            if widened == 2 {
+        for round in 0.. {
+            let has_links = follows_links(commands) && self.widen_by_links(client.db, shards, commands);
+            let widened = if has_links { Widened::Partly } else { self.widen(client.db, shards, commands) };
+            if widened == Widened::No {
+                break;
+            }
+            if round == 2 {
                 *shards = self.every_shard();
             }
-            widened += 1;
+            if self.lease.try_widen(shards, &mut client.request.attempt) {
+                // No shard was unlocked, so what was found in them still holds.
+                if widened == Widened::Fully {
+                    break;
+                }
+                continue;
+            }
             // The gate is not left: the command has been judged behind it.
             self.lease.drop_shards();
             match self.lease.take(shards, &mut client.request.attempt) {

@@ -6,7 +6,7 @@ use command::registry::{Lookup, RowId};
 use command::row::Row;
 use keyspace::{Key, ShardMap};
 use resp::args::Args;
-use smallvec::SmallVec;
+use smallvec::{Array, SmallVec};
 
 use crate::handlers::Role;
 use crate::server::Server;
@@ -54,7 +54,7 @@ impl<'i> Plan<'i> {
             match row.only_key(args) {
                 _ if !row.accepts(args.len()) => role = Role::Alone,
                 Some(key) => self.keys.push(server.engine.map.key(key)),
-                None if row.has_keys() && self.add_keys(server.engine.map, row, &args) => {}
+                None if row.has_keys() && add_keys(&mut self.keys, server.engine.map, row, &args) => {}
                 None if matches!(role, Role::Data(..)) => role = Role::Alone,
                 None => {}
             }
@@ -78,25 +78,28 @@ impl<'i> Plan<'i> {
         }
     }
 
-    /// Returns whether the request has keys.
-    #[inline(never)]
-    fn add_keys(&mut self, map: ShardMap, row: &Row, args: &Args<'i>) -> bool {
-        let before = self.keys.len();
-        if let Some(indexes) = row.key_indexes(args) {
-            self.keys.reserve(indexes.len());
-            for index in indexes {
-                self.keys.push(map.key(args.at(index)));
-            }
-        } else if let Ok(keys) = row.keys_of(args) {
-            self.keys.extend(keys.iter().map(|at| map.key(args.at(at.index as usize))));
-        }
-        self.keys.len() > before
-    }
-
     /// The position of its first request.
     pub fn cursor(&self) -> Cursor<'_> {
-        Cursor { requests: &self.requests, keys: &self.keys, ..Cursor::default() }
+        Cursor::new(&self.requests, &self.keys)
     }
+}
+
+/// Appends the keys of a request, hashed. Returns whether it has any.
+#[inline(never)]
+pub(crate) fn add_keys<'i, A>(keys: &mut SmallVec<A>, map: ShardMap, row: &Row, args: &Args<'i>) -> bool
+where
+    A: Array<Item = Key<'i>>,
+{
+    let before = keys.len();
+    if let Some(indexes) = row.key_indexes(args) {
+        keys.reserve(indexes.len());
+        for index in indexes {
+            keys.push(map.key(args.at(index)));
+        }
+    } else if let Ok(named) = &row.keys_of(args) {
+        named.iter().for_each(|at| keys.push(map.key(args.at(at.index as usize))));
+    }
+    keys.len() > before
 }
 
 /// A position in a plan. The default is at the end of one, for a command that comes from no pipeline.
@@ -113,6 +116,12 @@ pub struct Cursor<'p> {
 }
 
 impl<'p> Cursor<'p> {
+    /// The position of the first of these requests, whose keys are in `keys`.
+    #[inline(always)]
+    pub(crate) fn new(requests: &'p [Planned<'p>], keys: &'p [Key<'p>]) -> Self {
+        Cursor { requests, keys, ..Cursor::default() }
+    }
+
     /// Goes to the next request.
     #[inline(always)]
     pub fn advance(&mut self) {

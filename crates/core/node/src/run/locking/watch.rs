@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use keyspace::{Key, OnExpired, ShardMap, Watched};
-use session::{Client, WatchedKey};
+use keyspace::{DbIndex, Key, Shard, ShardMap, UnixMillis, Watched};
+use session::{Client, WatchSet, WatchedKey};
 use structures::packed::size_class;
 
 use crate::run::{Executor, Shards};
@@ -16,13 +16,10 @@ pub fn watch(executor: &mut Executor<'_>, client: &mut Client, name: &[u8]) {
     let (map, db) = (executor.server.engine.map, client.db);
     let key = map.key(name);
     let set = client.watch.get_or_insert_with(|| executor.pending.spare_watch.take().unwrap_or_default());
-    let (may_expire, is_expired) = {
-        let mut space = executor.lease.space(db);
-        space.on_expired = OnExpired::Obey;
-        space.glance(&key).map_or((false, false), |view| (view.expire().is_some(), view.is_expired(space.now)))
-    };
-    let shard = executor.lease.shard_mut(map.of(key.hash));
-    if shard.is_some_and(|shard| !shard.watched.watch(db, name, &set.flag, is_expired)) {
+    let now = executor.lease.now();
+    let shard = executor.lease.shard_mut(map.of(key.hash)).expect("WATCH has the shards of its keys");
+    let (may_expire, is_expired) = expiry(shard, db, &key, now);
+    if !shard.watched.watch(db, &key, &set.flag, is_expired) {
         return;
     }
     set.keys.push(WatchedKey { db, name: name.into(), hash: key.hash, may_expire });
@@ -38,7 +35,7 @@ pub fn unwatch(executor: &mut Executor<'_>, client: &mut Client) {
     let (map, flag) = (executor.server.engine.map, &set.flag);
     set.keys.retain(|key| {
         let shard = executor.lease.shard_mut(map.of(key.hash));
-        shard.map(|shard| shard.watched.unwatch(key.db, &key.name, flag)).is_none()
+        shard.map(|shard| shard.watched.unwatch(key.db, &key.key(), flag)).is_none()
     });
     if !set.keys.is_empty() {
         executor.pending.stale_watches.push(*set);
@@ -57,14 +54,26 @@ pub(crate) fn shards(map: ShardMap, client: &Client) -> Shards {
 }
 
 /// Whether a watched key was changed, or has expired since `WATCH`. Their shards are locked.
-pub(crate) fn has_changed(executor: &mut Executor<'_>, client: &Client) -> bool {
+#[inline]
+pub(crate) fn has_changed(executor: &Executor<'_>, client: &Client) -> bool {
     let Some(set) = &client.watch else { return false };
-    let (map, lease) = (executor.server.engine.map, &mut executor.lease);
-    set.flag.raised()
-        || set.keys.iter().filter(|key| key.may_expire).any(|WatchedKey { db, name, hash, .. }| {
-            let is_expired = lease.space(*db).is_expired(&Key::hashed(name, *hash));
-            is_expired && !lease.shard(map.of(*hash)).is_some_and(|shard| shard.watched.is_stale(*db, name, &set.flag))
-        })
+    set.flag.raised() || set.keys.iter().any(|key| key.may_expire && has_expired(executor, key, set))
+}
+
+#[inline(never)]
+fn has_expired(executor: &Executor<'_>, watched: &WatchedKey, set: &WatchSet) -> bool {
+    let (db, key, lease) = (watched.db, watched.key(), &executor.lease);
+    let shard = lease.shard(executor.server.engine.map.of(key.hash)).expect("EXEC has the shards of watched keys");
+    let (_, is_expired) = expiry(shard, db, &key, lease.now());
+    is_expired && !shard.watched.is_stale(db, &key, &set.flag)
+}
+
+/// Whether a key has a TTL, and whether that has passed.
+#[inline]
+fn expiry(shard: &Shard, db: DbIndex, key: &Key<'_>, now: UnixMillis) -> (bool, bool) {
+    // Without keys that expire, the lookup can be skipped.
+    let view = Some(shard.db(db)).filter(|part| part.expires() > 0).and_then(|part| part.get(key));
+    view.map_or((false, false), |view| (view.expire().is_some(), view.is_expired(now)))
 }
 
 /// The memory of one watch.

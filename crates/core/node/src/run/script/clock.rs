@@ -9,6 +9,7 @@
 
 use command::Row;
 use command::traits::Traits;
+use keyspace::Key;
 use script::Ended;
 
 use super::Calls;
@@ -21,15 +22,21 @@ fn reveals_time(row: &Row) -> bool {
 }
 
 impl Calls<'_, '_> {
-    /// The script has taken the shards of this command after its start.
-    pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>) {
-        let (map, me) = (self.executor.server.engine.map, self.client.id());
-        for hash in self.executor.used_keys(self.client.db, ready.row, ready.args) {
-            if let Some(shard) = self.executor.lease.shard_mut(map.of(hash))
+    /// The script may have taken the shards of this command, which names `keys`, after its start.
+    #[inline(always)]
+    pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>, keys: &[Key<'_>]) {
+        let (executor, me, follows) = (&*self.executor, self.client.id(), &mut self.follows);
+        let mut note = |hash: u64| {
+            if let Some(shard) = executor.lease.shard(executor.server.engine.map.of(hash))
+                && shard.last_time > *follows
                 && shard.kept.keeper(hash) != Some(me)
             {
-                self.follows = self.follows.max(shard.last_time);
+                *follows = shard.last_time;
             }
+        };
+        keys.iter().for_each(|key| note(key.hash));
+        if ready.row.is(Traits::FOLLOWS_LINKS) {
+            executor.links(self.client.db, &[(ready.row, ready.args)], |_, linked| note(linked.hash));
         }
     }
 

@@ -35,7 +35,10 @@ impl Calls<'_, '_> {
             let message = e.text();
             return Some(text::call_noperm(message.strip_prefix(b"NOPERM ").unwrap_or(message)));
         }
-        if !obeys && let Some(e) = self.is_elsewhere(control, row, args) {
+        if !obeys
+            && control.cluster.is_some()
+            && let Some(e) = self.is_elsewhere(control, row, args)
+        {
             return Some(e);
         }
         if self.rules.reads_only && (writes || row.has(Flags::MAY_REPLICATE)) {
@@ -56,6 +59,7 @@ impl Calls<'_, '_> {
     }
 
     /// In a cluster: whether the keys are another node's, or not of the slot that the script keeps to.
+    #[inline(never)]
     fn is_elsewhere(&mut self, control: &Control, row: &'static Row, args: Args<'_>) -> Option<Error> {
         let view = control.cluster.as_ref()?;
         if !route::concerns(row) {

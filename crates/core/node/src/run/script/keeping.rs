@@ -136,7 +136,7 @@ impl Calls<'_, '_> {
     }
 
     /// Ends the run if a command needs a key that another script holds, or if this script would hold one that an older waiter has claimed.
-    #[inline]
+    #[inline(always)]
     pub(super) fn check_conflicts(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
         if self.executor.server.busy.queue.is_idle() {
             return Ok(());
@@ -146,6 +146,7 @@ impl Calls<'_, '_> {
         Err(Ended)
     }
 
+    #[cold]
     fn conflict(&self, &Ready { row, args, .. }: &Ready<'_>) -> Option<Conflict> {
         let (executor, me) = (&*self.executor, self.client.id());
         let used = executor.used_keys(self.client.db, row, args);
@@ -210,7 +211,9 @@ impl Calls<'_, '_> {
     /// The commit will serve blocked clients. If another script holds one of their keys, this one runs again after it.
     fn take_for_blocked_clients(&mut self) {
         self.take_all(&self.executor.every_shard());
-        let keys = self.executor.reached_keys(self.executor.scratch.ready().collect());
+        let map = self.executor.server.engine.map;
+        let ready = self.executor.scratch.ready().map(|(db, name)| (db, map.key(name)));
+        let keys = self.executor.reached_keys(ready.collect());
         if let Some(conflict) = self.executor.held_by_script(&keys, self.client.id()) {
             self.begin_again_after(conflict);
         }

@@ -26,14 +26,16 @@ pub mod rules;
 mod shards;
 
 use command::binding::Class;
+use command::registry::Lookup;
 use command::row::Flags;
 use engine::operation::Published;
-use keyspace::DbIndex;
+use keyspace::{DbIndex, Key};
 use resp::args::Args;
 use resp::error::{Error, script as text};
 use resp::reply::Reply;
 use script::{Ended, Habits, Host, Runner};
 use session::{Client, Rerun};
+use smallvec::SmallVec;
 
 use self::client::{Lent, Spare};
 use self::keeping::Keeping;
@@ -45,6 +47,7 @@ use crate::run::admission::asked;
 use crate::run::effects::publication::forward_unsent;
 use crate::run::effects::withheld::Withheld;
 use crate::run::execution::busy::{Meanwhile, Stopwatch};
+use crate::run::locking::plan::add_keys;
 use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
 use stats::add;
@@ -297,22 +300,26 @@ impl<'c, 's> Calls<'c, 's> {
     }
 
     fn run(&mut self, args: Args<'_>) -> Result<(), Ended> {
-        let control = self.executor.control();
-        let Ok(id) = self.executor.find(&args) else {
-            self.refuse(&text::CALL_UNKNOWN);
-            return Ok(());
+        let (server, control) = (self.executor.server, self.executor.control());
+        let id = match server.registry.lookup(&args) {
+            Lookup::Found(id) if server.handlers.has(id) => id,
+            _ => {
+                self.refuse_unknown(&args);
+                return Ok(());
+            }
         };
-        let row = self.executor.server.registry.row(id);
         let ready = self.executor.ready(id, args);
+        let (row, mut keys) = (ready.row, SmallVec::<[Key<'_>; 4]>::new());
         if row.accepts(args.len()) {
-            self.take(&ready)?;
+            match row.only_key(args) {
+                Some(key) => keys.push(server.engine.map.key(key)),
+                None => _ = add_keys(&mut keys, server.engine.map, row, &args),
+            }
+            self.take(&ready, &keys)?;
         }
         if self.is_trial
             && row.has(Flags::WRITE)
-            && matches!(
-                self.executor.server.handlers.bound[id.index()],
-                Bound::Data(_, Class::Global) | Bound::Control(_, Class::Cursor)
-            )
+            && matches!(ready.bound, Bound::Data(_, Class::Global) | Bound::Control(_, Class::Cursor))
         {
             self.refuse(&text::NOT_DEBUGGED);
             return Ok(());
@@ -330,15 +337,25 @@ impl<'c, 's> Calls<'c, 's> {
         }
         let records = self.executor.scratch.records();
         self.client.is_clean &= matches!(ready.bound, Bound::Data(..));
-        self.executor.perform(&mut self.client, &control, &ready, self.meanwhile);
+        self.executor.perform_call(&mut self.client, &control, &ready, &keys, self.meanwhile);
         // Nothing waits in a script: a command that would has answered as after its time.
-        self.client.resume();
+        if self.client.wait().is_some() {
+            self.client.resume();
+        }
         if !self.is_logged {
             self.executor.scratch.withhold(records);
         }
         self.keep_within(control.config.scripting.lua_undo_limit)
     }
 
+    #[cold]
+    fn refuse_unknown(&mut self, args: &Args<'_>) {
+        // The full lookup logs a warning about commands of well-known modules.
+        _ = self.executor.find(args);
+        self.refuse(&text::CALL_UNKNOWN);
+    }
+
+    #[cold]
     fn refuse(&mut self, e: &Error) {
         self.executor.report_error(e.code());
         self.client.out.error(e);

@@ -17,7 +17,7 @@
 use command::binding::Class;
 use command::row::{Flags, Row};
 use command::traits::Traits;
-use keyspace::ShardId;
+use keyspace::{Key, ShardId};
 use resp::args::Args;
 use script::{Ended, Habits};
 use session::{Client, Rerun};
@@ -25,6 +25,7 @@ use session::{Client, Rerun};
 use super::recent::Program;
 use super::{Calls, End};
 use crate::handlers::Bound;
+use crate::run::locking::Widened;
 use crate::run::locking::conflicts::hashes_of;
 use crate::run::{Executor, Ready, Shards};
 use engine::wait_queue::{Cause, Conflict, Resource};
@@ -54,11 +55,12 @@ impl Executor<'_> {
 }
 
 impl Calls<'_, '_> {
-    /// Takes what a command needs and the script does not have yet.
-    pub(super) fn take(&mut self, ready: &Ready<'_>) -> Result<(), Ended> {
-        let Ready { id, row, args, .. } = *ready;
+    /// Takes what a command needs and the script does not have yet. `keys` are those that it names.
+    #[inline(always)]
+    pub(super) fn take(&mut self, ready: &Ready<'_>, keys: &[Key<'_>]) -> Result<(), Ended> {
+        let Ready { row, args, bound, .. } = *ready;
         let server = self.executor.server;
-        let (class, clears) = match server.handlers.bound[id.index()] {
+        let (class, clears) = match bound {
             Bound::Data(_, class) => (class, class == Class::Global && row.has(Flags::WRITE)),
             Bound::Control(_, Class::Free) if row.has_keys() => (Class::Keys, false),
             // It reports on the whole keyspace, and on statistics that a script withholds unless it has the global lock.
@@ -81,20 +83,38 @@ impl Calls<'_, '_> {
         if class != Class::Keys || !server.frozen.is_empty() {
             return self.begin_again(&Shards::new(), true);
         }
-        let mut shards = self.executor.plan(row, class, args);
+        // Most calls name keys of locked shards, in which no client is blocked.
+        let is_at_hand = |key: &Key<'_>| {
+            self.executor.lease.shard(server.engine.map.of(key.hash)).is_some_and(|it| it.waiting.is_empty())
+        };
+        let has_all =
+            !keys.is_empty() && keys.iter().all(is_at_hand) && !self.has_let_go() && !row.is(Traits::FOLLOWS_LINKS);
+        let is_late = !has_all && self.take_shards(ready, keys)?;
+        self.check_conflicts(ready)?;
+        if is_late || self.follows != i64::MIN {
+            self.note_late_keys(ready, keys);
+            self.check_time(ready)?;
+        }
+        if self.keeping.is_some() { self.note_keys(row, &args) } else { Ok(()) }
+    }
+
+    /// Locks the shards of a command, of its links, and of the blocked clients that it may serve. Returns whether its own
+    /// were not held until now.
+    #[inline(never)]
+    fn take_shards(&mut self, &Ready { row, args, .. }: &Ready<'_>, keys: &[Key<'_>]) -> Result<bool, Ended> {
+        let mut shards = self.executor.plan_hashed(row, Class::Keys, args, keys);
         let is_late = self.has_let_go() || !self.executor.lease.covers(&shards);
-        // Most calls name a declared key, on which no client is blocked.
         let needs_more = is_late || row.is(Traits::FOLLOWS_LINKS) || self.executor.is_awaited(&shards);
         while needs_more && !self.has_let_go() {
             if !shards.iter().all(|id| self.executor.lease.extend(*id)) {
-                return self.begin_again(&shards, false);
+                return self.begin_again(&shards, false).map(|()| is_late);
             }
             if self.executor.widen_by_links(self.client.db, &mut shards, &[(row, args)]) {
                 continue;
             }
             // Those who wait for what it writes are served at its end, with all that they need.
             let writes = row.has(Flags::WRITE) || row.has(Flags::MAY_REPLICATE);
-            if !writes || !self.executor.widen(self.client.db, &mut shards, &[(row, args)]) {
+            if !writes || self.executor.widen(self.client.db, &mut shards, &[(row, args)]) == Widened::No {
                 break;
             }
         }
@@ -104,12 +124,7 @@ impl Calls<'_, '_> {
                 self.take_again(&shards)?;
             }
         }
-        self.check_conflicts(ready)?;
-        if is_late || self.follows != i64::MIN {
-            self.note_late_keys(ready);
-            self.check_time(ready)?;
-        }
-        self.note_keys(ready.row, &ready.args)
+        Ok(is_late)
     }
 
     /// What is known of it for the next time that it begins.
@@ -119,6 +134,7 @@ impl Calls<'_, '_> {
         rerun
     }
 
+    #[cold]
     pub(super) fn begin_again(&mut self, lacks: &[ShardId], alone: bool) -> Result<(), Ended> {
         let mut rerun = self.rerun();
         rerun.times += 1;

@@ -19,9 +19,12 @@ pub(crate) fn entry(
     block: &Block,
     space: &Space<'_>,
 ) -> Arc<WaitEntry> {
-    let named = row.keys_of(&args).into_iter().flatten().map(|at| at.index as usize);
-    let destinations = named.filter(|at| !block.keys.contains(at)).map(|at| args.at(at));
-    let keys = WaitKeys::new(space.map(), block.keys.clone().map(|at| args.at(at)), destinations);
+    let mut keys = WaitKeys::default();
+    block.keys.clone().for_each(|at| keys.add_awaited(at, space.key(args.at(at)).hash));
+    if let Ok(named) = &row.keys_of(&args) {
+        let destinations = named.iter().map(|at| at.index as usize).filter(|at| !block.keys.contains(at));
+        destinations.for_each(|at| keys.add_destination(at, space.key(args.at(at)).hash));
+    }
     let replaced = (!block.replaced.is_empty()).then(|| {
         let mut words: Vec<&[u8]> = args.iter().collect();
         block.replaced.iter().for_each(|(at, word)| words[*at] = word);
