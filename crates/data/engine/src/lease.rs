@@ -253,8 +253,8 @@ impl<'e> Lease<'e> {
         is_taken
     }
 
-    /// Makes `ids`, which include the shards of an operation that has not run yet, its shards without unlocking any. Fails
-    /// if one is taken or has waiters; the caller then drops its shards and takes them all in order.
+    /// Makes `ids`, which include the shards of an operation that has not run yet, its shards without unlocking any.
+    /// Fails if one is taken or has waiters; the caller then drops its shards and takes them all in order.
     pub fn try_widen(&mut self, ids: &[ShardId], attempt: &mut Attempt) -> bool {
         if !(ids.iter().all(|id| self.held.lock_ahead(*id).is_some()) && self.held.select(ids)) {
             return false;

@@ -25,8 +25,8 @@
 //!    otherwise two operations, each the head of one shard and wanting the other's, would wait for each other for ever.
 //! 4. A ticket is in at most one FIFO. Whoever fails at another shard than the one it has its [`Turn`] in gives that
 //!    turn up, and the next in line is woken. So nobody reserves a shard while waiting for another.
-//! 5. Sets are taken in ascending order and never waited for while something is held. Shards that are locked ahead for a pipeline,
-//!    or for the blocked clients that a write may serve, are only tried, and never while they have waiters.
+//! 5. Sets are taken in ascending order and never waited for while something is held. Shards that are locked ahead
+//!    for a pipeline, or for the blocked clients of a write, are only tried, and never while they have waiters.
 //!
 //! An operation can thus be passed over again and again only by operations that hold tickets of other shards; the caller bounds that
 //! by sending an operation that was parked a few times through the gate ([`crate::gate`]), where it is alone.

@@ -29,7 +29,7 @@ impl<V> Entry<V> {
     }
 }
 
-/// The hash of a key for a [`HashTable`], which indexes by the low bits. Those are equal for all keys of a shard or slot.
+/// The hash of a key for a [`HashTable`], which indexes by the low bits. All keys of a shard share those.
 #[inline(always)]
 pub(crate) fn table_hash(db: DbIndex, hash: u64) -> u64 {
     hash ^ hash >> 32 ^ u64::from(db.0).wrapping_mul(0x9e37_79b9_7f4a_7c15)

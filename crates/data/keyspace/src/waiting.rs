@@ -233,8 +233,8 @@ impl WaitEntry {
 struct Queue {
     /// By their places.
     clients: BTreeMap<u128, Arc<WaitEntry>>,
-    /// The different sets of several keys among them, by digest. Each is represented by its first client, which may have
-    /// left, and has its number of clients.
+    /// The different sets of several keys among them, by digest. Each is represented by its first client, which
+    /// may have left, and has its number of clients.
     key_sets: BTreeMap<u64, (Arc<WaitEntry>, usize)>,
 }
 
@@ -283,8 +283,8 @@ impl Waiting {
         (*place <= entry.lane_end()).then_some(next)
     }
 
-    /// One client for each different set of keys, of those that are blocked on this key and have other keys too. `None` if
-    /// there is no such client.
+    /// One client for each different set of keys, of those that are blocked on this key and have other keys too.
+    /// `None` if there is no such client.
     #[inline]
     pub fn key_sets<'w>(
         &'w self,

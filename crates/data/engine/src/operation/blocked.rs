@@ -57,7 +57,7 @@ impl Operation<'_> {
         }
     }
 
-    /// Breaks if the key has nothing for the client's lane. A client that is served leaves the queues of its other keys.
+    /// Breaks if the key has nothing for the client's lane. A served client leaves the queues of its other keys.
     fn serve_client(
         &mut self,
         waiter: &Arc<WaitEntry>,

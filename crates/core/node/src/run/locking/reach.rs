@@ -74,8 +74,8 @@ impl Executor<'_> {
         if is_partial { Widened::Partly } else { widened }
     }
 
-    /// One of the blocked clients for each set of keys that a change of the `fed` keys may serve, as far as the locked shards
-    /// show them.
+    /// One of the blocked clients for each set of keys that a change of the `fed` keys may serve, as far as the
+    /// locked shards show them.
     pub(crate) fn reached<'a>(&'a self, mut fed: Names<'a>) -> Vec<(DbIndex, &'a WaitEntry)> {
         let mut all = Vec::new();
         self.reach(&mut fed, usize::MAX, |db, waiter| all.push((db, waiter)));

@@ -25,18 +25,24 @@ impl Calls<'_, '_> {
     /// The script may have taken the shards of this command, which names `keys`, after its start.
     #[inline(always)]
     pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>, keys: &[Key<'_>]) {
-        let (executor, me, follows) = (&*self.executor, self.client.id(), &mut self.follows);
-        let mut note = |hash: u64| {
-            if let Some(shard) = executor.lease.shard(executor.server.engine.map.of(hash))
-                && shard.last_time > *follows
-                && shard.kept.keeper(hash) != Some(me)
-            {
-                *follows = shard.last_time;
-            }
-        };
-        keys.iter().for_each(|key| note(key.hash));
+        for key in keys {
+            self.follows = self.follows_after(key.hash, self.follows);
+        }
         if ready.row.is(Traits::FOLLOWS_LINKS) {
-            executor.links(self.client.db, &[(ready.row, ready.args)], |_, linked| note(linked.hash));
+            let (mut follows, command) = (self.follows, [(ready.row, ready.args)]);
+            self.executor.links(self.client.db, &command, |_, key| follows = self.follows_after(key.hash, follows));
+            self.follows = follows;
+        }
+    }
+
+    /// The later of `follows` and the last commit in a key's shard, unless this script has held the key since.
+    #[inline(always)]
+    fn follows_after(&self, hash: u64, follows: i64) -> i64 {
+        match self.executor.lease.shard(self.executor.server.engine.map.of(hash)) {
+            Some(shard) if shard.last_time > follows && shard.kept.keeper(hash) != Some(self.client.id()) => {
+                shard.last_time
+            }
+            _ => follows,
         }
     }
 

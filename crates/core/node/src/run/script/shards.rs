@@ -98,8 +98,8 @@ impl Calls<'_, '_> {
         if self.keeping.is_some() { self.note_keys(row, &args) } else { Ok(()) }
     }
 
-    /// Locks the shards of a command, of its links, and of the blocked clients that it may serve. Returns whether its own
-    /// were not held until now.
+    /// Locks the shards of a command, of its links, and of the blocked clients that it may serve. Returns whether
+    /// its own were not held until now.
     #[inline(never)]
     fn take_shards(&mut self, &Ready { row, args, .. }: &Ready<'_>, keys: &[Key<'_>]) -> Result<bool, Ended> {
         let mut shards = self.executor.plan_hashed(row, Class::Keys, args, keys);
