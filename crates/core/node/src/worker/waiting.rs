@@ -20,8 +20,15 @@ use crate::run::{Executor, OwnTask};
 
 impl<'s> Worker<'s> {
     /// Registers a client that may have been suspended with whatever will resume it.
+    #[inline]
     pub(super) fn note_wait(&mut self, client: &Client) {
-        let Some(wait) = client.wait() else { return };
+        if let Some(wait) = client.wait() {
+            self.schedule(client, wait);
+        }
+    }
+
+    #[inline(never)]
+    fn schedule(&mut self, client: &Client, wait: &Wait) {
         if let Some(at) = wait.deadline() {
             self.drop_stale_timers();
             self.timers.push(Reverse((at, client.id())));
@@ -225,10 +232,15 @@ pub(crate) fn take_posts(executor: &mut Executor<'_>, client: &mut Client) {
 }
 
 /// Removes what ended waits and ended watches have left in shards. Tries only: what is taken now is swept next time.
+#[inline]
 pub fn sweep(executor: &mut Executor<'_>) {
-    if executor.pending.tombstones.is_empty() && executor.pending.stale_watches.is_empty() {
-        return;
+    if !executor.pending.tombstones.is_empty() || !executor.pending.stale_watches.is_empty() {
+        sweep_shards(executor);
     }
+}
+
+#[inline(never)]
+fn sweep_shards(executor: &mut Executor<'_>) {
     let mut attempt = executor.new_attempt(OwnTask::InPassing);
     if executor.server.engine.gate.global_lock_wanted() {
         return;
@@ -238,8 +250,8 @@ pub fn sweep(executor: &mut Executor<'_>) {
     }
     let map = executor.server.engine.map;
     let engine = executor.lease.engine();
-    let with = |name: &[u8], f: &mut dyn FnMut(&mut keyspace::Shard)| {
-        let id = map.of_key(name);
+    let with = |hash: u64, f: &mut dyn FnMut(&mut keyspace::Shard)| {
+        let id = map.of(hash);
         match engine.shards.try_acquire(&[id], None) {
             Ok(mut held) => held.get_mut(id).map(f).is_some(),
             Err(_) => false,
@@ -248,14 +260,14 @@ pub fn sweep(executor: &mut Executor<'_>) {
     executor.lease.drop_shards();
     executor.pending.tombstones.retain(|entry| {
         let mut all = true;
-        for name in entry.keys.awaited() {
-            all &= with(name, &mut |shard| shard.waiting.leave(entry.db, name, entry));
+        for key in entry.awaited() {
+            all &= with(key.hash, &mut |shard| shard.waiting.leave(&key, entry));
         }
         !all
     });
     executor.pending.stale_watches.retain_mut(|set| {
         let flag = &set.flag;
-        set.keys.retain(|key| !with(&key.name, &mut |shard| shard.watched.unwatch(key.db, &key.name, flag)));
+        set.keys.retain(|key| !with(key.hash, &mut |shard| shard.watched.unwatch(key.db, &key.key(), flag)));
         !set.keys.is_empty()
     });
     executor.lease.release();

@@ -9,6 +9,7 @@
 
 use command::Row;
 use command::traits::Traits;
+use keyspace::Key;
 use script::Ended;
 
 use super::Calls;
@@ -21,15 +22,27 @@ fn reveals_time(row: &Row) -> bool {
 }
 
 impl Calls<'_, '_> {
-    /// The script has taken the shards of this command after its start.
-    pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>) {
-        let (map, me) = (self.executor.server.engine.map, self.client.id());
-        for hash in self.executor.used_keys(self.client.db, ready.row, ready.args) {
-            if let Some(shard) = self.executor.lease.shard_mut(map.of(hash))
-                && shard.kept.keeper(hash) != Some(me)
-            {
-                self.follows = self.follows.max(shard.last_time);
+    /// The script may have taken the shards of this command, which names `keys`, after its start.
+    #[inline(always)]
+    pub(super) fn note_late_keys(&mut self, ready: &Ready<'_>, keys: &[Key<'_>]) {
+        for key in keys {
+            self.follows = self.follows_after(key.hash, self.follows);
+        }
+        if ready.row.is(Traits::FOLLOWS_LINKS) {
+            let (mut follows, command) = (self.follows, [(ready.row, ready.args)]);
+            self.executor.links(self.client.db, &command, |_, key| follows = self.follows_after(key.hash, follows));
+            self.follows = follows;
+        }
+    }
+
+    /// The later of `follows` and the last commit in a key's shard, unless this script has held the key since.
+    #[inline(always)]
+    fn follows_after(&self, hash: u64, follows: i64) -> i64 {
+        match self.executor.lease.shard(self.executor.server.engine.map.of(hash)) {
+            Some(shard) if shard.last_time > follows && shard.kept.keeper(hash) != Some(self.client.id()) => {
+                shard.last_time
             }
+            _ => follows,
         }
     }
 
