@@ -17,6 +17,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use ::aof::annotation::Annotation;
 use ::aof::manifest::Manifest;
@@ -35,6 +36,17 @@ const REMEMBERED: usize = 1000;
 
 /// So many attempts are made to write again what a sync has lost, before a new base is wanted as well.
 const ATTEMPTS: u32 = 3;
+
+/// Identifies an increment among those of all logs: a log can be replaced while a sync of it runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct FileId(u64);
+
+impl FileId {
+    fn unique() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        FileId(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
 
 /// A place in the journal, and the same in the increment that grows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,7 +85,7 @@ pub(super) struct Sync {
     /// What it will have reached.
     to: Mark,
     from: Option<Mark>,
-    file: u64,
+    file: FileId,
     point: Option<Point>,
 }
 
@@ -95,8 +107,8 @@ pub(super) struct Writer {
     file: Box<dyn AppendFile>,
     /// That of `file`, kept between two syncs.
     syncer: Option<Box<dyn Syncer>>,
-    /// How many increments it has opened.
-    files: u64,
+    /// Changes whenever `file` is replaced or emptied.
+    file_id: FileId,
     /// `file` is of a history that is over, and the increment of the new one could not be opened yet.
     pub(super) is_over: bool,
     /// What has been written ends here.
@@ -163,7 +175,7 @@ impl Writer {
             home: config.general.dir.clone(),
             file,
             syncer: None,
-            files: 0,
+            file_id: FileId::unique(),
             is_over: false,
             at,
             whole,
@@ -365,7 +377,7 @@ impl Writer {
 
     /// The increment has nothing yet.
     fn start_empty(&mut self) {
-        self.files += 1;
+        self.file_id = FileId::unique();
         self.syncer = None;
         self.begins = true;
         self.position.next_increment();
@@ -414,12 +426,12 @@ impl Writer {
         self.dirty = false;
         let to = Mark { at: self.at, len: self.whole };
         let syncer = self.syncer.take().map_or_else(|| self.file.syncer(), Ok).inspect_err(|_| self.dirty = true)?;
-        Ok(Sync { syncer, to, from: self.synced, file: self.files, point: self.position.written() })
+        Ok(Sync { syncer, to, from: self.synced, file: self.file_id, point: self.position.written() })
     }
 
     /// A sync has succeeded or failed.
     pub(super) fn end_sync(&mut self, sync: Sync, good: bool, journal: &Arc<Journal>) {
-        let same = sync.file == self.files && sync.from == self.synced;
+        let same = sync.file == self.file_id && sync.from == self.synced;
         match (good, same) {
             (true, true) if self.unsynced != Unsynced::Lost => {
                 self.unsynced = Unsynced::Written;
@@ -439,14 +451,14 @@ impl Writer {
                 self.hold = hold.or(self.hold.take());
             }
             // It was the increment of a history that is over.
-            (false, false) if sync.file != self.files && self.first_base => {}
+            (false, false) if sync.file != self.file_id && self.first_base => {}
             // The other one believed what the system had told this one: nobody knows what is on the disk.
             (false, false) => {
                 self.dirty = true;
                 self.unsynced = Unsynced::Lost;
             }
         }
-        if sync.file == self.files {
+        if sync.file == self.file_id {
             self.syncer = Some(sync.syncer);
         }
     }

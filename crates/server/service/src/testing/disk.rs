@@ -70,6 +70,12 @@ impl MemoryDisk {
         })
     }
 
+    /// The content of the appended file that had the last fsync.
+    #[cfg(test)]
+    pub fn last_synced(&self) -> Vec<u8> {
+        self.2.1.lock().lock().clone()
+    }
+
     /// A file that somebody has written.
     pub fn put(&self, path: &str, bytes: &[u8]) {
         self.0.lock().insert(PathBuf::from(path), Arc::new(Mutex::new(bytes.to_vec())));
@@ -214,7 +220,14 @@ impl AppendFile for Open {
     }
 
     fn syncer(&self) -> Result<Box<dyn Syncer>> {
-        Ok(Box::new(self.2.clone()))
+        Ok(Box::new(Open(self.0.clone(), 0, self.2.clone())))
+    }
+}
+
+impl Syncer for Open {
+    fn sync(&self) -> Result<()> {
+        *self.2.1.lock() = self.0.clone();
+        self.2.sync()
     }
 }
 
@@ -244,9 +257,10 @@ impl ScratchFile for Scratch {
     }
 }
 
-/// The fsync of a file that is appended to or new, and the barrier at which the next one stalls.
+/// The fsync of a file that is appended to or new. It has the barrier at which the next one stalls, and the appended
+/// file that was synced last.
 #[derive(Clone, Default)]
-struct Synced(Arc<Mutex<Option<Arc<Barrier>>>>);
+struct Synced(Arc<Mutex<Option<Arc<Barrier>>>>, Arc<Mutex<Bytes>>);
 
 impl Syncer for Synced {
     fn sync(&self) -> Result<()> {

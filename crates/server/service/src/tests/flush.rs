@@ -119,3 +119,24 @@ fn replicas_get_a_write_before_its_fsync() {
     node.worker(0).after_flush();
     assert_eq!(sendable(&mut node, writer), 5);
 }
+
+#[test]
+fn a_log_that_replaces_another_during_its_fsync_syncs_its_own_file() {
+    let mut node = start("everysec");
+    let (server, disk, writer) = (node.server, node.disk.clone(), node.connect());
+    let (aof, config) = (&server.persistence.aof, server.control.load().config.clone());
+    node.say(writer, "SET before v");
+    aof.write_ahead(&config);
+    disk.while_fsync_stalls(
+        || aof.sync().expect("the disk works"),
+        || {
+            aof.finish(&config);
+            aof.begin(&config);
+            aof.catch_up();
+        },
+    );
+    node.say(writer, "SET after v");
+    aof.write_and_sync(&config).expect("the disk works");
+    let synced = String::from_utf8_lossy(&disk.last_synced()).into_owned();
+    assert!(synced.contains("after") && !synced.contains("before"), "{synced}");
+}
