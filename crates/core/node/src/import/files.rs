@@ -19,7 +19,7 @@ use script::Library;
 use value::Limits;
 
 use super::{Replay, inherit_origin};
-use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::busy::OtherClients;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
 
@@ -76,14 +76,14 @@ pub struct Files<'c, 's> {
 
 enum Lock<'c> {
     /// A command holds the global lock. The other clients of its thread are served while a long script is replayed.
-    Held(&'c mut dyn Meanwhile),
+    Held(&'c mut dyn OtherClients),
     /// It is taken for each piece.
     PerPiece(Arc<Sleeper>, Attempt),
 }
 
 impl<'c, 's> Files<'c, 's> {
     /// For a command that holds the global lock.
-    pub fn in_command(executor: &'c mut Executor<'s>, meanwhile: &'c mut dyn Meanwhile) -> Self {
+    pub fn in_command(executor: &'c mut Executor<'s>, meanwhile: &'c mut dyn OtherClients) -> Self {
         Files { executor, replay: Replay::default(), lock: Lock::Held(meanwhile) }
     }
 

@@ -18,7 +18,7 @@ use crate::run::admission::asked;
 use crate::run::admission::write_check::check_disk;
 use crate::run::effects::accounts::show_command;
 use crate::run::effects::denials;
-use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::busy::OtherClients;
 use crate::run::{Executor, Outcome};
 use crate::server::Server;
 
@@ -37,7 +37,7 @@ pub(crate) fn execute<'a>(
     client: &mut Client,
     args: Args<'a>,
     following: impl Iterator<Item = Args<'a>>,
-    meanwhile: &mut dyn Meanwhile,
+    meanwhile: &mut dyn OtherClients,
 ) -> usize {
     let server = executor.server;
     if args.len() > 2 && args.at(0).eq_ignore_ascii_case(b"cluster") && args.at(1).eq_ignore_ascii_case(b"syncslots") {
@@ -164,7 +164,7 @@ fn apply(
     executor: &mut Executor<'_>,
     client: &mut Client,
     resolved: &Resolved<'_>,
-    meanwhile: &mut dyn Meanwhile,
+    meanwhile: &mut dyn OtherClients,
 ) -> Result<(), Stop> {
     let mut result = Ok(());
     resolved.run(executor, client, meanwhile, |_, event| {

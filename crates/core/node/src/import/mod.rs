@@ -37,7 +37,7 @@ use self::resolve::Step;
 pub use self::snapshot::{Snapshot, Staged, flush, inherit_origin};
 use crate::control::Control;
 use crate::handlers::Bound;
-use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::busy::OtherClients;
 use crate::run::locking::conflicts::hashes_of;
 use crate::run::{Executor, Purpose, Shards};
 use crate::server::{LogLevel, Server};
@@ -205,7 +205,7 @@ impl<'a> Resolved<'a> {
         &self,
         executor: &mut Executor<'_>,
         client: &mut Client,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
         report: impl FnMut(&mut Executor<'_>, Event<'a>),
     ) {
         self.begin(executor);
@@ -234,7 +234,7 @@ impl<'a> Resolved<'a> {
         commands: Range<usize>,
         executor: &mut Executor<'_>,
         client: &mut Client,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
         mut report: impl FnMut(&mut Executor<'_>, Event<'a>),
     ) {
         let control = executor.control();
@@ -291,7 +291,7 @@ fn perform<'a>(
     client: &mut Client,
     control: &Control,
     steps: &[(Step, Args<'a>)],
-    meanwhile: &mut dyn Meanwhile,
+    meanwhile: &mut dyn OtherClients,
     report: &mut impl FnMut(&mut Executor<'_>, Event<'a>),
 ) {
     let (mark, start, mut unreported) = (client.out.mark(), client.out.len(), steps.iter().filter_map(command_of));

@@ -11,7 +11,7 @@ use super::{Event, Refused, Renamed, Resolved, Source};
 use crate::handlers::Commands;
 use crate::handlers::bind;
 use crate::run::Executor;
-use crate::run::execution::busy::{Meanwhile, Nobody};
+use crate::run::execution::busy::{NoOtherClients, OtherClients};
 
 /// The position of a replay in its file.
 pub struct Replay {
@@ -37,7 +37,7 @@ impl Replay {
 
     /// Executes one command.
     pub fn execute(&mut self, executor: &mut Executor<'_>, args: Args<'_>) -> Result<(), Refused> {
-        self.execute_beside(executor, args, &mut Nobody)
+        self.execute_beside(executor, args, &mut NoOtherClients)
     }
 
     /// Executes one command on a thread whose clients are served if it is a long script.
@@ -45,7 +45,7 @@ impl Replay {
         &mut self,
         executor: &mut Executor<'_>,
         args: Args<'_>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Refused> {
         let server = executor.server;
         let resolved = Resolved::resolve(server, Source::File, &mut self.renamed, [args]);

@@ -18,7 +18,7 @@ use smallvec::SmallVec;
 use crate::cluster::route;
 use crate::control::Control;
 use crate::run::admission::{limits, may_write, reveals_data};
-use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::busy::OtherClients;
 use crate::run::locking::watch::{self, unwatch};
 use crate::run::locking::{ascending, needs_global_lock};
 use crate::run::script::provisional;
@@ -107,7 +107,7 @@ impl Executor<'_> {
         client: &mut Client,
         control: &Control,
         ready: &Ready<'_>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Outcome> {
         let (start, from) = (self.start_clock(), client.out.len());
         match client.multi.take() {
@@ -132,7 +132,7 @@ impl Executor<'_> {
         client: &mut Client,
         control: &Control,
         multi: &Multi,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Outcome> {
         if multi.is_aborted() {
             discard(self, client);

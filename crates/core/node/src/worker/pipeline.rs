@@ -23,7 +23,7 @@ use crate::run::Executor;
 use crate::run::Pending;
 use crate::run::admission::limits;
 use crate::run::dispatch::busy::answer_busy;
-use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::busy::OtherClients;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
 
 /// How many arguments memory is kept for between requests.
@@ -72,7 +72,7 @@ impl<'w, 's> Others<'w, 's> {
     }
 }
 
-impl Meanwhile for Others<'_, '_> {
+impl OtherClients for Others<'_, '_> {
     fn serve_others(&mut self) {
         let server = self.worker.executor.server;
         let _growth = server.engine.ledger.declare_growth();
@@ -99,7 +99,7 @@ impl Meanwhile for Others<'_, '_> {
 /// Executes the request at the cursor, or imports it if its client is the source of a slot migration. Some of the following requests
 /// may run with it. The cursor is left after the last that has.
 #[inline(always)]
-fn execute(executor: &mut Executor<'_>, client: &mut Client, cursor: &mut Cursor<'_>, others: &mut dyn Meanwhile) {
+fn execute(executor: &mut Executor<'_>, client: &mut Client, cursor: &mut Cursor<'_>, others: &mut dyn OtherClients) {
     if client.info.is(Flag::SlotImport) {
         let following = cursor.requests[1..].iter().map(|next| next.args).take_while(|args| !args.is_empty());
         let imported = migration::execute(executor, client, cursor.requests[0].args, following, others);

@@ -19,7 +19,7 @@ use node::control::{Control, Pause, PauseReason};
 use node::import::{self, Event, Refused, Renamed, Resolved, Source};
 use node::replication::gate;
 use node::run::Executor;
-use node::run::execution::busy::Nobody;
+use node::run::execution::busy::NoOtherClients;
 use node::server::LogLevel;
 use platform::process::Crash;
 use platform::replication_id;
@@ -118,7 +118,7 @@ impl Applier<'_> {
                 commands,
                 &mut self.executor,
                 &mut self.client,
-                &mut Nobody,
+                &mut NoOtherClients,
                 |executor, event| match event {
                     Event::Ran(id, args) if control.config.cluster.slot_stats_enabled => {
                         charge(executor, id, &args, &mut slot)

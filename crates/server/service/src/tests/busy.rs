@@ -35,7 +35,7 @@ fn a_kill_behind_the_last_look_is_heeded_or_refused() {
     let mut long = || {
         let mut watch = Stopwatch::start(&mut executor);
         node.pass(200);
-        assert!(watch.look(&mut executor, &mut Nobody, &About::default));
+        assert!(watch.look(&mut executor, &mut NoOtherClients, &About::default));
         watch
     };
     let mut watch = long();

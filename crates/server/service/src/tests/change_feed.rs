@@ -8,7 +8,7 @@ use keyspace::feed::{Change, Subscriber};
 use keyspace::{DbIndex, Expiry, Shard, UnixMillis, View};
 use newtypes::Slot;
 use node::import::{Renamed, Resolved, Snapshot, Source};
-use node::run::execution::busy::Nobody;
+use node::run::execution::busy::NoOtherClients;
 use node::run::{Executor, OwnTask};
 use node::slot_keys;
 use parking_lot::Mutex;
@@ -215,7 +215,7 @@ fn slot_migration() {
         let mut client = Client::new(Arc::new(ClientInfo::new(99, 0, -1, 0)), true);
         let commands = commands.iter().map(OwnedArgs::as_args);
         let resolved = Resolved::resolve(executor.server, Source::Migration, &mut Renamed::default(), commands);
-        resolved.run(executor, &mut client, &mut Nobody, |_, _| {});
+        resolved.run(executor, &mut client, &mut NoOtherClients, |_, _| {});
         resolved.commit(executor, &mut client);
     });
     it.has_followed();

@@ -6,7 +6,7 @@ use engine::lease::Taken;
 use journal::ReplId;
 use node::import::*;
 use node::run::Executor;
-use node::run::execution::busy::Nobody;
+use node::run::execution::busy::NoOtherClients;
 pub use persistence::load::Refused;
 use resp::args::OwnedArgs;
 use session::{Client, ClientInfo};
@@ -25,7 +25,7 @@ fn import(node: &Node, source: Source, lines: &[&str]) -> (Vec<Refused>, String)
     let commands = commands.iter().map(OwnedArgs::as_args);
     let resolved = Resolved::resolve(server, source, &mut Renamed::default(), commands);
     assert_eq!(resolved.lock(&mut executor, &mut client), Taken::Yes);
-    resolved.run(&mut executor, &mut client, &mut Nobody, |_, event| {
+    resolved.run(&mut executor, &mut client, &mut NoOtherClients, |_, event| {
         if let Event::Refused(_, refusal) = event {
             refusals.push(refusal);
         }

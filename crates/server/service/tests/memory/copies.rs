@@ -7,7 +7,7 @@ use journal::{ReplId, ReplOffset};
 use keyspace::{Account, Db, DbIndex, View};
 use node::import::{Event, Renamed, Resolved, Snapshot, Source};
 use node::run::Executor;
-use node::run::execution::busy::Nobody;
+use node::run::execution::busy::NoOtherClients;
 use persistence::records::{Accesses, Records};
 use resp::args::OwnedArgs;
 use service::testing::{Node, Peer};
@@ -169,7 +169,7 @@ impl<'s> Instance<'s> {
             let commands = [&multi].into_iter().chain(commands).chain([&exec]).map(OwnedArgs::as_args);
             let resolved = Resolved::resolve(server, source, &mut Renamed::default(), commands);
             assert_eq!(resolved.lock(&mut executor, &mut client), Taken::Yes);
-            resolved.run(&mut executor, &mut client, &mut Nobody, |_, event| {
+            resolved.run(&mut executor, &mut client, &mut NoOtherClients, |_, event| {
                 if let Event::Refused(_, refusal) = event {
                     panic!("{refusal:?}");
                 }

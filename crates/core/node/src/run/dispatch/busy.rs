@@ -10,7 +10,7 @@ use crate::handlers::Bound;
 use crate::run::Executor;
 use crate::run::admission::{Admission, Circumstances, judge, reserve};
 use crate::run::effects::denials;
-use crate::run::execution::busy::Nobody;
+use crate::run::execution::busy::NoOtherClients;
 use crate::run::execution::call::Call;
 
 /// Answers a request while an operation runs for long. `executor` is a spare one.
@@ -49,7 +49,7 @@ pub(crate) fn answer_busy(executor: &mut Executor<'_>, client: &mut Client, args
         Bound::Control(id, Class::Free) if row.has(Flags::ALLOW_BUSY) => {
             let handler = executor.controls[id.0].handler;
             let mark = client.out.mark();
-            if let Err(e) = handler.run(Call { executor, client, args, row, meanwhile: &mut Nobody }) {
+            if let Err(e) = handler.run(Call { executor, client, args, row, meanwhile: &mut NoOtherClients }) {
                 executor.note_error(e.code());
                 client.out.truncate(mark);
                 client.out.error(&e);

@@ -26,7 +26,7 @@ use crate::run::admission::{Admission, Circumstances, judge, may_enter, reserve}
 use crate::run::effects::accounts::{Cost, show_command};
 use crate::run::effects::denials;
 use crate::run::eviction;
-use crate::run::execution::busy::Meanwhile;
+use crate::run::execution::busy::OtherClients;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
 use crate::run::{Executor, Outcome, Purpose, Ready, transaction};
 use crate::server::LogLevel;
@@ -34,7 +34,7 @@ use stats::add;
 
 impl Executor<'_> {
     /// Executes the request at the cursor, and its followers. The replies are in the client's output, unless the last one waits.
-    pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) {
+    pub(crate) fn execute(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
         let args = cursor.requests[0].args;
         let debugged = if client.debugs { self.give_to_debugger(client, &args) } else { None };
         match debugged.or_else(|| self::fieldsets::with_names(client.fieldsets.as_deref()?, &args)) {
@@ -47,7 +47,7 @@ impl Executor<'_> {
         }
     }
 
-    fn execute_planned(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) {
+    fn execute_planned(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) {
         let args = cursor.requests[0].args;
         let start = client.out.len();
         let was_replica = client.info.is(Flag::Replica);
@@ -100,7 +100,7 @@ impl Executor<'_> {
         self.server.host.log(LogLevel::Warning, &log_text::primary::replied_to_replica(name, &who));
     }
 
-    fn dispatch(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn Meanwhile) -> Outcome {
+    fn dispatch(&mut self, client: &mut Client, cursor: &mut Cursor<'_>, meanwhile: &mut dyn OtherClients) -> Outcome {
         let Planned { id, args, .. } = cursor.requests[0];
         let id = match self.identify(client, id, &args) {
             Ok(id) => id,
@@ -126,7 +126,7 @@ impl Executor<'_> {
         client: &mut Client,
         ready: &Ready<'c>,
         cursor: &mut Cursor<'c>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Outcome> {
         let Ready { row, args, .. } = *ready;
         let queues = client.multi.is_some() && !runs_in_multi(row);
@@ -253,7 +253,7 @@ impl Executor<'_> {
         ready: &Ready<'c>,
         class: Class,
         cursor: &mut Cursor<'c>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) -> Result<(), Outcome> {
         let Ready { row, bound, .. } = *ready;
         if row.is(Traits::RUNS_SCRIPT)

@@ -21,7 +21,7 @@ use resp::error::{self, Error};
 use session::{Client, Rerun};
 
 use crate::control::Control;
-use crate::run::execution::busy::Nobody;
+use crate::run::execution::busy::NoOtherClients;
 use crate::run::execution::prepare;
 use crate::run::locking::plan::Cursor;
 use crate::run::{Executor, Outcome, Purpose, Ready, Shards};
@@ -60,7 +60,14 @@ impl Executor<'_> {
         let (start, from) = (self.start_clock(), client.out.len());
         let begun = match ready.row.fullname {
             "randomkey" if self.server.engine.map.shards() == 1 || self.lease.global().is_some() => {
-                return self.run_alone(client, control, ready, Class::Cursor, &mut Cursor::default(), &mut Nobody);
+                return self.run_alone(
+                    client,
+                    control,
+                    ready,
+                    Class::Cursor,
+                    &mut Cursor::default(),
+                    &mut NoOtherClients,
+                );
             }
             "randomkey" => {
                 let (engine, db) = (&self.server.engine, client.db);

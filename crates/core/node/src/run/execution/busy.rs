@@ -36,8 +36,8 @@ const STEP_NANOS: u64 = 500_000;
 /// The shortest: a turn in which nobody wants anything takes a few microseconds.
 const SPELL_NANOS: u64 = 100_000;
 
-/// What a running operation may let happen for others.
-pub trait Meanwhile {
+/// The other clients of an event loop, which a long operation serves while it runs.
+pub trait OtherClients {
     /// Serves every other connection of this thread once, without waiting: with what may run beside an operation that has everything.
     fn serve_others(&mut self);
     /// The same with all commands: the operation of `client` has let go of what it does not need. The thread's pending work
@@ -46,9 +46,9 @@ pub trait Meanwhile {
 }
 
 /// For operations of threads that have no connections.
-pub struct Nobody;
+pub struct NoOtherClients;
 
-impl Meanwhile for Nobody {
+impl OtherClients for NoOtherClients {
     fn serve_others(&mut self) {}
     fn run_others(&mut self, _: u64, pending: Pending) -> Pending {
         pending
@@ -125,7 +125,7 @@ impl<'s> Stopwatch<'s> {
     pub fn look(
         &mut self,
         executor: &mut Executor<'s>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
         about: &dyn Fn() -> About,
     ) -> bool {
         let server = self.server;
@@ -158,7 +158,7 @@ impl<'s> Stopwatch<'s> {
     }
 
     /// Lets others be served now.
-    pub fn serve(&mut self, executor: &mut Executor<'s>, meanwhile: &mut dyn Meanwhile) {
+    pub fn serve(&mut self, executor: &mut Executor<'s>, meanwhile: &mut dyn OtherClients) {
         if self.makes_way {
             executor.pending = meanwhile.run_others(executor.op.actor, std::mem::take(&mut executor.pending));
         } else {

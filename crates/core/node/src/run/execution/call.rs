@@ -7,7 +7,7 @@ use resp::args::Args;
 use resp::error::Error;
 use session::{Client, FileInput, SaveFailure};
 
-use super::busy::Meanwhile;
+use super::busy::OtherClients;
 use super::feature_call::{FeatureCall, FeatureHandler};
 use crate::run::Executor;
 use crate::run::waiting::file_input::read_for;
@@ -24,7 +24,7 @@ pub struct Call<'c, 's> {
     /// The command's row.
     pub row: &'static Row,
     /// What it may let happen for others while it runs (see [`super::busy`]).
-    pub meanwhile: &'c mut dyn Meanwhile,
+    pub meanwhile: &'c mut dyn OtherClients,
 }
 
 impl Call<'_, '_> {

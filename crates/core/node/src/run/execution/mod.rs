@@ -29,7 +29,7 @@ use keyspace::{Deletion, Key, Lookup as Trace, OnExpired, Space};
 use resp::args::Args;
 use session::{Client, Flag};
 
-use self::busy::Meanwhile;
+use self::busy::OtherClients;
 use self::call::Call;
 use self::handover::Finished;
 use crate::control::Control;
@@ -58,7 +58,7 @@ impl Executor<'_> {
         client: &mut Client,
         control: &Control,
         ready: &Ready<'_>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) {
         self.perform_for(self.op.purpose, client, control, ready, &mut Cursor::default(), meanwhile);
     }
@@ -71,7 +71,7 @@ impl Executor<'_> {
         control: &Control,
         ready: &Ready<'_>,
         keys: &[Key<'_>],
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) {
         let request = [Planned { args: ready.args, id: Some(ready.id), role: Role::Alone, keys: (0, keys.len()) }];
         let purpose = Purpose::Script { obeys: self.obeys() };
@@ -88,7 +88,7 @@ impl Executor<'_> {
         control: &Control,
         ready: &Ready<'c>,
         cursor: &mut Cursor<'c>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
     ) -> usize {
         debug_assert_eq!(purpose, self.op.purpose);
         let Ready { row, bound, .. } = *ready;

@@ -7,7 +7,7 @@ use command::registry::RowId;
 use resp::args::Args;
 use session::Client;
 
-use super::busy::Meanwhile;
+use super::busy::OtherClients;
 use super::group::observes_each_command;
 use crate::control::Control;
 use crate::handlers::Role;
@@ -29,7 +29,7 @@ impl<'s> Executor<'s> {
         &mut self,
         client: &mut Client,
         commands: &mut dyn Iterator<Item = (RowId, Args<'_>)>,
-        meanwhile: &mut dyn Meanwhile,
+        meanwhile: &mut dyn OtherClients,
         after: &mut After<'_, 's>,
     ) {
         loop {

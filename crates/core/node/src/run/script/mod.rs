@@ -46,7 +46,7 @@ use crate::handlers::Bound;
 use crate::run::admission::asked;
 use crate::run::effects::publication::forward_unsent;
 use crate::run::effects::withheld::Withheld;
-use crate::run::execution::busy::{Meanwhile, Stopwatch};
+use crate::run::execution::busy::{OtherClients, Stopwatch};
 use crate::run::locking::plan::add_keys;
 use crate::run::{Executor, Purpose};
 use crate::server::LogLevel;
@@ -86,7 +86,7 @@ pub struct Rules {
 /// One run of a script.
 pub struct Calls<'c, 's> {
     executor: &'c mut Executor<'s>,
-    meanwhile: &'c mut dyn Meanwhile,
+    meanwhile: &'c mut dyn OtherClients,
     client: Lent,
     rules: Rules,
     habits: &'c Habits,
@@ -143,7 +143,7 @@ impl<'c, 's> Calls<'c, 's> {
         caller: &Client,
         rules: Rules,
         habits: &'c Habits,
-        meanwhile: &'c mut dyn Meanwhile,
+        meanwhile: &'c mut dyn OtherClients,
         about: &'c dyn Fn() -> About,
     ) -> Self {
         let client = executor.scripts.client.lend(caller);
