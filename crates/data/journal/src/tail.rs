@@ -203,7 +203,7 @@ impl Tail {
         Ok(chunk)
     }
 
-    /// Whether [`Tail::trim`] has a block to let go of.
+    /// Whether [`Tail::trim`] would free a block.
     #[inline]
     pub(crate) fn can_trim(&self, limit: ReplOffset, keep: u64) -> bool {
         self.blocks.front().is_some_and(|first| first.end() <= limit.0 && self.end().0 - first.end() > keep)

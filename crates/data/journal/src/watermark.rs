@@ -11,8 +11,8 @@
 //! No lost call: who waits puts itself in the list, publishes the earliest offset waited for, and then looks at the level;
 //! who advances raises the level and then looks at the earliest offset. Both sequentially consistent, so one sees the other.
 //!
-//! Costs: advancing past nobody is an atomic maximum and a load; waiting is a short lock and O(waiters), of which there
-//! are a few for each thread. Neither allocates.
+//! Costs: advancing past no waiter is an atomic maximum and a load; waiting is a short lock and O(waiters), of which
+//! there are a few for each thread. Neither allocates.
 
 use crate::sync::{AtomicU64, Mutex, Ordering};
 use newtypes::ReplOffset;
