@@ -24,7 +24,7 @@ pub struct History {
     pub bases: Vec<Base>,
     /// The logs with their sizes, in the order of offsets.
     pub logs: Vec<(Log, u64)>,
-    /// When it was the shard's writer. A history of format 1 has none.
+    /// When it was the shard's writer. A history of format 1 has none, nor has one whose claim was interrupted.
     pub terms: Vec<Term>,
 }
 
@@ -175,10 +175,12 @@ impl Shard {
     pub(crate) fn chains(&self) -> Vec<Chain<'_>> {
         let (mut chains, ends) = (Vec::new(), self.ends());
         for (id, history) in &self.histories {
+            // A writer stores `parent.json`, its term and its logs in this order, and may stop after the first.
+            let is_format_1 = |it: &History| it.terms.is_empty() && (history.terms.is_empty() || !it.logs.is_empty());
             let successors = self
                 .histories
                 .iter()
-                .filter(|(_, it)| it.terms.is_empty() && it.origin.parents.iter().any(|fork| fork.id == *id));
+                .filter(|(_, it)| is_format_1(it) && it.origin.parents.iter().any(|fork| fork.id == *id));
             let replaced: Vec<_> = successors.map(|(id, it)| (it.origin.began, ends[&**id])).collect();
             let lineage = self.lineage(id);
             for base in self.bases(id) {

@@ -280,6 +280,27 @@ fn a_failover_replaces_a_primary_that_has_restarted_meanwhile() {
 }
 
 #[test]
+fn a_successor_that_stops_before_it_stores_its_term_hides_no_reported_time() {
+    let (bench, mut first) = Bench::new();
+    let mut replica = bench.replica(&first, &Files::default());
+    replica.promote(2);
+    replica.node.archiver.track(bench.now());
+    first.write();
+    bench.run(3, [&mut first]);
+    let reported = Point::Time(first.node.archiver.status().restorable.expect("it is still the writer"));
+    bench.run(2, [&mut replica]);
+    let directory = format!("main/{}/", id(2));
+    bench.store.objects.lock().retain(|key, _| key.strip_prefix(&directory).is_none_or(|name| name == "parent.json"));
+    assert_eq!([reported, Point::Latest].map(|point| bench.follows(point)), [Ok(1), Ok(1)]);
+
+    let position = replica.save();
+    let mut restarted = bench.start(3, &replica.node.files, position, "here");
+    bench.run(40, [&mut restarted]);
+    assert!(restarted.is_writer());
+    assert_eq!([reported, Point::Latest].map(|point| bench.follows(point)), [Ok(1), Ok(3)]);
+}
+
+#[test]
 fn a_replica_reports_that_no_server_archives_its_writes() {
     let (bench, mut first) = Bench::new();
     let mut replica = bench.replica(&first, &Files::default());
