@@ -90,7 +90,8 @@ pub struct Monitor {
     kind: Kind,
     /// The configuration epoch of the current view, and when a view that new was last seen.
     epoch: (u64, u64),
-    hold: Option<Hold>,
+    /// One per leader. Leaders of different epochs can overlap, and their events arrive in any order.
+    holds: Vec<Hold>,
 }
 
 impl Monitor {
@@ -112,7 +113,7 @@ impl Monitor {
             name: shared.settings.name.clone(),
             kind: Kind::Unknown,
             epoch: (0, 0),
-            hold: None,
+            holds: Vec::new(),
             shared,
         }
     }
@@ -123,7 +124,7 @@ impl Monitor {
 
     /// When [`Monitor::tick`] is due.
     pub fn deadline(&self) -> u64 {
-        self.refresh_at().min(self.probes.deadline()).min(self.hold.as_ref().map_or(u64::MAX, |hold| hold.until))
+        self.holds.iter().map(|hold| hold.until).fold(self.refresh_at().min(self.probes.deadline()), u64::min)
     }
 
     fn refresh_at(&self) -> u64 {
@@ -135,7 +136,7 @@ impl Monitor {
     }
 
     pub fn tick(&mut self, now: u64) {
-        if self.hold.take_if(|hold| now >= hold.until).is_some() | self.probes.tick(&mut self.connections, now) {
+        if self.end_holds(|hold| now >= hold.until) | self.probes.tick(&mut self.connections, now) {
             self.publish(now);
         }
         if now < self.refresh_at() {
@@ -144,6 +145,13 @@ impl Monitor {
         } else {
             self.ask(now);
         }
+    }
+
+    /// Returns whether any hold has ended.
+    fn end_holds(&mut self, has_ended: impl Fn(&Hold) -> bool) -> bool {
+        let before = self.holds.len();
+        self.holds.retain(|hold| !has_ended(hold));
+        self.holds.len() < before
     }
 
     pub fn received(&mut self, id: ConnId, bytes: &[u8], now: u64) {
@@ -206,6 +214,10 @@ impl Monitor {
         self.candidates.rotate_left(index % len);
     }
 
+    fn switch_source_to(&mut self, address: &Address) {
+        self.switch_source(self.candidates.iter().position(|known| known == address).unwrap_or(0));
+    }
+
     fn ask(&mut self, now: u64) {
         let source = self.source.unwrap_or_else(|| {
             self.source_since = now;
@@ -259,7 +271,7 @@ impl Monitor {
                 self.accept(view, was_requested, now);
             }
             Relation::Foreign => {
-                self.hold.take_if(|hold| hold.leader == self.candidates[0]);
+                self.holds.retain(|hold| hold.leader != self.candidates[0]);
                 self.fail("it belongs to another deployment; restart the proxy to use that one", now);
             }
             relation if !is_stale && (relation == Relation::Doubtful || view.epoch < self.epoch.0) => {
@@ -300,21 +312,24 @@ impl Monitor {
         }
         (self.identity, self.epoch) = (identity, (epoch, now));
         let source = self.candidates[0].clone();
-        if let Some(hold) = self.hold.as_mut().filter(|hold| topology.nodes[0].address != hold.primary) {
+        let is_promoted = |hold: &Hold| topology.nodes[0].address != hold.primary;
+        for hold in self.holds.iter_mut().filter(|hold| is_promoted(hold)) {
             hold.until = hold.until.min(now + SETTLE_MS);
-        } else {
-            self.hold.take_if(|hold| source == hold.leader && !is_failing_over);
         }
+        let is_aborted = self.end_holds(|hold| hold.leader == source && !is_failing_over && !is_promoted(hold));
         (self.kind, self.failures, self.refreshed_at) = (topology.kind, 0, now);
-        self.poll_at = now + if self.hold.is_some() { 5 * PAUSE_MS } else { POLL_MS };
+        self.poll_at = now + if self.holds.is_empty() { POLL_MS } else { 5 * PAUSE_MS };
         let is_doubted = (was_requested || topology.gap().is_some()) && topology == self.view;
         self.probes.follow(&topology, &mut self.connections);
         self.view = topology;
         self.publish(now);
         self.learn_candidates(&self.shared.topology());
-        let may_be_cut_off = is_doubted && self.hold.is_none() && now >= self.source_since + ROUND_MS;
+        let may_be_cut_off = is_doubted && self.holds.is_empty() && now >= self.source_since + ROUND_MS;
         if may_be_cut_off && self.kind != Kind::Standalone {
             self.switch_source(1);
+        } else if is_aborted && let Some(leader) = self.holds.last().map(|hold| hold.leader.clone()) {
+            // Only its leader knows whether the remaining failover has been aborted too.
+            self.switch_source_to(&leader);
         }
     }
 
@@ -359,10 +374,11 @@ impl Monitor {
         }
         let primary = self.shared.topology().primaries().next().map(|node| node.address.clone());
         if let Some(primary) = primary.filter(|_| channel.as_str() == Some(FAILOVER_BEGINS)) {
-            self.hold = Some(Hold { leader: sentinel.clone(), primary, until: now + HOLD_MS });
+            self.holds.retain(|hold| hold.leader != sentinel);
+            self.holds.push(Hold { leader: sentinel.clone(), primary, until: now + HOLD_MS });
             self.publish(now);
         }
-        self.switch_source(self.candidates.iter().position(|known| *known == sentinel).unwrap_or(0));
+        self.switch_source_to(&sentinel);
         self.ask(now);
     }
 
@@ -390,7 +406,7 @@ impl Monitor {
 
     fn publish(&mut self, now: u64) {
         let (current, mut topology) = (self.shared.topology(), self.probes.apply(&self.view, now));
-        topology.is_held = self.hold.is_some();
+        topology.is_held = !self.holds.is_empty();
         (topology.refused_logins, self.connections.have_refusals_changed) = (self.connections.refusals(), false);
         if *current == topology {
             return;

@@ -144,6 +144,31 @@ fn a_sentinel_failover_holds_requests_until_it_ends_or_is_aborted() {
     }
 }
 
+#[test]
+fn an_aborted_failover_does_not_end_the_hold_of_another_leader() {
+    for (leaders, primary, epoch) in [([22, 21], 2, 1), ([21, 22], 2, 1), ([22, 21], 1, 0), ([21, 22], 1, 0)] {
+        let mut scene = Scene::new("host:21");
+        scene.run(100, |port, command| sentinel(port, command, 1, 0, "master"));
+        let event = crate::link::request(&["message", "+elected-leader", "master group host 1"]);
+        for leader in leaders {
+            scene.monitor.received(scene.listeners[&leader], &event, scene.now);
+        }
+        // Sentinel 21 has given way to 22.
+        scene.run(2000, |port, command| {
+            sentinel(port, command, 1, 0, if port == 22 { "master,failover_in_progress" } else { "master" })
+        });
+        assert!(scene.shared.topology().is_held, "{leaders:?}");
+        scene.run(700, |port, command| {
+            if port == 22 {
+                sentinel(port, command, primary, epoch, "master")
+            } else {
+                sentinel(port, command, 1, 0, "master")
+            }
+        });
+        assert_eq!((scene.primaries(), scene.shared.topology().is_held), (format!("host:{primary}"), false));
+    }
+}
+
 /// The view of another cluster, whose only node has this port.
 fn stranger(port: u16) -> Option<Vec<u8>> {
     bulk(&format!("other host:{port}@0 myself,master - 0 0 9 connected 0-16383"))
