@@ -175,7 +175,9 @@ impl Sentinel {
         }
         let mut servers = group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id));
         let named = servers.find(|server| server.addr.same(primary));
-        let is_other = |server: &Instance| server.foreign || server.is_primary() && group.succession.verdict.is_lost();
+        // A witness that names a lost primary is of this deployment, and its vote is needed to replace that primary.
+        let is_primary_suspect = group.succession.verdict.is_lost() && !self.has_seat(id, hello.runid);
+        let is_other = |server: &Instance| server.foreign || server.is_primary() && is_primary_suspect;
         let Some(server) = heard_on.and_then(|id| self.instances.get(&id)).filter(|i| i.group == id) else {
             return named.is_some_and(|named| !is_other(named));
         };

@@ -129,6 +129,12 @@ impl Sentinel {
         self.witness.witnesses.get(&self.record_name(id)).is_some_and(Record::is_active)
     }
 
+    /// Whether the Sentinel with this run ID is a witness of the group's roster.
+    pub(crate) fn has_seat(&self, id: GroupId, runid: &[u8]) -> bool {
+        let record = self.witness.witnesses.get(&self.record_name(id));
+        record.into_iter().flat_map(Record::seat_names).any(|name| name.as_bytes().starts_with(runid))
+    }
+
     fn servers(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         let group = self.group(id);
         group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id)).filter(|server| !server.foreign)

@@ -90,6 +90,32 @@ fn a_primary_that_has_restarted_twice_is_recognised_by_a_member_of_its_roster() 
     }
 }
 
+/// The primary restarts before the first hellos. Other Sentinels that name it could be those of a new deployment at its address.
+#[test]
+fn witnesses_discover_each_other_while_the_primary_is_stale() {
+    for are_seated in [true, false] {
+        let mut it = Universe::new(3, &patient(), 6).with_servers(1);
+        it.server(1).keys = 100;
+        it.server(2).extra_info =
+            "durability_state:following\r\ndurability_version:1\r\ndurability_member:1\r\n".into();
+        it.start_all();
+        for node in (0..3).filter(|_| are_seated) {
+            let runid = it.sentinel(node, "myid").as_str().expect("a run ID").to_owned();
+            it.server(2).witnesses.push(runid);
+        }
+        let known = |it: &mut Universe| [0, 1, 2].map(|node| it.field(node, "mymaster", "num-other-sentinels"));
+        let all = |count: &str| [count; 3].map(|count| Some(count.to_owned()));
+        it.run(500);
+        assert_eq!(known(&mut it), all("0"));
+        it.server(2).keeps_data = true;
+        it.stop(1);
+        it.server(1).restart_empty();
+        it.run(10_000);
+        assert!(logged(&it, "has restarted without the data of replica"), "{}", it.story());
+        assert_eq!(known(&mut it), all(if are_seated { "2" } else { "0" }), "{}", it.story());
+    }
+}
+
 /// It knows no other Sentinel yet, and believes none that names a stranger. It could fail over alone.
 #[test]
 fn a_new_sentinel_recognises_an_asynchronous_primary_that_has_restarted_twice() {

@@ -62,6 +62,8 @@ pub struct Server {
     pub orders: Vec<String>,
     /// How often a Sentinel has offered to be its witness.
     pub witness_calls: usize,
+    /// The run IDs of the witnesses in the roster that it announces.
+    pub witnesses: Vec<String>,
     /// How often it was sent `CLIENT KILL`.
     pub kills: usize,
     /// It accepts `SLAVEOF NO ONE` and stays a replica.
@@ -103,6 +105,7 @@ impl Server {
             watchers: BTreeMap::new(),
             orders: Vec::new(),
             witness_calls: 0,
+            witnesses: Vec::new(),
             kills: 0,
             stays_replica: false,
             authenticated: Vec::new(),
@@ -327,7 +330,8 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
         ["DURABILITY", "WITNESS", ..] => {
             servers.get_mut(&place).expect("a server").witness_calls += 1;
             let id = "0".repeat(15) + "1";
-            let request = format!("{id}/1/1/1/{id}/1000/{id}//on learn");
+            let seats: Vec<String> = servers[&place].witnesses.iter().map(|name| format!("{name}={id}")).collect();
+            let request = format!("{id}/1/1/1/{id}/1000/{id}/{}/on learn", seats.join(","));
             let request = if words[4].contains("/ON") { Vec::new() } else { request.into_bytes() };
             Value::Array(vec![Value::Bulk(b"following".to_vec()), Value::Integer(1), Value::Bulk(request)])
         }
