@@ -203,7 +203,11 @@ impl World<'_> {
             })
         };
         // A primary also awaits the copies that it was dropping (rule 14), and is not replaced while it compares.
-        let is_primary = |pid: &Pid| self.processes[pid.index()].server().is_some_and(|it| it.is_primary());
+        let primary = self.durable.as_ref().and_then(|watch| watch.rosters.get(&group)).map(|roster| roster.primary);
+        let is_primary = |pid: &Pid| {
+            self.processes[pid.index()].server().is_some_and(|it| it.is_primary())
+                && state_of(*pid).is_some_and(|(_, it)| Some(it.copy) == primary)
+        };
         let members = self.members(group);
         members.iter().all(|pid| state_of(*pid).is_some_and(|(is_unverified, _)| is_unverified))
             && (members.iter().all(awaits) || members.iter().any(|pid| is_primary(pid) && awaits(pid)))
