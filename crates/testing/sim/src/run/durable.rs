@@ -159,10 +159,24 @@ impl World<'_> {
 
     /// Whether half of some roster's witnesses have been replaced.
     fn lacks_witnesses(&self) -> bool {
-        self.durable.iter().flat_map(Watch::rosters_in_use).any(|roster| {
-            let retired = roster.witnesses.iter().filter(|seat| self.maintenance.is_retired(&seat.name)).count();
-            retired > 0 && 2 * retired >= roster.witnesses.len()
-        })
+        self.durable.iter().flat_map(Watch::rosters_in_use).any(|roster| self.is_short_without(roster, None))
+    }
+
+    /// Whether half of a roster's witnesses are gone, if the one with the ID `leaving` is replaced too.
+    fn is_short_without(&self, roster: &Roster, leaving: Option<&str>) -> bool {
+        let is_gone = |name: &str| self.maintenance.is_retired(name) || leaving.is_some_and(|id| name.starts_with(id));
+        let gone = roster.witnesses.iter().filter(|seat| is_gone(&seat.name)).count();
+        gone > 0 && 2 * gone >= roster.witnesses.len()
+    }
+
+    /// Whether replacing this witness would take the majority from a roster that still lists a wiped copy. That copy could neither
+    /// be dropped nor resign (rule 11).
+    pub(super) fn is_needed_for_drop(&self, witness: &str) -> bool {
+        let Some(watch) = &self.durable else { return false };
+        let exists = |copy: &CopyId| watch.copies.values().any(|(_, it, _)| it == copy);
+        watch
+            .rosters_in_use()
+            .any(|roster| !roster.members.iter().all(exists) && self.is_short_without(roster, Some(witness)))
     }
 
     /// Whether a fault is skipped, because it could take a group's last complete copy or find it without witnesses.

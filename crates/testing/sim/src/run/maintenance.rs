@@ -125,11 +125,15 @@ impl World<'_> {
             return;
         }
         let config = self.first_paper(primary, self.sentinels);
-        let process = &mut self.processes[self.servers + (draw >> 1) as usize % self.sentinels];
-        let pid = process.pid;
-        let Some(sentinel) = process.sentinel_mut() else { return };
-        let id = sentinel.ask(&["SENTINEL", "MYID"], &mut self.u);
-        self.maintenance.retired.extend(id.lines().nth(1).map(|id| (pid, id.to_owned())));
+        let pid = self.processes[self.servers + (draw >> 1) as usize % self.sentinels].pid;
+        let Some(sentinel) = self.processes[pid.index()].sentinel_mut() else { return };
+        let reply = sentinel.ask(&["SENTINEL", "MYID"], &mut self.u);
+        let id = reply.lines().nth(1);
+        if id.is_some_and(|id| self.is_needed_for_drop(id)) {
+            return;
+        }
+        self.maintenance.retired.extend(id.map(|id| (pid, id.to_owned())));
+        let process = &mut self.processes[pid.index()];
         process.stop(true, &mut self.u);
         if draw & 1 == 1 {
             process.disk.wipe(&[]);
