@@ -27,8 +27,8 @@ pub(super) struct Maintenance {
     delayed: BTreeMap<usize, (Pid, Image)>,
     /// The machines that were replaced, with their former Sentinel or node IDs.
     retired: Vec<(Pid, String)>,
-    /// New cluster nodes, and the shards that they have yet to join.
-    joining: BTreeMap<Pid, ShardId>,
+    /// New cluster nodes, the shards that they have yet to join, and the life of the process that they have replaced.
+    joining: BTreeMap<Pid, (ShardId, u32)>,
 }
 
 impl Maintenance {
@@ -154,7 +154,7 @@ impl World<'_> {
         let process = &mut self.processes[pid.index()];
         if let Some(view) = process.server().and_then(view_of) {
             self.maintenance.retired.push((pid, view.me().id.to_string()));
-            self.maintenance.joining.insert(pid, view.me().shard);
+            self.maintenance.joining.insert(pid, (view.me().shard, process.life));
         }
         process.stop(true, &mut self.u);
         process.disk.wipe(&[CONFIG]);
@@ -174,14 +174,17 @@ impl World<'_> {
                 self.order(*pid, &["CLUSTER", "FORGET", &name]);
             }
         }
-        for (pid, shard) in self.maintenance.joining.clone() {
+        for (pid, (shard, replaced_life)) in self.maintenance.joining.clone() {
             let primary = views.iter().find(|(_, view)| view.me().is_primary && view.me().shard == shard);
             let (Some(own), Some((primary, theirs))) = (views.get(&pid), primary) else { continue };
-            if !own.me().is_primary {
+            let is_known = views.iter().any(|(other, view)| *other != pid && view.find(&own.me().id).is_some());
+            // A node repeats an incomplete handshake only until it restarts. After that it might have been forgotten on purpose.
+            let has_restarted = self.processes[pid.index()].life > replaced_life + 1;
+            if !own.me().is_primary && is_known {
                 self.maintenance.joining.remove(&pid);
-            } else if own.find(&theirs.me().id).is_some() {
+            } else if own.me().is_primary && own.find(&theirs.me().id).is_some() {
                 self.order(pid, &["CLUSTER", "REPLICATE", theirs.me().id.as_str()]);
-            } else {
+            } else if own.me().is_primary || has_restarted {
                 self.order(pid, &["CLUSTER", "MEET", &address(*primary).to_string(), &PORT.to_string()]);
             }
         }
