@@ -90,7 +90,7 @@ fn a_primary_that_has_restarted_twice_is_recognised_by_a_member_of_its_roster() 
     }
 }
 
-/// The primary restarts before the first hellos. Other Sentinels that name it could be those of a new deployment at its address.
+/// The primary restarts before the first hellos. Without a seat, a sender might belong to a new deployment.
 #[test]
 fn witnesses_discover_each_other_while_the_primary_is_stale() {
     for are_seated in [true, false] {

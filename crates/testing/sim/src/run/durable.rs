@@ -169,8 +169,8 @@ impl World<'_> {
         gone > 0 && 2 * gone >= roster.witnesses.len()
     }
 
-    /// Whether replacing this witness would take the majority from a roster that still lists a wiped copy. That copy could neither
-    /// be dropped nor resign (rule 11).
+    /// Whether replacing this witness would take the majority from a roster that still lists a wiped copy.
+    /// That copy could neither be dropped nor resign (rule 11).
     pub(super) fn is_needed_for_drop(&self, witness: &str) -> bool {
         let Some(watch) = &self.durable else { return false };
         let exists = |copy: &CopyId| watch.copies.values().any(|(_, it, _)| it == copy);
@@ -201,7 +201,7 @@ impl World<'_> {
         }
     }
 
-    /// Whether each running member of a group has restarted, and a comparison needs a copy that no server has any more.
+    /// Whether each running member of a group has restarted, and a comparison needs a copy that is gone.
     fn awaits_lost_copy(&self, group: GroupId) -> bool {
         let state_of = |pid: Pid| {
             let server = self.processes[pid.index()].server()?.server;

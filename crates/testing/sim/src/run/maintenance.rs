@@ -178,7 +178,7 @@ impl World<'_> {
             let primary = views.iter().find(|(_, view)| view.me().is_primary && view.me().shard == shard);
             let (Some(own), Some((primary, theirs))) = (views.get(&pid), primary) else { continue };
             let is_known = views.iter().any(|(other, view)| *other != pid && view.find(&own.me().id).is_some());
-            // A node repeats an incomplete handshake only until it restarts. After that it might have been forgotten on purpose.
+            // A node repeats an incomplete handshake only until it restarts.
             let has_restarted = self.processes[pid.index()].life > replaced_life + 1;
             if !own.me().is_primary && is_known {
                 self.maintenance.joining.remove(&pid);
