@@ -38,6 +38,10 @@ pub mod shared {
     pub const NOT_ADMIN: Error = Error::fixed("NOPERM This needs the right to run ACL SETUSER");
     pub const GATED: Error =
         Error::fixed("LOADING This node cannot confirm that its users are current, and admits only _member");
+    pub const OTHER_USERS: Error = Error::fixed(
+        "ERR The users are not shared yet, and those of this node differ from those of the primary (in a cluster, the \
+         owner of the lowest slot). Send the first change to that node",
+    );
     pub const OTHER_HISTORY: Error = Error::fixed("ERR This node has another replication ID");
     pub const CONTENDED: Error = Error::fixed("TRYAGAIN other changes have come first");
 

@@ -19,7 +19,7 @@ use resp::error::config::shared as error;
 
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
-use super::value::{Value, Version};
+use super::value::{Value, Version, digest};
 
 /// How long an offer waits for its confirmation. It is less than [`protocol::TIMEOUT`].
 const CONFIRM_MS: u64 = 2000;
@@ -133,11 +133,16 @@ fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> 
     }
     let own = shared.value();
     if !own.includes(value.version) {
+        let (base, edited_users) = base.as_deref().map(protocol::split_base).unzip();
         if !takes(&control, &own, &value, base.as_ref()) {
             if value.version < own.version {
                 shared.announcer.repeat();
             }
             return Ok(Taken::No(own.version.stamp()));
+        }
+        // The first table replaces the users of every node, so it must derive from those of this one.
+        if edited_users.flatten().is_some_and(|theirs| digest(&control.users) != theirs) {
+            return Err(error::OTHER_USERS);
         }
         shared.install(executor, value)?;
         // A shared directive may have changed the role.

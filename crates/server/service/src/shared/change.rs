@@ -31,7 +31,7 @@ use super::accept::{self, check_role};
 use super::edit::Edit;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
-use super::value::{MAX_BYTES, Value, Version};
+use super::value::{MAX_BYTES, Value, Version, digest};
 
 /// After so long a change is reported as failed.
 const DEADLINE_MS: u64 = 10_000;
@@ -169,13 +169,22 @@ impl Change {
             if value != *from || !from.is_empty() && from.version.epoch < epoch {
                 value.advance(epoch, executor.server.host.entropy());
             }
-            if value.encode().len() > MAX_BYTES { Err(error::TOO_LARGE) } else { Ok((Arc::new(value), count)) }
+            if value.encode().len() > MAX_BYTES {
+                return Err(error::TOO_LARGE);
+            }
+            let is_first_table = from.users.is_empty() && !value.users.is_empty();
+            Ok((Arc::new(value), count, is_first_table.then(|| digest(&executor.control().users))))
         });
-        let (value, count) = edited.await?;
+        let (value, count, own_users) = edited.await?;
         let now = made.unwrap_or((value.version, count));
         *self.progress.lock() =
             Progress { made: Some(now), may_have_applied: true, has_applied: made.is_some(), ..before.clone() };
-        let published = agreement::publish(self, &nodes.owners, &value, &base.version.stamp()).await;
+        let base = protocol::base(base.version, own_users.as_deref());
+        let published = agreement::publish(self, &nodes.owners, &value, &base).await;
+        if published.as_ref().is_err_and(|why| why.text() == error::OTHER_USERS.text()) {
+            *self.progress.lock() = before;
+            return Err(error::OTHER_USERS);
+        }
         let note = |why: &Error| self.progress.lock().has_applied |= why.code() == b"UNCONFIRMED";
         let Some(results) = published.inspect_err(note)? else {
             *self.progress.lock() = before;

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `REPLCONF shared-config <stamp> for <purpose>` | The value, or an empty string if it has that stamp |
 //! | `SYNCCONFIG <value> [<base>]` | The value's stamp once it is confirmed, or the node's own if it is refused |
+//!
+//! `<base>` is the stamp of the edited value. If that had no users, `:` and the digest of the edited table follow.
 
 use std::time::Duration;
 
@@ -58,6 +60,17 @@ pub(crate) fn is_question(args: &Args<'_>) -> bool {
 
 pub(crate) fn offer(value: &Value, base: Option<&Stamp>) -> Words {
     [b"SYNCCONFIG".to_vec(), value.encode().into_bytes()].into_iter().chain(base.cloned()).collect()
+}
+
+/// The `<base>` of an offer, with the digest of the sender's own users if the change was made to those.
+pub(super) fn base(version: Version, users: Option<&[u8]>) -> Stamp {
+    users.map_or_else(|| version.stamp(), |digest| [&version.stamp()[..], &b":"[..], digest].concat())
+}
+
+/// The stamp and the digest of a [`base`].
+pub(super) fn split_base(base: &[u8]) -> (Stamp, Option<&[u8]>) {
+    let mut parts = base.splitn(2, |byte| *byte == b':');
+    (parts.next().unwrap_or_default().to_vec(), parts.next())
 }
 
 /// Whether this is the error of Redis, Valkey, an earlier release or a node without `shared-config yes`.

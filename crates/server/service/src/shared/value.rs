@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use acl::{DEFAULT_USER, Declared, Misdeclared, Users};
+use acl::{DEFAULT_USER, Declared, Misdeclared, PasswordHash, Users};
 use cluster_driver::agreement::Stamp;
 use command::registry::Registry;
 use config::{Config, Origin, SetError, Update, directives};
@@ -171,6 +171,11 @@ impl Value {
 /// The users as a value holds them.
 pub(super) fn table(users: &Users) -> Vec<Declared> {
     users.iter().map(Declared::of).collect()
+}
+
+/// The SHA-256 of that table, in hexadecimal.
+pub(super) fn digest(users: &Users) -> Vec<u8> {
+    PasswordHash::of(Value { users: table(users), ..Value::default() }.encode().as_bytes()).hex()
 }
 
 /// The main name of a shared directive.

@@ -68,6 +68,22 @@ fn passwords_are_rotated_under_load_while_a_node_is_away() {
 }
 
 #[test]
+fn a_replica_with_other_users_cannot_make_the_first_table() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let primary = Builder::ours().config("requirepass first").shared("member").server();
+    let replica = Builder::ours().shared("member").replica_of(&primary);
+    let reply = replica.run("ACL SETUSER app on >app").to_string();
+    assert!(reply.contains("ERR The users are not shared yet") && !reply.contains("UNCONFIRMED"), "{reply}");
+    assert!(!admits(&primary, "default", "other") && !admits(&primary, "app", "app"));
+
+    primary.connect().expect("ACL SETUSER app on >app", "OK");
+    replica.connect().expect("ACL SETUSER app >second", "OK");
+    assert!(admits(&primary, "app", "second") && !admits(&replica, "default", "other"));
+}
+
+#[test]
 fn hashes_are_in_the_private_state_file_and_nowhere_else() {
     if !is_rubellite("shared-config") {
         return;
