@@ -258,8 +258,9 @@ impl Link {
             }
             State::Ping => {
                 let to_log_in = ["-NOAUTH", "-NOPERM", "-ERR operation not permitted"];
-                // A primary that admits only `_member` so far says that it is loading.
-                let may_be_gated = self.is_member_login(0) && text.starts_with("-LOADING");
+                // A primary that admits only `_member` so far says that it is loading, or in protected mode.
+                let is_protected = &line[usize::from(refused)..] == resp::error::config::shared::MEMBER_ONLY.text();
+                let may_be_gated = self.is_member_login(0) && (text.starts_with("-LOADING") || is_protected);
                 if refused && !may_be_gated && !to_log_in.iter().any(|start| text.starts_with(start)) {
                     return self.fail(log_text::replica::ping_refused(&text), out);
                 }
@@ -604,6 +605,8 @@ mod tests {
         };
         assert!(sent(&["_member a", "second"], "-NOAUTH\r\n-WRONGPASS\r\n").ends_with("second\r\n"));
         assert!(sent(&["_member a"], "+PONG\r\n-WRONGPASS\r\n").contains("REPLCONF"));
+        let denied = String::from_utf8_lossy(resp::error::config::shared::MEMBER_ONLY.text()).into_owned();
+        assert!(sent(&["_member a"], &format!("-{denied}\r\n+OK\r\n")).contains("REPLCONF"));
         assert!(sent(&["_member a"], "-LOADING\r\n+OK\r\n").contains("REPLCONF"));
         assert!(sent(&["_member a"], "-NOAUTH\r\n-WRONGPASS\r\n").contains("'member-password'"));
         assert!(sent(&["second"], "+PONG\r\n-ERR\r\n").contains("'primaryauth'"));

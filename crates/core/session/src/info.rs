@@ -77,6 +77,8 @@ pub enum Flag {
     SlotExport = 1 << 24,
     /// Its peer has closed, and only held replies keep the connection open. `INFO` and `CLIENT LIST` omit it.
     Disconnected = 1 << 25,
+    /// Protected mode would have refused it, and has admitted it so that it can log in as `_member`.
+    MemberOnly = 1 << 26,
 }
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never

@@ -36,6 +36,10 @@ pub mod shared {
     pub const LOCK_OUT: Error =
         Error::fixed("ERR Restricting the default user could lock out other nodes; set member-password on all first");
     pub const NOT_ADMIN: Error = Error::fixed("NOPERM This needs the right to run ACL SETUSER");
+    pub const MEMBER_ONLY: Error = Error::fixed(
+        "DENIED Running in protected mode because the default user has no password. From other hosts, only _member \
+         may log in. From the loopback interface, set a password or run 'CONFIG SET protected-mode no'",
+    );
     pub const GATED: Error =
         Error::fixed("LOADING This node cannot confirm that its users are current, and admits only _member");
     pub const OTHER_USERS: Error = Error::fixed(

@@ -23,7 +23,7 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
         AuthClientsUser::Uri => uris.iter().map(Vec::as_slice).filter(|uri| !uri.contains(&0)).collect(),
     };
     // The client stays connected, because it may be a peer that logs in as `_member`.
-    if login::check(executor.server, &control).is_err() {
+    if login::check(executor.server, &control, client).is_err() {
         return;
     }
     let user = names.iter().find(|name| control.users.named(name).is_some_and(|user| user.on));

@@ -115,8 +115,9 @@ impl<'s> Worker<'s> {
     pub fn accepted(&mut self, token: usize, info: ClientInfo) {
         let control = self.executor.control();
         let info = Arc::new(info);
-        let mut client = Box::new(Client::new(info.clone(), control.users.open()));
-        match limits::admit(self.executor.server, &control, &info) {
+        let admission = limits::admit(self.executor.server, &control, &info);
+        let mut client = Box::new(Client::new(info.clone(), control.users.open() && !info.is(Flag::MemberOnly)));
+        match admission {
             Ok(()) => {
                 add(&self.executor.counters.connections, 1);
                 self.tokens.insert(client.id(), token);

@@ -70,7 +70,7 @@ fn set_db(client: &mut Client, db: DbIndex) {
 /// Lets a client in as a user, or says why not. `verb` is how it asked.
 fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], password: &[u8], verb: &[u8]) -> Done {
     let control = executor.control();
-    let needs_lease = control.users.member_named(user).is_none() && login::check(executor.server, &control)?;
+    let needs_lease = control.users.member_named(user).is_none() && login::check(executor.server, &control, client)?;
     match control.users.authenticate(user, password) {
         Some(_) if !limits::has_room(executor, &client.info, user) => Err(error::client::MAX_CLIENTS_OF_USER),
         Some(id) => {
@@ -134,8 +134,11 @@ fn hello(call: &mut Call<'_, '_>) -> Done {
         authenticate(call.executor, call.client, user, password, call.args.at(0))?;
     }
     if !call.client.auth.is_valid() {
-        let is_gated = call.executor.control().users.is_gated();
-        return Err(if is_gated { error::config::shared::GATED } else { error::client::HELLO_NOAUTH });
+        let control = call.executor.control();
+        if login::is_member_only(&control, call.client) {
+            return Err(error::config::shared::MEMBER_ONLY);
+        }
+        return Err(if control.users.is_gated() { error::config::shared::GATED } else { error::client::HELLO_NOAUTH });
     }
     if let Some(name) = name {
         call.client.info.texts.lock().name = name.to_vec();
@@ -205,7 +208,8 @@ fn reset(call: &mut Call<'_, '_>) -> Done {
     }
     client.info.texts.lock().name.clear();
     executor.server.clients.become_user(client, UserId::DEFAULT, acl::DEFAULT_USER);
-    client.auth.set(executor.control().users.open());
+    let is_open = login::is_open_to(&executor.control(), client);
+    client.auth.set(is_open);
     client.out.status("RESET");
     Ok(())
 }

@@ -157,6 +157,24 @@ fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
 }
 
 #[test]
+fn protected_mode_admits_the_member_from_other_hosts_and_nobody_else() {
+    let (mut node, member) = sharing("protected-mode yes");
+    assert_eq!(run(&mut node, member, "ACL SETUSER app on >app +@all"), OK);
+    let remote = node.connect_to(0, "192.0.2.1:5000");
+    for _ in 0..2 {
+        for line in ["PING", "GET k", "HELLO 3", "AUTH default x", "AUTH app app", "HELLO 3 AUTH app app"] {
+            assert!(node.say(remote, line).starts_with("-DENIED"), "{line}");
+        }
+        assert!(node.say(remote, "AUTH _member wrong").starts_with("-WRONGPASS"));
+        assert_eq!(node.say(remote, "AUTH _member new\r\nSET k v"), OK.repeat(2));
+        assert!(node.say(remote, "AUTH default x").starts_with("-DENIED"));
+        assert_eq!(node.say(remote, "RESET"), "+RESET\r\n");
+    }
+    assert_eq!(run(&mut node, member, "CONFIG SET protected-mode no"), OK);
+    assert_eq!(node.say(remote, "PING"), "+PONG\r\n");
+}
+
+#[test]
 fn the_limit_of_clients_per_user_locks_out_no_node() {
     let (mut node, _) = sharing("maxclients-per-user 1");
     let second = node.connect();

@@ -23,7 +23,7 @@ use keyspace::UnixMillis;
 use resp::error::{self, Error};
 use session::{Client, ClientInfo, ClientKind, Flag, Wait};
 
-use super::reserve;
+use super::{login, reserve};
 use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
 use crate::run::Executor;
@@ -64,8 +64,12 @@ fn refusal_of_address(server: &Server, control: &Control, info: &ClientInfo) -> 
     if most > 0 && server.clients.connected.from_address(address.ip()) >= most {
         return Some(error::client::MAX_CLIENTS_OF_ADDRESS);
     }
-    (control.config.network.protected_mode && control.users.default_user().nopass)
-        .then_some(error::client::PROTECTED_MODE)
+    if !login::is_protected(control) {
+        return None;
+    }
+    let has_member = control.config.security.member_password.is_some();
+    info.set(Flag::MemberOnly, has_member);
+    (!has_member).then_some(error::client::PROTECTED_MODE)
 }
 
 /// Whether there is room for one more client of a user. Whoever has not said who he is counts by his address alone.

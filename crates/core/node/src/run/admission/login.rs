@@ -1,19 +1,37 @@
 //! Logins under `shared-config`, and who may handle `member-password`.
 
-use acl::Users;
 use authority::Verdict;
 use resp::args::OwnedArgs;
 use resp::error::config::shared;
 use resp::error::{self, Error};
-use session::Client;
+use session::{Client, Flag};
 
 use crate::control::Control;
 use crate::server::Server;
 
 /// The error for a command of a client that has not logged in.
 #[cold]
-pub fn required(users: &Users) -> Error {
-    if users.is_gated() && users.default_user().nopass { shared::GATED } else { error::common::NOAUTH }
+pub fn required(control: &Control, client: &Client) -> Error {
+    match &control.users {
+        _ if is_member_only(control, client) => shared::MEMBER_ONLY,
+        users if users.is_gated() && users.default_user().nopass => shared::GATED,
+        _ => error::common::NOAUTH,
+    }
+}
+
+/// Whether protected mode applies to clients on other hosts.
+pub(super) fn is_protected(control: &Control) -> bool {
+    control.config.network.protected_mode && control.users.default_user().nopass
+}
+
+/// Whether protected mode leaves this client no other user than `_member`.
+pub fn is_member_only(control: &Control, client: &Client) -> bool {
+    client.info.is(Flag::MemberOnly) && is_protected(control)
+}
+
+/// Whether this client may be the default user without a login.
+pub fn is_open_to(control: &Control, client: &Client) -> bool {
+    control.users.open() && !is_member_only(control, client)
 }
 
 /// Whether this is a primary under `durability replicated` that another node could have replaced.
@@ -24,8 +42,11 @@ pub fn needs_roster(control: &Control) -> bool {
 
 /// Judges a login as another user than `_member`. Returns whether its reply must wait like that of a read, because a
 /// successor of this primary may have removed the user.
-pub fn check(server: &Server, control: &Control) -> Result<bool, Error> {
+pub fn check(server: &Server, control: &Control, client: &Client) -> Result<bool, Error> {
     let security = &control.config.security;
+    if is_member_only(control, client) {
+        return Err(shared::MEMBER_ONLY);
+    }
     if control.users.is_gated() {
         return Err(shared::GATED);
     }

@@ -7,7 +7,7 @@ pub(crate) mod reserve;
 pub(crate) mod throttle;
 pub(crate) mod write_check;
 
-use acl::{Asked, Denied, User, Users};
+use acl::{Asked, Denied, User};
 use authority::{Reason, Verdict};
 use command::context::Env;
 use command::registry::RowId;
@@ -57,8 +57,8 @@ pub struct Circumstances {
 }
 
 /// Whether a client need not say who it is: it has done so, or everybody is let in.
-pub fn may_enter(users: &Users, client: &Client) -> bool {
-    client.auth.is_valid() || users.open()
+pub fn may_enter(control: &Control, client: &Client) -> bool {
+    client.auth.is_valid() || login::is_open_to(control, client)
 }
 
 /// A command as its user's rights are looked at.
@@ -115,8 +115,8 @@ pub fn judge(
 ) -> Admission {
     use Admission::Refuse;
     let flags = how.flags.unwrap_or(row.flags);
-    if !flags.contains(Flags::NO_AUTH) && !may_enter(&control.users, client) {
-        return Refuse(login::required(&control.users));
+    if !flags.contains(Flags::NO_AUTH) && !may_enter(control, client) {
+        return Refuse(login::required(control, client));
     }
     if row.permit == Some(Permit::Debug)
         && let Err(error) = may_debug(control, client, &args)

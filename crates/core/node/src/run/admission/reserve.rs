@@ -158,7 +158,7 @@ pub(crate) fn check(executor: &mut Executor<'_>, client: &mut Client, id: RowId,
 fn may_run(server: &Server, control: &Control, client: &Client, id: RowId, args: Args<'_>) -> bool {
     let (connected, info, row) = (&server.clients.connected, &*client.info, server.registry.row(id));
     let Some(place @ (Place::Pending | Place::Admin | Place::Peer)) = connected.place(info.id) else { return false };
-    let is_logged_in = may_enter(&control.users, client);
+    let is_logged_in = may_enter(control, client);
     let purpose = purpose(row, &args, is_logged_in);
     if place == Place::Peer && purpose != Purpose::Application || take_regular_place(server, control, info, place) {
         return true;

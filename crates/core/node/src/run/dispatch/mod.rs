@@ -181,7 +181,7 @@ impl Executor<'_> {
                 return Err(Outcome::Done);
             }
             // An unauthenticated client does not learn which commands exist.
-            Err(_) if !may_enter(&self.control().users, client) => {
+            Err(_) if !may_enter(&self.control(), client) => {
                 return Err(self.refuse(client, None, error::common::NOAUTH));
             }
             Err(e) => return Err(self.refuse(client, None, e)),
@@ -192,8 +192,8 @@ impl Executor<'_> {
         {
             return Err(self.refuse(client, Some(id), e));
         }
-        if !row.has(Flags::NO_AUTH) && !may_enter(&self.present().users, client) {
-            let error = login::required(&self.present().users);
+        if !row.has(Flags::NO_AUTH) && !may_enter(self.present(), client) {
+            let error = login::required(self.present(), client);
             return Err(self.refuse(client, Some(id), error));
         }
         if !row.accepts(args.len()) {
