@@ -57,6 +57,8 @@ pub struct Flags {
     pub per_host: bool,
     /// Even a server that replaces another on the same host has a value of its own. It implies `per_host`.
     pub per_process: bool,
+    /// Other nodes connect to the address that it announces, and send `member-password` there.
+    pub announces: bool,
 }
 
 impl Flags {
@@ -72,6 +74,7 @@ impl Flags {
             shared: false,
             per_host: false,
             per_process: false,
+            announces: false,
         }
     }
     pub(crate) const fn immutable(self) -> Flags {
@@ -97,6 +100,9 @@ impl Flags {
     }
     pub(crate) const fn shared(self) -> Flags {
         Flags { shared: true, ..self }
+    }
+    pub(crate) const fn announces(self) -> Flags {
+        Flags { announces: true, ..self }
     }
     pub(crate) const fn per_host(self) -> Flags {
         Flags { per_host: true, ..self }

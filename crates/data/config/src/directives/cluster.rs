@@ -73,7 +73,8 @@ section! {
     /// Kind of endpoint given to clients in redirections and `CLUSTER SLOTS`.
     preferred_endpoint_type: EndpointType = EndpointType::Ip => "cluster-preferred-endpoint-type", choice(), [shared];
     /// IP address announced to other nodes.
-    announce_ip: Option<Vec<u8>> = None => "cluster-announce-ip", optional_text(announced_address), [per_process];
+    announce_ip: Option<Vec<u8>> = None => "cluster-announce-ip", optional_text(announced_address),
+        [per_process, announces];
     /// IPv4 address announced to clients.
     announce_client_ipv4: Option<Vec<u8>> = None => "cluster-announce-client-ipv4", optional_text(ipv4), [per_host];
     /// IPv6 address announced to clients.
@@ -84,15 +85,17 @@ section! {
     announce_human_nodename: Option<Vec<u8>> = None => "cluster-announce-human-nodename", optional_text(node_name),
         [per_host];
     /// Client port announced to other nodes; 0 announces `port`.
-    announce_port: u16 = 0 => "cluster-announce-port", int(0, 65535), [per_process];
+    announce_port: u16 = 0 => "cluster-announce-port", int(0, 65535), [per_process, announces];
     /// TLS port announced to other nodes; 0 announces `tls-port`.
-    announce_tls_port: u16 = 0 => "cluster-announce-tls-port", int(0, 65535), [per_process];
+    announce_tls_port: u16 = 0 => "cluster-announce-tls-port", int(0, 65535), [per_process, announces];
     /// Cluster bus port announced to other nodes; 0 announces the real one.
-    announce_bus_port: u16 = 0 => "cluster-announce-bus-port", int(0, 65535), [per_process];
+    announce_bus_port: u16 = 0 => "cluster-announce-bus-port", int(0, 65535), [per_process, announces];
     /// Port announced to clients; 0 announces the real one.
-    announce_client_port: u16 = 0 => "cluster-announce-client-port", int(0, 65535), [per_process];
+    announce_client_port: u16 = 0 => "cluster-announce-client-port", int(0, 65535),
+        [per_process, announces];
     /// TLS port announced to clients; 0 announces the real one.
-    announce_client_tls_port: u16 = 0 => "cluster-announce-client-tls-port", int(0, 65535), [per_process];
+    announce_client_tls_port: u16 = 0 => "cluster-announce-client-tls-port", int(0, 65535),
+        [per_process, announces];
     /// Addresses (`host:port[@busport]`) to contact while a known node is unreachable, so that nodes find each other after
     /// their addresses change.
     seeds: Vec<Seed> = Vec::new() => "cluster-seeds", seeds(), [per_host];

@@ -115,9 +115,10 @@ section! {
     replica_announced: bool = true => "replica-announced", YES_NO, [per_process];
     /// IP address that this replica announces to its primary.
     replica_announce_ip: Option<Vec<u8>> = None => "replica-announce-ip" | "slave-announce-ip",
-        optional_text(anything), [per_process];
+        optional_text(anything), [per_process, announces];
     /// Port that this replica announces to its primary; 0 announces the real one.
-    replica_announce_port: u16 = 0 => "replica-announce-port" | "slave-announce-port", int(0, 65535), [per_process];
+    replica_announce_port: u16 = 0 => "replica-announce-port" | "slave-announce-port", int(0, 65535),
+        [per_process, announces];
     /// Do not evict on a replica; apply the primary's evictions only.
     replica_ignore_maxmemory: bool = true => "replica-ignore-maxmemory" | "slave-ignore-maxmemory", YES_NO, [shared];
     /// Free the old data in the background at a full sync.

@@ -58,8 +58,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
     let pairs: Vec<(&[u8], &[u8])> =
         (2..call.args.len()).step_by(2).map(|at| (call.args.at(at), call.args.at(at + 1))).collect();
-    let sets_password = |name| config::directives::find(name).is_some_and(|it| it.effect == Effect::Password);
-    if !call.is_resumed() && pairs.iter().any(|(name, _)| sets_password(name)) {
+    let is_guarded =
+        |name| config::directives::find(name).is_some_and(|it| it.effect == Effect::Password || it.flags.announces);
+    if !call.is_resumed() && pairs.iter().any(|(name, _)| is_guarded(name)) {
         login::protect_member(call.executor.server, &control, call.client)?;
     }
     if shared::applies(call) && shared::concerns(pairs.iter().map(|(name, _)| *name))? {

@@ -1,5 +1,6 @@
 //! SUBSCRIBE and its kin, PUBLISH, PUBSUB.
 
+use node::run::admission::login;
 use node::run::effects::publication::{Publication, send_queued};
 use node::run::effects::subscriptions::{confirm, hear_last, index, note};
 use resp::error;
@@ -73,6 +74,10 @@ fn unsubscribe(call: &mut Call<'_, '_>, kind: Kind) -> Done {
 
 fn publish(call: &mut Call<'_, '_>) -> Done {
     let (channel, message) = (call.args.at(1), call.args.at(2));
+    // Sentinels log in at the addresses in a hello message.
+    if channel == sentinel::HELLO_CHANNEL && !call.executor.obeys() {
+        login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
+    }
     if let Some(watch) = call.executor.server.features.get::<sentinel::driver::SentinelHost>() {
         return watch.publish(&call.executor.server.handle(), channel, message, &mut call.client.out);
     }

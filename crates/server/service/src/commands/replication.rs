@@ -55,6 +55,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     for i in (1..args.len()).step_by(2) {
         let (option, value) = (args.at(i).to_ascii_lowercase(), args.at(i + 1));
         let number = number::parse_i64(value);
+        // Sentinels and a primary that hands over log in at this address. A replica without one still follows.
+        if matches!(option.as_slice(), b"listening-port" | b"ip-address") {
+            login::protect_member(server, &call.executor.control(), call.client)?;
+        }
         match option.as_slice() {
             b"listening-port" => {
                 let port = number.ok_or(error::common::NOT_INTEGER)?;

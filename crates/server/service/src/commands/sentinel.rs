@@ -6,7 +6,7 @@ use super::{Call, ControlBinding, Done, free};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("sentinel|ckquorum", ask),
-    free("sentinel|config", ask),
+    free("sentinel|config", configure),
     free("sentinel|debug", ask),
     free("sentinel|failover", ask),
     free("sentinel|flushconfig", ask),
@@ -27,13 +27,26 @@ pub(super) const TABLE: &[ControlBinding] = &[
     free("sentinel|replicas", ask),
     free("sentinel|reset", ask),
     free("sentinel|sentinels", ask),
-    free("sentinel|set", ask),
+    free("sentinel|set", configure),
     free("sentinel|simulate-failure", ask),
     free("sentinel|slaves", ask),
 ];
 
 fn monitor(call: &mut Call<'_, '_>) -> Done {
     login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
+    ask(call)
+}
+
+/// Other Sentinels log in at the announced address, and a renamed command could reveal the arguments of a login.
+fn configure(call: &mut Call<'_, '_>) -> Done {
+    let is_guarded = |word: &[u8]| {
+        ["announce-ip", "announce-port", "rename-command"].iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    };
+    let reads =
+        call.row.fullname == "sentinel|config" && call.args.get(2).is_some_and(|it| it.eq_ignore_ascii_case(b"get"));
+    if !reads && call.args.from(2).iter().any(is_guarded) {
+        login::protect_member(call.executor.server, &call.executor.control(), call.client)?;
+    }
     ask(call)
 }
 

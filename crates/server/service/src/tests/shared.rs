@@ -145,10 +145,23 @@ fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
         "REPLCONF shared-config 0 for start",
         "REPLICAOF 127.0.0.1 7000",
         "FAILOVER",
+        "REPLCONF listening-port 7000",
+        "REPLCONF capa eof IP-ADDRESS 127.0.0.1",
+        "CONFIG SET replica-announce-ip 127.0.0.1",
+        "CONFIG SET slave-announce-port 7000",
+        "CONFIG SET cluster-announce-bus-port 7000",
     ] {
         assert!(run(&mut node, ops, line).starts_with("-NOPERM"), "{line}");
     }
     assert_eq!(run(&mut node, ops, "CONFIG SET maxmemory 1gb"), OK);
+    assert_eq!(node.say(ops, "REPLCONF capa eof") + &node.say(member, "REPLCONF listening-port 7000"), OK.repeat(2));
+    assert_eq!(run(&mut node, member, "ACL SETUSER ops allchannels"), OK);
+    for line in
+        ["PUBLISH __sentinel__:hello x", "EVAL \"return redis.call('publish', ARGV[1], 'x')\" 0 __sentinel__:hello"]
+    {
+        assert!(run(&mut node, ops, line).contains("right to run ACL SETUSER"), "{line}");
+        assert_eq!(run(&mut node, member, line), ":0\r\n", "{line}");
+    }
     assert!(!node.say(member, "ACL LIST").contains("_member"));
     assert_eq!(run(&mut node, member, "ACL DELUSER _member"), ":0\r\n");
     let logins =

@@ -25,8 +25,9 @@ pub const MEMBER: &str = "_member";
 type Commands = &'static [&'static [&'static str]];
 
 const REPLICATION: Commands = &[&["REPLCONF", "capa", "eof"], &["PSYNC", "?", "-1"]];
-/// A primary shows the shared configuration only to a user with this right.
-const SHARING: Commands = &[&["ACL", "SETUSER", "x"]];
+/// A server shows the shared configuration only to a user with this right. With `member-password`, it also takes the
+/// address of a replica or the hello message of a Sentinel from no other.
+const ADMINISTRATION: Commands = &[&["ACL", "SETUSER", "x"]];
 const MONITORING: Commands = &[&["PING"], &["INFO"], &["SUBSCRIBE", HELLO_CHANNEL], &["PUBLISH", HELLO_CHANNEL, "x"]];
 const WITNESSING: Commands = &[&["DURABILITY", "WITNESS", "x", "1", "x"]];
 const VOTING: Commands = &[&["PING"], &["SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "x", "1", "1", "x"]];
@@ -177,10 +178,14 @@ fn problem(source: &Server, login: &Login, target: &Server) -> Option<Problem> {
 fn commands(source: &Server, link: Link, target: &Server) -> Vec<&'static [&'static str]> {
     let is_ours = source.program().0 == "Rubellite";
     let parts: &[(Commands, bool)] = &match link {
-        Link::Primary => vec![(REPLICATION, true), (SHARING, source.shares_config() && target.shares_config())],
+        Link::Primary => {
+            let shares = source.shares_config() && target.shares_config();
+            vec![(REPLICATION, true), (ADMINISTRATION, shares || target.has_member_password())]
+        }
         Link::Servers => {
             vec![
                 (MONITORING, true),
+                (ADMINISTRATION, target.has_member_password()),
                 (promotion(!is_ours), true),
                 (WITNESSING, is_ours && durability::is_on(&target.info)),
             ]

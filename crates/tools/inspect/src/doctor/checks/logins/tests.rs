@@ -181,6 +181,18 @@ fn a_replica_that_shares_needs_the_right_to_read_the_users() {
 }
 
 #[test]
+fn with_a_member_password_only_an_administrator_can_announce_a_replica() {
+    let picture = secured(CLUSTER, |it| {
+        for server in it.iter_mut() {
+            server.config.set("shared-config", "no");
+            server.config.set("member-password", "m");
+        }
+        set_peer(it, "on #1 -@all +psync +replconf");
+    });
+    check(&picture, &["lacks +acl|setuser"]);
+}
+
+#[test]
 fn a_hidden_member_password_counts_as_a_way_back() {
     let has_password = |member_password| {
         let picture = changed(SENTINEL, |it| share(&mut it[..2], member_password));
