@@ -58,7 +58,7 @@ impl Login {
         let list = |name: &str| Some(entry.field(name)?.as_array()?.iter().filter_map(Value::as_str));
         Some(Login {
             group: fields.text("group").to_owned(),
-            passwords: Some(list("fingerprints")?.map(|it| mask_fingerprint(it.as_bytes())).collect()),
+            passwords: list("fingerprints").map(|all| all.map(|it| mask_fingerprint(it.as_bytes())).collect()),
             renamed: Some(list("renamed")?.map(str::to_lowercase).collect()),
             ..Login::new(link, fields.text("user"))
         })

@@ -89,6 +89,11 @@ pub fn unchecked(picture: &Picture, groups: &[Group<'_>]) -> Vec<String> {
     if !sentinels.is_empty() {
         lines.push(format!("the passwords of these Sentinels, which do not answer ACL LOGINS: {}", listed(&sentinels)));
     }
+    if picture.servers.iter().any(logins::hides_member_password) {
+        lines.push(
+            "whether all nodes have the same member-password: that needs the right to run ACL SETUSER".to_owned(),
+        );
+    }
     lines
 }
 

@@ -5,6 +5,7 @@
 
 use ::acl::PasswordHash;
 use config::directives::security::MEMBER_USER;
+use node::run::admission::login::check_admin;
 use resp::reply::Reply;
 use sentinel::driver::SentinelHost;
 
@@ -12,13 +13,16 @@ use crate::commands::{Call, Done};
 
 pub(super) fn logins(call: &mut Call<'_, '_>) -> Done {
     let control = call.executor.control();
+    let is_admin = check_admin(call.executor.server, &control, call.client).is_ok();
+    let may_show = |user: Option<&[u8]>| is_admin || user != Some(MEMBER_USER);
     let out = &mut call.client.out;
     if let Some(sentinel) = call.executor.server.features.get::<SentinelHost>() {
         let logins = sentinel.logins();
         out.array(logins.len());
         for login in logins {
             let link = if login.is_for_sentinels { "sentinels" } else { "servers" };
-            entry(out, link, &login.group, login.user.as_deref(), &login.passwords, &login.renamed);
+            let user = login.user.as_deref();
+            entry(out, link, &login.group, user, may_show(user).then_some(&login.passwords[..]), &login.renamed);
         }
     } else {
         let mut logins: Vec<_> = control.config.peer_logins().collect();
@@ -27,13 +31,22 @@ pub(super) fn logins(call: &mut Call<'_, '_>) -> Done {
         out.array(logins.len());
         for mut words in logins {
             let password = words.pop();
-            entry(out, "primary", b"", words.first().map(Vec::as_slice), password.as_slice(), &[]);
+            let user = words.first().map(Vec::as_slice);
+            entry(out, "primary", b"", user, may_show(user).then_some(password.as_slice()), &[]);
         }
     }
     Ok(())
 }
 
-fn entry(out: &mut Reply, link: &str, group: &[u8], user: Option<&[u8]>, passwords: &[Vec<u8>], renamed: &[Vec<u8>]) {
+/// `passwords` is `None` if the client may not see their fingerprints.
+fn entry(
+    out: &mut Reply,
+    link: &str,
+    group: &[u8],
+    user: Option<&[u8]>,
+    passwords: Option<&[Vec<u8>]>,
+    renamed: &[Vec<u8>],
+) {
     out.map(5);
     for (name, value) in [("link", link.as_bytes()), ("group", group), ("user", user.unwrap_or_default())] {
         out.bulk(name.as_bytes());
@@ -41,10 +54,14 @@ fn entry(out: &mut Reply, link: &str, group: &[u8], user: Option<&[u8]>, passwor
     }
     // `member-password` has two words during a rotation.
     let is_separator = |byte: &u8| *byte == b' ' && user == Some(MEMBER_USER);
-    let passwords: Vec<&[u8]> = passwords.iter().flat_map(|password| password.split(is_separator)).collect();
     out.bulk(b"fingerprints");
-    out.array(passwords.len());
-    passwords.iter().for_each(|password| out.bulk(&PasswordHash::of(password).fingerprint()));
+    if let Some(passwords) = passwords {
+        let passwords: Vec<&[u8]> = passwords.iter().flat_map(|password| password.split(is_separator)).collect();
+        out.array(passwords.len());
+        passwords.iter().for_each(|password| out.bulk(&PasswordHash::of(password).fingerprint()));
+    } else {
+        out.null();
+    }
     out.bulk(b"renamed");
     out.array(renamed.len());
     renamed.iter().for_each(|command| out.bulk(command));
@@ -53,6 +70,15 @@ fn entry(out: &mut Reply, link: &str, group: &[u8], user: Option<&[u8]>, passwor
 #[cfg(test)]
 mod tests {
     use crate::testing::Node;
+
+    #[test]
+    fn only_an_administrator_sees_the_fingerprint_of_the_member_password() {
+        let mut node = Node::start("member-password secret");
+        let a = node.connect();
+        assert!(node.say(a, "ACL LOGINS").contains("2bb8"));
+        assert_eq!(node.say(a, "ACL SETUSER watcher on nopass +acl|logins\r\nAUTH watcher x"), "+OK\r\n+OK\r\n");
+        assert!(node.say(a, "ACL LOGINS").contains("_member\r\n$12\r\nfingerprints\r\n$-1\r\n"));
+    }
 
     #[test]
     fn the_login_of_a_replica_is_shown_without_its_password() {

@@ -95,10 +95,16 @@ pub fn unknown_passwords(picture: &Picture) -> BTreeSet<String> {
     let is_unknown = |(source, link, group, target): &(&Server, Link, &str, &Server)| {
         matches!(link, Link::Servers | Link::Sentinels)
             && !target.users.is_empty()
+            && !hides_member_password(source)
             && open_default(target).is_none()
             && logins(source, *link, group, target).iter().all(|login| login.passwords.is_none())
     };
     links(picture).into_iter().filter(is_unknown).map(|(source, ..)| source.address.to_string()).collect()
+}
+
+/// Whether `ACL LOGINS` has withheld the fingerprints of `member-password`.
+pub fn hides_member_password(server: &Server) -> bool {
+    server.logins.iter().any(|login| login.user == MEMBER && login.passwords.is_none())
 }
 
 /// The Sentinels that log in as another user than `_member` at a server that, after a restart, admits no other.
@@ -210,7 +216,7 @@ fn admission<'t>(source: &Server, login: &Login, target: &'t Server) -> Result<O
     };
     let name = login.user_name();
     match target.acl_users().find(|user| user.name == name) {
-        None if name == MEMBER && !target.logins.is_empty() => {
+        None if name == MEMBER && !target.logins.is_empty() && !hides_member_password(target) => {
             // A process accepts the passwords that it uses itself.
             let own = target.logins.iter().filter(|it| it.user == MEMBER).flat_map(|it| it.passwords.iter().flatten());
             match &own.map(String::as_str).collect::<Vec<_>>()[..] {

@@ -143,6 +143,14 @@ fn members_accept_the_passwords_that_they_use() {
     check(&partly, &[]);
 }
 
+#[test]
+fn member_passwords_that_are_withheld_are_listed_as_not_checked() {
+    let hidden = crate::login::Login::new(Link::Primary, "_member");
+    let picture = secured(CLUSTER, |it| it.iter_mut().for_each(|it| it.logins[0] = hidden.clone()));
+    check(&picture, &[]);
+    assert!(survival::unchecked(&picture, &Group::all(&picture)).iter().any(|line| line.contains("member-password")));
+}
+
 /// Turns `shared-config` on. Without a `member_password`, `CONFIG GET` hides it.
 fn share(servers: &mut [Server], member_password: Option<&str>) {
     for server in servers {
