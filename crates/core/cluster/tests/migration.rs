@@ -94,6 +94,21 @@ fn assert_failed(net: &mut Net, on_source: &str, on_target: &str) {
 }
 
 #[test]
+fn a_refused_login_is_followed_by_the_next() {
+    let with = |logins: &[&str]| {
+        let mut net = cluster();
+        let mut config = net.nodes[SOURCE].cluster.config().clone();
+        config.migration.credentials = logins.iter().map(|it| it.split_whitespace().map(Vec::from).collect()).collect();
+        net.ask(SOURCE, |cluster, now, out| cluster.configure(now, config, out));
+        start(&mut net);
+        net
+    };
+    assert_eq!(settle(&mut with(&["unknown a", "second"])), (TARGET, 1));
+    assert_eq!(settle(&mut with(&["unknown a", ""])), (TARGET, 1));
+    assert!(reach(&mut with(&["unknown a", "unknown b"]), SOURCE, JobState::Failed).contains("Failed to AUTH"));
+}
+
+#[test]
 fn slots_move_with_every_write_and_only_they_pause() {
     let mut net = cluster();
     start(&mut net);

@@ -215,7 +215,12 @@ impl Cluster {
         let mut status = reply.as_str().unwrap_or_default().split(' ');
         match (job.state, error, word.as_deref()) {
             (JobState::ReadingAuthResponse, Some(error), _) => {
-                return Err(format!("Failed to AUTH to target node: -{error}"));
+                let Some(link) = export.link.as_mut().filter(|link| self.has_next_login(link)) else {
+                    return Err(format!("Failed to AUTH to target node: -{error}"));
+                };
+                if !self.authenticate(t, link) {
+                    self.establish(t, job, export);
+                }
             }
             (JobState::ReadingAuthResponse, None, _) => self.establish(t, job, export),
             (JobState::ReadingEstablishResponse, Some(error), _) => {

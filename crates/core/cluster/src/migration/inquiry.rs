@@ -76,6 +76,11 @@ impl Inquiry {
     }
 }
 
+fn send_questions(t: &mut Turn<'_>, link: &Link) {
+    link.send(t, encode(&["CLUSTER", "GETSLOTMIGRATIONS"]));
+    link.send(t, encode(&["CLUSTER", "NODES"]));
+}
+
 impl Cluster {
     /// The primary that now leads the shard of `peer`; `None` if the node was forgotten.
     pub(super) fn current_primary(&self, peer: NodeId) -> Option<Key> {
@@ -115,13 +120,22 @@ impl Cluster {
         let attempt = inquiry.attempt.as_mut()?;
         match report {
             Report::Connected { link } if link == attempt.link.id => {
-                self.authenticate(t, &attempt.link);
-                attempt.link.send(t, encode(&["CLUSTER", "GETSLOTMIGRATIONS"]));
-                attempt.link.send(t, encode(&["CLUSTER", "NODES"]));
+                if !self.authenticate(t, &mut attempt.link) {
+                    send_questions(t, &attempt.link);
+                }
                 return None;
             }
             Report::Received { link, bytes } if link == attempt.link.id => {
                 if let Ok(replies) = attempt.link.receive(bytes) {
+                    if attempt.link.awaits_login {
+                        let is_refused = !replies.first()?.is_ok();
+                        // After the last refusal, the replies to the questions say what is wrong.
+                        if !is_refused || !self.authenticate(t, &mut attempt.link) {
+                            attempt.link.awaits_login = false;
+                            send_questions(t, &attempt.link);
+                        }
+                        return None;
+                    }
                     attempt.replies.extend(replies.into_iter().filter(|reply| !reply.is_ok()));
                     if attempt.replies.len() < 2 {
                         return None;

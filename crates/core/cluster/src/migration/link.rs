@@ -19,6 +19,10 @@ pub(super) struct Link {
     decoder: Box<Decoder>,
     /// Bytes of the reply that is being decoded.
     reply_len: usize,
+    /// How many logins have been tried.
+    logins: usize,
+    /// The next reply is that to `AUTH`.
+    pub awaits_login: bool,
 }
 
 /// The other end does not speak RESP.
@@ -56,15 +60,29 @@ impl Cluster {
         let address = &self.nodes[to].address;
         let port = if self.config.tls_replication { address.tls_port } else { address.port };
         t.task(Task::Connect { link: id, host: address.ip.clone(), port });
-        Link { id, input: Vec::new(), decoder: Box::new(Decoder::new(Limits::default())), reply_len: 0 }
+        Link {
+            id,
+            input: Vec::new(),
+            decoder: Box::new(Decoder::new(Limits::default())),
+            reply_len: 0,
+            logins: 0,
+            awaits_login: false,
+        }
     }
 
-    /// Sends `AUTH`; false if there is no password.
-    pub(super) fn authenticate(&self, t: &mut Turn<'_>, link: &Link) -> bool {
-        let credentials = &self.config.migration.credentials;
-        if !credentials.is_empty() {
-            link.send(t, encode(&[&[b"AUTH".to_vec()], &credentials[..]].concat()));
+    /// Sends the next `AUTH`; false if the link goes on without one.
+    pub(super) fn authenticate(&self, t: &mut Turn<'_>, link: &mut Link) -> bool {
+        let login = self.config.migration.credentials.get(link.logins).filter(|login| !login.is_empty());
+        if let Some(login) = login {
+            link.send(t, encode(&[&[b"AUTH".to_vec()], &login[..]].concat()));
         }
-        !credentials.is_empty()
+        link.logins += 1;
+        link.awaits_login = login.is_some();
+        link.awaits_login
+    }
+
+    /// Whether another login can be tried after a refusal.
+    pub(super) fn has_next_login(&self, link: &Link) -> bool {
+        link.logins < self.config.migration.credentials.len()
     }
 }

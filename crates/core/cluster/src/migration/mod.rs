@@ -55,8 +55,8 @@ use crate::turn::{Now, Turn};
 /// The directives that migrations read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MigrationConfig {
-    /// The arguments of `AUTH`, from `member-password` or `primaryauth`. Empty if no password is set.
-    pub credentials: Vec<Vec<u8>>,
+    /// The arguments of each `AUTH` to try, from `member-password` and `primaryauth`. An empty one means no login.
+    pub credentials: Vec<Vec<Vec<u8>>>,
     /// `repl-timeout`, in milliseconds.
     pub timeout_ms: i64,
     /// `slot-migration-max-failover-repl-bytes`.

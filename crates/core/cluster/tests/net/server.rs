@@ -231,6 +231,7 @@ impl Net {
         let (client, mut reply) = (id as u64, Reply::default());
         match (self.nodes[at].server.refuses, &words[..]) {
             (Some(error), _) => reply.raw(format!("-{error}\r\n").as_bytes()),
+            (_, [b"AUTH", b"unknown", _]) => reply.raw(b"-WRONGPASS\r\n"),
             (_, [b"AUTH", ..]) => reply.ok(),
             (_, [b"SET", slot, value]) => self.nodes[at].server.apply(Entry::Write(number(slot) as u16, number(value))),
             (_, [_, b"NODES"]) => reply.bulk(self.nodes[at].text().as_bytes()),

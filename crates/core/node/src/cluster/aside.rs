@@ -22,6 +22,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ::cluster::{NodeId, Slot, View};
@@ -93,6 +94,8 @@ pub struct Aside {
     table: Mutex<Table>,
     /// Which slots their owner has, and that somebody has answered.
     answers: Arc<Mutex<Option<BTreeSet<u16>>>>,
+    /// How many questions have failed. After each, the next login is used.
+    failures: Arc<AtomicUsize>,
 }
 
 impl Aside {
@@ -466,7 +469,9 @@ fn ask(host: &dyn Host, control: &Control, aside: &Aside, question: Question) {
     let mut requests = Vec::new();
     names.iter().for_each(|name| encode::command(&mut requests, &[b"EXISTS", &name[..]]));
     let mut auth = Vec::new();
-    if let Some(login) = control.config.peer_logins().next() {
+    let (logins, failures) = (control.config.peer_logins_or_none(), aside.failures.clone());
+    let turn = failures.load(Ordering::Relaxed) % logins.len().max(1);
+    if let Some(login) = logins.into_iter().nth(turn).filter(|login| !login.is_empty()) {
         encode::command(&mut auth, &[vec![b"AUTH".to_vec()], login].concat());
     }
     let order = Order {
@@ -482,6 +487,7 @@ fn ask(host: &dyn Host, control: &Control, aside: &Aside, question: Question) {
     };
     let answers = aside.answers.clone();
     let done = move |sent: Sent| {
+        failures.fetch_add(usize::from(sent.result.is_err()), Ordering::Relaxed);
         let mut at = 0;
         let known = slots.iter().filter(|(_, keys)| {
             let all = sent.acknowledged.get(at..at + keys);

@@ -83,4 +83,10 @@ impl Config {
         let member = member.iter().map(|passwords| vec![MEMBER_USER.to_vec(), passwords.clone()]);
         member.chain(it.primaryauth.iter().map(|password| it.primaryuser.iter().chain([password]).cloned().collect()))
     }
+
+    /// The same, and then an empty login if there is only that of `_member`: a peer without it may need no password.
+    pub fn peer_logins_or_none(&self) -> Vec<Vec<Vec<u8>>> {
+        let has_only_member = self.security.member_password.is_some() && self.replication.primaryauth.is_none();
+        self.peer_logins().chain(has_only_member.then(Vec::new)).collect()
+    }
 }
