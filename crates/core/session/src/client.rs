@@ -40,6 +40,8 @@ pub struct Client {
     pub user: UserId,
     /// Whether it has authenticated.
     pub auth: Auth,
+    /// The user names in its certificate, while the server cannot admit them yet.
+    pub pending_names: Option<Box<[Vec<u8>]>>,
     /// The open transaction.
     pub multi: Option<Box<Multi>>,
     /// The watched keys.
@@ -154,6 +156,7 @@ impl Client {
             db: DbIndex(0),
             user: UserId::DEFAULT,
             auth: Auth { is_valid: authenticated, was_valid: authenticated },
+            pending_names: None,
             multi: None,
             watch: None,
             tracks: None,

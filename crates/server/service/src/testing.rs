@@ -358,6 +358,12 @@ impl<'s> Node<'s> {
         Peer { thread, token, id }
     }
 
+    /// Reports the common name in the certificate of a new client.
+    #[cfg(test)]
+    pub(crate) fn show_certificate(&mut self, who: Peer, name: &str) {
+        self.worker(who.thread).recognize(who.token, Some(name.as_bytes()), &[]);
+    }
+
     /// Closes a connection from the client's side.
     pub fn close(&mut self, who: Peer) {
         self.worker(who.thread).closed(who.token);

@@ -22,10 +22,20 @@ pub(super) fn recognize(executor: &mut Executor<'_>, client: &mut Client, common
         AuthClientsUser::CommonName => common.into_iter().collect(),
         AuthClientsUser::Uri => uris.iter().map(Vec::as_slice).filter(|uri| !uri.contains(&0)).collect(),
     };
-    // The client stays connected, because it may be a peer that logs in as `_member`.
+    client.pending_names = Some(names.into_iter().map(<[u8]>::to_vec).collect());
+    log_in(executor, client);
+}
+
+/// Logs the client in by its pending names. While only `_member` is admitted they stay pending, and the client stays
+/// connected, because it may be a peer that logs in as that user.
+#[cold]
+pub(super) fn log_in(executor: &mut Executor<'_>, client: &mut Client) {
+    let control = executor.control();
     if login::check(executor.server, &control, client).is_err() {
         return;
     }
+    let pending = client.pending_names.take().unwrap_or_default();
+    let names: Vec<&[u8]> = pending.iter().map(Vec::as_slice).collect();
     let user = names.iter().find(|name| control.users.named(name).is_some_and(|user| user.on));
     match user.and_then(|name| Some((control.users.id(name)?, *name))) {
         Some((_, name)) if !limits::has_room(executor, &client.info, name) => {

@@ -163,6 +163,9 @@ impl<'s> Worker<'s> {
             if worker.executor.scripts.beside == 0 {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
+            if client.pending_names.is_some() {
+                certificate::log_in(&mut worker.executor, client);
+            }
             let has_new_input = worker.count_input(client) > 0;
             if client.input.is_owned() && worker.executor.server.clients.memory.is_limited() {
                 client.note_input(client.input.len(), client.input.capacity());

@@ -78,6 +78,7 @@ fn authenticate(executor: &mut Executor<'_>, client: &mut Client, user: &[u8], p
                 executor.hold_for_lease();
             }
             client.auth.set(true);
+            client.pending_names = None;
             executor.server.clients.become_user(client, id, user);
             Ok(())
         }

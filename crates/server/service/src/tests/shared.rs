@@ -223,6 +223,21 @@ fn only_the_member_is_admitted_until_the_value_is_confirmed() {
 }
 
 #[test]
+fn a_certificate_that_is_shown_too_early_logs_its_client_in_later() {
+    let mut node = Node::start("shared-config yes\nmember-password secret\ntls-auth-clients-user CN");
+    let (member, early) = (node.connect(), node.connect());
+    node.show_certificate(member, "app");
+    node.show_certificate(early, "app");
+    assert_eq!(node.say(member, "AUTH _member secret\r\nREPLICAOF 127.0.0.1 7000"), OK.repeat(2));
+    assert!(node.say(early, "ACL WHOAMI").starts_with("-LOADING"));
+    assert_eq!(node.say(member, "REPLICAOF NO ONE"), OK);
+    node.pass(100);
+    assert_eq!(run(&mut node, member, "ACL SETUSER app on +@all"), OK);
+    assert_eq!(node.say(early, "ACL WHOAMI"), "$3\r\napp\r\n");
+    assert!(node.say(member, "ACL WHOAMI").contains("_member"));
+}
+
+#[test]
 fn a_change_that_cannot_be_saved_says_that_it_has_taken_effect() {
     let (mut node, member) = sharing("");
     node.disk.refuse_new_files();
