@@ -16,7 +16,7 @@ use resp::error;
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::reconfigure;
-use crate::shared::{self, Edit};
+use crate::shared::{self, Edit, SharedConfig};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
@@ -34,6 +34,10 @@ fn get(call: &mut Call<'_, '_>) -> Done {
     let mut shown = config::get(&control.config, &patterns);
     if login::protect_member(call.executor.server, &control, call.client).is_err() {
         shown.retain(|(name, _)| !is_member_password(name));
+    }
+    if SharedConfig::has_value(call.executor.server) && shared::has_revoked_password(&control.config, &control.users) {
+        let is_password = |name: &[u8]| config::directives::find(name).is_some_and(|it| it.effect == Effect::Password);
+        shown.iter_mut().filter(|(name, _)| is_password(name)).for_each(|(_, value)| *value = Default::default());
     }
     call.client.out.map(shown.len());
     for (name, value) in shown {

@@ -28,4 +28,5 @@ pub(crate) use self::edit::{Edit, check_reserved, concerns};
 pub(crate) use self::protocol::{Answer, Purpose, is_question, offer, question, send, upstream};
 pub use self::startup::Startup;
 pub use self::state::SharedConfig;
+pub(crate) use self::value::has_revoked_password;
 pub use self::value::{Value, Version};

@@ -124,7 +124,7 @@ impl SharedConfig {
         if !effective.users.is_empty() {
             reconfigure::replace_users(executor, None, users);
         }
-        if !update.changed.is_empty() {
+        if !update.changed.is_empty() || update.config.security.requirepass != control.config.security.requirepass {
             reconfigure::publish(executor, update);
         }
         Ok(())

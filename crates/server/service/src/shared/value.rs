@@ -101,12 +101,19 @@ impl Value {
     /// The configuration and the users of a node that has this value instead of its own items.
     pub fn apply(&self, config: &Config, users: &Users, registry: &Registry) -> Result<(Update, Users), Error> {
         let pairs = Vec::from_iter(self.settings.iter().map(|(name, value)| (name.as_bytes(), &value[..])));
-        let update = set(config, &pairs)?;
+        let mut update = set(config, &pairs)?;
         if self.users.is_empty() {
             return Ok((update, users.clone()));
         }
-        match users.replaced_by(&self.users, node::users::vocabulary(&update.config, registry)) {
-            Ok(users) => Ok((update, users)),
+        let replaced = users.replaced_by(&self.users, node::users::vocabulary(&update.config, registry));
+        match replaced {
+            Ok(users) => {
+                // With an ACL file, `CONFIG REWRITE` writes no `user` line instead, and would leave no password.
+                if has_revoked_password(&update.config, &users) && update.config.security.aclfile.is_empty() {
+                    update.config.security.requirepass = None;
+                }
+                Ok((update, users))
+            }
             Err(Misdeclared::Rule { user, .. }) => Err(error::unknown_rule(&user)),
             Err(Misdeclared::Name) => Err(error::MALFORMED),
         }
@@ -166,6 +173,12 @@ impl Value {
         let is_canonical = value.encode().as_bytes() == text && (!value.is_empty() || value == Value::default());
         if has_table && is_canonical { Ok(value) } else { Err(error::MALFORMED) }
     }
+}
+
+/// Whether `requirepass` is set, and is no password of the default user.
+pub(crate) fn has_revoked_password(config: &Config, users: &Users) -> bool {
+    let password = config.security.requirepass.as_deref();
+    password.is_some_and(|password| !users.default_user().passwords().contains(&PasswordHash::of(password)))
 }
 
 /// The users as a value holds them.

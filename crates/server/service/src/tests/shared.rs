@@ -70,6 +70,21 @@ fn items_enter_the_value_when_they_are_set_and_leave_it_on_request() {
 }
 
 #[test]
+fn a_revoked_requirepass_is_not_shown() {
+    for (more, is_kept) in [("", false), ("aclfile users.acl", true)] {
+        let (mut node, member) = sharing(&format!("requirepass first\n{more}"));
+        assert_eq!(run(&mut node, member, "ACL SETUSER default >second"), OK);
+        assert!(node.say(member, "CONFIG GET requirepass").contains("first"));
+        assert_eq!(run(&mut node, member, "ACL SETUSER default <first"), OK);
+        assert!(node.say(member, "CONFIG GET requirepass").ends_with("$0\r\n\r\n"));
+        node.disk.put(crate::testing::CONFIG_FILE, b"requirepass first\n");
+        assert_eq!(node.say(member, "CONFIG REWRITE"), OK);
+        let file = node.disk.get(crate::testing::CONFIG_FILE).unwrap();
+        assert_eq!(String::from_utf8_lossy(&file).contains("first"), is_kept);
+    }
+}
+
+#[test]
 fn bad_changes_are_refused_and_change_nothing() {
     let (mut node, member) = sharing("");
     for (line, error) in [
