@@ -125,8 +125,9 @@ impl<'s> Worker<'s> {
     pub fn accepted(&mut self, token: usize, info: ClientInfo) {
         let control = self.executor.control();
         let info = Arc::new(info);
-        let mut client = Box::new(Client::new(info.clone(), control.users.open()));
-        match limits::admit(self.executor.server, &control, &info) {
+        let admission = limits::admit(self.executor.server, &control, &info);
+        let mut client = Box::new(Client::new(info.clone(), control.users.open() && !info.is(Flag::MemberOnly)));
+        match admission {
             Ok(()) => {
                 add(&self.executor.counters.connections, 1);
                 self.tokens.insert(client.id(), token);
@@ -173,6 +174,9 @@ impl<'s> Worker<'s> {
                 crate::replication::watched::check_stall(&mut worker.executor, now);
             }
             (worker.arrival, worker.has_received) = (Some(now), true);
+            if client.pending_names.is_some() {
+                certificate::log_in(&mut worker.executor, client);
+            }
             let has_new_input = worker.count_input(client) > 0;
             if client.input.is_owned() && worker.executor.server.clients.memory.is_limited() {
                 client.note_input(client.input.len(), client.input.capacity());

@@ -25,8 +25,9 @@ pub const MEMBER: &str = "_member";
 type Commands = &'static [&'static [&'static str]];
 
 const REPLICATION: Commands = &[&["REPLCONF", "capa", "eof"], &["PSYNC", "?", "-1"]];
-/// A primary shows the shared configuration only to a user with this right.
-const SHARING: Commands = &[&["ACL", "SETUSER", "x"]];
+/// A server shows the shared configuration only to a user with this right. With `member-password`, it also takes the
+/// address of a replica or the hello message of a Sentinel from no other.
+const ADMINISTRATION: Commands = &[&["ACL", "SETUSER", "x"]];
 const MONITORING: Commands = &[&["PING"], &["INFO"], &["SUBSCRIBE", HELLO_CHANNEL], &["PUBLISH", HELLO_CHANNEL, "x"]];
 const WITNESSING: Commands = &[&["DURABILITY", "WITNESS", "x", "1", "x"]];
 const VOTING: Commands = &[&["PING"], &["SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "x", "1", "1", "x"]];
@@ -94,10 +95,16 @@ pub fn unknown_passwords(picture: &Picture) -> BTreeSet<String> {
     let is_unknown = |(source, link, group, target): &(&Server, Link, &str, &Server)| {
         matches!(link, Link::Servers | Link::Sentinels)
             && !target.users.is_empty()
+            && !hides_member_password(source)
             && open_default(target).is_none()
             && logins(source, *link, group, target).iter().all(|login| login.passwords.is_none())
     };
     links(picture).into_iter().filter(is_unknown).map(|(source, ..)| source.address.to_string()).collect()
+}
+
+/// Whether `ACL LOGINS` has withheld the fingerprints of `member-password`.
+pub fn hides_member_password(server: &Server) -> bool {
+    server.logins.iter().any(|login| login.user == MEMBER && login.passwords.is_none())
 }
 
 /// The Sentinels that log in as another user than `_member` at a server that, after a restart, admits no other.
@@ -177,10 +184,14 @@ fn problem(source: &Server, login: &Login, target: &Server) -> Option<Problem> {
 fn commands(source: &Server, link: Link, target: &Server) -> Vec<&'static [&'static str]> {
     let is_ours = source.program().0 == "Rubellite";
     let parts: &[(Commands, bool)] = &match link {
-        Link::Primary => vec![(REPLICATION, true), (SHARING, source.shares_config() && target.shares_config())],
+        Link::Primary => {
+            let shares = source.shares_config() && target.shares_config();
+            vec![(REPLICATION, true), (ADMINISTRATION, shares || target.has_member_password())]
+        }
         Link::Servers => {
             vec![
                 (MONITORING, true),
+                (ADMINISTRATION, target.has_member_password()),
                 (promotion(!is_ours), true),
                 (WITNESSING, is_ours && durability::is_on(&target.info)),
             ]
@@ -205,7 +216,7 @@ fn admission<'t>(source: &Server, login: &Login, target: &'t Server) -> Result<O
     };
     let name = login.user_name();
     match target.acl_users().find(|user| user.name == name) {
-        None if name == MEMBER && !target.logins.is_empty() => {
+        None if name == MEMBER && !target.logins.is_empty() && !hides_member_password(target) => {
             // A process accepts the passwords that it uses itself.
             let own = target.logins.iter().filter(|it| it.user == MEMBER).flat_map(|it| it.passwords.iter().flatten());
             match &own.map(String::as_str).collect::<Vec<_>>()[..] {

@@ -143,6 +143,14 @@ fn members_accept_the_passwords_that_they_use() {
     check(&partly, &[]);
 }
 
+#[test]
+fn member_passwords_that_are_withheld_are_listed_as_not_checked() {
+    let hidden = crate::login::Login::new(Link::Primary, "_member");
+    let picture = secured(CLUSTER, |it| it.iter_mut().for_each(|it| it.logins[0] = hidden.clone()));
+    check(&picture, &[]);
+    assert!(survival::unchecked(&picture, &Group::all(&picture)).iter().any(|line| line.contains("member-password")));
+}
+
 /// Turns `shared-config` on. Without a `member_password`, `CONFIG GET` hides it.
 fn share(servers: &mut [Server], member_password: Option<&str>) {
     for server in servers {
@@ -175,6 +183,18 @@ fn sentinels_of_servers_that_share_must_be_members() {
 fn a_replica_that_shares_needs_the_right_to_read_the_users() {
     let picture = secured(CLUSTER, |it| {
         share(it, Some(""));
+        set_peer(it, "on #1 -@all +psync +replconf");
+    });
+    check(&picture, &["lacks +acl|setuser"]);
+}
+
+#[test]
+fn with_a_member_password_only_an_administrator_can_announce_a_replica() {
+    let picture = secured(CLUSTER, |it| {
+        for server in it.iter_mut() {
+            server.config.set("shared-config", "no");
+            server.config.set("member-password", "m");
+        }
         set_peer(it, "on #1 -@all +psync +replconf");
     });
     check(&picture, &["lacks +acl|setuser"]);
