@@ -53,6 +53,11 @@ pub mod shared {
         naming("ERR Node ", node.as_bytes(), " does not have shared-config yes")
     }
 
+    pub fn copy_not_sharing(node: &str) -> Error {
+        let rest = " does not have shared-config yes. Restart it with that directive first";
+        naming("ERR The change was not applied: the in-sync copy ", node.as_bytes(), rest)
+    }
+
     /// A later attempt may succeed.
     pub fn not_now(why: &str) -> Error {
         Error::composed(&[b"TRYAGAIN ", why.as_bytes()])

@@ -17,6 +17,7 @@ use platform::sockets::Peer;
 use resp::Error;
 use resp::error::config::shared as error;
 
+use super::guards::check_first_change;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
 use super::value::{Value, Version};
@@ -66,7 +67,7 @@ pub(crate) fn serve_question(call: &mut Call<'_, '_>, shared: &SharedConfig) -> 
     let value = match Purpose::parse(call.args.at(4)).ok_or(resp::error::common::SYNTAX)? {
         Purpose::Follow(id) if id != server.journal.history().id => return Err(error::OTHER_HISTORY),
         Purpose::Follow(_) => shared.value(),
-        Purpose::Change => check_role(&control).and_then(|()| saved_value(shared))?,
+        Purpose::Change => check_role(&control).and(check_first_change(server)).and_then(|()| saved_value(shared))?,
         Purpose::Start => saved_value(shared)?,
     };
     let text = if value.version.stamp() == call.args.at(2) { String::new() } else { value.encode() };
@@ -128,6 +129,7 @@ fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> 
     let (server, control) = (executor.server, executor.control());
     let shared = SharedConfig::of(server).ok_or(error::OFF)?;
     check_role(&control)?;
+    base.as_ref().map_or(Ok(()), |_| check_first_change(server))?;
     if let Some(primary) = protocol::upstream(&control) {
         return Ok(Taken::Elsewhere(primary));
     }

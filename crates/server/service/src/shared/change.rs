@@ -29,6 +29,7 @@ use resp::{Error, Reply};
 
 use super::accept::{self, check_role};
 use super::edit::Edit;
+use super::guards;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
 use super::value::{MAX_BYTES, Value, Version};
@@ -227,6 +228,7 @@ impl Subject for Change {
     async fn own(&self) -> Result<Arc<Value>, Error> {
         let own = |executor: &mut Executor<'_>| {
             check_role(&executor.control())?;
+            guards::check_first_change(executor.server)?;
             accept::saved_value(SharedConfig::of(executor.server).ok_or(error::OFF)?)
         };
         self.task.step(move |executor, _| own(executor)).await

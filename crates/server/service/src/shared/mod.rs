@@ -17,6 +17,7 @@
 mod accept;
 mod change;
 mod edit;
+mod guards;
 mod protocol;
 mod startup;
 mod state;

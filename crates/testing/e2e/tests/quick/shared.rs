@@ -142,3 +142,26 @@ fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
         assert_eq!(node.run("ACL LIST").to_string().matches("+get").count(), 1);
     }
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_first_change_is_refused_while_an_in_sync_copy_does_not_share() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = || Builder::ours().config("appendonly yes; durability replicated");
+    let primary = builder().config("shared-config yes").server();
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    primary.wait_for_info("durability_state", "leading");
+    let mut replica = builder().replica_of(&primary);
+    primary.wait_for_info("durability_copies", "2");
+    let reply = primary.run("CONFIG SET hz 20").to_string();
+    assert!(reply.contains("not applied") && reply.contains(&format!(":{} does not", replica.port())), "{reply}");
+    assert_eq!([primary.info("shared_config_version"), primary.info("durability_copies")], ["0", "2"]);
+
+    assert!(replica.shut_down("").success());
+    replica.add_arguments(&["--shared-config", "yes"]);
+    replica.boot();
+    replica.wait_for_sync();
+    primary.connect().expect("CONFIG SET hz 20", "OK");
+}
