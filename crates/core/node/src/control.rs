@@ -5,6 +5,7 @@
 //! gate. So when the reply to REPLICAOF or CLIENT PAUSE leaves, no command that was decided under the old value can still
 //! run.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use acl::Users;
@@ -92,6 +93,8 @@ impl Change {
 pub struct Control {
     /// The configuration.
     pub config: Arc<Config>,
+    /// The directives that `CONFIG SETLOCAL` overrides, each with the value that it would have otherwise.
+    pub overridden: BTreeMap<&'static str, Vec<u8>>,
     /// What commands may depend on, taken from the configuration.
     pub env: Arc<Env>,
     /// The same inside MULTI, where nothing blocks.
@@ -146,6 +149,18 @@ impl UnsavedSlots {
 }
 
 impl Control {
+    /// The configuration without the overrides of `CONFIG SETLOCAL`.
+    pub fn lasting_config(&self) -> Arc<Config> {
+        let mut lasting = self.config.clone();
+        for (name, value) in &self.overridden {
+            if let Some(directive) = config::directives::find(name.as_bytes()) {
+                // The directive has had this value before.
+                let _ = directive.set_shown(Arc::make_mut(&mut lasting), value);
+            }
+        }
+        lasting
+    }
+
     /// The value of a server that has just started with this configuration.
     pub fn new(config: Arc<Config>, users: Arc<Users>) -> Self {
         let env = Arc::new(env_of(&config));
@@ -153,6 +168,7 @@ impl Control {
         let env_obeying = obeying(&env_no_block, false);
         let guard_ms = config.replication.sentinel_guard_ms;
         Control {
+            overridden: BTreeMap::new(),
             config,
             env,
             env_no_block,

@@ -204,6 +204,7 @@ const OWN: &[&str] = &[
     "archive|takeover",
     "client|durability",
     "cluster|aside",
+    "config|setlocal",
     "config|unshare",
     "syncconfig",
     "durability",

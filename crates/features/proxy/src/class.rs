@@ -147,7 +147,7 @@ fn class(row: &Row) -> Class {
         "acl|deluser" => Class::Users(Merge::Max),
         "acl|log" => Class::PerNode,
         "config|set" => Class::ConfigSet,
-        "script|debug" | "config|rewrite" | "config|resetstat" => Class::Refused,
+        "script|debug" | "config|rewrite" | "config|resetstat" | "config|setlocal" => Class::Refused,
         _ if row.name() == "help" && row.group != Group::Cluster => Class::Forward,
         _ if row.parent() == Some("client") => Class::Client,
         _ if row.group == Group::Cluster => Class::Refused,

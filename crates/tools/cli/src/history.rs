@@ -87,7 +87,7 @@ fn is_sensitive(words: &[Vec<u8>]) -> bool {
     if is(0, &["acl"]) {
         return is(1, &["deluser", "setuser", "getuser"]);
     }
-    if is(0, &["config"]) && is(1, &["set"]) {
+    if is(0, &["config"]) && is(1, &["set", "setlocal"]) {
         return words.iter().skip(2).step_by(2).any(|name| config::change::is_sensitive(name));
     }
     if is(0, &["hello"]) {
@@ -125,6 +125,7 @@ mod tests {
             ("config set maxmemory 1 requirepass x", true),
             ("config set MEMBER-PASSWORD x", true),
             ("config set masteruser x", true),
+            ("config setlocal requirepass x", true),
             ("config set maxmemory 1", false),
             ("config get requirepass", false),
             ("hello 3 auth u p", true),

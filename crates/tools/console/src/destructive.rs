@@ -27,7 +27,7 @@ const EFFECTS: &[(&[&str], &str)] = &[
     ),
     (&["durability|force"], "makes this server the primary; acknowledged writes that it lacks are lost"),
     (&["cluster|reset"], "makes the node forget its slots and all other nodes, and empties a replica"),
-    (&["config|set"], "changes the configuration"),
+    (&["config|set", "config|setlocal"], "changes the configuration"),
     (&["client|kill"], "disconnects clients"),
     (&["client|pause"], "suspends clients"),
     (&["script|flush"], "empties the script cache"),

@@ -45,6 +45,14 @@ pub mod shared {
         naming("ERR '", name, "' is neither 'users' nor a shared directive")
     }
 
+    pub fn not_overridable(name: &[u8]) -> Error {
+        naming("ERR '", name, "' is not a shared directive")
+    }
+
+    pub fn try_set_local(error: &Error) -> Error {
+        Error::composed(&[error.text(), b". CONFIG SETLOCAL changes this node alone"])
+    }
+
     pub fn unknown_rule(user: &[u8]) -> Error {
         naming("ERR This node does not know a rule of the shared user '", user, "'")
     }

@@ -17,7 +17,7 @@ pub fn hidden(row: &Row, args: &Args<'_>) -> SmallVec<[usize; 4]> {
             Some(at) => (at + 1..args.len().min(at + 3)).collect(),
             None => SmallVec::new(),
         },
-        "config|set" => {
+        "config|set" | "config|setlocal" => {
             let is_secret = |at: &usize| config::change::is_sensitive(args.at(*at - 1)) || has_userinfo(args.at(*at));
             (3..args.len()).step_by(2).filter(is_secret).collect()
         }

@@ -11,12 +11,13 @@ pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Er
     let Server { disk, host, registry, .. } = server;
     let file = host.process().config_file.as_deref().ok_or(error::config::NO_FILE)?;
     let users = [config_lines(&control.users, &control.config, registry)];
-    let new = |old: &[u8]| config::rewrite(old, &control.config, &users, config::Mode::Server, every);
+    let lasting = control.lasting_config();
+    let new = |old: &[u8]| config::rewrite(old, &lasting, &users, config::Mode::Server, every);
     if let Err(why) = disk.read(file).and_then(|old| disk.replace(file, &new(&old.unwrap_or_default()))) {
         host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
         return Err(error::config::rewrite_failed(&why.text));
     }
-    server.files.stored.lock().config = control.config.clone();
+    server.files.stored.lock().config = lasting;
     if control.config.security.aclfile.is_empty() {
         server.files.stored.lock().users = control.users.clone();
     }

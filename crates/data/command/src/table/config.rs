@@ -35,6 +35,11 @@ pub static ROWS: &[Row] = &[
         .args(&[block("data", &[string("parameter"), string("value")]).multiple()])
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
         .history(&[("7.0.0", "Takes several settings.")]),
+    Row::new("config|setlocal", Group::Server, "9.1.0", -4)
+        .summary("Override shared directives on this node, without saving them")
+        .complexity("O(N), N = configuration parameters provided.")
+        .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .args(&[block("data", &[string("parameter"), string("value")]).multiple()]),
     Row::new("config|unshare", Group::Server, "9.1.0", 3)
         .summary("Return the users or a directive from the shared configuration to each node's files")
         .complexity("O(N), N = size of the shared configuration.")

@@ -21,6 +21,7 @@ use crate::shared::{self, Edit};
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
     global("config|set", set),
+    global("config|setlocal", shared::set_local),
     global("config|unshare", unshare),
     global("syncconfig", shared::serve_offer),
     free("config|rewrite", rewrite),

@@ -38,6 +38,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("shared_config_version", "With `shared-config yes`: the number of changes to the shared configuration."),
         ("shared_config_items", "The same: what it holds, comma-separated: `users` and the names of directives."),
         ("shared_config_overrides", "The same: the items for which this node's files or flags say something else."),
+        ("shared_config_local", "The same: the directives that `CONFIG SETLOCAL` overrides on this node."),
         ("shared_config_status", "The same: `ok`, or why this node cannot save or has not got the value."),
         ("listener<n>", "Type, addresses and port of a listener."),
     ]),

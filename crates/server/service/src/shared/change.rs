@@ -29,10 +29,10 @@ use resp::{Error, Reply};
 
 use super::accept::{self, check_role};
 use super::edit::Edit;
-use super::guards;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
-use super::value::{MAX_BYTES, Value, Version};
+use super::value::{self, MAX_BYTES, Value, Version};
+use super::{guards, local};
 
 /// After so long a change is reported as failed.
 const DEADLINE_MS: u64 = 10_000;
@@ -59,6 +59,20 @@ struct Command {
     edit: Edit,
     row: &'static Row,
     args: OwnedArgs,
+}
+
+impl Command {
+    /// The directives of a `CONFIG SET`.
+    fn names(&self) -> impl Iterator<Item = &[u8]> {
+        let args = self.args.as_args();
+        (2..args.len()).step_by(2).map(move |at| args.at(at))
+    }
+
+    /// Adds the way out to the error of a `CONFIG SET` that the deployment cannot take now.
+    fn advise(&self, why: Error) -> Error {
+        let can_override = matches!(self.edit, Edit::Set) && self.names().all(|name| value::shared(name).is_ok());
+        if can_override { error::try_set_local(&why) } else { why }
+    }
 }
 
 struct Change {
@@ -125,8 +139,8 @@ impl Change {
             Ok(Some(count)) => reply.integer(count),
             Ok(None) => reply.ok(),
             Err(why) if progress.has_applied => return Err(error::unconfirmed(&why)),
-            Err(why) if progress.may_have_applied => return Err(error::unknown_outcome(&why)),
-            Err(why) if is_transient(&why) => return Err(error::not_applied(&why)),
+            Err(why) if progress.may_have_applied => return Err(self.command.advise(error::unknown_outcome(&why))),
+            Err(why) if is_transient(&why) => return Err(self.command.advise(error::not_applied(&why))),
             Err(why) => return Err(why),
         }
         Ok(reply)
@@ -151,7 +165,7 @@ impl Change {
             self.task().sleep(2).await;
         }
         let command = self.command.clone();
-        self.task.step(move |executor, _| note_requirepass(executor, &command)).await;
+        self.task.step(move |executor, _| conclude(executor, &command)).await?;
         Ok(count)
     }
 
@@ -194,6 +208,15 @@ impl Change {
 fn is_catching_up(executor: &mut Executor<'_>, version: Version) -> bool {
     let lacks_it = SharedConfig::of(executor.server).is_some_and(|shared| shared.value().version < version);
     lacks_it && matches!(executor.control().role, Role::Replica { online: true, .. })
+}
+
+/// What a confirmed change does on the client's node alone.
+fn conclude(executor: &mut Executor<'_>, command: &Command) -> Result<(), Error> {
+    note_requirepass(executor, command);
+    match &command.edit {
+        Edit::Set => local::end(executor, command.names()),
+        _ => Ok(()),
+    }
 }
 
 /// The value has only the hash of `requirepass`. The node on which it was set shows the directive as well.

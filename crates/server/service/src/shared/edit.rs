@@ -53,7 +53,7 @@ impl Edit {
         base: &Value,
     ) -> Result<(Value, Option<i64>), Error> {
         let (server, control) = (executor.server, executor.control());
-        let (update, old) = base.apply(&control.config, &control.users, &server.registry)?;
+        let (update, old) = base.apply(&control.lasting_config(), &control.users, &server.registry)?;
         // This node may not have that value yet, in which the caller may have fewer rights.
         let name = client.info.texts.lock().user.clone();
         let id = server.registry.by_fullname(row.fullname.as_bytes()).expect("it is running");

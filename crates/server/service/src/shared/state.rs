@@ -19,8 +19,8 @@ use platform::disk::{self, Disk, Making};
 use resp::Error;
 use statefile::SHARED;
 
-use super::protocol;
 use super::value::{Value, Version, table};
+use super::{local, protocol};
 use crate::reconfigure;
 
 /// A write that has failed is repeated after this time.
@@ -115,12 +115,14 @@ impl SharedConfig {
     pub(crate) fn install(&self, executor: &mut Executor<'_>, value: Arc<Value>) -> Result<(), Error> {
         let (server, control) = (executor.server, executor.control());
         let own = server.files.stored.lock().clone();
-        let effective = with_reverted_items(&self.value(), &value, &own);
+        let mut effective = with_reverted_items(&self.value(), &value, &own);
+        let overridden = local::spare(&control, &self.value(), &mut effective);
         let (mut update, users) = effective.apply(&control.config, &control.users, &server.registry)?;
         let _ = server.host.config_changed(&control.config, &mut update.config, &update.changed);
         server.host.log(LogLevel::Notice, &summary(&value, &own));
         self.state.lock().value = value;
         server.files.thread.request();
+        local::record(executor, overridden);
         if !effective.users.is_empty() {
             reconfigure::replace_users(executor, None, users);
         }

@@ -1,7 +1,7 @@
 //! `shared-config` and `member-password` on one server.
 
 use crate::shared::{SharedConfig, Value};
-use crate::testing::{Node, Peer};
+use crate::testing::{CONFIG_FILE, Node, Peer};
 
 const OK: &str = "+OK\r\n";
 
@@ -273,4 +273,57 @@ fn the_blocked_command_of_the_member_is_served_before_the_next_command() {
     assert_eq!(node.say(member, "BLPOP list 0"), "");
     assert_eq!(node.say(other, "RPUSH list item\r\nLLEN list"), ":1\r\n:0\r\n");
     assert_eq!(node.heard(member), "*2\r\n$4\r\nlist\r\n$4\r\nitem\r\n");
+}
+
+#[test]
+fn a_directive_can_be_overridden_while_no_change_can_be_saved() {
+    let (mut node, member) = sharing("");
+    node.disk.refuse_new_files();
+    assert!(run(&mut node, member, "CONFIG SET hz 20").starts_with("-UNCONFIRMED"));
+    assert!(run(&mut node, member, "CONFIG SET hz 30").contains("CONFIG SETLOCAL"));
+    assert!(!run(&mut node, member, "CONFIG SET requirepass x").contains("CONFIG SETLOCAL"));
+    assert_eq!(node.say(member, "CONFIG SETLOCAL hz 30"), OK);
+    assert!(node.say(member, "CONFIG GET hz").contains("30"));
+    assert_eq!(["version", "local"].map(|field| info(&mut node, member, field)), ["1", "hz"]);
+}
+
+#[test]
+fn an_override_is_not_saved_and_lasts_until_its_directive_is_set() {
+    let (mut node, member) = sharing("");
+    node.disk.put(CONFIG_FILE, b"hz 10\n");
+    for (line, hz, local) in [
+        ("CONFIG SET hz 20", 20, ""),
+        ("CONFIG SETLOCAL hz 30", 30, "hz"),
+        ("CONFIG SET maxmemory 1gb", 30, "hz"),
+        ("CONFIG REWRITE", 30, "hz"),
+        ("CONFIG SET hz 20", 20, ""),
+        ("CONFIG SETLOCAL hz 30", 30, "hz"),
+        ("CONFIG SETLOCAL hz 20", 20, ""),
+        ("CONFIG SETLOCAL hz 30", 30, "hz"),
+    ] {
+        assert_eq!(run(&mut node, member, line), OK, "{line}");
+        assert!(node.say(member, "CONFIG GET hz").ends_with(&format!("\n{hz}\r\n")), "{line}");
+        assert_eq!(info(&mut node, member, "local"), local, "{line}");
+    }
+    assert!(node.disk.get(CONFIG_FILE).unwrap().starts_with(b"hz 20\n"));
+}
+
+#[test]
+fn an_override_needs_a_shared_directive_and_the_right_to_set_it() {
+    let (mut node, member) = sharing("");
+    assert_eq!(run(&mut node, member, "ACL SETUSER ops on nopass +@all -config|set"), OK);
+    assert_eq!(node.say(member, "CONFIG SETLOCAL slowlog-log-slower-than 0"), OK);
+    for (line, error) in [
+        ("hz 30 requirepass hidden", "not a shared directive"),
+        ("hz 30 port 1", "not a shared directive"),
+        ("hz 30 maxmemory x", "must be a memory value"),
+        ("hz 30 maxmemory", "syntax error"),
+    ] {
+        assert!(node.say(member, &format!("CONFIG SETLOCAL {line}")).contains(error), "{line}");
+    }
+    let log = node.say(member, "SLOWLOG GET");
+    assert!(log.contains("requirepass") && !log.contains("hidden"), "{log}");
+    assert_eq!(node.say(member, "AUTH ops x"), OK);
+    assert!(node.say(member, "CONFIG SETLOCAL hz 30").starts_with("-NOPERM"));
+    assert_eq!(info(&mut node, member, "local"), "slowlog-log-slower-than");
 }

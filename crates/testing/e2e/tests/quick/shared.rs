@@ -165,3 +165,18 @@ fn the_first_change_is_refused_while_an_in_sync_copy_does_not_share() {
     replica.wait_for_sync();
     primary.connect().expect("CONFIG SET hz 20", "OK");
 }
+
+#[test]
+fn a_change_on_another_node_ends_the_override_of_its_directive_only() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().shared("member");
+    let primary = builder.server();
+    let replica = builder.replica_of(&primary);
+    replica.connect().expect("CONFIG SETLOCAL maxmemory 1gb hz 30", "OK");
+    assert_eq!(primary.info("maxmemory"), "0");
+    primary.connect().expect("CONFIG SET maxmemory 2gb", "OK");
+    replica.wait_for_info("maxmemory", "2147483648");
+    assert_eq!(replica.info("shared_config_local"), "hz");
+}

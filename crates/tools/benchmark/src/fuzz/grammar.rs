@@ -46,6 +46,7 @@ const NEVER_SUB: &[&str] = &[
     "client|tracking",
     "config|rewrite",
     "config|set",
+    "config|setlocal",
     "function|kill",
     "script|debug",
     "script|kill",

@@ -75,6 +75,18 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "shared-config-local",
+        gravity: Warning,
+        title: "CONFIG SETLOCAL overrides shared directives on a node",
+        why: "The node differs from the deployment, and a restart or a failover ends the override.",
+        look: Look::Data(|server| {
+            let names = server.info.get("shared_config_local").filter(|names| !names.is_empty())?;
+            let remedy =
+                "When the emergency is over, run CONFIG SET on this node with the values that all should have.";
+            Some(Case::new(shown(&names.replace(',', ", "))).say(remedy))
+        }),
+    },
+    Check {
         name: "shared-config-overrides",
         gravity: Advice,
         title: "The shared configuration overrides lines of a node's files",
@@ -191,6 +203,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("unsaved-users", "acl_unsaved:1; aclfile=; config_file:/a.conf; shared_config_items:hz"),
     ("shared-config-failed", "shared_config_status:cannot-save"),
     ("shared-config-off", "shared_config_version:1; another; role:slave; master_link_status:up"),
+    ("shared-config-local", "shared_config_local:hz,maxmemory"),
     ("shared-config-overrides", "shared_config_overrides:users,hz"),
 ];
 
@@ -199,6 +212,6 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 pub const HEALTHY: &[&str] = &[
     "acl_unsaved:0; aclfile=users.acl",
     "acl_unsaved:1; aclfile=users.acl; shared_config_items:hz,users",
-    "shared_config_version:1; shared_config_status:ok; shared_config_overrides:",
+    "shared_config_version:1; shared_config_status:ok; shared_config_local:; shared_config_overrides:",
     "shared_config_version:1; another; role:slave; master_link_status:up; replica-priority=0",
 ];
