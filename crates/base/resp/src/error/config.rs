@@ -53,6 +53,11 @@ pub mod shared {
         Error::composed(&[error.text(), b". CONFIG SETLOCAL changes this node alone"])
     }
 
+    pub fn stale_acl_file(user: &[u8]) -> Error {
+        let rest = "'. Overwrite the file with ACL SAVE on this node, then edit it and load it";
+        naming("ERR This node's ACL file is outdated, and would undo a change to the shared user '", user, rest)
+    }
+
     pub fn unknown_rule(user: &[u8]) -> Error {
         naming("ERR This node does not know a rule of the shared user '", user, "'")
     }

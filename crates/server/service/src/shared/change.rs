@@ -214,9 +214,11 @@ fn is_catching_up(executor: &mut Executor<'_>, version: Version) -> bool {
 fn conclude(executor: &mut Executor<'_>, command: &Command) -> Result<(), Error> {
     note_requirepass(executor, command);
     match &command.edit {
-        Edit::Set => local::end(executor, command.names()),
-        _ => Ok(()),
+        Edit::Set => local::end(executor, command.names())?,
+        Edit::LoadUsers(_, users) => executor.server.files.stored.lock().users = users.clone(),
+        _ => {}
     }
+    Ok(())
 }
 
 /// The value has only the hash of `requirepass`. The node on which it was set shows the directive as well.

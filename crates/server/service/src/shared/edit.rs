@@ -1,5 +1,7 @@
 //! What each command makes of a value.
 
+use std::sync::Arc;
+
 use acl::{PasswordHash, Refused, RuleError, UserId, Users, Vocabulary};
 use command::row::Row;
 use config::directives::security::MEMBER_USER;
@@ -12,6 +14,7 @@ use resp::error::config::shared as error;
 use session::Client;
 use structures::crc64::crc64;
 
+use super::guards;
 use super::value::{self, REMEMBERED, USERS, Value, table};
 
 /// A command that changes the value. Its arguments are the client's.
@@ -20,8 +23,8 @@ pub(crate) enum Edit {
     SetUser,
     /// `ACL DELUSER`.
     DeleteUsers,
-    /// `ACL LOAD`, with the text of the file.
-    LoadUsers(Vec<u8>),
+    /// `ACL LOAD`, with the text of the file and its users.
+    LoadUsers(Vec<u8>, Arc<Users>),
     /// `CONFIG SET`.
     Set,
     /// `CONFIG UNSHARE`.
@@ -70,9 +73,14 @@ impl Edit {
                 count = Some((old.len() - new.len()) as i64);
                 Some(new)
             }
-            Edit::LoadUsers(text) => {
+            Edit::LoadUsers(text, _) => {
                 let loaded = old.load(text, &config.security.aclfile, words);
-                Some(loaded.map_err(|errors| resp::error::acl::load_failed(&errors))?)
+                let loaded = loaded.map_err(|errors| resp::error::acl::load_failed(&errors))?;
+                if !base.users.is_empty() {
+                    let stored = server.files.stored.lock().users.clone();
+                    guards::check_load(&stored, &loaded, &old)?;
+                }
+                Some(loaded)
             }
             Edit::Set => {
                 let pairs = Vec::from_iter((2..args.len()).step_by(2).map(|at| (args.at(at), args.at(at + 1))));

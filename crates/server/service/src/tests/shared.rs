@@ -327,3 +327,24 @@ fn an_override_needs_a_shared_directive_and_the_right_to_set_it() {
     assert!(node.say(member, "CONFIG SETLOCAL hz 30").starts_with("-NOPERM"));
     assert_eq!(info(&mut node, member, "local"), "slowlog-log-slower-than");
 }
+
+#[test]
+fn an_outdated_acl_file_is_not_loaded() {
+    let (mut node, member) = sharing("aclfile users.acl");
+    let (file, edited) = ("user fired on nopass\n", "user fired on nopass\nuser new on\n");
+    node.disk.put("users.acl", file.as_bytes());
+    assert_eq!(run(&mut node, member, "ACL LOAD"), OK);
+    assert_eq!(run(&mut node, member, "ACL DELUSER fired"), ":1\r\n");
+    for text in [file, edited, edited] {
+        node.disk.put("users.acl", text.as_bytes());
+        let reply = run(&mut node, member, "ACL LOAD");
+        assert!(reply.contains("'fired'") && reply.contains("ACL SAVE"), "{reply}");
+    }
+    assert_eq!(info(&mut node, member, "version"), "2");
+    assert_eq!(run(&mut node, member, "ACL SAVE"), OK);
+    node.disk.put("users.acl", edited.as_bytes());
+    assert_eq!(run(&mut node, member, "ACL LOAD"), OK, "now the user is added on purpose");
+
+    assert_eq!(run(&mut node, member, "ACL SETUSER app on"), OK);
+    assert!(run(&mut node, member, "ACL LOAD").contains("'app'"), "it would be deleted");
+}

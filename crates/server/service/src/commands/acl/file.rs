@@ -13,7 +13,7 @@ use crate::shared::{self, Edit};
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     if call.is_resumed() {
         // The change in progress has the text.
-        return shared::change(call, Edit::LoadUsers(Vec::new()));
+        return shared::change(call, Edit::LoadUsers(Vec::new(), Arc::default()));
     }
     let control = call.executor.control();
     let path = &control.config.security.aclfile;
@@ -23,10 +23,10 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     let words = super::words(call.executor);
     let text = call.file_input().map_err(|why| error::acl::load_failed(&why))?;
     let users = control.users.load(&text, path, words).map_err(|errors| error::acl::load_failed(&errors))?;
-    call.executor.server.files.stored.lock().users = Arc::new(users.clone());
     if shared::applies(call) {
-        return shared::change(call, Edit::LoadUsers(text));
+        return shared::change(call, Edit::LoadUsers(text, Arc::new(users)));
     }
+    call.executor.server.files.stored.lock().users = Arc::new(users.clone());
     super::replace(call, users)?;
     call.client.out.ok();
     Ok(())
