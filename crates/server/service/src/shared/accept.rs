@@ -67,7 +67,9 @@ pub(crate) fn serve_question(call: &mut Call<'_, '_>, shared: &SharedConfig) -> 
     let value = match Purpose::parse(call.args.at(4)).ok_or(resp::error::common::SYNTAX)? {
         Purpose::Follow(id) if id != server.journal.history().id => return Err(error::OTHER_HISTORY),
         Purpose::Follow(_) => shared.value(),
-        Purpose::Change => check_role(&control).and(check_first_change(server)).and_then(|()| saved_value(shared))?,
+        Purpose::Change => {
+            check_role(&control).and(check_first_change(server, &shared.value())).and_then(|()| saved_value(shared))?
+        }
         Purpose::Start => saved_value(shared)?,
     };
     let text = if value.version.stamp() == call.args.at(2) { String::new() } else { value.encode() };
@@ -129,7 +131,7 @@ fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> 
     let (server, control) = (executor.server, executor.control());
     let shared = SharedConfig::of(server).ok_or(error::OFF)?;
     check_role(&control)?;
-    base.as_ref().map_or(Ok(()), |_| check_first_change(server))?;
+    base.as_ref().map_or(Ok(()), |_| check_first_change(server, &shared.value()))?;
     if let Some(primary) = protocol::upstream(&control) {
         return Ok(Taken::Elsewhere(primary));
     }

@@ -253,8 +253,9 @@ impl Subject for Change {
     async fn own(&self) -> Result<Arc<Value>, Error> {
         let own = |executor: &mut Executor<'_>| {
             check_role(&executor.control())?;
-            guards::check_first_change(executor.server)?;
-            accept::saved_value(SharedConfig::of(executor.server).ok_or(error::OFF)?)
+            let shared = SharedConfig::of(executor.server).ok_or(error::OFF)?;
+            guards::check_first_change(executor.server, &shared.value())?;
+            accept::saved_value(shared)
         };
         self.task.step(move |executor, _| own(executor)).await
     }

@@ -1,15 +1,18 @@
 //! Refusals that keep an operator's mistake from stopping writes or from reviving users.
 
 use acl::{Declared, Users};
+use command::registry::Registry;
 use node::server::Server;
+use node::server::files::Stored;
 use resp::Error;
 use resp::error::config::shared as error;
+use statefile::SHARED;
 
-use super::state::SharedConfig;
+use super::value::{Value, table};
 
 /// Fails if a first change would drop an in-sync copy from the roster, because that copy does not share.
-pub(super) fn check_first_change(server: &Server) -> Result<(), Error> {
-    if SharedConfig::has_value(server) {
+pub(super) fn check_first_change(server: &Server, own: &Value) -> Result<(), Error> {
+    if !own.is_empty() {
         return Ok(());
     }
     let is_member = |id| server.durability.with(|state, _| state.member_copy(id)).flatten().is_some();
@@ -27,4 +30,23 @@ pub(super) fn check_load(stored: &Users, loaded: &Users, shared: &Users) -> Resu
     };
     let stale = loaded.iter().chain(shared.iter()).find(|user| is_stale(&user.name));
     stale.map_or(Ok(()), |user| Err(error::stale_acl_file(&user.name)))
+}
+
+/// Fails unless a node without `shared-config yes` has, in its `own` files, the users of the state `file` that it is
+/// about to ignore. The error is for the log.
+pub(super) fn check_off(file: Result<Value, String>, own: &Stored, registry: &Registry) -> Result<(), String> {
+    let applied = file.and_then(|value| value.apply(&own.config, &own.users, registry).map_err(|why| why.to_string()));
+    let problem = match applied {
+        Ok((_, users)) if table(&users) == table(&own.users) => return Ok(()),
+        Ok(_) => {
+            "has other users than this node's own files. Start with shared-config yes and save the users with ACL \
+                  SAVE or CONFIG REWRITE"
+                .to_owned()
+        }
+        Err(why) => format!("may have users and cannot be used: {why}. Replace it with the copy of another node"),
+    };
+    let name = SHARED.name;
+    Err(format!(
+        "Shared configuration: shared-config is off, but {name} {problem}, or delete {name} to discard its users"
+    ))
 }

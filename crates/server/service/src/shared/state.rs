@@ -20,7 +20,7 @@ use resp::Error;
 use statefile::SHARED;
 
 use super::value::{Value, Version, table};
-use super::{local, protocol};
+use super::{guards, local, protocol};
 use crate::reconfigure;
 
 /// A write that has failed is repeated after this time.
@@ -63,6 +63,7 @@ impl SharedConfig {
             let users = users.with_gate(config.security.member_password.is_some());
             control = Control::new(Arc::new(update.config), Arc::new(users));
         } else if registry.mode() == Mode::Server && platform.disk.len(Path::new(SHARED.name)).is_some() {
+            guards::check_off(read(&*platform.disk), own, registry)?;
             platform.warning(format!("Shared configuration: {} is ignored without shared-config yes", SHARED.name));
         }
         if !value.is_empty() {

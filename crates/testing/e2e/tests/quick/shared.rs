@@ -180,3 +180,27 @@ fn a_change_on_another_node_ends_the_override_of_its_directive_only() {
     replica.wait_for_info("maxmemory", "2147483648");
     assert_eq!(replica.info("shared_config_local"), "hz");
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_start_without_the_directive_needs_the_shared_users_in_the_files() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut server = Builder::ours().config_file().shared("member").server();
+    server.connect().expect("ACL SETUSER app on >app", "OK");
+    server.connect().expect("CONFIG SET requirepass root", "OK");
+    server.kill();
+    server.add_arguments(&["--shared-config", "no"]);
+    server.spawn();
+    assert!(!server.wait_for_end().success());
+    assert!(server.log().contains("delete shared.state"), "{}", server.log());
+
+    server.add_arguments(&["--shared-config", "yes"]);
+    server.boot();
+    server.connect().expect("CONFIG REWRITE", "OK");
+    server.kill();
+    server.add_arguments(&["--shared-config", "no"]);
+    server.boot();
+    assert!(admits(&server, "app", "app") && !admits(&server, "default", "other"));
+}

@@ -123,7 +123,10 @@ fn end(verdict: &Verdict) -> String {
     let mut text = format!("\n{}\n", verdict.summary());
     let sets = |remedy: &Remedy| matches!(remedy, Remedy::Run(command) if command.contains(" CONFIG SET "));
     if verdict.findings.iter().flat_map(|finding| &finding.cases).flat_map(|case| &case.remedies).any(sets) {
-        text.push_str("CONFIG SET changes are lost on restart. Run CONFIG REWRITE to keep them.\n");
+        text.push_str(match verdict.servers().any(|server| server.shares_config()) {
+            true => "Shared directives are saved at once. Run CONFIG REWRITE to keep a change to any other.\n",
+            false => "CONFIG SET changes are lost on restart. Run CONFIG REWRITE to keep them.\n",
+        });
     }
     text
 }
@@ -233,6 +236,14 @@ mod tests {
         let expect = "\nWARNING  It is blue  [too-blue]\n         a:1, b:2: as \"sky\"\n         Nobody likes that.\n\
                       \x20        > cli -h h -p 1 CONFIG SET a b\n\nFound: 1 warning.\nCONFIG SET changes";
         assert!(text.starts_with(expect), "{text}");
+    }
+
+    #[test]
+    fn shared_changes_are_not_said_to_be_lost() {
+        let mut server = Server::new(Address::tcp("h", 1), String::new());
+        server.info.set("shared_config_version", 1);
+        let text = end(&verdict(vec![server]));
+        assert!(text.contains("Shared directives are saved") && !text.contains("are lost"), "{text}");
     }
 
     #[test]
