@@ -21,7 +21,7 @@ use crate::shared::{self, Edit};
 pub(super) const TABLE: &[ControlBinding] = &[
     free("config|get", get),
     global("config|set", set),
-    global("config|setlocal", shared::set_local),
+    global("config|setlocal", set_local),
     global("config|unshare", unshare),
     global("syncconfig", shared::serve_offer),
     free("config|rewrite", rewrite),
@@ -46,6 +46,10 @@ fn get(call: &mut Call<'_, '_>) -> Done {
 
 fn is_member_password(name: &[u8]) -> bool {
     config::directives::find(name).is_some_and(|directive| directive.effect == Effect::MemberPassword)
+}
+
+fn set_local(call: &mut Call<'_, '_>) -> Done {
+    if shared::applies(call) { shared::set_local(call) } else { Err(error::config::shared::OFF) }
 }
 
 fn unshare(call: &mut Call<'_, '_>) -> Done {

@@ -13,7 +13,6 @@ use node::server::LogLevel;
 use resp::Error;
 use resp::error::config::shared as error;
 
-use super::state::SharedConfig;
 use super::value::{self, Value};
 use crate::reconfigure;
 
@@ -22,7 +21,6 @@ type Overridden = BTreeMap<&'static str, Vec<u8>>;
 /// `CONFIG SETLOCAL name value [name value ...]`.
 pub(crate) fn set_local(call: &mut Call<'_, '_>) -> Done {
     let (server, control, args) = (call.executor.server, call.executor.control(), call.args);
-    SharedConfig::of(server).ok_or(error::OFF)?;
     if args.len() % 2 == 1 {
         return Err(resp::error::common::SYNTAX);
     }

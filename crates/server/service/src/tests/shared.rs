@@ -45,7 +45,8 @@ fn without_the_directive_nothing_is_shared() {
     let a = node.connect();
     assert_eq!(node.say(a, "ACL SETUSER _member on\r\nCONFIG SET hz 20 loglevel debug"), OK.repeat(2));
     assert!(!node.say(a, "INFO").contains("shared_config") && node.disk.get("shared.state").is_none());
-    for line in ["CONFIG UNSHARE users", "SYNCCONFIG x", "REPLCONF shared-config 0 for start"] {
+    for line in ["CONFIG UNSHARE users", "CONFIG SETLOCAL hz 30", "SYNCCONFIG x", "REPLCONF shared-config 0 for start"]
+    {
         assert!(node.say(a, line).starts_with("-ERR"), "{line}");
     }
 }
