@@ -53,12 +53,30 @@ pub mod shared {
         naming("ERR '", name, "' is neither 'users' nor a shared directive")
     }
 
+    pub fn not_overridable(name: &[u8]) -> Error {
+        naming("ERR '", name, "' is not a shared directive")
+    }
+
+    pub fn try_set_local(error: &Error) -> Error {
+        Error::composed(&[error.text(), b". CONFIG SETLOCAL changes this node alone"])
+    }
+
+    pub fn stale_acl_file(user: &[u8]) -> Error {
+        let rest = "'. Overwrite the file with ACL SAVE on this node, then edit it and load it";
+        naming("ERR This node's ACL file is outdated, and would undo a change to the shared user '", user, rest)
+    }
+
     pub fn unknown_rule(user: &[u8]) -> Error {
         naming("ERR This node does not know a rule of the shared user '", user, "'")
     }
 
     pub fn not_sharing(node: &str) -> Error {
         naming("ERR Node ", node.as_bytes(), " does not have shared-config yes")
+    }
+
+    pub fn copy_not_sharing(node: &str) -> Error {
+        let rest = " does not have shared-config yes. Restart it with that directive first";
+        naming("ERR The change was not applied: the in-sync copy ", node.as_bytes(), rest)
     }
 
     /// A later attempt may succeed.

@@ -31,7 +31,8 @@ use super::accept::{self, check_role};
 use super::edit::Edit;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
-use super::value::{MAX_BYTES, Value, Version, digest};
+use super::value::{self, MAX_BYTES, Value, Version, digest};
+use super::{guards, local};
 
 /// After so long a change is reported as failed.
 const DEADLINE_MS: u64 = 10_000;
@@ -58,6 +59,20 @@ struct Command {
     edit: Edit,
     row: &'static Row,
     args: OwnedArgs,
+}
+
+impl Command {
+    /// The directives of a `CONFIG SET`.
+    fn names(&self) -> impl Iterator<Item = &[u8]> {
+        let args = self.args.as_args();
+        (2..args.len()).step_by(2).map(move |at| args.at(at))
+    }
+
+    /// Adds the way out to the error of a `CONFIG SET` that the deployment cannot take now.
+    fn advise(&self, why: Error) -> Error {
+        let can_override = matches!(self.edit, Edit::Set) && self.names().all(|name| value::shared(name).is_ok());
+        if can_override { error::try_set_local(&why) } else { why }
+    }
 }
 
 struct Change {
@@ -124,8 +139,8 @@ impl Change {
             Ok(Some(count)) => reply.integer(count),
             Ok(None) => reply.ok(),
             Err(why) if progress.has_applied => return Err(error::unconfirmed(&why)),
-            Err(why) if progress.may_have_applied => return Err(error::unknown_outcome(&why)),
-            Err(why) if is_transient(&why) => return Err(error::not_applied(&why)),
+            Err(why) if progress.may_have_applied => return Err(self.command.advise(error::unknown_outcome(&why))),
+            Err(why) if is_transient(&why) => return Err(self.command.advise(error::not_applied(&why))),
             Err(why) => return Err(why),
         }
         Ok(reply)
@@ -150,7 +165,7 @@ impl Change {
             self.task().sleep(2).await;
         }
         let command = self.command.clone();
-        self.task.step(move |executor, _| note_requirepass(executor, &command)).await;
+        self.task.step(move |executor, _| conclude(executor, &command)).await?;
         Ok(count)
     }
 
@@ -204,6 +219,17 @@ fn is_catching_up(executor: &mut Executor<'_>, version: Version) -> bool {
     lacks_it && matches!(executor.control().role, Role::Replica { online: true, .. })
 }
 
+/// What a confirmed change does on the client's node alone.
+fn conclude(executor: &mut Executor<'_>, command: &Command) -> Result<(), Error> {
+    note_requirepass(executor, command);
+    match &command.edit {
+        Edit::Set => local::end(executor, command.names())?,
+        Edit::LoadUsers(_, users) => executor.server.files.stored.lock().users = users.clone(),
+        _ => {}
+    }
+    Ok(())
+}
+
 /// The value has only the hash of `requirepass`. The node on which it was set shows the directive as well.
 fn note_requirepass(executor: &mut Executor<'_>, command: &Command) {
     let args = command.args.as_args();
@@ -236,7 +262,9 @@ impl Subject for Change {
     async fn own(&self) -> Result<Arc<Value>, Error> {
         let own = |executor: &mut Executor<'_>| {
             check_role(&executor.control())?;
-            accept::saved_value(SharedConfig::of(executor.server).ok_or(error::OFF)?)
+            let shared = SharedConfig::of(executor.server).ok_or(error::OFF)?;
+            guards::check_first_change(executor.server, &shared.value())?;
+            accept::saved_value(shared)
         };
         self.task.step(move |executor, _| own(executor)).await
     }

@@ -17,6 +17,8 @@
 mod accept;
 mod change;
 mod edit;
+mod guards;
+mod local;
 mod protocol;
 mod startup;
 mod state;
@@ -25,6 +27,7 @@ mod value;
 pub(crate) use self::accept::{serve_offer, serve_question};
 pub(crate) use self::change::{applies, change};
 pub(crate) use self::edit::{Edit, check_reserved, concerns};
+pub(crate) use self::local::set_local;
 pub(crate) use self::protocol::{Answer, Purpose, is_question, offer, question, send, upstream};
 pub use self::startup::Startup;
 pub use self::state::SharedConfig;

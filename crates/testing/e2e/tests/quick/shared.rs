@@ -158,3 +158,65 @@ fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
         assert_eq!(node.run("ACL LIST").to_string().matches("+get").count(), 1);
     }
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_first_change_is_refused_while_an_in_sync_copy_does_not_share() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = || Builder::ours().config("appendonly yes; durability replicated");
+    let primary = builder().config("shared-config yes").server();
+    primary.connect().expect("DURABILITY FORCE", "OK");
+    primary.wait_for_info("durability_state", "leading");
+    let mut replica = builder().replica_of(&primary);
+    primary.wait_for_info("durability_copies", "2");
+    let reply = primary.run("CONFIG SET hz 20").to_string();
+    assert!(reply.contains("not applied") && reply.contains(&format!(":{} does not", replica.port())), "{reply}");
+    assert_eq!([primary.info("shared_config_version"), primary.info("durability_copies")], ["0", "2"]);
+
+    assert!(replica.shut_down("").success());
+    replica.add_arguments(&["--shared-config", "yes"]);
+    replica.boot();
+    replica.wait_for_sync();
+    primary.connect().expect("CONFIG SET hz 20", "OK");
+}
+
+#[test]
+fn a_change_on_another_node_ends_the_override_of_its_directive_only() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().shared("member");
+    let primary = builder.server();
+    let replica = builder.replica_of(&primary);
+    replica.connect().expect("CONFIG SETLOCAL maxmemory 1gb hz 30", "OK");
+    assert_eq!(primary.info("maxmemory"), "0");
+    primary.connect().expect("CONFIG SET maxmemory 2gb", "OK");
+    replica.wait_for_info("maxmemory", "2147483648");
+    assert_eq!(replica.info("shared_config_local"), "hz");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_start_without_the_directive_needs_the_shared_users_in_the_files() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut server = Builder::ours().config_file().shared("member").server();
+    server.connect().expect("ACL SETUSER app on >app", "OK");
+    server.connect().expect("CONFIG SET requirepass root", "OK");
+    server.kill();
+    server.add_arguments(&["--shared-config", "no"]);
+    server.spawn();
+    assert!(!server.wait_for_end().success());
+    assert!(server.log().contains("delete shared.state"), "{}", server.log());
+
+    server.add_arguments(&["--shared-config", "yes"]);
+    server.boot();
+    server.connect().expect("CONFIG REWRITE", "OK");
+    server.kill();
+    server.add_arguments(&["--shared-config", "no"]);
+    server.boot();
+    assert!(admits(&server, "app", "app") && !admits(&server, "default", "other"));
+}
