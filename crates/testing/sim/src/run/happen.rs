@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::World;
 use super::cluster::view_of;
-use crate::fault::Name;
+use crate::fault::{Fault, Name};
 use crate::net::Rejection;
 use crate::process::host::CONFIG;
 use crate::world::Pid;
@@ -33,7 +33,7 @@ impl World<'_> {
             ) => self.some_primary(fault.side),
             (true, ..) => fault.who,
         };
-        if begins && self.is_spared(fault.name, who) {
+        if begins && (self.is_spared(fault.name, who) || self.hides_wiped_server(&fault, who)) {
             return Ok(());
         }
         self.active[number] = begins.then_some(who);
@@ -194,6 +194,16 @@ impl World<'_> {
             self.u.net.route(owner, to);
             self.reset(Rejection::all_of(before));
         }
+    }
+
+    /// Whether this fault would give a member the address of a wiped server that hangs. The Sentinels may never have seen
+    /// that process, and must then treat it as another server at a known address, which they do not reconfigure.
+    fn hides_wiped_server(&self, fault: &Fault, who: Pid) -> bool {
+        let has = |victims: &[Option<Pid>], name: Name, pid: Pid| {
+            self.faults.iter().zip(victims).any(|(it, victim)| it.name == name && *victim == Some(pid))
+        };
+        let is_unseen = |pid| has(&self.hit, Name::RestartEmpty, pid) && has(&self.active, Name::PausePrimary, pid);
+        fault.name == Name::SwapAddresses && (is_unseen(who) || is_unseen(self.peer_of(who, fault.side)))
     }
 
     /// A server for a server, a Sentinel for a Sentinel.
