@@ -102,7 +102,25 @@ registry! {
         contents: "The deployment's users, with password hashes, and its shared directives. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-shared", version: 1 }),
         on_damage: OnDamage::Exit,
-        if_lost: "The server uses its own files until another node supplies the value",
+        if_lost: "The server does not start if `shared.receipt` names a version. The same holds for an older file",
+        identity: Identity::None,
+    }
+    SHARED_RECEIPT {
+        name: "shared.receipt",
+        feature: "Shared configuration",
+        contents: "The version that was saved last, and on a replica the primary that it came from",
+        format: Format::Sealed(Envelope { name: "rubellite-shared-receipt", version: 1 }),
+        on_damage: OnDamage::Warn,
+        if_lost: "The server starts with any `shared.state`, or none. A replica takes its primary's value",
+        identity: Identity::Directory,
+    }
+    SHARED_REPLACED {
+        name: "shared.state.replaced",
+        feature: "Shared configuration",
+        contents: "The last `shared.state` that an older or unrelated value has replaced. Its mode is 0600",
+        format: Format::Sealed(Envelope { name: "rubellite-shared", version: 1 }),
+        on_damage: OnDamage::Ignore,
+        if_lost: "Nothing changes",
         identity: Identity::None,
     }
     POSITION {

@@ -34,6 +34,7 @@ mod rebalance;
 mod request;
 mod reshard;
 mod shards;
+mod shared_config;
 mod show;
 mod transfer;
 mod words;

@@ -2,7 +2,6 @@
 //! replica lacks. The value has password hashes, so it comes over another connection instead of through the journal.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use journal::{Record, RecordKind, ReplOffset};
 use node::import::Resolved;
@@ -16,23 +15,32 @@ use roster::weaken::{Rule, is_weak};
 use super::Applier;
 use crate::shared::{self, Answer, Purpose, SharedConfig};
 
-/// How often a primary without a value is offered this replica's.
+/// How often a primary that has lost this replica's value is offered it.
 const OFFER_MS: u64 = 1000;
+const UNRELATED: &str = "it is unrelated to this replica's and has no users. Delete shared.receipt on the \
+                         primary and restart it with this replica's shared.state, or delete it here and restart";
+const NOT_SHARED: &str = "the primary does not have shared-config yes";
+const BEHIND: &str = "the primary has lost changes, and has not yet taken them back from this replica";
+
+/// Where the result of a request arrives.
+type Slot<T> = Arc<Mutex<Option<T>>>;
 
 /// The state of one link.
 pub(super) struct Fetch<'s> {
     shared: &'s SharedConfig,
     /// Where the reply to the pending request arrives.
-    reply: Option<Arc<Mutex<Option<PeerReply>>>>,
+    reply: Option<Slot<PeerReply>>,
     /// The offset of the record that the last request was for. The value may be newer than that record.
     record: Option<ReplOffset>,
-    /// The primary has no value: when to offer this one next, and whether an offer has been answered.
-    offer: Option<(u64, Arc<AtomicBool>)>,
+    /// The primary has lost this value: when to offer it next, and the stamp with which an offer was answered.
+    offer: Option<(u64, Slot<Vec<u8>>)>,
+    /// The pending request follows an offer that the primary has refused.
+    is_refused: bool,
 }
 
 impl<'s> Fetch<'s> {
     pub fn new(shared: &'s SharedConfig) -> Self {
-        Fetch { shared, reply: None, record: None, offer: None }
+        Fetch { shared, reply: None, record: None, offer: None, is_refused: false }
     }
 
     pub fn is_pending(&self) -> bool {
@@ -58,16 +66,24 @@ impl<'s> Fetch<'s> {
     }
 
     fn offer_if_due(&mut self, server: &Server) {
-        self.offer.take_if(|(_, is_answered)| is_answered.load(Relaxed));
-        if let Some((due, is_answered)) = self.offer.as_mut().filter(|(due, _)| *due <= server.monotonic_ms())
+        if self.is_pending() {
+            return;
+        }
+        let Some((due, answer)) = &mut self.offer else { return };
+        let (answer, value) = (answer.clone(), self.shared.value());
+        let stamp = answer.lock().take();
+        if let Some(stamp) = stamp {
+            (self.offer, self.is_refused) = (None, stamp != value.version.stamp());
+            self.begin(server);
+        } else if *due <= server.monotonic_ms()
             && let Some(primary) = shared::upstream(&server.control.load())
         {
             *due = server.monotonic_ms() + OFFER_MS;
-            let (is_answered, offer) = (is_answered.clone(), shared::offer(&self.shared.value(), None));
-            let done = move |reply: PeerReply| {
-                _ = is_answered.fetch_or(reply.is_ok_and(|it| it.as_error().is_none()), Relaxed)
-            };
-            shared::send(server, primary, &offer, done);
+            shared::send(server, primary, &shared::restoration(&value), move |reply| {
+                if let Ok(resp::Value::Bulk(stamp)) = reply {
+                    *answer.lock() = Some(stamp.to_vec());
+                }
+            });
         }
     }
 }
@@ -79,24 +95,33 @@ impl Applier<'_> {
         fetch.offer_if_due(self.server);
         let Some(reply) = fetch.reply.as_ref().and_then(|cell| cell.lock().take()) else { return Ok(()) };
         let (server, shared) = (self.server, fetch.shared);
+        let is_refused = std::mem::take(&mut fetch.is_refused);
         let fail = |why: String| {
             shared.set_trouble(Some(format!("cannot get the primary's value: {why}")));
             LinkError::Protocol(format!("Shared configuration: cannot follow the primary: {why}"))
         };
         let answer = Answer::of(reply).map_err(fail)?;
-        let (is_shared, mut is_empty) = (!matches!(answer, Answer::NotShared), false);
+        let (is_shared, mut is_behind) = (!matches!(answer, Answer::NotShared), false);
         self.executor.lease.release();
         if let Answer::Value(value) = answer {
-            is_empty = value.is_empty();
-            if !is_empty {
+            // Only the primary that this value came from can have lost it. To any other, this node is a newcomer.
+            let (own, is_source) = (shared.value(), shared.is_from_upstream(&server.control.load()));
+            if is_source && !value.is_empty() && value.would_drop_users_of(&own) {
+                return Err(fail(UNRELATED.to_owned()));
+            }
+            is_behind = is_source && !is_refused && own.descends_from(&value);
+            if !is_behind {
                 self.lock_globally()?;
                 let installed = shared.install(&mut self.executor, Arc::new(value));
                 self.executor.lease.release();
                 installed.map_err(|error| fail(String::from_utf8_lossy(error.message()).into_owned()))?;
             }
+        } else if is_shared {
+            shared.note_upstream(server);
         }
         shared.save_now(server).map_err(fail)?;
-        shared.set_trouble((!is_shared).then(|| "the primary does not have shared-config yes".to_owned()));
+        let trouble = if is_shared { is_behind.then_some(BEHIND) } else { Some(NOT_SHARED) };
+        shared.set_trouble(trouble.map(str::to_owned));
         if server.replication.with(|state| state.link().stage) != LinkStage::Connected {
             self.lock_globally()?;
             shared.set_current(&mut self.executor);
@@ -104,7 +129,7 @@ impl Applier<'_> {
             self.executor.lease.release();
         }
         if let Some(fetch) = &mut self.fetch {
-            (fetch.reply, fetch.offer) = (None, is_empty.then(Default::default));
+            (fetch.reply, fetch.offer) = (None, is_behind.then(Default::default));
             fetch.offer_if_due(server);
         }
         Ok(())

@@ -96,7 +96,9 @@ pub(super) fn takes(control: &Control, own: &Value, offered: &Value, base: Optio
     let is_newer = agreement::is_newer(&offered.version.stamp(), &own.version.stamp(), base);
     match (cluster(control), base) {
         _ if offered.is_empty() => false,
-        // A replica fills an empty primary.
+        (_, Some(base)) if base == protocol::RESTORE => offered.descends_from(own),
+        (Some(view), _) if peers::has_slots(view) && offered.would_drop_users_of(own) => false,
+        // The sender's cluster knows this new node before the node knows the cluster.
         (None, None) => own.is_empty(),
         (None, Some(base)) => own.version.stamp() == *base,
         (Some(view), None) => is_newer || !peers::has_slots(view) && offered.origin != own.origin,
@@ -128,14 +130,18 @@ fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> 
     let (server, control) = (executor.server, executor.control());
     let shared = SharedConfig::of(server).ok_or(error::OFF)?;
     check_role(&control)?;
-    if let Some(primary) = protocol::upstream(&control) {
-        return Ok(Taken::Elsewhere(primary));
-    }
     let own = shared.value();
+    if let Some(primary) = protocol::upstream(&control) {
+        // This node has lost nothing: it has given up that value for its primary's.
+        let is_restoration = base.as_deref() == Some(protocol::RESTORE);
+        return Ok(if is_restoration { Taken::No(own.version.stamp()) } else { Taken::Elsewhere(primary) });
+    }
     if !own.includes(value.version) {
         if !takes(&control, &own, &value, base.as_ref()) {
             if value.version < own.version {
                 shared.announcer.repeat();
+            } else if cluster(&control).is_some() && value.would_drop_users_of(&own) {
+                shared.note_conflict(server);
             }
             return Ok(Taken::No(own.version.stamp()));
         }

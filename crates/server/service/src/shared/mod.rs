@@ -10,13 +10,14 @@
 //! 1. The value changes only under the global lock, together with the users and the configuration that follow from it.
 //! 2. A primary shows other primaries only a value that it has saved, so no version is made twice after a crash.
 //! 3. A change is acknowledged when every owner has saved and committed it, or a value that descends from it.
-//! 4. An empty value replaces no other.
+//! 4. Only a node that joins, or follows a new primary, gives up its value for an older or empty one.
 //!
 //! `docs/internals/shared-config.md` has the reasons.
 
 mod accept;
 mod change;
 mod edit;
+mod files;
 mod protocol;
 mod startup;
 mod state;
@@ -25,7 +26,7 @@ mod value;
 pub(crate) use self::accept::{serve_offer, serve_question};
 pub(crate) use self::change::{applies, change};
 pub(crate) use self::edit::{Edit, check_reserved, concerns};
-pub(crate) use self::protocol::{Answer, Purpose, is_question, offer, question, send, upstream};
+pub(crate) use self::protocol::{Answer, Purpose, is_question, question, restoration, send, upstream};
 pub use self::startup::Startup;
 pub use self::state::SharedConfig;
 pub use self::value::{Value, Version};

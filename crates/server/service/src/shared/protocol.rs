@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `REPLCONF shared-config <stamp> for <purpose>` | The value, or an empty string if it has that stamp |
 //! | `SYNCCONFIG <value> [<base>]` | The value's stamp once it is confirmed, or the node's own if it is refused |
+//! | `SYNCCONFIG <value> restore` | The same. A replica returns a value to the primary that has lost it |
 
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ use super::value::{Value, Version};
 /// How long a node may be silent.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 const OPTION: &[u8] = b"shared-config";
+/// In place of a base: any ancestor of the offered value.
+pub(super) const RESTORE: &[u8] = b"restore";
 
 /// Why a node asks for the value.
 #[derive(Clone, Copy)]
@@ -58,6 +61,10 @@ pub(crate) fn is_question(args: &Args<'_>) -> bool {
 
 pub(crate) fn offer(value: &Value, base: Option<&Stamp>) -> Words {
     [b"SYNCCONFIG".to_vec(), value.encode().into_bytes()].into_iter().chain(base.cloned()).collect()
+}
+
+pub(crate) fn restoration(value: &Value) -> Words {
+    offer(value, Some(&RESTORE.to_vec()))
 }
 
 /// Whether this is the error of Redis, Valkey, an earlier release or a node without `shared-config yes`.

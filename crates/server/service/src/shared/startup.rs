@@ -1,5 +1,5 @@
 //! When a primary that has started may trust its value: once it has the right to serve, and in a cluster has asked
-//! another owner. A replica asks its primary instead.
+//! another owner. So does a node that joins a cluster. A replica asks its primary instead.
 
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ use platform::sockets::{Peer, PeerReply};
 use super::accept;
 use super::protocol::{self, Answer, Purpose};
 use super::state::SharedConfig;
+use super::value::{Value, Version};
 
 /// How many owners are asked at a time.
 const AT_ONCE: usize = 3;
@@ -24,7 +25,8 @@ const RETRY_MS: u64 = 500;
 /// The control thread's part.
 pub struct Startup {
     attempt: Attempt,
-    replies: Arc<Mutex<Vec<PeerReply>>>,
+    /// Each with the version that this node had when it asked.
+    replies: Arc<Mutex<Vec<(Version, PeerReply)>>>,
     /// How many requests it has sent, and when the next are due.
     asked: usize,
     due_ms: u64,
@@ -33,7 +35,9 @@ pub struct Startup {
 /// The owners of which one has to be asked. `None` while this is not a primary with the right to serve.
 fn other_owners(control: &Control) -> Option<Vec<Peer>> {
     let leads = control.authority.on_data().reason().is_none_or(Reason::allows_committed_reads);
-    if control.is_replica() || accept::check_role(control).is_err() || login::needs_roster(control) && !leads {
+    // A new node asks at once, so that it has the answer before it gets slots.
+    let may_ask = accept::check_role(control).is_ok() || !control.loading && is_guest(control);
+    if control.is_replica() || !may_ask || login::needs_roster(control) && !leads {
         return None;
     }
     let Some(view) = accept::cluster(control) else { return Some(Vec::new()) };
@@ -41,6 +45,16 @@ fn other_owners(control: &Control) -> Option<Vec<Peer>> {
     let others = Vec::from_iter(others.map(|owner| owner.peer));
     let may_be_replaced = others.is_empty() && peers::has_slots(view) && control.authority.applies(Reason::ClusterDown);
     (!may_be_replaced).then_some(others)
+}
+
+/// Whether this node has no slots, in a cluster in which others have.
+fn is_guest(control: &Control) -> bool {
+    accept::cluster(control).is_some_and(|view| !peers::has_slots(view) && !peers::owners(view).is_empty())
+}
+
+/// Whether an owner's answer replaces the value. An empty one does so only on a node without slots.
+fn adopts(control: &Control, own: &Value, answer: &Value, asked_with: Version) -> bool {
+    accept::takes(control, own, answer, None) || answer.is_empty() && own.version == asked_with && is_guest(control)
 }
 
 impl Startup {
@@ -68,10 +82,11 @@ impl Startup {
         };
         if !owners.is_empty() && self.replies.lock().is_empty() {
             if self.due_ms <= server.monotonic_ms() {
-                let question = protocol::question(Some(shared.value().version), Purpose::Start);
+                let version = shared.value().version;
+                let question = protocol::question(Some(version), Purpose::Start);
                 for peer in owners.iter().cycle().skip(self.asked % owners.len()).take(owners.len().min(AT_ONCE)) {
                     let replies = self.replies.clone();
-                    protocol::send(server, peer.clone(), &question, move |reply| replies.lock().push(reply));
+                    protocol::send(server, peer.clone(), &question, move |reply| replies.lock().push((version, reply)));
                 }
                 (self.asked, self.due_ms) = (self.asked + AT_ONCE, server.monotonic_ms() + RETRY_MS);
             }
@@ -87,9 +102,9 @@ impl Startup {
     fn conclude(&self, executor: &mut Executor<'_>, shared: &SharedConfig) {
         let Some(mut is_confirmed) = other_owners(&executor.control()).map(|owners| owners.is_empty()) else { return };
         let replies = std::mem::take(&mut *self.replies.lock());
-        for reply in replies {
+        for (asked_with, reply) in replies {
             let result = match Answer::of(reply) {
-                Ok(Answer::Value(value)) if accept::takes(&executor.control(), &shared.value(), &value, None) => {
+                Ok(Answer::Value(value)) if adopts(&executor.control(), &shared.value(), &value, asked_with) => {
                     let installed = shared.install(executor, Arc::new(value));
                     installed.map(|()| _ = accept::journal(executor, shared)).map_err(|error| error.to_string())
                 }

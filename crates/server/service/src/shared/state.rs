@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use cluster_driver::agreement::Announcer;
+use cluster_driver::fanout::peers;
 use command::registry::{Mode, Registry};
 use config::directives;
 use node::control::{Control, Role};
@@ -15,16 +16,17 @@ use node::server::files::Stored;
 use node::server::{LogLevel, Server};
 use parking_lot::Mutex;
 use platform::Platform;
-use platform::disk::{self, Disk, Making};
 use resp::Error;
-use statefile::SHARED;
+use statefile::{SHARED, SHARED_REPLACED};
 
+use super::files::{self, Receipt, message, unusable};
 use super::protocol;
 use super::value::{Value, Version, table};
 use crate::reconfigure;
 
 /// A write that has failed is repeated after this time.
 const RETRY_MS: u64 = 1000;
+const CONFLICT: &str = "another primary has an unrelated value without users; run ACL SETUSER default on this node";
 
 /// The feature. Every server has it, and [`SharedConfig::of`] finds it if it is on.
 pub struct SharedConfig {
@@ -35,11 +37,19 @@ pub struct SharedConfig {
 
 struct State {
     value: Arc<Value>,
+    /// The address of the primary that has shown it to this replica.
+    primary: Option<String>,
     /// The version in the file.
     saved: Version,
+    /// What the receipt's file says.
+    receipt: Receipt,
+    /// A value that was given up, and has yet to be written.
+    replaced: Option<Arc<Value>>,
+    /// An owner has offered a value that is higher, but would drop the users.
+    has_conflict: bool,
     /// Why the last write has failed, and when.
     failure: Option<(String, u64)>,
-    /// Since its start, this node has had its primary's value or the right to serve.
+    /// Since it started or joined a cluster, this node has had its primary's value or the right to serve.
     is_current: bool,
     /// Why it lacks the value of its primary or of the other owners.
     trouble: Option<String>,
@@ -51,12 +61,9 @@ impl SharedConfig {
         let Stored { config, users } = own;
         let is_on = config.security.shared_config && registry.mode() == Mode::Server;
         let (mut control, mut value) = (Control::new(config.clone(), users.clone()), Value::default());
+        let mut receipt = Receipt::default();
         if is_on {
-            let unusable = |why: String| {
-                let advice = "Replace it with the copy of another node";
-                format!("Shared configuration: cannot use {}: {why}. {advice}", SHARED.name)
-            };
-            value = read(&*platform.disk).map_err(unusable)?;
+            (value, receipt) = files::read(platform)?;
             let (mut update, users) = value.apply(config, users, registry).map_err(|why| unusable(message(&why)))?;
             // A shared directive cannot fail to apply.
             let _ = platform.host.config_changed(config, &mut update.config, &update.changed);
@@ -69,7 +76,17 @@ impl SharedConfig {
             platform.notice(summary(&value, own));
         }
         let (saved, value) = (value.version, Arc::new(value));
-        let state = State { value, saved, failure: None, is_current: false, trouble: None };
+        let state = State {
+            primary: receipt.primary.clone().filter(|_| receipt.is_for(&value)),
+            value,
+            saved,
+            receipt,
+            replaced: None,
+            has_conflict: false,
+            failure: None,
+            is_current: false,
+            trouble: None,
+        };
         let shared = SharedConfig { is_on: is_on.into(), state: Mutex::new(state), announcer: Announcer::default() };
         Ok((shared, control))
     }
@@ -119,7 +136,15 @@ impl SharedConfig {
         let (mut update, users) = effective.apply(&control.config, &control.users, &server.registry)?;
         let _ = server.host.config_changed(&control.config, &mut update.config, &update.changed);
         server.host.log(LogLevel::Notice, &summary(&value, &own));
-        self.state.lock().value = value;
+        let last = self.value();
+        let is_lost = !value.descends_from(&last);
+        if is_lost {
+            server.host.log(LogLevel::Warning, &loss(&last, &value));
+        }
+        let mut state = self.state.lock();
+        state.replaced = state.replaced.take().or(is_lost.then_some(last));
+        (state.value, state.primary, state.has_conflict) = (value, upstream_address(&control), false);
+        drop(state);
         server.files.thread.request();
         if !effective.users.is_empty() {
             reconfigure::replace_users(executor, None, users);
@@ -128,6 +153,27 @@ impl SharedConfig {
             reconfigure::publish(executor, update);
         }
         Ok(())
+    }
+
+    /// Whether this replica has its value from the primary that it follows now.
+    pub(crate) fn is_from_upstream(&self, control: &Control) -> bool {
+        upstream_address(control).is_some_and(|address| self.state.lock().primary == Some(address))
+    }
+
+    /// That primary has shown the same value.
+    pub(crate) fn note_upstream(&self, server: &Server) {
+        let address = upstream_address(&server.control.load());
+        let before = std::mem::replace(&mut self.state.lock().primary, address.clone());
+        if before != address && !self.value().is_empty() {
+            server.files.thread.request();
+        }
+    }
+
+    /// Reports, until the next change, that the owners cannot agree.
+    pub(super) fn note_conflict(&self, server: &Server) {
+        if !std::mem::replace(&mut self.state.lock().has_conflict, true) {
+            server.host.log(LogLevel::Warning, &format!("Shared configuration: {CONFLICT}"));
+        }
     }
 
     /// Whether the value has been confirmed since the start.
@@ -157,18 +203,27 @@ impl SharedConfig {
         };
         let trouble = state.trouble.as_deref().filter(|_| waiting.is_some() || control.is_replica());
         let why = state.failure.as_ref().map(|(why, _)| why.as_str()).or(trouble).or(waiting);
+        let why = why.or((state.has_conflict && !control.is_replica()).then_some(CONFLICT));
         why.unwrap_or("ok").replace(['\r', '\n'], " ")
     }
 
     fn save(&self, server: &Handle<'_>) {
-        let value = self.value();
-        if self.state.lock().saved == value.version {
-            self.state.lock().failure = None;
+        let mut state = self.state.lock();
+        let (value, last, replaced) = (state.value.clone(), state.receipt.clone(), state.replaced.take());
+        let (receipt, is_saved) = (Receipt::of(&value, state.primary.clone()), state.saved == value.version);
+        if is_saved && receipt == last && replaced.is_none() {
+            state.failure = None;
             return;
         }
-        let failure = write(server.disk, &value).err().map(|why| format!("cannot write {}: {why}", SHARED.name));
+        drop(state);
+        let kept = replaced.as_ref().map_or(Ok(()), |replaced| files::keep(server.disk, replaced));
+        let unsaved = (!is_saved).then_some(&*value);
+        let failure = kept.and_then(|()| files::write(server.disk, unsaved, &receipt, &last)).err();
         let mut state = self.state.lock();
-        state.saved = if failure.is_none() { value.version } else { state.saved };
+        match failure {
+            None => (state.saved, state.receipt) = (value.version, receipt),
+            Some(_) => state.replaced = replaced.or(state.replaced.take()),
+        }
         let before = std::mem::replace(&mut state.failure, failure.clone().map(|why| (why, server.monotonic_ms())));
         drop(state);
         if let (None, Some(why)) = (before, failure) {
@@ -194,8 +249,13 @@ impl Feature for SharedConfig {
         match event {
             _ if !self.is_on.load(Relaxed) => {}
             Event::ControlChanged { before, after } if before.config.general.dir != after.config.general.dir => {
-                self.state.lock().saved = Version::default();
+                let mut state = self.state.lock();
+                (state.saved, state.receipt) = Default::default();
+                drop(state);
                 server.disk_thread.request();
+            }
+            Event::ControlChanged { before, after } if !self.value().is_empty() && joins_cluster(before, after) => {
+                self.state.lock().is_current = false;
             }
             Event::WriteFiles => self.save(server),
             Event::Tick => self.tick(server),
@@ -208,15 +268,28 @@ impl Feature for SharedConfig {
     }
 }
 
+fn upstream_address(control: &Control) -> Option<String> {
+    let Role::Replica { host, port, .. } = &control.role else { return None };
+    Some(format!("{}:{port}", host.escape_default()))
+}
+
+/// Whether a primary without slots learns of the first node that has some.
+fn joins_cluster(before: &Control, after: &Control) -> bool {
+    let (Some(old), Some(new)) = (&before.cluster, &after.cluster) else { return false };
+    let is_news = !Arc::ptr_eq(old, new) && peers::owners(old).is_empty() && !peers::owners(new).is_empty();
+    is_news && !after.is_replica() && !peers::has_slots(new)
+}
+
 /// What is to be applied for the next value. An item that a lost change had added returns to the node's files at once,
-/// whereas one that `CONFIG UNSHARE` has removed stays as it is until the next start.
+/// whereas one that `CONFIG UNSHARE` has removed stays as it is until the next start. So do the users if the value is
+/// unrelated, because the files of a node that was prepared with commands may leave it open.
 fn with_reverted_items(last: &Value, next: &Value, own: &Stored) -> Value {
     let mut effective = next.clone();
     if !next.includes(last.version) {
         for it in last.settings.keys().filter_map(|name| directives::find(name.as_bytes())) {
             effective.settings.entry(it.name).or_insert_with(|| it.show(&own.config));
         }
-        if next.users.is_empty() && !last.users.is_empty() {
+        if next.users.is_empty() && !last.users.is_empty() && !next.would_drop_users_of(last) {
             effective.users = table(&own.users);
         }
     }
@@ -229,18 +302,8 @@ fn summary(value: &Value, own: &Stored) -> String {
     format!("Shared configuration: version {number} is in effect{note}{overrides}")
 }
 
-fn message(error: &Error) -> String {
-    String::from_utf8_lossy(error.message()).into_owned()
-}
-
-fn read(disk: &dyn Disk) -> Result<Value, String> {
-    let Some(file) = disk.read(Path::new(SHARED.name))? else { return Ok(Value::default()) };
-    let body = SHARED.envelope().open(&file).map_err(|damage| damage.to_string())?;
-    Value::decode(body.as_bytes()).map_err(|error| message(&error))
-}
-
-fn write(disk: &dyn Disk, value: &Value) -> disk::Result<()> {
-    let mut file = disk.create(Path::new(SHARED.name), Making { is_private: true, ..Making::default() })?;
-    file.write(SHARED.envelope().seal(&value.encode()).as_bytes())?;
-    file.commit()
+fn loss(last: &Value, next: &Value) -> String {
+    let (number, file) = (last.version.number, SHARED_REPLACED.name);
+    let users = if next.would_drop_users_of(last) { ". Its users stay in effect until the next start" } else { "" };
+    format!("Shared configuration: the new value lacks changes of this node's version {number}, kept in {file}{users}")
 }

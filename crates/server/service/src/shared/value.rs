@@ -68,6 +68,17 @@ impl Value {
         self.version == version || self.ancestors.contains(&version.id)
     }
 
+    /// Whether it has every change of `other`. Beyond the remembered ancestors, the origin and the number decide.
+    pub(crate) fn descends_from(&self, other: &Value) -> bool {
+        let is_far_ahead = self.version.number.saturating_sub(other.version.number) > REMEMBERED as u64;
+        other.is_empty() || self.origin == other.origin && (self.includes(other.version) || is_far_ahead)
+    }
+
+    /// Whether it has no users, and is unrelated to `other`, which has some.
+    pub(crate) fn would_drop_users_of(&self, other: &Value) -> bool {
+        self.origin != other.origin && self.users.is_empty() && !other.users.is_empty()
+    }
+
     /// `users`, and the names of its directives.
     pub fn items(&self) -> Vec<&'static str> {
         (!self.users.is_empty()).then_some(USERS).into_iter().chain(self.settings.keys().copied()).collect()

@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
+use e2e::cluster::{Cluster, manage};
 use e2e::load::{Endpoint, Job, Load, keys};
 use e2e::{Access, Builder, Connection, Server, wait};
 
@@ -12,6 +13,12 @@ use crate::support::{admits, is_rubellite};
 fn start_load(primary: &Server, password: &str) -> Load {
     let access = Access { login: Some(("app", password.to_owned())), ..Access::default() };
     Load::start(Endpoint { access, ..Endpoint::fixed(primary) }, [Job::append(keys(password, 10))])
+}
+
+fn wipe(server: &Server) {
+    for name in ["shared.state", "shared.receipt"] {
+        fs::remove_file(server.file(name)).unwrap();
+    }
 }
 
 fn set_member_password(server: &mut Server, passwords: &str) {
@@ -111,7 +118,7 @@ fn a_chain_of_replicas_passes_changes_on_and_refills_a_wiped_primary() {
     last.wait_for_info("maxmemory", "1073741824");
 
     primary.kill();
-    fs::remove_file(primary.file("shared.state")).unwrap();
+    wipe(&primary);
     primary.boot();
     primary.wait_for_info("maxmemory", "1073741824");
 }
@@ -141,4 +148,128 @@ fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
         assert!(admits(node, "app", "second") && !admits(node, "app", "first"));
         assert_eq!(node.run("ACL LIST").to_string().matches("+get").count(), 1);
     }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_new_replica_and_its_own_replica_take_an_empty_value() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().shared("member");
+    let (primary, new) = (builder.server(), builder.server());
+    let last = builder.replica_of(&new);
+    new.connect().expect("CONFIG SET maxmemory 1gb", "OK");
+    new.connect().expect("CONFIG SET requirepass secret", "OK");
+    new.follow(primary.port());
+    for server in [&new, &last, &primary] {
+        server.wait_for_info("shared_config_version", "0");
+        server.wait_for_info("shared_config_status", "ok");
+        assert_eq!(server.info("maxmemory"), "0");
+    }
+    assert!(!admits(&new, "default", "wrong"), "it has not become open");
+    new.wait_for_log("kept in shared.state.replaced");
+    let kept = new.file("shared.state.replaced");
+    assert!(fs::read_to_string(&kept).unwrap().contains("maxmemory"));
+    assert_eq!(fs::metadata(kept).unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn an_older_or_missing_file_stops_the_start_and_no_replica_goes_back() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().shared("member");
+    let mut primary = builder.server();
+    let (replica, state) = (builder.replica_of(&primary), primary.file("shared.state"));
+    primary.connect().expect("ACL SETUSER fired on >secret", "OK");
+    let old = fs::read(&state).unwrap();
+    assert_eq!(primary.run("ACL DELUSER fired").integer(), 1);
+    primary.kill();
+    fs::remove_file(&state).unwrap();
+    for problem in ["it is missing", "it has the older version 1"] {
+        primary.spawn();
+        assert_eq!(primary.wait_for_end().code(), Some(1));
+        assert!(primary.log().contains(problem), "{}", primary.log());
+        fs::write(&state, &old).unwrap();
+    }
+
+    fs::remove_file(primary.file("shared.receipt")).unwrap();
+    primary.boot();
+    primary.wait_for_info("shared_config_version", "2");
+    replica.wait_for_info("shared_config_status", "ok");
+    assert!(!admits(&primary, "fired", "secret") && !admits(&replica, "fired", "secret"));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_replica_keeps_its_users_if_its_wiped_primary_has_begun_another_value() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().shared("member");
+    let mut primary = builder.server();
+    let replica = builder.replica_of(&primary);
+    primary.connect().expect("ACL SETUSER app on >secret", "OK");
+    replica.signal("STOP");
+    primary.kill();
+    wipe(&primary);
+    primary.boot();
+    primary.connect().expect("CONFIG SET hz 20", "OK");
+    replica.signal("CONT");
+    wait::until("the refusal", || replica.info("shared_config_status").contains("unrelated"));
+    assert!(admits(&replica, "app", "secret"));
+
+    primary.kill();
+    wipe(&primary);
+    primary.boot();
+    wait::until("the users to return", || admits(&primary, "app", "secret"));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_tools_refuse_different_values_and_a_node_that_meets_a_cluster_drops_its_own() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let builder = Builder::ours().config("shared-config yes");
+    let (nodes, new) = (builder.nodes(3), builder.node());
+    let assert_refused = |line: String| {
+        let output = manage(&line);
+        assert!(!output.status.success() && output.stdout.contains("different shared users"), "{output:?}");
+        assert!(new.run("CLUSTER INFO").text().contains("cluster_known_nodes:1\r"));
+    };
+    new.connect().expect("CONFIG SET maxmemory 1gb", "OK");
+    assert_refused(format!("create {} {} {} --cluster-yes", nodes[0].address(), nodes[1].address(), new.address()));
+    let cluster = Cluster::create(nodes, 0);
+    assert_refused(format!("add-node {} {}", new.address(), cluster.nodes[0].address()));
+
+    new.connect().expect(&format!("CLUSTER MEET 127.0.0.1 {}", cluster.nodes[0].port()), "OK");
+    new.wait_for_info("shared_config_version", "0");
+    assert_eq!(new.info("maxmemory"), "0");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn an_owner_keeps_its_users_against_a_higher_unrelated_value() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let nodes = Builder::ours().config("shared-config yes").nodes(2);
+    nodes[0].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+    wait::until("the change", || !nodes[0].run("ACL SETUSER app on >secret").is_error());
+    nodes[0].connect().expect("CLUSTER DELSLOTS 16383", "OK");
+    nodes[1].connect().expect("CLUSTER ADDSLOTSRANGE 0 16383", "OK");
+    for hz in 20..23 {
+        wait::until("the change", || !nodes[1].run(&format!("CONFIG SET hz {hz}")).is_error());
+    }
+    nodes[1].connect().expect("CLUSTER DELSLOTSRANGE 0 16382", "OK");
+    nodes[1].connect().expect(&format!("CLUSTER MEET 127.0.0.1 {}", nodes[0].port()), "OK");
+    wait::until("the conflict", || nodes[0].info("shared_config_status").contains("unrelated"));
+    assert!(admits(&nodes[0], "app", "secret"));
+
+    nodes[0].connect().expect("ACL SETUSER default", "OK");
+    nodes[0].wait_for_info("shared_config_status", "ok");
+    assert!(admits(&nodes[1], "app", "secret"));
 }

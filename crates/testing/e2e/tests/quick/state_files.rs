@@ -38,7 +38,7 @@ impl Deployment {
         node.connect().expect("CLUSTER SAVECONFIG", "OK");
         // These take a lost slot, a partial restore, an earlier damage and an earlier reset.
         fs::copy(node.file("dump.rdb"), node.file("nodes-a.conf.aside")).unwrap();
-        for name in ["PARTIAL-RESTORE.txt", "nodes-a.conf.damaged", "old.conf.former"] {
+        for name in ["PARTIAL-RESTORE.txt", "nodes-a.conf.damaged", "old.conf.former", "shared.state.replaced"] {
             fs::write(node.file(name), "some text\n").unwrap();
         }
         let deployment = Deployment { server, node, sentinel, _archive: archive };
@@ -135,8 +135,8 @@ fn every_state_file_is_deleted_truncated_and_corrupted() {
                 Fault::BitFlipped => bytes[at] ^= 1,
             }
             replace_all(server.folder(), &files);
-            let is_fatal =
-                if fault == Fault::Deleted { *file == statefile::SENTINEL } else { file.on_damage == OnDamage::Exit };
+            let is_needed = [statefile::SENTINEL, statefile::SHARED].contains(file);
+            let is_fatal = if fault == Fault::Deleted { is_needed } else { file.on_damage == OnDamage::Exit };
             if is_fatal {
                 server.spawn();
                 assert_eq!(server.wait_for_end().code(), Some(1), "{what}");

@@ -44,6 +44,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
             cluster.insist_on_empty(node)?;
         }
     }
+    cluster.insist_on_same_shared_items()?;
     if primaries < 3 {
         if words.is_redis {
             return manager.fail(&format!(

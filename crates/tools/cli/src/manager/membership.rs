@@ -50,6 +50,7 @@ pub fn add(manager: &Manager) -> Result<(), Failure> {
     let is_resumed = has_met && cluster.is_unused(&node);
     if !is_resumed {
         cluster.insist_on_empty(&node)?;
+        cluster.insist_on_no_other_shared_items(&id, &first)?;
     }
     let mut steps = vec![Step::Meet { at: id.clone(), with: first.clone() }];
     steps.extend(primary.clone().map(|primary| Step::Replicate { at: id.clone(), primary }));
