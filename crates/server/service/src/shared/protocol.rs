@@ -5,6 +5,8 @@
 //! | `REPLCONF shared-config <stamp> for <purpose>` | The value, or an empty string if it has that stamp |
 //! | `SYNCCONFIG <value> [<base>]` | The value's stamp once it is confirmed, or the node's own if it is refused |
 //! | `SYNCCONFIG <value> restore` | The same. A replica returns a value to the primary that has lost it |
+//!
+//! `<base>` is the stamp of the edited value. If that had no users, `:` and the digest of the edited table follow.
 
 use std::time::Duration;
 
@@ -65,6 +67,17 @@ pub(crate) fn offer(value: &Value, base: Option<&Stamp>) -> Words {
 
 pub(crate) fn restoration(value: &Value) -> Words {
     offer(value, Some(&RESTORE.to_vec()))
+}
+
+/// The `<base>` of an offer, with the digest of the sender's own users if the change was made to those.
+pub(super) fn base(version: Version, users: Option<&[u8]>) -> Stamp {
+    users.map_or_else(|| version.stamp(), |digest| [&version.stamp()[..], &b":"[..], digest].concat())
+}
+
+/// The stamp and the digest of a [`base`].
+pub(super) fn split_base(base: &[u8]) -> (Stamp, Option<&[u8]>) {
+    let mut parts = base.splitn(2, |byte| *byte == b':');
+    (parts.next().unwrap_or_default().to_vec(), parts.next())
 }
 
 /// Whether this is the error of Redis, Valkey, an earlier release or a node without `shared-config yes`.

@@ -70,6 +70,21 @@ fn items_enter_the_value_when_they_are_set_and_leave_it_on_request() {
 }
 
 #[test]
+fn a_revoked_requirepass_is_not_shown() {
+    for (more, is_kept) in [("", false), ("aclfile users.acl", true)] {
+        let (mut node, member) = sharing(&format!("requirepass first\n{more}"));
+        assert_eq!(run(&mut node, member, "ACL SETUSER default >second"), OK);
+        assert!(node.say(member, "CONFIG GET requirepass").contains("first"));
+        assert_eq!(run(&mut node, member, "ACL SETUSER default <first"), OK);
+        assert!(node.say(member, "CONFIG GET requirepass").ends_with("$0\r\n\r\n"));
+        node.disk.put(crate::testing::CONFIG_FILE, b"requirepass first\n");
+        assert_eq!(node.say(member, "CONFIG REWRITE"), OK);
+        let file = node.disk.get(crate::testing::CONFIG_FILE).unwrap();
+        assert_eq!(String::from_utf8_lossy(&file).contains("first"), is_kept);
+    }
+}
+
+#[test]
 fn bad_changes_are_refused_and_change_nothing() {
     let (mut node, member) = sharing("");
     for (line, error) in [
@@ -145,15 +160,46 @@ fn only_an_administrator_of_users_can_read_or_use_the_member_password() {
         "REPLCONF shared-config 0 for start",
         "REPLICAOF 127.0.0.1 7000",
         "FAILOVER",
+        "REPLCONF listening-port 7000",
+        "REPLCONF capa eof IP-ADDRESS 127.0.0.1",
+        "CONFIG SET replica-announce-ip 127.0.0.1",
+        "CONFIG SET slave-announce-port 7000",
+        "CONFIG SET cluster-announce-bus-port 7000",
     ] {
         assert!(run(&mut node, ops, line).starts_with("-NOPERM"), "{line}");
     }
     assert_eq!(run(&mut node, ops, "CONFIG SET maxmemory 1gb"), OK);
+    assert_eq!(node.say(ops, "REPLCONF capa eof") + &node.say(member, "REPLCONF listening-port 7000"), OK.repeat(2));
+    assert_eq!(run(&mut node, member, "ACL SETUSER ops allchannels"), OK);
+    for line in
+        ["PUBLISH __sentinel__:hello x", "EVAL \"return redis.call('publish', ARGV[1], 'x')\" 0 __sentinel__:hello"]
+    {
+        assert!(run(&mut node, ops, line).contains("right to run ACL SETUSER"), "{line}");
+        assert_eq!(run(&mut node, member, line), ":0\r\n", "{line}");
+    }
     assert!(!node.say(member, "ACL LIST").contains("_member"));
     assert_eq!(run(&mut node, member, "ACL DELUSER _member"), ":0\r\n");
     let logins =
         ["old", "'newer new'", "'a b new'", "other"].map(|it| node.say(ops, &format!("AUTH _member {it}")) == OK);
     assert_eq!(logins, [true, true, false, false]);
+}
+
+#[test]
+fn protected_mode_admits_the_member_from_other_hosts_and_nobody_else() {
+    let (mut node, member) = sharing("protected-mode yes");
+    assert_eq!(run(&mut node, member, "ACL SETUSER app on >app +@all"), OK);
+    let remote = node.connect_to(0, "192.0.2.1:5000");
+    for _ in 0..2 {
+        for line in ["PING", "GET k", "HELLO 3", "AUTH default x", "AUTH app app", "HELLO 3 AUTH app app"] {
+            assert!(node.say(remote, line).starts_with("-DENIED"), "{line}");
+        }
+        assert!(node.say(remote, "AUTH _member wrong").starts_with("-WRONGPASS"));
+        assert_eq!(node.say(remote, "AUTH _member new\r\nSET k v"), OK.repeat(2));
+        assert!(node.say(remote, "AUTH default x").starts_with("-DENIED"));
+        assert_eq!(node.say(remote, "RESET"), "+RESET\r\n");
+    }
+    assert_eq!(run(&mut node, member, "CONFIG SET protected-mode no"), OK);
+    assert_eq!(node.say(remote, "PING"), "+PONG\r\n");
 }
 
 #[test]
@@ -189,6 +235,21 @@ fn only_the_member_is_admitted_until_the_value_is_confirmed() {
     assert_eq!(node.say(member, "REPLICAOF NO ONE"), OK);
     node.pass(100);
     assert_eq!(node.say(other, "PING"), "+PONG\r\n");
+}
+
+#[test]
+fn a_certificate_that_is_shown_too_early_logs_its_client_in_later() {
+    let mut node = Node::start("shared-config yes\nmember-password secret\ntls-auth-clients-user CN");
+    let (member, early) = (node.connect(), node.connect());
+    node.show_certificate(member, "app");
+    node.show_certificate(early, "app");
+    assert_eq!(node.say(member, "AUTH _member secret\r\nREPLICAOF 127.0.0.1 7000"), OK.repeat(2));
+    assert!(node.say(early, "ACL WHOAMI").starts_with("-LOADING"));
+    assert_eq!(node.say(member, "REPLICAOF NO ONE"), OK);
+    node.pass(100);
+    assert_eq!(run(&mut node, member, "ACL SETUSER app on +@all"), OK);
+    assert_eq!(node.say(early, "ACL WHOAMI"), "$3\r\napp\r\n");
+    assert!(node.say(member, "ACL WHOAMI").contains("_member"));
 }
 
 #[test]
