@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `REPLCONF shared-config <stamp> for <purpose>` | The value, or an empty string if it has that stamp |
 //! | `SYNCCONFIG <value> [<base>]` | The value's stamp once it is confirmed, or the node's own if it is refused |
+//! | `SYNCCONFIG <value> restore` | The same. A replica returns a value to the primary that has lost it |
 //!
 //! `<base>` is the stamp of the edited value. If that had no users, `:` and the digest of the edited table follow.
 
@@ -22,6 +23,8 @@ use super::value::{Value, Version};
 /// How long a node may be silent.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 const OPTION: &[u8] = b"shared-config";
+/// In place of a base: any ancestor of the offered value.
+pub(super) const RESTORE: &[u8] = b"restore";
 
 /// Why a node asks for the value.
 #[derive(Clone, Copy)]
@@ -60,6 +63,10 @@ pub(crate) fn is_question(args: &Args<'_>) -> bool {
 
 pub(crate) fn offer(value: &Value, base: Option<&Stamp>) -> Words {
     [b"SYNCCONFIG".to_vec(), value.encode().into_bytes()].into_iter().chain(base.cloned()).collect()
+}
+
+pub(crate) fn restoration(value: &Value) -> Words {
+    offer(value, Some(&RESTORE.to_vec()))
 }
 
 /// The `<base>` of an offer, with the digest of the sender's own users if the change was made to those.
