@@ -51,7 +51,7 @@ impl Sentinel {
                     self.group_mut(group).succession.watchers = watchers.collect();
                     self.note_identity(id);
                 }
-                self.note_replicas(id, &report, out);
+                self.note_replicas(id, &report.replicas, out);
             } else {
                 self.note_followed_history(id, &report);
             }
@@ -166,9 +166,10 @@ impl Sentinel {
         }
     }
 
-    fn note_replicas(&mut self, id: InstanceId, report: &Report, out: &mut Outbox) {
+    /// Adds the replicas that the primary `id` names, by host and port.
+    pub(crate) fn note_replicas(&mut self, id: InstanceId, named: &[(Vec<u8>, i64)], out: &mut Outbox) {
         let group = self.instance(id).group;
-        for (host, port) in &report.replicas {
+        for (host, port) in named {
             let Ok(addr) = self.names.addr(host, *port) else { continue };
             if addr.ip.is_none() {
                 // Its name in our tables depends on what it means; the next INFO brings it again.

@@ -15,7 +15,7 @@
 //!
 //! A record outlives `SENTINEL RESET` and `SENTINEL REMOVE`, which tools run on all Sentinels at once.
 
-use newtypes::LogLevel;
+use newtypes::{HostPort, LogLevel};
 use resp::Value;
 use roster::{Record, Report, Request, Witnesses};
 
@@ -312,6 +312,12 @@ impl Sentinel {
             calls.is_wanted = true;
             let name = self.record_name(self.instance(id).group);
             self.witness.witnesses.answer(&name, Some(&request));
+        }
+        // After a reset, only this shows the replicas of a primary that has lost its data. They need this witness to take over.
+        if self.instance(id).is_primary() {
+            let addresses = rest.iter().skip(1).filter_map(|address| HostPort::split(address.as_bytes()?));
+            let named = addresses.filter_map(|(host, port)| Some((host.to_vec(), resp::integer::parse(port)?)));
+            self.note_replicas(id, &named.collect::<Vec<_>>(), out);
         }
         self.call_server(id, out);
         let server = self.instance(id);

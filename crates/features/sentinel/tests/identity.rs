@@ -116,6 +116,24 @@ fn witnesses_discover_each_other_while_the_primary_is_stale() {
     }
 }
 
+/// `INFO` does not list a replica that refuses to sync, and that replica can take over only through its witnesses.
+#[test]
+fn a_witness_that_was_reset_finds_the_replica_of_a_primary_that_has_lost_its_data() {
+    let mut it = Universe::new(1, &patient(), 6).with_servers(1);
+    it.server(1).keys = 100;
+    it.start_all();
+    it.run(500);
+    it.server(2).keeps_data = true;
+    it.stop(1);
+    it.server(1).restart_empty();
+    it.sentinel(0, "reset mymaster");
+    it.run(3_000);
+    assert_eq!(it.field(0, "mymaster", "num-slaves").as_deref(), Some("0"), "{}", it.story());
+    it.server(1).extra_info = "durability_state:outside\r\ndurability_version:1\r\n".into();
+    it.run(15_000);
+    assert_eq!(it.field(0, "mymaster", "num-slaves").as_deref(), Some("1"), "{}", it.story());
+}
+
 /// It knows no other Sentinel yet, and believes none that names a stranger. It could fail over alone.
 #[test]
 fn a_new_sentinel_recognises_an_asynchronous_primary_that_has_restarted_twice() {

@@ -130,6 +130,13 @@ impl Member {
         own.map(|(address, report)| (address.as_str(), report))
     }
 
+    /// The addresses of the members that try to follow this primary, and refuse to sync because it does not lead.
+    pub fn refusing_members(&self, now: u64) -> impl Iterator<Item = &str> {
+        let roster = self.roster().filter(|_| self.is_primary && !self.leads());
+        let is_member = move |report: &Report| roster.is_some_and(|it| it.members.contains(&report.copy));
+        self.direct_reports(now).filter(move |(_, report)| is_member(report)).map(|(address, _)| address)
+    }
+
     /// The address of a running server whose copy is better than this one.
     pub fn better_copy(&self, at: Moment) -> Option<&str> {
         let own = self.copy_info(at);

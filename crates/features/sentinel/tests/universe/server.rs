@@ -333,7 +333,12 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
             let seats: Vec<String> = servers[&place].witnesses.iter().map(|name| format!("{name}={id}")).collect();
             let request = format!("{id}/1/1/1/{id}/1000/{id}/{}/on learn", seats.join(","));
             let request = if words[4].contains("/ON") { Vec::new() } else { request.into_bytes() };
-            Value::Array(vec![Value::Bulk(b"following".to_vec()), Value::Integer(1), Value::Bulk(request)])
+            let mut reply = vec![b"following".to_vec(), request, Vec::new()];
+            let refusing = servers.iter().filter(|(_, it)| it.primary == Some(place) && it.refuses(&servers[&place]));
+            reply.extend(refusing.map(|((ip, port), _)| format!("{ip}:{port}").into_bytes()));
+            let mut reply: Vec<Value> = reply.into_iter().map(Value::Bulk).collect();
+            reply.insert(1, Value::Integer(1));
+            Value::Array(reply)
         }
         ["CLIENT" | "CONFIG" | "SCRIPT", ..] => ok(),
         _ => error("ERR unknown command"),

@@ -130,7 +130,7 @@ fn status(call: &mut Call<'_, '_>) -> Done {
 }
 
 /// A Sentinel shows its record, and is given this server's state and the next request for it. One that passes on the reports of the
-/// other servers gets this server's too.
+/// other servers gets this server's too, and the addresses of members that `INFO` cannot list as replicas.
 fn witness(call: &mut Call<'_, '_>) -> Done {
     let server = call.executor.server;
     if server.cluster.is_some() {
@@ -142,10 +142,12 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::DURABILITY_MESSAGE);
     }
     let reports = call.args.get(5);
+    let mut unlisted: Vec<String> = Vec::new();
     let answer = server.durability.with(|state, at| {
         state.reports_received(at.now, &name, reports.unwrap_or_default());
         state.sentinel_called(at, call.client.id(), &name, sentinels.into(), &record);
         let member = &mut state.member;
+        unlisted.extend(member.refusing_members(at.now).filter(|_| reports.is_some()).map(str::to_owned));
         (member.standing(at.now).name(), member.is_member(), member.take_request(&name), member.report(at))
     });
     let (state, is_member, request, report) = answer.unwrap_or(("loading", false, None, None));
@@ -153,7 +155,7 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         call.executor.await_files(server.files.thread.request());
     }
     let out = &mut call.client.out;
-    out.array(3 + usize::from(reports.is_some()));
+    out.array(3 + usize::from(reports.is_some()) + unlisted.len());
     out.bulk(state.as_bytes());
     out.integer(is_member.into());
     match request {
@@ -163,5 +165,6 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
     if reports.is_some() {
         out.bulk(report.map(|report| report.to_string()).unwrap_or_default().as_bytes());
     }
+    unlisted.iter().for_each(|address| out.bulk(address.as_bytes()));
     Ok(())
 }
