@@ -267,10 +267,12 @@ impl World<'_> {
         let Some(watch) = &self.durable else { return Ok(false) };
         let groups: BTreeSet<GroupId> = watch.copies.values().map(|(.., group)| *group).collect();
         let stopped = groups.into_iter().filter(|group| self.awaits_lost_copy(*group));
-        let stopped: Vec<_> =
-            stopped.map(|group| (group, watch.servers_of(group), watch.doomed.contains(&group))).collect();
-        for (group, servers, is_doomed) in stopped {
+        let stopped: Vec<_> = stopped.map(|group| (group, watch.servers_of(group))).collect();
+        for (group, servers) in stopped {
             let best = self.choose_for_recovery(&servers)?;
+            // A server may have finished loading during those questions, and only now shows that it has lost its copy.
+            servers.iter().try_for_each(|pid| self.watch_durability(*pid))?;
+            let is_doomed = self.durable.as_ref().is_some_and(|watch| watch.doomed.contains(&group));
             if is_doomed && self.members(group).is_empty() {
                 return Ok(true);
             } else if !is_manual || servers.iter().any(|pid| self.processes[pid.index()].server().is_none()) {
