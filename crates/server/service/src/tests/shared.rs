@@ -387,7 +387,7 @@ fn an_override_needs_a_shared_directive_and_the_right_to_set_it() {
     assert!(log.contains("requirepass") && !log.contains("hidden"), "{log}");
     assert_eq!(node.say(member, "AUTH ops x"), OK);
     assert!(node.say(member, "CONFIG SETLOCAL hz 30").starts_with("-NOPERM"));
-    assert_eq!(info(&mut node, member, "local"), "slowlog-log-slower-than");
+    assert_eq!(info(&mut node, member, "local"), "commandlog-execution-slower-than");
 }
 
 #[test]
