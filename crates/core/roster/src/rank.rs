@@ -88,6 +88,11 @@ impl CopyInfo {
         compare(self, other) == Some(Ordering::Greater)
     }
 
+    /// Whether its data are known to end in a later reign. It then has every committed write of `other`, whatever their offsets.
+    pub(crate) fn is_of_later_reign(&self, other: &CopyInfo) -> bool {
+        self.epoch.zip(other.epoch).is_some_and(|(a, b)| a.group == b.group && a.reign != b.reign && a.rank > b.rank)
+    }
+
     /// Whether its replication IDs show that it has all of `other`.
     fn extends(&self, other: &CopyInfo) -> bool {
         let id = match &other.contents.former_id {

@@ -5,7 +5,7 @@ use roster::{Found, Member, Moment, Reason, Settings, Standing, Witnesses};
 
 use crate::maintenance::depends_on;
 use crate::model::{Image, Model, TIMEOUT, Verdict};
-use crate::scenes::{commits, settled};
+use crate::scenes::{commits, copies, settled};
 
 /// A group that has committed a write since the image of server `n` was taken.
 fn with_image(servers: usize, n: usize) -> Result<(Model, Image), String> {
@@ -49,6 +49,26 @@ fn a_primary_that_fails_during_a_drop_continues_when_it_has_seen_that_replica() 
     assert_eq!(model.standing(0), Standing::Stalled(Reason::AwaitingMembers));
     model.restart(1)?;
     assert!(commits(&mut model, 0, TIMEOUT)?);
+    Ok(())
+}
+
+#[test]
+fn a_restarted_successor_does_not_give_way_to_the_uncommitted_tail_of_its_predecessor() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.exchanges_reports = true;
+    assert!(commits(&mut model, 0, 200)?);
+    (0..500).try_for_each(|_| model.write(0))?;
+    model.crash(0);
+    model.promote(1, false)?;
+    // It stops before it has dropped its predecessor.
+    while model.standing(1) != Standing::Leading && model.deliver()? {}
+    assert_eq!((model.standing(1), copies(&model, 1)), (Standing::Leading, 2));
+    model.write(1)?;
+    model.crash(1);
+    [1, 0].into_iter().try_for_each(|n| model.restart(n))?;
+    model.run(200)?;
+    model.follow(0, 1)?;
+    assert!(commits(&mut model, 1, 4 * TIMEOUT)?, "{:?}", model.standing(1));
     Ok(())
 }
 

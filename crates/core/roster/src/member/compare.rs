@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 use super::{Member, Moment, State};
 use crate::greeting::{Claim, Detail, Greeting};
 use crate::id::{CopyId, Reign};
+use crate::rank::Report;
 use crate::roster::Roster;
 use crate::stored::Proof;
 use crate::weaken::{Rule, is_weak};
@@ -147,10 +148,14 @@ impl Member {
     /// Compares this copy with a replica's.
     fn compare(&mut self, at: Moment, claim: Claim) {
         let end = self.comparable_end(at);
+        // A replaced primary may have a longer tail, which was never committed (rule 19).
+        let is_superseded =
+            |(_, it): (&str, &Report)| it.copy == claim.copy && self.copy_info(at).is_of_later_reign(&it.info);
+        let has_more = claim.data_end > end && !self.direct_reports(at.now).any(is_superseded);
         let (State::Comparing(comparison), Some(roster)) = (&mut self.state, &self.stored.roster) else { return };
         let mut names = [Some(claim.copy), claim.former].into_iter().flatten();
         let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
-        if claim.data_end > end {
+        if has_more {
             self.warn(&format!(
                 "this server has restarted at offset {end}, and copy {} has data up to {}. It leaves the lead to that copy",
                 claim.copy, claim.data_end
