@@ -123,6 +123,10 @@ impl World<'_> {
         let Some(group) = group.or(before.map(|(.., group)| group)) else { return Ok(()) };
         watch.copies.insert(pid, (process.life, copy, group));
         let has_restarted = before.is_some_and(|(life, ..)| life != process.life);
+        // A clone has carried on under this ID while the original was down, which makes the original an earlier disk.
+        if has_restarted && watch.copies.iter().any(|(other, (_, id, _))| *other != pid && *id == copy) {
+            watch.outdated.insert(pid);
+        }
         let has_changed = roster.is_some() || has_restarted;
         watch.rosters.extend(roster.map(|roster| (group, roster)));
         let has_lost_data =

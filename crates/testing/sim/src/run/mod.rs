@@ -581,7 +581,9 @@ impl<'s> World<'s> {
                 return Some(format!("server {} is at {:?}, not at {:?}", process.pid.0, server.position(), (id, end)));
             }
         }
-        self.dissent(primary, self.servers..self.servers + self.sentinels).or_else(|| self.further_disagreement())
+        let sentinels = self.servers..self.servers + self.sentinels;
+        let why = self.dissent(primary, sentinels.clone()).or_else(|| self.further_disagreement());
+        why.or_else(|| self.pending_promotion(sentinels))
     }
 
     fn last_checks(&mut self) -> Result<(), String> {

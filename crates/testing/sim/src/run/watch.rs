@@ -238,6 +238,14 @@ impl World<'_> {
         None
     }
 
+    /// A Sentinel that has ordered a promotion, so that the primary may change at any moment.
+    pub(super) fn pending_promotion(&mut self, mut sentinels: Range<usize>) -> Option<String> {
+        sentinels.find_map(|n| {
+            let state = self.processes[n].sentinel_mut()?.ask(&["SENTINEL", "MASTER", GROUP], &mut self.u);
+            state.contains("wait_promotion").then(|| format!("Sentinel {n} awaits a promotion"))
+        })
+    }
+
     /// An administrator wants another primary, and asks a Sentinel for it.
     pub(super) fn order_failover(&mut self, which: u64, force: bool) {
         let n = self.servers + which as usize % self.sentinels;
