@@ -100,7 +100,7 @@ impl Users {
     }
 
     /// The same with a member of this name, which has all rights and these space-separated passwords, or without one.
-    /// Then the gate opens, because it would admit nobody.
+    /// Then the gate opens, because it would admit no user.
     pub fn with_member(&self, name: &[u8], passwords: Option<&[u8]>) -> Self {
         let member = passwords.map(|passwords| Arc::new(User::member(name, passwords)));
         Users { is_gated: self.is_gated && member.is_some(), member, ..self.clone() }

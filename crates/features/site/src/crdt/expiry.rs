@@ -164,7 +164,7 @@ impl Cell {
         Some((self.mark?, self.writes.expired().chain(self.counter.expired()).min()?))
     }
 
-    /// Whether this result of [`Cell::reconcile`] has taken back an expiry of `before`, and so does not include it.
+    /// Whether this result of [`Cell::reconcile`] has undone an expiry of `before`, and so does not include it.
     pub(crate) fn has_restored(&self, before: &Cell) -> bool {
         before.mark.is_some() && {
             let mut merged = self.clone();

@@ -275,7 +275,7 @@ impl Balance {
 
     fn undo(&mut self, now: Duration, split: &Split, load: &Load) {
         while self.in_use().len() > split.from && self.merge_lightest(now, load) {}
-        // Otherwise the workload has changed, and the next window measures it anew.
+        // Otherwise the workload has changed, and the next window measures it again.
         if !split.has_passed {
             self.futile_at = split.before.throughput();
             self.back_off(now, LONGEST_BACKOFF);

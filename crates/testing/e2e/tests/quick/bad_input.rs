@@ -211,7 +211,7 @@ fn writes_are_refused_while_snapshots_cannot_be_saved() {
     assert!(reply.starts_with("(error) MISCONF "), "{reply}");
     client.expect("EXISTS key", "(integer) 0");
     limit_files(&server, None);
-    // The server tries again by itself, an hour before its save point.
+    // The server retries the save, an hour before its save point.
     server.wait_for_info("rdb_last_bgsave_status", "ok");
     wait::until("writes to be accepted again", || !client.run("SET probe value").is_error());
     client.expect("SET key value", "OK");
