@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use e2e::{Server, ports, wait};
 
 use crate::support::http;
-use crate::support::sites::{Sites, words};
+use crate::support::sites::{Sites, pass_deadlines, words};
 
 fn for_each(server: &Server, count: usize, line: impl Fn(usize) -> String) {
     let commands: Vec<Vec<String>> = (0..count).map(|n| line(n).split(' ').map(str::to_owned).collect()).collect();
@@ -73,10 +73,9 @@ fn a_write_after_a_missed_deadline_survives_as_it_would_a_delete() {
     sites.cut();
     run(us, &|row| row[1].into(), "early");
     run(eu, &|_| "DEL K".into(), "deleted");
-    for group in ["early", "expired"] {
-        run(eu, &|_| "PEXPIRE K 50".into(), group);
-    }
-    wait::until("the deadlines", || run(eu, &|_| "EXISTS K".into(), "expired").iter().all(|it| it == "0"));
+    run(eu, &|_| "PEXPIRE K 50".into(), "early");
+    pass_deadlines(eu, || drop(run(eu, &|_| "PEXPIRE K 50".into(), "expired")));
+    assert_eq!(run(eu, &|_| "EXISTS K".into(), "expired"), ["0"; TYPES.len()]);
     for group in ["expired", "deleted"] {
         run(us, &|row| row[1].into(), group);
     }
@@ -100,8 +99,9 @@ fn increments_count_by_their_time_in_keys_and_in_fields() {
     sites.sync();
     sites.cut();
     for_each(us, 4, |n| ["INCR early", "HINCRBY h early 1"][n % 2].into());
-    ["PEXPIRE early 50", "HPEXPIRE h 50 FIELDS 2 early late"].iter().for_each(|line| drop(eu.run(line)));
-    wait::until("the deadlines", || words(eu, "HKEYS h").is_empty());
+    eu.run("PEXPIRE early 50");
+    pass_deadlines(eu, || drop(eu.run("HPEXPIRE h 50 FIELDS 2 early late")));
+    assert_eq!(words(eu, "HKEYS h"), "");
     us.run("HINCRBY h late 30");
     sites.route(1, |_| false);
     us.run("SITE WAIT 0");

@@ -2,7 +2,7 @@
 
 use e2e::{Reply, Server, dataset, wait};
 
-use crate::support::sites::{Sites, words};
+use crate::support::sites::{Sites, pass_deadlines, words};
 
 fn run(server: &Server, lines: &str) {
     let mut client = server.connect();
@@ -209,8 +209,9 @@ fn a_field_expires_everywhere_unless_a_peer_has_extended_it() {
     run(eu, "HSET h kept v gone v counted 5; HSET emptied f v");
     sites.sync();
     sites.cut();
-    run(eu, "HINCRBY h window 9; HPEXPIRE emptied 1 FIELDS 1 f; HPEXPIRE h 1 FIELDS 4 kept gone counted window");
-    wait::until("hidden fields", || words(eu, "HKEYS h").is_empty());
+    run(eu, "HINCRBY h window 9; HPEXPIRE emptied 1 FIELDS 1 f");
+    pass_deadlines(eu, || run(eu, "HPEXPIRE h 50 FIELDS 4 kept gone counted window"));
+    assert_eq!(words(eu, "HKEYS h"), "");
     run(eu, "HINCRBY h counted 1");
     run(us, "HEXPIRE h 900 FIELDS 1 kept; HINCRBY h window 1");
     (0..2).for_each(|from| sites.route(from, |_| false));

@@ -76,3 +76,20 @@ pub fn words(server: &Server, line: &str) -> String {
         reply => reply.text(),
     }
 }
+
+/// Runs `set_ttls`, which sets TTLs of 50 ms at `server`, and waits until a write at another site counts as later.
+///
+/// A command that takes longer than its TTL gets a stamp after its own deadline. Sites take that for clock skew, and
+/// allow a second for it.
+pub fn pass_deadlines(server: &Server, set_ttls: impl FnOnce()) {
+    let now_ms = || {
+        let time = server.run("TIME");
+        let [seconds, micros] = [0, 1].map(|at| time.items()[at].text().parse::<i64>().unwrap());
+        seconds * 1000 + micros / 1000
+    };
+    let start = now_ms();
+    set_ttls();
+    let end = now_ms();
+    let passed = end + if end - start < 50 { 50 } else { 1000 };
+    wait::until("the deadlines", || now_ms() > passed);
+}
