@@ -61,6 +61,8 @@ sections! {
     archive: Archive,
     /// Primary and replica.
     replication: Replication,
+    /// Groups.
+    group: Group,
     /// Slots, gossip, failover.
     cluster: Cluster,
     /// Active-active replication.

@@ -13,12 +13,14 @@
 
 #[macro_use]
 mod choice;
+mod group;
 mod lists;
 mod number;
 mod peers;
 mod text;
 
 pub(crate) use choice::{Choice, choice, shutdown_flags, slot_stats};
+pub(crate) use group::group_list;
 pub(crate) use lists::{
     addresses, buffer_limits, events, oom_scores, percentiles, primary, save_points, seeds, upstreams,
 };
@@ -27,6 +29,7 @@ pub(crate) use peers::{check_site_name, peers};
 pub(crate) use text::{YES_NO, anything, directory, optional_text, passwords, text};
 
 pub use choice::ShutdownFlags;
+pub use group::{GROUP_PORT_OFFSET, GroupList, SENTINEL_PORT_OFFSET};
 pub use lists::{Endpoint, OutputBufferLimit, OutputBufferLimits, SavePoint, Seed};
 pub use number::{Share, parse_bytes};
 pub use peers::Peer;

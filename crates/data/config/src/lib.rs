@@ -54,7 +54,8 @@ pub use directive::{Directive, Flags};
 pub use directives::{Config, in_vain, pending_restart};
 pub use effect::Effect;
 pub use kind::{
-    Endpoint, OutputBufferLimit, OutputBufferLimits, Peer, SavePoint, Seed, Share, ShutdownFlags, parse_bytes,
+    Endpoint, GROUP_PORT_OFFSET, GroupList, OutputBufferLimit, OutputBufferLimits, Peer, SENTINEL_PORT_OFFSET,
+    SavePoint, Seed, Share, ShutdownFlags, parse_bytes,
 };
 pub use line::{Line, LineError, Place};
 pub use load::{Included, Loaded, Mode, Surroundings, load, load_all};

@@ -181,7 +181,7 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
 
 /// The directives that are valid without another.
 fn independent() -> impl Iterator<Item = &'static Directive> {
-    all().filter(|directive| directive.name != "site-peers")
+    all().filter(|directive| !["site-peers", "group"].contains(&directive.name))
 }
 
 #[test]

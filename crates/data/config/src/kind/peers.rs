@@ -18,8 +18,12 @@ pub struct Peer {
 }
 
 /// Names appear in `INFO` fields and metric labels, so their characters are limited.
+pub(super) fn is_name(name: &[u8]) -> bool {
+    name.len() <= MAX_NAME && name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(byte))
+}
+
 pub(crate) fn check_site_name(name: &[u8]) -> Result<(), Reason> {
-    match name.len() <= MAX_NAME && name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(byte)) {
+    match is_name(name) {
         true => Ok(()),
         false => Err(Reason::fixed("a site name has up to 64 letters, digits, '-', '_' and '.'")),
     }
@@ -68,13 +72,13 @@ fn parse_peer(word: &[u8]) -> Option<Peer> {
     Some(Peer { name: name.to_owned(), addresses: addresses.split(',').map(parse_address).collect::<Option<_>>()? })
 }
 
-fn parse_address(text: &str) -> Option<Endpoint> {
+pub(super) fn parse_address(text: &str) -> Option<Endpoint> {
     let HostPort { host, port } = HostPort::parse(text)?;
     let is_host = !host.is_empty() && host.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.:%".contains(&it));
     (is_host && port > 0).then(|| Endpoint { host: host.into(), port })
 }
 
-fn show_address(Endpoint { host, port }: &Endpoint) -> String {
+pub(super) fn show_address(Endpoint { host, port }: &Endpoint) -> String {
     HostPort { host: &String::from_utf8_lossy(host), port: *port }.to_string()
 }
 
