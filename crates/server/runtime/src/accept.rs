@@ -345,13 +345,16 @@ impl Shared {
     }
 }
 
+/// Linux refuses a longer keepalive time, in seconds. A connection would then keep the one that it has inherited.
+const LONGEST_KEEPALIVE: u32 = if cfg!(target_os = "linux") { 32_767 } else { i32::MAX as u32 };
+
 /// Sets the options of a client's connection. Returns whether all were accepted.
 fn set_options(socket: &SockRef<'_>, keepalive: u32) -> bool {
     socket.set_tcp_nodelay(true).and(set_keepalive(socket, keepalive)).is_ok()
 }
 
 fn has_options(stream: &Stream, keepalive: u32) -> bool {
-    let socket = SockRef::from(stream);
+    let (socket, keepalive) = (SockRef::from(stream), keepalive.min(LONGEST_KEEPALIVE));
     socket.tcp_nodelay().is_ok_and(|is_on| is_on)
         && socket.keepalive().is_ok_and(|is_on| is_on == (keepalive > 0))
         && (keepalive == 0 || socket.tcp_keepalive_time().is_ok_and(|time| time.as_secs() == u64::from(keepalive)))
@@ -362,6 +365,7 @@ pub fn set_keepalive(socket: &SockRef<'_>, seconds: u32) -> io::Result<()> {
     if seconds == 0 {
         return socket.set_keepalive(false);
     }
+    let seconds = seconds.min(LONGEST_KEEPALIVE);
     let idle = Duration::from_secs(u64::from(seconds));
     let interval = Duration::from_secs(u64::from(seconds / 3).max(1));
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(idle).with_interval(interval).with_retries(3))
@@ -449,7 +453,7 @@ mod tests {
         let Listener::Tcp(tcp) = &listener else { unreachable!("a TCP listener was asked for") };
         let address = tcp.local_addr().unwrap();
         let mut entry = Entry { group: "tcp", listener, transport: Transport::Plain, options: Options::NotInherited };
-        for keepalive in [300, 60, 0] {
+        for (keepalive, seconds) in [(300, 300), (60, 60), (86_400, 32_767), (0, 0)] {
             let _early = TcpStream::connect(address).unwrap();
             entry.set_options(keepalive);
             let (stream, is_trusted) = next(&mut entry, keepalive);
@@ -460,8 +464,9 @@ mod tests {
             for _ in 0..2 {
                 let (stream, is_trusted) = next(&mut entry, keepalive);
                 assert!(is_trusted && has_options(&stream, keepalive), "{keepalive}");
-                let interval = SockRef::from(&stream).tcp_keepalive_interval().unwrap();
-                assert!(keepalive == 0 || interval.as_secs() == u64::from(keepalive / 3));
+                let socket = SockRef::from(&stream);
+                let times = [socket.tcp_keepalive_time(), socket.tcp_keepalive_interval()];
+                assert!(keepalive == 0 || times.map(|time| time.unwrap().as_secs()) == [seconds, seconds / 3]);
             }
         }
     }
