@@ -172,7 +172,7 @@ impl<D: Driver> LinkLoop<D> {
         if let State::Requested { host, port } = state {
             let route = self.driver.route(link, host, *port).map_err(io::Error::other)?;
             let host = route.address.map_or_else(|| std::mem::take(host), |ip| ip.to_string());
-            let attempts = Attempts::new(&host, *port, now);
+            let attempts = route.source.attempts(&host, *port, route.rotation, now);
             *state = State::Connecting(Box::new(Connecting { host, route, attempts, tokens: Vec::new() }));
         }
         let State::Connecting(it) = state else { return Ok(None) };
@@ -293,11 +293,9 @@ impl<D: Driver> Handler for LinkLoop<D> {
         }
         self.next_attempt = None;
         let (now, resolved) = (Instant::now(), std::mem::take(&mut *self.resolved.lock()));
-        for (link, mut addresses) in resolved {
+        for (link, addresses) in resolved {
             if let Some(Link { state: State::Connecting(it), .. }) = self.links.links.get_mut(&link) {
-                let first = it.route.rotation % addresses.len().max(1);
-                addresses.rotate_left(first);
-                it.attempts.resolved(it.route.source.reachable(addresses), now);
+                it.attempts.resolved(it.route.source.reachable(addresses, it.route.rotation), now);
             }
         }
         for link in self.links.connecting.clone() {

@@ -6,25 +6,22 @@
 //! another server, so every wait asks whether the connection is still wanted.
 
 mod attempts;
+mod names;
 
-use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use mio::{Events, Interest, Poll, Token};
-use parking_lot::Mutex;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tls::Caller;
 
 use self::attempts::HEAD_START;
 pub use self::attempts::{Attempts, Next};
+pub use self::names::Names;
 use crate::resolve;
 use crate::stream::Stream;
-
-/// How long [`Names`] looks for an address that accepts connections.
-const PROBE: Duration = Duration::from_secs(1);
 
 /// The addresses of `bind-source-addr`.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +30,14 @@ pub struct Source(Vec<SocketAddr>);
 impl Source {
     /// Resolves the value of the directive.
     pub fn new(name: Option<&[u8]>) -> Self {
-        Source(name.map(resolve::all).unwrap_or_default())
+        let Some(name) = name else { return Source::default() };
+        let kept = resolve::kept(name);
+        Source(if kept.is_empty() { resolve::all(name) } else { kept })
+    }
+
+    /// Begins the attempts of a connection from here to an IP address or a host name.
+    pub fn attempts(&self, host: &str, port: u16, rotation: usize, now: Instant) -> Attempts {
+        Attempts::new(host, port, self.reachable(resolve::kept(host.as_bytes()), rotation), now)
     }
 
     /// The address to connect from; `None` if there is none of the target's family.
@@ -41,42 +45,15 @@ impl Source {
         self.0.iter().map(SocketAddr::ip).find(|source| source.is_ipv4() == target.is_ipv4())
     }
 
-    /// Leaves out the addresses of another family than the source's, unless no other remains.
-    pub fn reachable(&self, mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    /// Leaves out the addresses of another family than the source's, unless no other remains. `rotation` chooses which
+    /// one comes first.
+    pub fn reachable(&self, mut addresses: Vec<SocketAddr>, rotation: usize) -> Vec<SocketAddr> {
+        let first = rotation % addresses.len().max(1);
+        addresses.rotate_left(first);
         if addresses.iter().any(|address| self.for_target(address.ip()).is_some()) {
             addresses.retain(|address| self.for_target(address.ip()).is_some());
         }
         addresses
-    }
-}
-
-/// Chooses among the addresses of a name, for callers that know a server by one IP address.
-pub struct Names {
-    source: Option<Vec<u8>>,
-    /// The address of each name that last accepted a connection.
-    working: Mutex<HashMap<Vec<u8>, IpAddr>>,
-}
-
-impl Names {
-    /// `source` is the value of `bind-source-addr`.
-    pub fn new(source: Option<&[u8]>) -> Self {
-        Names { source: source.map(<[u8]>::to_vec), working: Mutex::default() }
-    }
-
-    /// The address at which `port` accepts connections. While none does, the choice stays what it was. May take a second.
-    pub fn choose(&self, name: &[u8], mut addresses: Vec<SocketAddr>, port: u16) -> Option<IpAddr> {
-        let known = self.working.lock().get(name).copied();
-        addresses.sort_by_key(|address| Some(address.ip()) != known);
-        let first = addresses.first()?.ip();
-        if addresses.len() == 1 {
-            return Some(first);
-        }
-        let probed = Dial::new(self.source.as_deref(), PROBE).race(addresses, port, Instant::now() + PROBE);
-        let Some(reached) = probed.ok().flatten().and_then(|stream| stream.peer_addr().ok()?) else {
-            return Some(first);
-        };
-        self.working.lock().insert(name.to_vec(), reached.ip());
-        Some(reached.ip())
     }
 }
 
@@ -111,16 +88,17 @@ impl<'d> Dial<'d> {
     pub fn call(&self, host: &str, port: u16) -> io::Result<Option<Stream>> {
         // MIGRATE takes any timeout.
         let until = Instant::now() + self.limit.min(Duration::from_secs(u32::MAX.into()));
-        self.run(host, Attempts::new(host, port, Instant::now()), until)
+        let source = Source::new(self.source);
+        self.run(host, &source, source.attempts(host, port, 0, Instant::now()), until)
     }
 
     /// Connects to the first of these addresses that accepts.
     fn race(&self, addresses: Vec<SocketAddr>, port: u16, until: Instant) -> io::Result<Option<Stream>> {
-        self.run("", Attempts::to(Source::new(self.source).reachable(addresses), port, Instant::now()), until)
+        let source = Source::new(self.source);
+        self.run("", &source, Attempts::to(source.reachable(addresses, 0), port, Instant::now()), until)
     }
 
-    fn run(&self, host: &str, mut attempts: Attempts, until: Instant) -> io::Result<Option<Stream>> {
-        let source = Source::new(self.source);
+    fn run(&self, host: &str, source: &Source, mut attempts: Attempts, until: Instant) -> io::Result<Option<Stream>> {
         let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1));
         let ((answer, answers), mut streams) = (mpsc::channel(), Vec::<(SocketAddr, Stream)>::new());
         loop {
@@ -153,21 +131,21 @@ impl<'d> Dial<'d> {
             };
             let late = match streams.iter().any(|(_, stream)| stream.peer_addr().is_ok()) {
                 true => "TLS handshake timed out",
-                false if attempts.is_resolved() => "connection timed out",
-                false => "DNS lookup timed out",
+                false if streams.is_empty() => "DNS lookup timed out",
+                false => "connection timed out",
             };
             if !self.goes_on(until, late)? {
                 return Ok(None);
             }
             let wait = next_at.map_or(self.every, |at| self.every.min(at.saturating_duration_since(Instant::now())));
-            let found = match attempts.is_resolved() {
-                false => answers.recv_timeout(wait).ok(),
-                true => match poll.poll(&mut events, Some(wait)) {
+            let found = match streams.is_empty() {
+                true => answers.recv_timeout(wait).ok(),
+                false => match poll.poll(&mut events, Some(wait)) {
                     Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
                     _ => answers.try_recv().ok(),
                 },
             };
-            found.into_iter().for_each(|addresses| attempts.resolved(source.reachable(addresses), Instant::now()));
+            found.into_iter().for_each(|addresses| attempts.resolved(source.reachable(addresses, 0), Instant::now()));
         }
     }
 
@@ -226,6 +204,7 @@ mod tests {
         assert_eq!(dial(&|| true, LONG).call("localhost", taken).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     }
 
+    #[cfg(target_os = "linux")]
     fn loopback(last: u8) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, last], 0))
     }
@@ -243,16 +222,6 @@ mod tests {
         let stream = dial.race([1, 2, 3].map(loopback).to_vec(), port, Instant::now() + LONG).unwrap().unwrap();
         assert_eq!(stream.peer_addr().unwrap(), listener.local_addr().ok());
         assert_eq!(listener.accept().unwrap().1.ip(), loopback(9).ip());
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn a_name_keeps_the_address_that_last_worked() {
-        let listener = TcpListener::bind(loopback(3)).unwrap();
-        let (names, port) = (Names::new(None), listener.local_addr().unwrap().port());
-        assert_eq!(names.choose(b"db", [2, 3].map(loopback).to_vec(), port), Some(loopback(3).ip()));
-        drop(listener);
-        assert_eq!(names.choose(b"db", [2, 3].map(loopback).to_vec(), port), Some(loopback(3).ip()));
     }
 
     /// A listener whose queue is full says nothing at all, like a machine that has died.

@@ -1,6 +1,5 @@
 //! Begins upstream connections. Host names are resolved on other threads, because a resolver may take very long.
 
-use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
@@ -9,25 +8,11 @@ use config::Config;
 use parking_lot::Mutex;
 use proxy::Address;
 use runtime::dial::{Names, Source};
-use runtime::{Reenter, errno, log, resolve, rlimit};
+use runtime::{Reenter, errno, log, rlimit};
 use tls::{Caller, Flags};
 
 use crate::links::Route;
 use crate::server::tls::keys;
-
-/// A name is resolved again after this time.
-const NAME_VALID_MS: u64 = 1000;
-
-#[derive(Default)]
-struct Name {
-    ip: Option<IpAddr>,
-    /// Its new address, which takes effect when the existing connections are told to follow.
-    moved_to: Option<IpAddr>,
-    /// A connection has been made since it was resolved, perhaps because `ip` no longer works.
-    was_dialled: bool,
-    /// `None` while it is being resolved.
-    resolved_at: Option<u64>,
-}
 
 enum Security {
     Plain,
@@ -53,31 +38,24 @@ pub fn reserved_descriptors() -> u64 {
 pub struct Dialer {
     source: Source,
     security: Security,
-    chooser: Names,
-    names: Mutex<HashMap<(String, u16), Name>>,
+    names: Arc<Names>,
 }
 
 impl Dialer {
     /// Resolves the seeds, so that the first connections need not wait.
     pub fn new(config: &Config, seeds: &[Address]) -> Result<Arc<Dialer>, String> {
         let source = config.network.bind_source_addr.as_deref();
-        let (security, chooser) = (security(config)?, Names::new(source));
-        let dialer = Dialer { source: Source::new(source), security, chooser, names: Mutex::default() };
+        let (security, names) = (security(config)?, Arc::new(Names::new(source)));
         for seed in seeds {
             if let Address::Tcp { host, port } = seed {
-                dialer.learn(host, *port, resolve::all(host.as_bytes()));
+                names.resolve(host, *port);
             }
         }
-        Ok(Arc::new(dialer))
+        Ok(Arc::new(Dialer { source: Source::new(source), security, names }))
     }
 
     /// The token of the new connection, or why there is none.
-    pub fn connect(
-        self: &Arc<Self>,
-        address: &Address,
-        is_dedicated: bool,
-        io: &mut dyn Reenter,
-    ) -> Result<usize, String> {
+    pub fn connect(&self, address: &Address, is_dedicated: bool, io: &mut dyn Reenter) -> Result<usize, String> {
         if is_dedicated && !rlimit::has_free(reserved_descriptors()) {
             return Err("the proxy is at its limit of open files".to_owned());
         }
@@ -87,13 +65,13 @@ impl Dialer {
     }
 
     /// For the monitor, which has to watch the address that the I/O threads use.
-    pub fn route(self: &Arc<Self>, host: &str, port: u16) -> Result<Route, String> {
+    pub fn route(&self, host: &str, port: u16) -> Result<Route, String> {
         let (ip, tls) = self.target(host, port)?;
         Ok(Route { source: self.source.clone(), tls: tls.map(Arc::new), address: Some(ip), rotation: 0 })
     }
 
-    fn target(self: &Arc<Self>, host: &str, port: u16) -> Result<(IpAddr, Option<Caller>), String> {
-        let ip = host.parse().ok().or_else(|| self.look_up(host, port, true)).ok_or("its name is not resolved")?;
+    fn target(&self, host: &str, port: u16) -> Result<(IpAddr, Option<Caller>), String> {
+        let ip = self.names.for_connection(host, port).ok_or("its name is not resolved")?;
         let tls = match &self.security {
             Security::Plain => None,
             Security::Mutual => Some(keys().for_links().ok_or("TLS is not configured")?.for_host(host)),
@@ -113,52 +91,18 @@ impl Dialer {
     }
 
     /// Keeps the names in these addresses resolved. Returns the addresses that lead elsewhere from now on.
-    pub fn follow_names<'a>(self: &Arc<Self>, addresses: impl Iterator<Item = &'a Address>) -> Vec<Address> {
+    pub fn follow_names<'a>(&self, addresses: impl Iterator<Item = &'a Address>) -> Vec<Address> {
         for address in addresses {
-            if let Address::Tcp { host, port } = address
-                && host.parse::<IpAddr>().is_err()
-            {
-                self.look_up(host, *port, false);
+            if let Address::Tcp { host, port } = address {
+                self.names.refresh(host, *port);
             }
         }
         let mut moved = Vec::new();
-        for ((host, port), name) in self.names.lock().iter_mut() {
-            if let Some(ip) = name.moved_to.take() {
-                log::notice(format!("{host} now resolves to {ip}"));
-                name.ip = Some(ip);
-                moved.push(Address::tcp(host, *port));
-            }
+        for (host, port, ip) in self.names.take_moves() {
+            log::notice(format!("{host} now resolves to {ip}"));
+            moved.push(Address::tcp(&host, port));
         }
         moved
-    }
-
-    /// The last known address of a name.
-    fn look_up(self: &Arc<Self>, host: &str, port: u16, dials: bool) -> Option<IpAddr> {
-        let mut names = self.names.lock();
-        let is_new = !names.contains_key(&(host.to_owned(), port));
-        let name = names.entry((host.to_owned(), port)).or_default();
-        name.was_dialled |= dials;
-        let (ip, is_due) = (name.ip, name.resolved_at.take_if(|at| super::now() > *at + NAME_VALID_MS).is_some());
-        drop(names);
-        if is_new || is_due {
-            let (dialer, host) = (self.clone(), host.to_owned());
-            resolve::later(host.clone().into_bytes(), move |_, addresses| dialer.learn(&host, port, addresses));
-        }
-        ip
-    }
-
-    /// While the resolver fails, the last address stays.
-    fn learn(&self, host: &str, port: u16, addresses: Vec<SocketAddr>) {
-        // Choosing among several addresses costs a connection.
-        let is_listed = |ip: &IpAddr| addresses.iter().any(|address| address.ip() == *ip);
-        let undisturbed = |name: &Name| name.ip.filter(|_| !name.was_dialled);
-        let kept = self.names.lock().get(&(host.to_owned(), port)).and_then(undisturbed).filter(is_listed);
-        let chosen = kept.or_else(|| self.chooser.choose(host.as_bytes(), addresses, port));
-        let mut names = self.names.lock();
-        let name = names.entry((host.to_owned(), port)).or_default();
-        let ip = name.ip.or(chosen);
-        *name =
-            Name { ip, moved_to: chosen.filter(|_| chosen != ip), was_dialled: false, resolved_at: Some(super::now()) };
     }
 }
 

@@ -5,6 +5,9 @@
 //!      ▲             │ all that were tried still hang
 //!      └─────────────┘ every second: the name may have moved, as when a pod is replaced
 //! ```
+//!
+//! If the first lookup is slow, the addresses that an earlier one has found are tried meanwhile. They may be outdated,
+//! so their failure alone does not fail the connection.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -32,7 +35,8 @@ pub enum Next {
 enum Lookup {
     Never,
     Due(Instant),
-    Running,
+    /// Since this time.
+    Running(Instant),
 }
 
 /// The attempts to establish one connection.
@@ -40,6 +44,8 @@ enum Lookup {
 pub struct Attempts {
     port: u16,
     lookup: Lookup,
+    /// The result of an earlier lookup, until it is tried or a new one arrives.
+    kept: Vec<SocketAddr>,
     /// The addresses that are untried or pending.
     known: Vec<SocketAddr>,
     is_resolved: bool,
@@ -50,19 +56,21 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// To an IP address or a host name.
-    pub fn new(host: &str, port: u16, now: Instant) -> Self {
+    /// To an IP address or a host name. `kept` is what an earlier lookup of the name has found.
+    pub(super) fn new(host: &str, port: u16, kept: Vec<SocketAddr>, now: Instant) -> Self {
         match host.parse() {
             Ok(ip) => Attempts::to(vec![SocketAddr::new(ip, port)], port, now),
-            Err(_) => Attempts { lookup: Lookup::Due(now), is_resolved: false, ..Attempts::to(Vec::new(), port, now) },
+            Err(_) => {
+                Attempts { lookup: Lookup::Due(now), kept, is_resolved: false, ..Attempts::to(Vec::new(), port, now) }
+            }
         }
     }
 
     /// To these addresses only.
     pub(super) fn to(addresses: Vec<SocketAddr>, port: u16, now: Instant) -> Self {
-        let (known, untried, lookup) = (Vec::new(), VecDeque::new(), Lookup::Never);
+        let (kept, known, untried, lookup) = (Vec::new(), Vec::new(), VecDeque::new(), Lookup::Never);
         let mut attempts =
-            Attempts { port, lookup, known, is_resolved: true, untried, pending: 0, next_at: now, failure: None };
+            Attempts { port, lookup, kept, known, is_resolved: true, untried, pending: 0, next_at: now, failure: None };
         attempts.add(addresses);
         attempts
     }
@@ -70,6 +78,7 @@ impl Attempts {
     /// A lookup has ended.
     pub fn resolved(&mut self, addresses: Vec<SocketAddr>, now: Instant) {
         (self.lookup, self.is_resolved) = (Lookup::Due(now + RESOLVE_AGAIN), true);
+        self.kept.clear();
         self.add(addresses);
     }
 
@@ -103,17 +112,20 @@ impl Attempts {
         }
         match self.lookup {
             Lookup::Due(at) if now >= at => {
-                self.lookup = Lookup::Running;
+                self.lookup = Lookup::Running(now);
                 Next::Resolve
             }
             Lookup::Due(at) => Next::Wait(Some(at)),
-            Lookup::Never | Lookup::Running => Next::Wait(None),
+            Lookup::Running(since) if !self.kept.is_empty() => {
+                if now < since + HEAD_START {
+                    return Next::Wait(Some(since + HEAD_START));
+                }
+                let kept = std::mem::take(&mut self.kept);
+                self.add(kept);
+                self.step(now)
+            }
+            Lookup::Never | Lookup::Running(_) => Next::Wait(None),
         }
-    }
-
-    /// Whether the first lookup has ended, if one is needed.
-    pub(super) fn is_resolved(&self) -> bool {
-        self.is_resolved
     }
 }
 
@@ -133,9 +145,29 @@ mod tests {
     }
 
     #[test]
+    fn an_earlier_answer_is_used_only_while_the_lookup_is_slow() {
+        let (start, [old, new]) = (Instant::now(), [1, 2].map(|last| SocketAddr::from(([10, 0, 0, last], 7))));
+        let (mut fast, mut slow) = (Attempts::new("db", 7, vec![old], start), Attempts::new("db", 7, vec![old], start));
+        let later = start + HEAD_START;
+        for attempts in [&mut fast, &mut slow] {
+            assert!(matches!(attempts.step(start), Next::Resolve));
+            assert!(matches!(attempts.step(start), Next::Wait(Some(at)) if at == later));
+        }
+        assert!(matches!(slow.step(later), Next::Connect(to) if to == old));
+        slow.failed(old, ErrorKind::ConnectionRefused.into(), later);
+        assert!(matches!(slow.step(later), Next::Wait(None)), "the name may have moved");
+        for attempts in [&mut fast, &mut slow] {
+            attempts.resolved(vec![new], later);
+            assert!(matches!(attempts.step(later), Next::Connect(to) if to == new));
+            assert!(matches!(attempts.step(later + RESOLVE_AGAIN), Next::Resolve));
+            assert!(matches!(attempts.step(later + RESOLVE_AGAIN * 2), Next::Wait(None)));
+        }
+    }
+
+    #[test]
     fn a_name_is_resolved_again_while_its_address_hangs() {
         let (start, address) = (Instant::now(), |last: u8, port: u16| SocketAddr::from(([10, 0, 0, last], port)));
-        let mut attempts = Attempts::new("db", 7, start);
+        let mut attempts = Attempts::new("db", 7, Vec::new(), start);
         for (second, resolves_to, is_new) in [(0, 1, true), (1, 1, false), (2, 2, true)] {
             let now = start + RESOLVE_AGAIN * second;
             assert!(matches!(attempts.step(now), Next::Resolve));

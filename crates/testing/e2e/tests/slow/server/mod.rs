@@ -5,6 +5,7 @@ mod descriptors;
 mod migrate;
 mod rewritten_config;
 mod root;
+mod slow_resolver;
 mod stalled_disk;
 mod stalled_readers;
 mod syscall_filter;
