@@ -1,4 +1,4 @@
-//! The chart installs the schema that the operator reads.
+//! The chart installs the schema that the operator reads, and the project's alert rules.
 
 use std::process::Command;
 
@@ -12,4 +12,13 @@ fn the_chart_has_the_current_schema() {
         std::fs::read(format!("../../../{path}")).unwrap() == printed,
         "run: cargo run -p operator -- crd > {path}"
     );
+}
+
+/// A symbolic link would not do, because Flux leaves links out of a chart.
+#[test]
+fn the_chart_has_a_copy_of_the_alert_rules() {
+    let paths = ["utils/monitoring/alerts.yml", "utils/kubernetes/chart/alerts.yml"];
+    let [original, copy] = paths.map(|path| std::path::Path::new("../../..").join(path));
+    assert!(!copy.is_symlink());
+    assert!(std::fs::read(original).unwrap() == std::fs::read(copy).unwrap(), "run: cp {}", paths.join(" "));
 }

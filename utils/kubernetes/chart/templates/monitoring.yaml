@@ -33,5 +33,5 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {{ toJson $metadata }}
-spec: {{ .Files.Get "alerts.yml" | fromYaml | toJson }}
+spec: {{ .Files.Get "alerts.yml" | required "The chart lacks alerts.yml" | fromYaml | toJson }}
 {{- end }}
