@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod desired;
+mod domain;
 mod io;
 mod names;
 mod objects;

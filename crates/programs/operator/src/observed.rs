@@ -7,6 +7,7 @@ use discovery::{Fields, Node};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
+use crate::domain::{self, Lookup};
 use crate::names::{self, Group, Names};
 use crate::resource::Topology;
 
@@ -38,6 +39,8 @@ pub struct Observed {
     /// Why Kubernetes does not create a missing pod, or does not bind a claim.
     pub refusal: Option<String>,
     pub expiry: Option<Expiry>,
+    /// The configured domain, and those of the pods.
+    pub domains: BTreeMap<String, Lookup>,
 }
 
 /// The end of the pods' certificate, if it is near.
@@ -66,6 +69,10 @@ pub struct Pod {
     pub revision: String,
     /// Whether `kubectl rollout restart` was run on its StatefulSet after the pod was created.
     pub is_restart_due: bool,
+    /// Whether its StatefulSet would now create it differently. No revision covers the operator's options.
+    pub has_old_template: bool,
+    /// That of its host name; empty for a proxy.
+    pub domain: String,
     /// That of the server's container; empty if it has none.
     pub memory_limit: String,
     /// In Unix seconds.
@@ -154,12 +161,13 @@ impl Observed {
         let size = |set: &Value| Some((group(set)?, set["spec"]["replicas"].as_u64()? as usize));
         let member = |object| {
             let restarted = |pod: &Value| pod["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"].clone();
-            let requested = of("StatefulSet")
-                .find(|set| group(set) == group(object))
-                .map(|set| restarted(&set["spec"]["template"]));
+            let set = of("StatefulSet").find(|set| group(set) == group(object));
+            let requested = set.map(|set| restarted(&set["spec"]["template"]));
             let is_restart_due = requested.is_some_and(|time| !time.is_null() && time != restarted(object));
+            let newest = set.and_then(|set| set["status"]["updateRevision"].as_str());
+            let has_old_template = newest.is_some_and(|hash| hash != label(object, "controller-revision-hash"));
             Some(Member {
-                pod: Pod { is_restart_due, ..pod(object) },
+                pod: Pod { is_restart_due, has_old_template, ..pod(object) },
                 group: group(object)?,
                 ordinal: ordinal(object)?,
                 report: Report::default(),
@@ -194,6 +202,7 @@ impl Observed {
             claims,
             refusal: None,
             expiry: None,
+            domains: BTreeMap::new(),
             had_volumes: false,
             source: None,
         }
@@ -302,6 +311,8 @@ fn pod(object: &Value) -> Pod {
         node: text(&object["spec"]["nodeName"]).to_owned(),
         revision: text(&object["metadata"]["annotations"][names::REVISION]).to_owned(),
         is_restart_due: false,
+        has_old_template: false,
+        domain: domain::of_pod(object).unwrap_or_default().to_owned(),
         memory_limit: items(&object["spec"]["containers"])
             .filter(|it| it["name"] == "server")
             .map(|it| text(&it["resources"]["limits"]["memory"]))

@@ -9,6 +9,7 @@ pub enum Cause {
     Conflict,
     ApiError,
     PodFailing,
+    DnsFailing,
     TrialFailed,
     StepFailed,
     DataWouldNotFit,

@@ -1,5 +1,6 @@
 //! The resource's status, from what was observed and decided.
 
+use crate::domain;
 use crate::names::Group;
 use crate::observed::{Member, Observed};
 use crate::plan::{Next, health, migration, zones};
@@ -56,7 +57,7 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
                 .map_or("up to date".to_owned(), |risk| format!("up to date, but {risk}")),
         ),
         Next::Step(step) => (true, step.reason, step.message.clone()),
-        Next::Wait(cause) => (true, "Waiting", format!("waiting: {cause}")),
+        Next::Wait(cause) | Next::Standby(cause) => (true, "Waiting", format!("waiting: {cause}")),
         Next::Blocked(problem) => (true, "Blocked", problem.message.clone()),
     };
     let (blocked, failure) = (if let Next::Blocked(it) = next { Some(it) } else { None }, health::failure(observed));
@@ -66,6 +67,15 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
         problem =
             Some(other.cause.with(format!("the source refuses writes (min-replicas-to-write); {}", other.message)));
     }
+    // The pods' own errors name only the symptoms.
+    if let Some(cause) = domain::failure(&observed.names.domain, &observed.domains).filter(|_| ready.status == "False")
+    {
+        problem = Some(match problem {
+            Some(other) if blocked.is_some() => other.cause.with(format!("{}; {cause}", other.message)),
+            Some(other) => Cause::DnsFailing.with(format!("{cause}; {}", other.message)),
+            None => Cause::DnsFailing.with(cause),
+        });
+    }
     let expiring = || Some(Cause::CertificateExpiring.with(&observed.expiry.as_ref()?.message));
     let problem = problem.or_else(expiring).or_else(|| observed.primaries().find_map(full));
     // Helm and Flux wait while Reconciling is true, and fail if Stalled is.
@@ -74,7 +84,11 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
         Some(problem) => condition("Stalled", true, &format!("{:?}", problem.cause), &problem.message),
         None => condition("Stalled", false, "NotStalled", ""),
     };
-    let reconciling = condition("Reconciling", is_progressing && stalled.status == "False", reason, &activity);
+    // They also wait while Ready is false, so a standby, which is not meant to serve, has no such condition.
+    let is_standby = matches!(next, Next::Standby(_)) && problem.is_none();
+    let is_reconciling = is_progressing && stalled.status == "False" && !is_standby;
+    let reconciling = condition("Reconciling", is_reconciling, reason, &activity);
+    let progressing = condition("Progressing", is_progressing, reason, &activity);
     let degraded = match (&problem, unsettled.filter(|_| !is_new)) {
         (Some(problem), _) => condition("Degraded", true, &format!("{:?}", problem.cause), &problem.message),
         (None, Some(cause)) => condition("Degraded", true, UNSETTLED, &cause),
@@ -89,13 +103,11 @@ pub fn of(resource: &Rubellite, observed: &Observed, next: &Next, now: &str) -> 
             .shards()
             .map(|group| observed.primary(group).map(|it| it.pod.name.clone()).unwrap_or_default())
             .collect(),
-        conditions: vec![
-            ready,
-            condition("Progressing", is_progressing, reason, &activity),
-            degraded,
-            reconciling,
-            stalled,
-        ],
+        conditions: (!is_standby)
+            .then_some(ready)
+            .into_iter()
+            .chain([progressing, degraded, reconciling, stalled])
+            .collect(),
     }
 }
 
@@ -209,6 +221,28 @@ mod tests {
             let holding = current(&mut model).conditions.into_iter().filter(|it| it.status == "True");
             assert_eq!(holding.map(|it| it.r#type).collect::<Vec<_>>(), expected);
         }
+    }
+
+    #[test]
+    fn tools_do_not_wait_for_a_cutover_that_was_not_requested() {
+        let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
+        let source = discovery::Fields::of_lines("role:master\nredis_version:7.0.0\nmaster_replid:old");
+        model.observed.source = Some(Ok(source));
+        let conditions = current(&mut model).conditions.into_iter().map(|it| format!("{}={}", it.r#type, it.status));
+        assert_eq!(
+            conditions.collect::<Vec<_>>(),
+            ["Progressing=True", "Degraded=False", "Reconciling=False", "Stalled=False"]
+        );
+    }
+
+    #[test]
+    fn a_domain_that_does_not_resolve_is_named_while_nothing_serves() {
+        let mut model = Model::settled(json!({"topology": "standalone"}));
+        model.observed.domains.insert("local".into(), domain::Lookup::Absent);
+        assert_eq!(current(&mut model).message, "up to date");
+        model.member("db-shard-0-0").pod.is_running = false;
+        let status = current(&mut model);
+        assert!(status.conditions[2].reason == "DnsFailing" && status.message.contains("clusterDomain"));
     }
 
     #[test]

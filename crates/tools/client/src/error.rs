@@ -72,6 +72,13 @@ pub fn os_text(error: &io::Error) -> String {
     }
 }
 
+/// Whether a lookup has found that a name does not exist, as opposed to a resolver that fails. The standard library
+/// gives `EAI_NONAME` and `EAI_NODATA` only as the texts of glibc and musl.
+pub fn is_unknown_host(error: &io::Error) -> bool {
+    let absent = ["service not known", "No address associated", "does not resolve", "no usable address"];
+    absent.iter().any(|text| error.to_string().contains(text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,7 +24,7 @@ mod stream;
 
 pub use connection::{Client, Family, Options};
 pub use discovery::Address;
-pub use error::{Error, os_text};
+pub use error::{Error, is_unknown_host, os_text};
 pub use resp::Value;
 pub use resp::value::Limits;
 pub use runtime::Stream;

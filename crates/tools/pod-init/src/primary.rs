@@ -19,11 +19,9 @@ pub enum Silence {
 }
 
 impl Silence {
-    /// A pod's name resolves from the time that it has an address, but a resolver that fails proves nothing. The standard library
-    /// gives `EAI_NONAME` and `EAI_NODATA` only as the texts of glibc and musl.
+    /// A pod's name resolves from the time that it has an address, but a resolver that fails proves nothing.
     pub fn of_lookup(error: std::io::Error) -> Silence {
-        let absent = ["service not known", "No address associated", "does not resolve", "no usable address"];
-        if absent.iter().any(|text| error.to_string().contains(text)) { Silence::NotRunning } else { Silence::Unknown }
+        if client::is_unknown_host(&error) { Silence::NotRunning } else { Silence::Unknown }
     }
 }
 

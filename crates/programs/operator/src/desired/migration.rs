@@ -47,17 +47,27 @@ pub fn unfence_command(state: &State) -> String {
 pub fn has_started_over(source: &Fields, state: &State) -> bool {
     let has_loaded =
         source.number("rdb_last_load_keys_loaded") > 0 || source.is("aof_enabled", "1") && source.keys() > 0;
+    // A primary also takes a new replication ID when it frees its backlog, after `repl-backlog-ttl` without a replica.
+    let has_kept_running = source.keys() > 0 && state.source_process.as_ref().is_some_and(|id| source.is("run_id", id));
     let is_lost = |id: &String| !source.is("master_replid", id) && !source.is("master_replid2", id);
-    state.source_history.as_ref().is_some_and(is_lost) && !has_loaded
+    let may_have_data = has_loaded || has_kept_running || source.is("loading", "1");
+    state.source_history.as_ref().is_some_and(is_lost) && !may_have_data
 }
 
-/// The next [`State::source_history`]. Redis chooses a new ID for its first replica, so one counts only once a server
+/// Updates [`State::source_history`]. Redis chooses a new ID for its first replica, so one counts only once a server
 /// has it too.
-pub fn source_history(state: &State, observed: &Observed) -> Option<String> {
+pub fn record_history(state: &mut State, observed: &Observed) {
+    let is_copied = |source: &Fields| {
+        let id = source.get("master_replid");
+        id.is_some() && observed.servers().any(|it| it.report.info.get("master_replid") == id)
+    };
     let source = observed.source.iter().flatten().find(|it| it.keys() > 0 && !has_started_over(it, state));
-    let is_copied = |id: &&str| observed.servers().any(|it| it.report.info.is("master_replid", id));
-    let current = source.and_then(|it| it.get("master_replid")).filter(is_copied);
-    current.map(str::to_owned).or(state.source_history.clone()).filter(|_| state.is_following)
+    if !state.is_following {
+        (state.source_history, state.source_process) = (None, None);
+    } else if let Some(source) = source.filter(|it| is_copied(it)) {
+        state.source_history = source.get("master_replid").map(str::to_owned);
+        state.source_process = source.get("run_id").map(str::to_owned);
+    }
 }
 
 /// The field of the source's report that says whether its Sentinels call their group as this resource is called.

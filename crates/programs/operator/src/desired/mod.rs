@@ -123,7 +123,7 @@ impl<'a> Desired<'a> {
         state.is_following = following.is_some();
         let unfenced = observed.source.iter().flatten().find(|it| state.is_following && !migration::is_fenced(it));
         state.source_limits = unfenced.map(migration::limits).or(state.source_limits);
-        state.source_history = migration::source_history(&state, observed);
+        migration::record_history(&mut state, observed);
         let restore = spec.restore_from.as_ref().filter(|_| state.origin.is_none());
         restore.and(spec.restore_secret()).map(|name| secrets.get(name)).transpose()?;
 

@@ -55,6 +55,9 @@ pub struct State {
     /// The replication ID under which the source of the migration last had keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_history: Option<String>,
+    /// The `run_id` of the source at that time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_process: Option<String>,
     /// The pods' memory limit from which the default `maxmemory` follows.
     pub pod_limit: Option<u64>,
 }

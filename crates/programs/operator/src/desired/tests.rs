@@ -237,15 +237,29 @@ fn the_operator_s_own_template_restarts_no_working_proxy() {
     let mut model = Model::settled(json!({"topology": "standalone"}));
     let existing = built(&mut model, "first");
     let defaults = json!({"spec": {"imagePullSecrets": [{"name": "registry"}], "securityContext": {"fsGroup": null}}});
-    for failure in [None, Some("ErrImagePull".to_owned())] {
-        model.observed.proxies[0].failure = failure.clone();
+    for (failure, is_ready) in [(None, true), (Some("ErrImagePull".to_owned()), true), (None, false)] {
+        let is_broken = failure.is_some() || !is_ready;
+        (model.observed.proxies[0].failure, model.observed.proxies[0].is_ready) = (failure, is_ready);
         let all = model.with_desired("first", |model, desired, secrets| {
             objects::build(desired, secrets, &model.observed, &existing, &json!({}), defaults.as_object().unwrap())
         });
-        for (kind, name, is_new) in [("StatefulSet", "db-shard-0", true), ("Deployment", "db-proxy", failure.is_some())]
-        {
+        for (kind, name, is_new) in [("StatefulSet", "db-shard-0", true), ("Deployment", "db-proxy", is_broken)] {
             let text = objects::find(all.as_ref().unwrap(), kind, name).unwrap().to_string();
             assert_eq!([text.contains("registry"), !text.contains("fsGroup")], [is_new; 2]);
         }
     }
+}
+
+#[test]
+fn only_a_service_that_a_deployment_has_lost_is_created_without_a_valid_spec() {
+    let mut model = Model::settled(json!({"topology": "standalone"}));
+    let mut existing = built(&mut model, "first");
+    let at = existing.iter().position(|it| it["kind"] == "Service" && it["metadata"]["name"] == "db").unwrap();
+    let (lost, spec) = (existing.remove(at), serde_json::from_value(model.spec.clone()).unwrap());
+    let secrets = Secrets::new(&model.observed.names, model.secrets.clone(), [0; 32]);
+    let missing =
+        |model: &Model| objects::lost_services(&spec, &secrets, &model.observed, &existing, &json!({"uid": "1"}));
+    assert_eq!(missing(&model), [lost]);
+    model.observed.sets.clear();
+    assert!(missing(&model).is_empty());
 }

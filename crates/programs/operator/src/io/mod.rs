@@ -2,6 +2,7 @@
 
 mod api;
 mod certificates;
+mod dns;
 mod lease;
 mod metrics;
 mod migration;
@@ -60,6 +61,8 @@ pub fn run(options: Options) -> Result<(), Box<dyn std::error::Error>> {
             recorder,
             pool,
             zones: nodes::Zones::default(),
+            dns: dns::Dns::default(),
+            renewals: lease::Renewals::default(),
             recent,
             identity,
             managed,

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use super::api::{self, Api};
 use super::certificates;
-use super::lease::Holder;
+use super::dns::Dns;
+use super::lease::{Holder, Renewals};
 use super::nodes::Zones;
 use super::servers::{Pool, Servers};
 use crate::desired::access::Access;
@@ -27,7 +28,7 @@ use crate::observed::{self, Observed};
 use crate::plan::{self, Action, Next, Step, health};
 use crate::problem::{Cause, Problem};
 use crate::resource::{Rubellite, Status};
-use crate::{objects, status};
+use crate::{domain, objects, status};
 
 const BUSY: Duration = Duration::from_secs(1);
 /// Roles and Secrets are polled, not watched.
@@ -41,6 +42,8 @@ pub struct Context {
     pub recorder: Recorder,
     pub pool: Pool,
     pub zones: Zones,
+    pub dns: Dns,
+    pub renewals: Renewals,
     /// The latest step of each resource, by its UID and the position in [`plan::steps`].
     pub recent: Mutex<BTreeMap<(String, usize), Attempt>>,
     /// This process, as the holder of leases.
@@ -86,7 +89,8 @@ pub async fn run(context: &Context, namespace: String, name: String) -> Result<D
     let resources = kube::Api::<Rubellite>::namespaced(context.client.clone(), &namespace);
     let resource = resources.get_opt(&name).await?.filter(|it| it.metadata.deletion_timestamp.is_none());
     let Some(resource) = resource else { return Ok(IDLE) };
-    let (key, lease) = (format!("{namespace}/{name}"), Holder::new(&context.client, &resource, &context.identity));
+    let key = format!("{namespace}/{name}");
+    let lease = Holder::new(&context.client, &resource, &context.identity, &context.renewals);
     if !lease.acquire().await? {
         context.managed().remove(&key);
         return Ok(IDLE);
@@ -125,10 +129,14 @@ async fn manage(
 }
 
 impl<'a> Pass<'a> {
-    async fn observe(context: &'a Context, resource: &'a Rubellite, names: Names) -> Result<Self, Problem> {
+    async fn observe(context: &'a Context, resource: &'a Rubellite, mut names: Names) -> Result<Self, Problem> {
         let api = Api { client: context.client.clone(), namespace: names.namespace.clone() };
         // A longer name is no valid label, and is reported as an invalid spec.
         let existing = if names.resource.len() < 64 { api.objects_of(&names).await? } else { Vec::new() };
+        let mut domains = domain::in_use(&existing);
+        domains.insert(context.options.domain.clone());
+        let domains = context.dns.look_up(domains).await;
+        names.domain = domain::choose(&context.options.domain, &domains);
         let mut found: BTreeMap<_, _> = existing.iter().filter(|it| it["kind"] == "Secret").map(api::decode).collect();
         for name in Vec::from_iter(resource.spec.secrets()) {
             let secret = api.get("Secret", name).await?;
@@ -142,7 +150,7 @@ impl<'a> Pass<'a> {
         }
         let servers = Servers::new(resource.spec.tls.is_some(), &secrets, context.pool.clone());
         let mut observed = Observed::new(names, resource.uid().unwrap_or_default(), resource.spec.topology, &existing);
-        observed.had_volumes = secrets.state.had_volumes;
+        (observed.had_volumes, observed.domains) = (secrets.state.had_volumes, domains);
         context.zones.locate(&context.client, &mut observed).await;
         servers.ask_all(&mut observed, &resource.spec, &secrets).await;
         observed.expiry = certificates::expiry(&secrets.mounted, now);
@@ -159,6 +167,10 @@ impl<'a> Pass<'a> {
             let delivery = self.deliver(&access).await;
             decision = decision.and_then(|next| delivery.map(|()| next));
         }
+        if decision.is_err() && !spec.paused {
+            // The status reports the first problem, and also a Service that is still missing.
+            _ = self.apply(objects::lost_services(spec, &self.secrets, observed, &self.existing, &self.owner())).await;
+        }
         let repair = || plan::repair(spec, &self.secrets.state, observed).filter(|_| !spec.paused);
         let steps = plan::steps(decision.clone().ok().or_else(repair), spec, &access.acl_marker, observed);
         for (position, step) in steps.iter().enumerate() {
@@ -170,6 +182,12 @@ impl<'a> Pass<'a> {
         decision
     }
 
+    /// The owner reference of the resource's objects.
+    fn owner(&self) -> Value {
+        let (version, name, uid) = (Rubellite::api_version(&()), self.resource.name_any(), self.resource.uid());
+        json!({"apiVersion": version, "kind": "Rubellite", "name": name, "uid": uid, "controller": true})
+    }
+
     async fn decide(&self) -> Result<Next, Problem> {
         let Pass { resource, secrets, observed, .. } = self;
         let desired = Desired::new(
@@ -179,7 +197,7 @@ impl<'a> Pass<'a> {
             &self.context.options.image,
             health::outage(observed).is_none(),
         )?;
-        let owner = json!({"apiVersion": Rubellite::api_version(&()), "kind": "Rubellite", "name": resource.name_any(), "uid": resource.uid(), "controller": true});
+        let owner = self.owner();
         let wanted =
             objects::build(&desired, secrets, observed, &self.existing, &owner, &self.context.options.pod_template);
         if self.apply(wanted).await? {

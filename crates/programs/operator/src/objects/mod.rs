@@ -15,6 +15,27 @@ use crate::observed::{Observed, items, label, name, text};
 use crate::problem::{Cause::Conflict, Problem};
 use crate::resource::{Files, Object, Spec};
 
+/// What the metadata of all of a resource's objects derive from.
+struct Common<'a> {
+    spec: &'a Spec,
+    secrets: &'a Secrets,
+    owner: &'a Value,
+}
+
+impl Common<'_> {
+    /// `own` is further metadata of this object.
+    fn object(&self, kind: &str, name: &str, labels: &Value, own: &Value, (key, body): (&str, Value)) -> Value {
+        let common = json!(self.spec.common_metadata.clone().unwrap_or_default());
+        let mut metadata =
+            json!({"name": name, "labels": {names::APPLICATION: "rubellite"}, "ownerReferences": [self.owner]});
+        let applied = hash(format!("{}{common}{own}{body}", self.secrets.system_password));
+        for overlay in [&common, own, &json!({"labels": labels, "annotations": {names::APPLIED: applied[..16]}})] {
+            merge(&mut metadata, overlay);
+        }
+        json!({"kind": kind, "metadata": metadata, key: body})
+    }
+}
+
 /// All objects, the Secrets first. `existing` are those that the resource has now, and `owner` is a reference to it.
 /// `defaults` is the operator's pod template for all resources.
 pub fn build(
@@ -27,17 +48,8 @@ pub fn build(
 ) -> Vec<Value> {
     let names = &observed.names;
     let all = json!({names::INSTANCE: names.resource});
-    let common = json!(desired.spec.common_metadata.clone().unwrap_or_default());
-    let described = |kind: &str, name: &str, labels: &Value, own: &Value, (key, body): (&str, Value)| {
-        let mut metadata =
-            json!({"name": name, "labels": {names::APPLICATION: "rubellite"}, "ownerReferences": [owner]});
-        let applied = hash(format!("{}{common}{own}{body}", secrets.system_password));
-        for overlay in [&common, own, &json!({"labels": labels, "annotations": {names::APPLIED: applied[..16]}})] {
-            merge(&mut metadata, overlay);
-        }
-        json!({"kind": kind, "metadata": metadata, key: body})
-    };
-    let object = |kind: &str, name: &str, labels: &Value, body| described(kind, name, labels, &json!({}), body);
+    let common = Common { spec: desired.spec, secrets, owner };
+    let object = |kind: &str, name: &str, labels: &Value, body| common.object(kind, name, labels, &json!({}), body);
     let secret = |suffix, files| object("Secret", &names.with(suffix), &all, ("data", secret_data(files)));
     let budget = |name: &str, labels: &Value| {
         object(
@@ -47,24 +59,17 @@ pub fn build(
             ("spec", json!({"maxUnavailable": 1, "selector": {"matchLabels": labels}})),
         )
     };
-    let (proxies, ports) = (selector(names, None), json!([{"name": "redis", "port": PORT}]));
-    let mut members = all.clone();
-    members[names::TOPOLOGY] = json!(observed.topology);
-    let headless = json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": members, "ports": ports});
-    let overlay = desired.spec.service_template.clone().unwrap_or_default();
-    let mut service = json!({"ports": ports});
-    merge(&mut service, &Value::Object(overlay.spec));
-    service["selector"] = proxies.clone();
+    let (proxies, [headless, service]) = (selector(names, None), services(&common, observed));
     let (recorded, deployment) =
         deployment(desired, observed, defaults, find(existing, "Deployment", &names.with("proxy")));
     let mut objects = vec![
         secret("config", &desired.files),
         secret("system", &desired.access.system),
         secret("connection", &desired.access.connection),
-        object("NetworkPolicy", &names.resource, &all, ("spec", policy(&members, &all))),
-        object("Service", &names.with("pods"), &all, ("spec", headless)),
-        described("Service", &names.resource, &all, &json!(overlay.metadata.unwrap_or_default()), ("spec", service)),
-        described(
+        object("NetworkPolicy", &names.resource, &all, ("spec", policy(&members(observed), &all))),
+        headless,
+        service,
+        common.object(
             "Deployment",
             &names.with("proxy"),
             &proxies,
@@ -95,6 +100,40 @@ pub fn build(
         objects.push(object("Deployment", &names.with("trial"), &labels, ("spec", spec)));
     }
     objects
+}
+
+/// The labels that select the servers and the Sentinels.
+fn members(observed: &Observed) -> Value {
+    json!({names::INSTANCE: observed.names.resource, names::TOPOLOGY: observed.topology})
+}
+
+/// The headless Service, and that of the clients.
+fn services(common: &Common<'_>, observed: &Observed) -> [Value; 2] {
+    let names = &observed.names;
+    let (all, ports) = (json!({names::INSTANCE: names.resource}), json!([{"name": "redis", "port": PORT}]));
+    let headless =
+        json!({"clusterIP": "None", "publishNotReadyAddresses": true, "selector": members(observed), "ports": ports});
+    let overlay = common.spec.service_template.clone().unwrap_or_default();
+    let mut service = json!({"ports": ports});
+    merge(&mut service, &Value::Object(overlay.spec));
+    service["selector"] = selector(names, None);
+    let own = json!(overlay.metadata.unwrap_or_default());
+    [
+        common.object("Service", &names.with("pods"), &all, &json!({}), ("spec", headless)),
+        common.object("Service", &names.resource, &all, &own, ("spec", service)),
+    ]
+}
+
+/// The Services that a running deployment lacks. It needs them even while the rest of the spec cannot be applied.
+pub fn lost_services(
+    spec: &Spec,
+    secrets: &Secrets,
+    observed: &Observed,
+    existing: &[Value],
+    owner: &Value,
+) -> Vec<Value> {
+    let is_lost = |service: &Value| !observed.sets.is_empty() && find(existing, "Service", name(service)).is_none();
+    services(&Common { spec, secrets, owner }, observed).into_iter().filter(is_lost).collect()
 }
 
 /// The merge patches that give pods and claims the common labels and annotations without a restart, each with its
@@ -146,7 +185,8 @@ fn deployment(
     let mut template = pod::template(desired, &observed.names, defaults, None);
     let mut digest = hash(template.to_string())[..16].to_owned();
     let is_failing = observed.proxy_failure.is_some() || observed.proxies.iter().any(|pod| pod.failure.is_some());
-    if let Some(current) = current.filter(|_| !is_failing) {
+    let is_serving = observed.proxies.iter().any(|pod| pod.is_ready);
+    if let Some(current) = current.filter(|_| is_serving && !is_failing) {
         let (recorded, old) =
             (text(&current["metadata"]["annotations"][names::TEMPLATE]), &current["spec"]["template"]);
         if recorded != digest && old["metadata"]["annotations"][names::REVISION] == desired.revisions.proxy {

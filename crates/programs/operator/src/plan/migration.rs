@@ -6,6 +6,8 @@
 //! If the source dies or loses its data first, the first server has the last copy. It keeps it, and takes over only
 //! with `force`.
 
+use discovery::Fields;
+
 use super::step::{Action, Next, send, step};
 use super::{pods, trial};
 use crate::desired::Desired;
@@ -106,10 +108,12 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
              copy {host} again, delete the resource and its volumes",
             own.keys()
         ))));
+    } else if has_lost_data && may_have_former_data(first, source) {
+        return Some(Next::Wait(format!("{host} may have lost its data, and {name} is loading or reconnecting")));
     } else if has_lost_data && !is_forced {
         return Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
-            "{host} has restarted without its data, and {name} has no copy of them. Restore {host}, or {force} to \
-             continue with what it has now"
+            "{host} has restarted without its data or is another server, and {name} has no copy of the former data. \
+             Restore {host}, or {force} to continue with what it has now"
         ))));
     }
     if source.is_cluster() {
@@ -143,13 +147,19 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
     } else if source.number("master_repl_offset") > own.number("slave_repl_offset") + CLOSE {
         return Some(Next::Wait(format!("{} is catching up with {host}", first.pod.name)));
     } else if !wants_cutover {
-        return Some(Next::Wait(format!("in sync with {host}; set migrateFrom.cutOver to take over")));
+        return Some(Next::Standby(format!("in sync with {host}; set migrateFrom.cutOver to take over")));
     }
     let action = Action::CutOver { pod: first.pod.name.clone(), directives: own_values };
     let undo = unfence_command(&desired.state);
     let message =
         format!("comparing the data with {host}, and taking over from it ({undo} lets it accept writes again)");
     step("CuttingOver", message, [action])
+}
+
+/// Whether the first server is loading, or has keys that are not from the source's current history.
+fn may_have_former_data(first: &Member, source: &Fields) -> bool {
+    let own = &first.report.info;
+    own.is("loading", "1") || own.keys() > 0 && !own.is("master_replid", source.text("master_replid"))
 }
 
 /// Promotes the first server without the source, and gives it these names and values.

@@ -3,7 +3,8 @@
 //! Invariants
 //! 1. It remembers nothing, so the operator can be killed at any point.
 //! 2. It promotes a replica only if its primary is gone for good. Otherwise it requests a planned failover, in a settled deployment.
-//! 3. A working pod is restarted only in a settled deployment, and never with the only copy of some keys.
+//! 3. A working pod is restarted only in a settled deployment or to leave a DNS domain that does not exist, and never
+//!    with the only copy of some keys.
 //! 4. A volume is deleted only while the remaining pods serve all slots.
 //! 5. A server without a replica is restarted only with settings that have started in another pod.
 
@@ -66,7 +67,9 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
             )
         })
         .or_else(|| trial::end(desired, observed))
+        .or_else(|| pods::change_domain(observed))
         .or_else(|| pods::replace_broken(desired, observed))
+        .or_else(|| pods::replace_failing(desired, observed))
         .or_else(|| slots::running(observed))
         .or_else(|| pods::remove_unused(spec, observed))
         .or_else(|| membership::lost_shard(observed))

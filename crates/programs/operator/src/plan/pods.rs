@@ -9,10 +9,11 @@ use super::health::{self, trouble};
 use super::recovery::is_last_copy;
 use super::step::{Action, Next, send, step};
 use crate::desired::{Desired, final_size};
-use crate::names::Group;
+use crate::domain::Lookup;
+use crate::names::{Group, INSTANCE};
 use crate::observed::{Member, Observed, Pod};
 use crate::problem::Cause;
-use crate::resource::Spec;
+use crate::resource::{Spec, Topology};
 
 /// The time that a proxy gets to find new servers by itself.
 const PROXY_SECONDS: u64 = 30;
@@ -65,6 +66,46 @@ pub fn replace_broken(desired: &Desired<'_>, observed: &Observed) -> Option<Next
     let mut outdated =
         observed.members.iter().filter(|it| is_outdated(desired, it) && !it.pod.is_terminating).filter(may_improve);
     restart(&outdated.find(|member| !member.pod.is_running && keeps_volume(member) || is_dispensable(member))?.pod)
+}
+
+/// Gives a pod that cannot start what has changed outside the spec, such as the operator's `--pod-template`.
+pub fn replace_failing(desired: &Desired<'_>, observed: &Observed) -> Option<Next> {
+    let is_due = |member: &&Member| {
+        let pod = &member.pod;
+        pod.has_old_template
+            && pod.failure.is_some()
+            && !pod.is_running
+            // Otherwise the new template also has changes of the spec, which `replace_broken` judges.
+            && pod.revision == desired.revision(member.group)
+            && observed.claim(member).is_none_or(|claim| !claim.is_terminating)
+    };
+    restart(&observed.members.iter().find(is_due)?.pod)
+}
+
+/// Restarts the pods whose [domain](crate::domain) does not exist. Each gets a new identity under its new name, which
+/// the old pods would not recognise, so all restart at once.
+pub fn change_domain(observed: &Observed) -> Option<Next> {
+    let (names, is) = (&observed.names, |domain: &str, lookup| observed.domains.get(domain) == Some(&lookup));
+    let strays = observed.members.iter().filter(|it| is(&it.pod.domain, Lookup::Absent) && !it.pod.is_terminating);
+    if !is(&names.domain, Lookup::Found) || !strays.clone().all(|it| it.pod.has_old_template) {
+        return None;
+    }
+    let would_lose_keys = |it: &&Member| {
+        let may_have_keys = it.report.info.keys() > 0 || it.pod.is_running && !it.answers();
+        it.group != Group::Sentinels && may_have_keys && observed.claim(it).is_none_or(|claim| claim.is_terminating)
+    };
+    if let Some(member) = strays.clone().find(would_lose_keys) {
+        let message = format!(
+            "the pods must restart to get names in the DNS domain {}, and {} has no volume to keep its keys. To \
+             restart them empty: kubectl delete pod -l {INSTANCE}={}",
+            names.domain, member.pod.name, names.resource
+        );
+        // No other pod uses the name that a standalone server announces.
+        return (observed.topology != Topology::Standalone)
+            .then(|| Next::Blocked(Cause::DataWouldBeLost.with(message)));
+    }
+    let actions = strays.map(|it| Action::DeletePod { name: it.pod.name.clone(), uid: it.pod.uid.clone() });
+    step("Restarting", format!("restarting the pods with names in the DNS domain {}", names.domain), actions)
 }
 
 /// A pod whose claim was deleted is replaced too, while other copies exist.

@@ -10,6 +10,8 @@ pub enum Next {
     Step(Step),
     /// With what is being waited for.
     Wait(String),
+    /// The spec asks for no more, and for no service yet. With what a person is to do next.
+    Standby(String),
     Blocked(Problem),
 }
 

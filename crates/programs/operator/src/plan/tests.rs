@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{Next, health, zones};
 use crate::desired::migration::{SAME_GROUP, fence, limits};
+use crate::domain::Lookup;
 use crate::observed::Observed;
 use crate::problem::Cause;
 use crate::testing::Model;
@@ -455,7 +456,7 @@ fn a_migration_is_cut_over_only_on_request_and_then_ends() {
         ["durability", "replica-priority"].map(|name| model.member("db-shard-0-0").report.config.text(name).to_owned())
     };
     model.observed.source = source("role:master");
-    assert!(matches!(model.run().1, Next::Wait(text) if text.contains("cutOver")));
+    assert!(matches!(model.run().1, Next::Standby(text) if text.contains("cutOver")));
     assert_eq!(config(&mut model), ["async", "0"]);
     let migration = model.spec["migrateFrom"].take();
     assert_eq!(blocked(&mut model), Cause::InvalidSpec);
@@ -488,9 +489,9 @@ fn primary_source(more: &str) -> Option<Result<discovery::Fields, String>> {
 /// A single server without a volume that is in sync with a source that has keys.
 fn in_sync() -> Model {
     let mut model = Model::new(json!({"topology": "standalone", "migrateFrom": {"host": "old"}}));
-    model.observed.source = primary_source("master_replid:old\ndb0:keys=16384");
+    model.observed.source = primary_source("master_replid:old\nrun_id:first\ndb0:keys=16384");
     model.run();
-    assert!(matches!(model.run().1, Next::Wait(text) if text.contains("cutOver")));
+    assert!(matches!(model.run().1, Next::Standby(text) if text.contains("cutOver")));
     model
 }
 
@@ -533,11 +534,53 @@ fn a_cutover_does_not_complete_after_the_source_and_the_follower_have_lost_the_d
         model.member("db-shard-0-0").report.info.set(name, value);
     }
     assert!(matches!(planned(&mut model), Next::Blocked(it) if it.cause == Cause::DataWouldBeLost));
-    // A failover, and restarts from a snapshot and from an AOF.
-    for intact in ["master_replid2:old", "rdb_last_load_keys_loaded:5", "aof_enabled:1\ndb0:keys=5"] {
+    // A failover, restarts from a snapshot and from an AOF, and a backlog that was freed.
+    for intact in
+        ["master_replid2:old", "rdb_last_load_keys_loaded:5", "aof_enabled:1\ndb0:keys=5", "run_id:first\ndb0:keys=5"]
+    {
         model.observed.source = primary_source(&format!("master_replid:new\n{intact}"));
         assert!(matches!(planned(&mut model), Next::Step(step) if step.reason == "CuttingOver"), "{intact}");
     }
+}
+
+#[test]
+fn no_loss_is_reported_while_a_server_may_still_have_the_data() {
+    // The source is loading; the follower has not noticed the restart; the follower is loading.
+    for (source, keys, loading) in [("loading:1", 0, 0), ("", 5, 0), ("", 0, 1)] {
+        let mut model = in_sync();
+        model.observed.source = primary_source(&format!("master_replid:new\n{source}"));
+        model.member("db-shard-0-0").report.info.set("db0", format!("keys={keys}"));
+        model.member("db-shard-0-0").report.info.set("loading", loading);
+        assert!(matches!(planned(&mut model), Next::Wait(_)), "{source} {keys} {loading}");
+    }
+}
+
+#[test]
+fn pods_leave_a_domain_that_does_not_exist_together_and_with_their_keys() {
+    for (mut model, has_volumes) in [(stored("cluster"), true), (Model::settled(json!({"topology": "cluster"})), false)]
+    {
+        for member in &mut model.observed.members {
+            (member.pod.domain, member.pod.has_old_template) = ("typo".into(), true);
+        }
+        model.observed.domains = [("typo".into(), Lookup::Absent), ("local".into(), Lookup::Absent)].into();
+        assert_eq!(planned(&mut model), Next::Done, "the new domain is no better");
+        model.observed.domains.insert("local".into(), Lookup::Found);
+        match planned(&mut model) {
+            Next::Step(step) => assert!(has_volumes && step.actions.len() == 6),
+            Next::Blocked(problem) => assert!(!has_volumes && problem.cause == Cause::DataWouldBeLost),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn the_operator_s_own_template_reaches_only_servers_that_fail() {
+    let mut model = stored("sentinel");
+    model.observed.members.iter_mut().for_each(|member| member.pod.has_old_template = true);
+    assert_eq!(completes(&mut model), [""; 0]);
+    let pod = &mut model.member("db-shard-0-1").pod;
+    (pod.is_running, pod.failure) = (false, Some("ErrImagePull".into()));
+    assert_eq!(completes(&mut model), ["restarting db-shard-0-1"]);
 }
 
 #[test]
@@ -619,7 +662,7 @@ fn new_settings_reach_the_pods_before_the_cutover() {
     model.observed.source = Some(Ok(source));
     let (steps, end) = model.run();
     assert!(steps.contains(&"restarting db-shard-0-0".to_owned()), "{steps:?}");
-    assert!(matches!(end, Next::Wait(text) if text.contains("cutOver")));
+    assert!(matches!(end, Next::Standby(text) if text.contains("cutOver")));
 }
 
 #[test]

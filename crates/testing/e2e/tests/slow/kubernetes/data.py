@@ -15,9 +15,9 @@ from typing import Any
 
 import s3
 from deployment import Deployment
-from kube import NEXT_IMAGE, WORK, get, kubectl, restricted_namespace, run, until
+from kube import CHART, IMAGE, NEXT_IMAGE, WORK, get, install_operator, kubectl, restricted_namespace, run, until
 from load import Connection, Refused, Writer
-from operation import Issuer
+from operation import Issuer, helm_install
 
 SMALL: dict[str, Any] = {"config": {"threads": 1}, "proxy": {"replicas": 1, "config": {"threads": 1}}}
 STORED = {**SMALL, "storage": {"size": "1Gi"}}
@@ -180,6 +180,39 @@ def own_claim() -> None:
         db.reports("ShardLost", "no volume has the data")
 
 
+def wrong_domain() -> None:
+    """A corrected `clusterDomain` reaches the deployments that never worked, and a wrong one leaves them working."""
+
+    def set_domain(domain: str) -> None:
+        install_operator(IMAGE, CHART, f"--set=clusterDomain={domain}")
+
+    with namespace("group") as group, namespace("cluster") as cluster:
+        try:
+            set_domain("wrong.test")
+            group.create(topology="sentinel", **STORED)
+            cluster.create(topology="cluster", replicas=0, **STORED)
+            for db in group, cluster:
+                db.reports("DnsFailing", "clusterDomain")
+            until("the slots", lambda: cluster.condition("Ready")["message"] == "no proxy is ready")
+            set_domain("cluster.local")
+            for db in group, cluster:
+                db.settle()
+                client = db.connect()
+                for key in KEYS:
+                    client("SET", key, key)
+            set_domain("wrong.test")
+            cluster.observe()
+            before = group.processes()
+            cluster.kubectl("delete", "pod", cluster.primary())
+            for db in group, cluster:
+                db.settle()
+                serves_keys(db)
+                db.check_members()
+            assert group.processes() == before
+        finally:
+            set_domain("cluster.local")
+
+
 def own_archive() -> None:
     """After the loss of its volume, and of the whole resource, a server has the latest data of its archive."""
     s3.start()
@@ -317,6 +350,20 @@ def move_in_with_tls() -> None:
         db.check_keys(KEYS)
 
 
+def move_in_with_helm() -> None:
+    """Helm waits until a follower is in sync, and then for the cutover."""
+    with namespace("chart") as db, running_source() as old:
+        for key in KEYS:
+            old("SET", key, key)
+        db.put_secret("old", {"password": "old"})
+        migration = {"host": SOURCE, "credentialsSecret": "old"}
+        assert helm_install(db, 300, migrateFrom=migration)
+        assert "in sync" in db.condition("Progressing")["message"]
+        assert helm_install(db, 300, migrateFrom={**migration, "cutOver": True})
+        assert db.condition("Ready")["reason"] == "Serving"
+        serves_keys(db)
+
+
 def move_in() -> None:
     """Every write that the source has acknowledged arrives, and it acknowledges none after the cutover."""
     host, password, program = SOURCE, 'old "password"', valkey()
@@ -350,7 +397,7 @@ def move_in() -> None:
             db.reports("MigrationRefused", "an earlier cutover")
             old("CONFIG", "SET", "min-replicas-to-write", 0)
             until("the source", lambda db=db: "cutOver" in db.condition("Progressing")["message"])
-            assert db.condition("Ready")["reason"] == "Creating"
+            assert db.condition("Ready")["reason"] != "Serving"
             writer.errors.clear()
             db.patch(migrateFrom={"cutOver": True})
             until("the fence", lambda writer=writer: writer.errors)
@@ -380,9 +427,11 @@ ALL = [
     lost_primaries,
     lost_volume,
     own_claim,
+    wrong_domain,
     own_archive,
     lost_zone,
     move_in,
     move_in_with_tls,
+    move_in_with_helm,
     lost_source,
 ]

@@ -2,6 +2,7 @@
 
 import base64
 import datetime
+import functools
 import json
 import re
 import secrets
@@ -84,6 +85,8 @@ def renewal() -> None:
     db.settle()
     db.patch(config={"maxmemory-polcy": "x"})
     db.reports("InvalidSpec", "maxmemory-polcy")
+    db.kubectl("delete", "service", "db")
+    until("the Service", lambda: "db" in db.objects("services") and accepts(db), 90)
     db.put_secret("tls", issuer.issue(2))
     until("the renewed certificate", lambda: serial(db) == 2, 90)
     db.kubectl("patch", "secret/db-connection", "-p", json.dumps({"stringData": {"password": "second", "previousPassword": db.password()}}))
@@ -123,22 +126,24 @@ def new_authority() -> None:
     db.delete()
 
 
+def helm_install(db: Deployment, seconds: int, **spec: object) -> bool:
+    """Installs or upgrades a chart with a standalone resource. Returns whether `helm --wait` succeeds."""
+    chart = WORK / db.topology
+    (chart / "templates").mkdir(parents=True, exist_ok=True)
+    (chart / "Chart.yaml").write_text("apiVersion: v2\nname: app\nversion: 1.0.0\n")
+    resource = {"apiVersion": "rubellite.io/v1alpha1", "kind": "Rubellite", "metadata": {"name": "db"}}
+    (chart / "templates/db.yaml").write_text(json.dumps({**resource, "spec": {"topology": "standalone", **SMALL, **spec}}))
+    try:
+        return bool(run("helm", "upgrade", "--install", "app", chart, "-n", db.topology, "--wait", f"--timeout={seconds}s"))
+    except Failed as error:
+        assert "not ready" in str(error), error
+        return False
+
+
 def helm_wait() -> None:
     """Helm waits for a resource in a chart, and fails if it cannot become ready."""
     db = fresh("helm")
-    chart = WORK / db.topology
-    (chart / "templates").mkdir(parents=True)
-    (chart / "Chart.yaml").write_text("apiVersion: v2\nname: app\nversion: 1.0.0\n")
-
-    def install(seconds: int, **spec: object) -> bool:
-        resource = {"apiVersion": "rubellite.io/v1alpha1", "kind": "Rubellite", "metadata": {"name": "db"}}
-        (chart / "templates/db.yaml").write_text(json.dumps({**resource, "spec": {"topology": "standalone", **SMALL, **spec}}))
-        try:
-            return bool(run("helm", "upgrade", "--install", "app", chart, "-n", db.topology, "--wait", f"--timeout={seconds}s"))
-        except Failed as error:
-            assert "not ready" in str(error), error
-            return False
-
+    install = functools.partial(helm_install, db)
     assert install(300) and accepts(db, db.password()), "Helm did not wait"
     assert not install(10, config={"threads": 1, "maxmemory-polcy": "x"})
     until("Stalled", lambda: db.condition("Stalled")["reason"] == "InvalidSpec")
