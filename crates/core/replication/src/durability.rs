@@ -139,6 +139,7 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
         may_found,
         recovers,
         is_electable,
+        is_group: config.group.list.is_some(),
     }
 }
 
@@ -568,7 +569,7 @@ impl State {
         self.member.add_sentinel(at.now, name, electorate);
         self.member.hear(at, name, record);
         // A Sentinel has one call in flight, so it has read this record after the reply to its last one.
-        if let Some((_, called_at)) = last_call {
+        if let Some((_, called_at)) = last_call.filter(|_| self.member.trusts(record)) {
             self.polled(name, called_at, record);
         }
     }

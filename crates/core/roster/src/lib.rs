@@ -19,6 +19,7 @@
 //! | Rules 9, 10 and 13 to 18: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
+//! | Rules 22 and 23: comparing with a majority, and rolled-back directories, in a group | `member/compare.rs`, `stamps.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
 
@@ -34,6 +35,7 @@ mod placement;
 mod proposer;
 mod rank;
 mod roster;
+mod stamps;
 mod stored;
 mod text;
 pub mod weaken;

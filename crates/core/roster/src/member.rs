@@ -65,6 +65,8 @@ pub struct Settings {
     pub recovers: bool,
     /// As a replica it may be promoted without a command.
     pub is_electable: bool,
+    /// The server is a member of a `group`, where rules 22 and 23 apply.
+    pub is_group: bool,
 }
 
 /// `durability replicated`, with the defaults of the other directives.
@@ -77,6 +79,7 @@ impl Default for Settings {
             may_found: true,
             recovers: false,
             is_electable: true,
+            is_group: false,
         }
     }
 }
@@ -383,6 +386,7 @@ impl Member {
             self.warn("takeover given up: no majority of the witnesses has answered");
             self.enter(at.now, State::Idle);
         }
+        self.review_behind(at.now);
         self.reseat(at);
         self.recover(at);
         self.advance(at);
@@ -442,13 +446,26 @@ impl Member {
         self.peers.disconnected(name);
     }
 
+    /// Whether a record may count as a vote or a confirmation: its witness is not known to have saved a later one (rule 23).
+    pub fn trusts(&self, record: &Record) -> bool {
+        !self.peers.is_outdated(record) || is_weak(Rule::Stamps)
+    }
+
     /// A witness has answered.
     pub fn hear(&mut self, at: Moment, name: &str, record: &Record) {
+        if !self.trusts(record) {
+            return self.peers.ask_for_stamp(at.now, name, self.stored.roster.as_ref());
+        }
         if !self.peers.heard(at.now, name, record) {
             return;
         }
         if let Some(roster) = &record.newest {
             self.learn(at, roster);
+        }
+        if self.settings.is_group && !is_weak(Rule::Stamps) {
+            for outdated in self.peers.note_stamps(record, self.stored.roster.as_ref()) {
+                self.proposer.iter_mut().for_each(|proposer| proposer.withdraw(outdated));
+            }
         }
         self.confirm_verification(name, record);
         let adds_me = record.accepted.as_ref().is_some_and(|(_, next)| next.members.contains(&self.stored.copy));
@@ -466,6 +483,9 @@ impl Member {
         }
         self.advance(at);
         self.review(at);
+        if self.settings.is_group && self.leads() && self.proposer.is_none() && self.peers.needs_stamp(at.now, name) {
+            self.peers.ask_for_stamp(at.now, name, self.stored.roster.as_ref());
+        }
     }
 
     /// A replica has acknowledged. `has_claim`: its greeting described its copy, which earlier releases do not.

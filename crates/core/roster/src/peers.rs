@@ -9,6 +9,7 @@ use crate::id::WitnessId;
 use crate::placement::{Place, resilience, seating_order, spread};
 use crate::proposer::Proposer;
 use crate::roster::{MOST_WITNESSES, Roster, Seat};
+use crate::stamps::Stamps;
 use crate::witness::{Record, Request, Step};
 
 /// With fewer, the failure of one would stop every decision.
@@ -25,6 +26,8 @@ const SLOW_PROBE_MS: u64 = 30_000;
 const REPEAT_MS: u64 = 500;
 /// A peer that has answered within this time is up. A witness that is not loses its seat.
 pub(crate) const UP_MS: u64 = 3_000;
+/// How often the leader of a group asks each witness for a new stamp.
+const STAMP_MS: u64 = 1_000;
 /// A Sentinel is forgotten after this much silence.
 const FORGET_MS: u64 = 120_000;
 
@@ -33,6 +36,8 @@ struct Peer {
     place: Place,
     answer: Option<Answer>,
     asked: Option<u64>,
+    /// When it was last asked for a new stamp.
+    stamped: Option<u64>,
     /// A later request supersedes an earlier one, so one is enough.
     request: Option<Request>,
     /// How many Sentinels it knows, itself included.
@@ -48,6 +53,7 @@ struct Answer {
     at: u64,
     id: WitnessId,
     newest: Option<Roster>,
+    stamp: u64,
 }
 
 impl Peer {
@@ -65,6 +71,8 @@ pub(crate) struct Peers {
     primaries: Vec<String>,
     /// The name of this cluster node.
     own_name: String,
+    /// The highest stamps that any record has shown for the witnesses of the roster.
+    stamps: Stamps,
     /// A request has been queued.
     pub has_news: bool,
 }
@@ -99,8 +107,36 @@ impl Peers {
     /// Notes an answer. False if the peer is unknown.
     pub fn heard(&mut self, now: u64, name: &str, record: &Record) -> bool {
         let Some(peer) = self.peers.get_mut(name) else { return false };
-        peer.answer = Some(Answer { at: now, id: record.id, newest: record.newest.clone() });
+        peer.answer = Some(Answer { at: now, id: record.id, newest: record.newest.clone(), stamp: record.stamp() });
         true
+    }
+
+    /// Whether this witness is known to have saved a later record (rule 23).
+    pub fn is_outdated(&self, record: &Record) -> bool {
+        record.stamp() < self.stamps.of(record.id)
+    }
+
+    /// Notes the stamps in a record. Returns the peers whose last answer is outdated.
+    pub fn note_stamps(&mut self, record: &Record, roster: Option<&Roster>) -> impl Iterator<Item = &str> {
+        self.stamps.merge(&record.stamps);
+        self.stamps.keep_seated(roster, None);
+        let is_outdated = |answer: &Answer| answer.stamp < self.stamps.of(answer.id);
+        let peers = self.peers.iter().filter(move |(_, peer)| peer.answer.as_ref().is_some_and(is_outdated));
+        peers.map(|(name, _)| name.as_str())
+    }
+
+    /// Whether a peer is due for a new stamp, and has nothing else to answer.
+    pub fn needs_stamp(&self, now: u64, name: &str) -> bool {
+        let is_due = |peer: &Peer| peer.stamped.is_none_or(|at| now.saturating_sub(at) >= STAMP_MS);
+        self.peers.get(name).is_some_and(|peer| peer.request.is_none() && is_due(peer))
+    }
+
+    /// Queues a request for a new stamp. It shows a witness that was rolled back what it has lost.
+    pub fn ask_for_stamp(&mut self, now: u64, name: &str, roster: Option<&Roster>) {
+        if let Some(peer) = self.peers.get_mut(name) {
+            let request = Request { base: roster.cloned(), step: Step::Stamp(self.stamps.clone()) };
+            (peer.request, peer.stamped) = (Some(request), Some(now));
+        }
     }
 
     /// Drops what is known about another group.

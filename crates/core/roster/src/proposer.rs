@@ -67,6 +67,11 @@ impl Proposer {
         !self.votes.contains(name) && self.voters().is_none_or(|seats| seats.iter().any(|seat| seat.name == name))
     }
 
+    /// The vote of this peer no longer counts, and it is asked again.
+    pub fn withdraw(&mut self, name: &str) {
+        self.votes.remove(name);
+    }
+
     /// The request to send now, if one is due.
     pub fn poll(&mut self, now: u64) -> Option<Request> {
         if now < self.due {

@@ -45,12 +45,18 @@ pub enum Rule {
     Recover,
     /// Rule 21: a replica acknowledges the record of a shared configuration without fetching it.
     SharedConfig,
+    /// Rule 22: in a group, a comparison ends with one member less than a majority.
+    Majority,
+    /// Rule 23: a rolled-back witness keeps its vote.
+    Stamps,
+    /// A group is founded by a majority of its members instead of all.
+    Found,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 20] = [
+    pub const NUMBERED: [(u8, Rule); 23] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -71,6 +77,9 @@ impl Rule {
         (19, Rule::Rank),
         (20, Rule::Recover),
         (21, Rule::SharedConfig),
+        (22, Rule::Majority),
+        (23, Rule::Stamps),
+        (24, Rule::Found),
     ];
 }
 

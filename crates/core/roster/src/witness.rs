@@ -14,6 +14,7 @@ use structures::random::Random;
 
 use crate::id::WitnessId;
 use crate::roster::{LARGEST, Roster};
+use crate::stamps::{STEP, Stamps};
 use crate::text::{Fields, Malformed, Optional, is_name};
 
 const ENVELOPE: Envelope = statefile::WITNESS.envelope();
@@ -31,6 +32,8 @@ pub(crate) enum Step {
     Learn,
     Prepare(Ballot),
     Accept(Ballot, Roster),
+    /// Asks for a new stamp, and lists those that the witnesses have shown (rule 23). Earlier releases ignore the request.
+    Stamp(Stamps),
 }
 
 /// What a server asks of a witness.
@@ -48,9 +51,24 @@ pub struct Record {
     pub(crate) newest: Option<Roster>,
     pub(crate) promised: Ballot,
     pub(crate) accepted: Option<(Ballot, Roster)>,
+    /// Its own stamp, and those of the other witnesses.
+    pub(crate) stamps: Stamps,
 }
 
 impl Record {
+    fn new(id: WitnessId) -> Record {
+        Record { id, newest: None, promised: Ballot::default(), accepted: None, stamps: Stamps::default() }
+    }
+
+    /// The form that all releases understand.
+    pub fn plain(&self) -> Record {
+        Record { stamps: Stamps::default(), ..self.clone() }
+    }
+
+    pub(crate) fn stamp(&self) -> u64 {
+        self.stamps.of(self.id)
+    }
+
     /// Whether the group is in the mode, as far as this witness knows.
     pub fn is_active(&self) -> bool {
         self.newest.as_ref().is_some_and(|roster| roster.is_active)
@@ -74,13 +92,13 @@ impl Record {
 
     fn apply(&mut self, request: &Request) {
         if let Some(base) = request.base.as_ref().filter(|base| base.supersedes(self.newest.as_ref())) {
-            *self = Record { id: self.id, newest: Some(base.clone()), promised: Ballot::default(), accepted: None };
+            (self.newest, self.promised, self.accepted) = (Some(base.clone()), Ballot::default(), None);
         }
         if self.newest != request.base {
             return;
         }
         match &request.step {
-            Step::Learn => {}
+            Step::Learn | Step::Stamp(_) => {}
             Step::Prepare(ballot) => self.promised = self.promised.max(*ballot),
             Step::Accept(ballot, roster) => {
                 if *ballot >= self.promised && roster.supersedes(self.newest.as_ref()) {
@@ -97,12 +115,26 @@ pub struct Witnesses {
     records: BTreeMap<String, Record>,
     random: Random,
     is_unsaved: bool,
+    keeps_stamps: bool,
+    /// A record has got a new ID since [`Witnesses::take_rollback`].
+    was_rolled_back: bool,
 }
 
 impl Witnesses {
     /// A witness that remembers nothing. `seed` must be fresh entropy.
     pub fn new(seed: u64) -> Self {
-        Witnesses { records: BTreeMap::new(), random: Random::new(seed), is_unsaved: false }
+        let random = Random::new(seed);
+        Witnesses { records: BTreeMap::new(), random, is_unsaved: false, keeps_stamps: false, was_rolled_back: false }
+    }
+
+    /// Makes this the witness of a group's member, whose file is in the same directory as that member's data (rule 23).
+    pub fn with_stamps(self) -> Self {
+        Witnesses { keeps_stamps: true, ..self }
+    }
+
+    /// Whether a request has proved that the file was rolled back. The driver then calls [`crate::Member::rolled_back`].
+    pub fn take_rollback(&mut self) -> bool {
+        std::mem::take(&mut self.was_rolled_back)
     }
 
     /// Reads the file that [`Witnesses::unsaved`] has made.
@@ -124,9 +156,17 @@ impl Witnesses {
         debug_assert!(is_name(group));
         let record = self.records.entry(group.to_owned()).or_insert_with(|| {
             self.is_unsaved = true;
-            Record { id: WitnessId(self.random.draw()), newest: None, promised: Ballot::default(), accepted: None }
+            Record::new(WitnessId(self.random.draw()))
         });
         if let Some(request) = request {
+            let shown =
+                if let (Step::Stamp(shown), true) = (&request.step, self.keeps_stamps) { Some(shown) } else { None };
+            if shown.is_some_and(|shown| shown.of(record.id) > record.stamp()) {
+                // It may have forgotten votes. What it knows of the roster and of the other witnesses is still true.
+                (record.id, record.promised, record.accepted) =
+                    (WitnessId(self.random.draw()), Ballot::default(), None);
+                self.was_rolled_back = true;
+            }
             let before = record.clone();
             record.apply(request);
             let is_same_instance = record.newest == before.newest;
@@ -135,6 +175,13 @@ impl Witnesses {
                 is_same_instance || record.newest.as_ref().is_some_and(|it| it.supersedes(before.newest.as_ref())),
                 "rule 1: a decided roster is replaced only by a later one"
             );
+            if let Some(shown) = shown {
+                record.stamps.merge(shown);
+                record.stamps.raise(record.id, STEP);
+                record.stamps.keep_seated(record.newest.as_ref(), Some(record.id));
+            } else if record.stamp() > 0 && *record != before {
+                record.stamps.raise(record.id, 1);
+            }
             self.is_unsaved |= *record != before;
         }
         record
@@ -182,6 +229,7 @@ impl fmt::Display for Request {
             Step::Learn => write!(f, "{base} learn"),
             Step::Prepare(ballot) => write!(f, "{base} prepare {ballot}"),
             Step::Accept(ballot, roster) => write!(f, "{base} accept {ballot} {roster}"),
+            Step::Stamp(shown) => write!(f, "{base} stamp {shown}"),
         }
     }
 }
@@ -196,6 +244,7 @@ impl FromStr for Request {
             "learn" => Step::Learn,
             "prepare" => Step::Prepare(fields.value()?),
             "accept" => Step::Accept(fields.value()?, fields.value()?),
+            "stamp" => Step::Stamp(fields.value()?),
             _ => return Err(Malformed),
         };
         fields.end(Request { base, step })
@@ -206,7 +255,8 @@ impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (ballot, roster) = self.accepted.as_ref().map(|(ballot, roster)| (ballot, roster)).unzip();
         let newest = Optional(self.newest.as_ref());
-        write!(f, "{} {newest} {} {} {}", self.id, self.promised, Optional(ballot), Optional(roster))
+        write!(f, "{} {newest} {} {} {}", self.id, self.promised, Optional(ballot), Optional(roster))?;
+        if self.stamps.is_empty() { Ok(()) } else { write!(f, " {}", self.stamps) }
     }
 }
 
@@ -217,6 +267,7 @@ impl FromStr for Record {
         let mut fields = Fields::of(text, ' ');
         let (id, newest, promised) = (fields.value()?, fields.optional()?, fields.value()?);
         let accepted = fields.optional()?.zip(fields.optional()?);
-        fields.end(Record { id, newest, promised, accepted })
+        let stamps = fields.word().unwrap_or_default().parse()?;
+        fields.end(Record { id, newest, promised, accepted, stamps })
     }
 }

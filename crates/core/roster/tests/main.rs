@@ -1,4 +1,5 @@
 mod files;
+mod groups;
 mod maintenance;
 mod model;
 mod recovery;

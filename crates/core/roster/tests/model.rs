@@ -60,6 +60,10 @@ pub struct Model {
     pub exchanges_reports: bool,
     /// How often a copy that was no member has been made the primary.
     pub recoveries: usize,
+    /// Witness `n` is in the process and the directory of server `n`.
+    is_group: bool,
+    /// How often a witness has found that it was rolled back.
+    pub rollbacks_found: usize,
     packets: Vec<Packet>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
@@ -95,6 +99,8 @@ impl Model {
             acks_in_flight: 0,
             exchanges_reports: false,
             recoveries: 0,
+            is_group: false,
+            rollbacks_found: 0,
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
@@ -122,6 +128,29 @@ impl Model {
             model.servers.push(server);
         }
         model
+    }
+
+    /// A group with its default of two copies.
+    pub fn group(seed: u64, members: usize) -> Result<Model, String> {
+        let mut model = Model { is_group: true, exchanges_reports: true, ..Model::new(seed, members, members, 2) };
+        for n in 0..members {
+            model.witnesses[n] = Witnesses::new(model.draw()).with_stamps();
+            model.servers[n].settings.is_group = true;
+            let settings = model.servers[n].settings;
+            model.call(n, |member, at| member.configure(at, settings))?;
+        }
+        model.run(3 * TIMEOUT)?;
+        Ok(model)
+    }
+
+    /// The directory of a group's member: its server's disk and its witness's file.
+    pub fn directory(&self, n: usize) -> (Image, Vec<u8>) {
+        (self.image(n), self.witnesses[n].unsaved().expect("the witness has a record"))
+    }
+
+    pub fn restore(&mut self, n: usize, (image, witness): (Image, Vec<u8>)) -> Verdict {
+        self.witnesses[n] = Witnesses::load(&witness, self.draw()).expect("the file is intact").with_stamps();
+        self.start_from(n, image)
     }
 
     pub fn draw(&mut self) -> u64 {
@@ -287,6 +316,7 @@ impl Model {
     }
 
     fn reaches(&self, one: usize, other: usize) -> bool {
+        let [one, other] = [one, other].map(|n| if self.is_group { n % self.servers.len() } else { n });
         let is_up = |n: usize| self.servers.get(n).is_none_or(|server| server.is_up);
         is_up(one) && is_up(other) && self.sides[one] == self.sides[other]
     }
@@ -302,6 +332,10 @@ impl Model {
                 let request = text.parse().expect("a request can be parsed");
                 let text = self.witnesses[to].answer(GROUP, Some(&request)).to_string();
                 self.packets.push(Packet::Answer { from: to, to: from, text });
+                if self.witnesses[to].take_rollback() {
+                    self.rollbacks_found += 1;
+                    self.call(to, |member, at| member.rolled_back(at.now))?;
+                }
             }
             Packet::Answer { from, to, text } if self.reaches(first_witness + from, to) => {
                 let record = text.parse().expect("a record can be parsed");

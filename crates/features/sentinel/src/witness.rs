@@ -107,11 +107,13 @@ pub(crate) struct Memory {
     /// The content that is being written.
     saving: Option<Vec<u8>>,
     failed_at: Option<Ms>,
+    /// The file was found to be rolled back, and the driver has yet to take that.
+    was_rolled_back: bool,
 }
 
 impl Memory {
     pub fn new(witnesses: Witnesses) -> Memory {
-        Memory { witnesses, saving: None, failed_at: None }
+        Memory { witnesses, saving: None, failed_at: None, was_rolled_back: false }
     }
 }
 
@@ -119,6 +121,11 @@ impl Sentinel {
     /// Takes over the records of the previous process. To be called before [`crate::Event::Started`].
     pub fn restore_witness(&mut self, witnesses: Witnesses) {
         self.witness = Memory::new(witnesses);
+    }
+
+    /// Whether the witness file has proved to be rolled back since the last call. So has the rest of a group member's directory.
+    pub fn take_rollback(&mut self) -> bool {
+        std::mem::take(&mut self.witness.was_rolled_back)
     }
 
     fn record_name(&self, id: GroupId) -> String {
@@ -233,7 +240,9 @@ impl Sentinel {
             return;
         }
         let name = self.record_name(group);
-        let record = self.witness.witnesses.answer(&name, None).to_string();
+        let has_reports = self.instance(id).calls.part.has_reports;
+        let record = self.witness.witnesses.answer(&name, None);
+        let record = if has_reports { record.to_string() } else { record.plain().to_string() };
         if self.save_witness(out) {
             self.instance_mut(id).calls.is_wanted = true;
             return;
@@ -242,7 +251,7 @@ impl Sentinel {
         let me = text!(self.myid, "-", name[..8]);
         let mut args =
             vec![self.renamed(id, "DURABILITY"), b"WITNESS".to_vec(), me, text!(sentinels), record.into_bytes()];
-        args.extend(self.instance(id).calls.part.has_reports.then(|| self.reports_for(id)));
+        args.extend(has_reports.then(|| self.reports_for(id)));
         self.send(id, args, Asked::Witness, out);
         let calls = &mut self.instance_mut(id).calls;
         (calls.last, calls.is_pending, calls.is_wanted) = (Some((conn, now)), true, false);
@@ -312,6 +321,12 @@ impl Sentinel {
             calls.is_wanted = true;
             let name = self.record_name(self.instance(id).group);
             self.witness.witnesses.answer(&name, Some(&request));
+            if self.witness.witnesses.take_rollback() {
+                self.witness.was_rolled_back = true;
+                let what =
+                    " has seen a later state of this witness. Its directory was rolled back, so it takes a new ID";
+                self.log(LogLevel::Warning, text!(self.described(id), what), out);
+            }
         }
         // After a reset, only this shows the replicas of a primary that has lost its data. They need this witness to take over.
         if self.instance(id).is_primary() {

@@ -79,10 +79,10 @@ impl Surroundings for Alone {
 pub fn roster(bytes: &[u8]) {
     use roster::{Found, Member, Moment, Settings, Stored, Witnesses};
     let _ = (Stored::from_file(bytes), Witnesses::load(bytes, 1));
-    let settings = Settings { recovers: true, ..Settings::default() };
+    let settings = Settings { recovers: true, is_group: true, ..Settings::default() };
     let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
     member.set_contents(roster::Contents::default());
-    let mut witness = Witnesses::new(1);
+    let mut witness = Witnesses::new(1).with_stamps();
     for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
         let at = Moment { now: 100 * n, end: 100 * n };
         member.add_sentinel(at.now, "a", 3);

@@ -80,14 +80,13 @@ impl Member {
     fn begin_reign(&mut self, at: Moment) {
         if let (&State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
             let awaited = self.other_copies().filter(|_| self.is_unverified() && !is_weak(Rule::Compare)).collect();
-            self.enter(
-                at.now,
-                State::Comparing(Comparison { reign, is_forced, failed, awaited, anonymous: [].into() }),
-            );
+            let comparison = Comparison { reign, is_forced, failed, awaited, anonymous: [].into(), intact: 1 };
+            self.enter(at.now, State::Comparing(comparison));
             self.is_deposed = false;
         }
         let State::Comparing(it) = &self.state else { return };
         if it.awaited.len() <= it.anonymous.len()
+            || self.has_compared_majority(at.now, it)
             || is_weak(Rule::Await) && at.now > self.state_since + 3 * self.timeout()
         {
             let has_predecessor = !it.is_forced && self.roster().is_some_and(|roster| roster.version > 1);

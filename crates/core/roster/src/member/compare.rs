@@ -1,4 +1,4 @@
-//! Checks a copy that has come from a disk against the other members (rules 9, 10 and 13 to 18).
+//! Checks a copy that has come from a disk against the other members (rules 9, 10, 13 to 18, and 22).
 //!
 //! A proof cannot show that the whole directory was rolled back or cloned, because it is part of that directory. But the stream of one
 //! copy ID only grows, so such a disk holds a prefix of it, and its offset shows that.
@@ -12,7 +12,8 @@
 //!                                                └─ a member has more ─► behind ─ follows ─► …
 //! ```
 //!
-//! No timer ends the comparison: a member that is silent may be the only complete copy.
+//! No timer ends the comparison: a member that is silent may be the only complete copy. A group assumes that most
+//! members have kept their disks, so there a majority is enough after ten seconds.
 
 use std::collections::BTreeSet;
 
@@ -25,11 +26,16 @@ use crate::stored::Proof;
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Record;
 
+/// How long the member of a group waits for a silent one before it relies on a majority (rule 22).
+const SILENCE_MS: u64 = 10_000;
+
 /// A copy that has kept its ID through a restart, and has not been compared since.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Unverified {
     /// A member that has more.
     ahead: Option<CopyId>,
+    /// When that member was last known to be running.
+    ahead_seen_at: u64,
 }
 
 /// A replica has caught up with a leader, which may have been replaced before this replica's disk was rolled back (rule 18).
@@ -51,6 +57,8 @@ pub(super) struct Comparison {
     pub awaited: BTreeSet<CopyId>,
     /// The addresses of replicas whose release cannot show it. Each stands for one of those copies.
     pub anonymous: BTreeSet<String>,
+    /// How many members have kept their copy IDs and shown no more data, this one included.
+    pub intact: usize,
 }
 
 /// What a primary has had to assume, because no witness could confirm it. A replica's roster can disprove it (rule 17).
@@ -152,21 +160,58 @@ impl Member {
         let is_superseded =
             |(_, it): (&str, &Report)| it.copy == claim.copy && self.copy_info(at).is_of_later_reign(&it.info);
         let has_more = claim.data_end > end && !self.direct_reports(at.now).any(is_superseded);
+        let can_spare_one = self.can_spare_a_member();
         let (State::Comparing(comparison), Some(roster)) = (&mut self.state, &self.stored.roster) else { return };
         let mut names = [Some(claim.copy), claim.former].into_iter().flatten();
         let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
+        let is_intact = copy == claim.copy && roster.members.contains(&copy);
+        if has_more && !is_intact && can_spare_one {
+            // It could not take over. It stays awaited, and the majority shows whether its surplus was committed.
+            return;
+        }
         if has_more {
             self.warn(&format!(
                 "this server has restarted at offset {end}, and copy {} has data up to {}. It leaves the lead to that copy",
                 claim.copy, claim.data_end
             ));
-            self.unverified = Some(Unverified { ahead: Some(copy) });
+            self.unverified = Some(Unverified { ahead: Some(copy), ahead_seen_at: at.now });
             self.set_proof(Proof::None);
             return self.enter(at.now, State::Idle);
         }
-        let is_complete = claim.is_verified && copy == claim.copy && roster.members.contains(&copy);
+        let is_complete = claim.is_verified && is_intact;
+        comparison.intact += usize::from(is_intact);
         comparison.awaited.retain(|it| !is_complete && *it != copy && Some(*it) != claim.former);
         comparison.failed.take_if(|failed| *failed == claim.copy);
+    }
+
+    /// Whether a comparison in a group has lasted long enough, and has covered most members of the roster (rule 22).
+    pub(super) fn has_compared_majority(&self, now: u64, comparison: &Comparison) -> bool {
+        let intact = comparison.intact + usize::from(is_weak(Rule::Majority));
+        let is_majority = self.roster().is_some_and(|roster| intact > roster.members.len() / 2);
+        self.settings.is_group && is_majority && now.saturating_sub(self.state_since) >= SILENCE_MS
+    }
+
+    /// Whether rule 22 can end a comparison without one of the members.
+    fn can_spare_a_member(&self) -> bool {
+        self.settings.is_group && self.roster().is_some_and(|roster| roster.members.len() > 2)
+    }
+
+    /// A copy that has left the lead to a member is a candidate again when that member has gone silent (rule 22). It stays unverified.
+    pub(super) fn review_behind(&mut self, now: u64) {
+        let Some(Unverified { ahead: Some(ahead), ahead_seen_at }) = self.unverified else { return };
+        if self.reports(now).any(|(_, report)| report.copy == ahead) {
+            self.unverified = Some(Unverified { ahead: Some(ahead), ahead_seen_at: now });
+        } else if self.can_spare_a_member() && self.is_behind() && now.saturating_sub(ahead_seen_at) >= SILENCE_MS {
+            self.warn(&format!("copy {ahead} has not taken over and is gone, so this server is a candidate again"));
+            self.unverified = Some(Unverified::default());
+        }
+    }
+
+    /// The witness in this server's directory has found that it was rolled back (rule 23).
+    pub fn rolled_back(&mut self, now: u64) {
+        self.warn("this server's directory was rolled back, so it joins under a new copy ID");
+        self.discard_copy(now);
+        self.stored.marks.rejected = self.stored.marks.former;
     }
 
     /// Stops this primary if a replica's roster shows that it has lost its directory, or an earlier state of it was restored.

@@ -117,7 +117,7 @@ impl Member {
     }
 
     /// The recent reports of other servers, with their addresses.
-    fn reports(&self, now: u64) -> impl Iterator<Item = (&str, &Report)> {
+    pub(super) fn reports(&self, now: u64) -> impl Iterator<Item = (&str, &Report)> {
         let fresh = self.recovery.reports.values().filter(move |(at, _)| now.saturating_sub(*at) <= UP_MS);
         let all = fresh.flat_map(|(_, reports)| reports).map(|(address, report)| (address.as_str(), report));
         all.filter(|(_, report)| report.copy != self.stored.copy)

@@ -1,0 +1,260 @@
+//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 and 23).
+
+use roster::weaken::{self, Rule};
+use roster::{Reason, Record, Request, Standing, Witnesses};
+
+use crate::maintenance::depends_on;
+use crate::model::{Image, Model, TIMEOUT, Verdict};
+use crate::safety::number;
+use crate::scenes::{commits, copies, settled};
+
+const AWAITING: Standing = Standing::Stalled(Reason::AwaitingMembers);
+
+/// All members stop, and these return.
+fn power_failure(model: &mut Model, back: &[usize]) -> Verdict {
+    (0..model.servers.len()).for_each(|n| model.crash(n));
+    back.iter().try_for_each(|n| model.restart(*n))
+}
+
+/// This member is promoted, and the others follow it.
+fn fail_over(model: &mut Model, to: usize) -> Verdict {
+    model.promote(to, false)?;
+    (0..model.servers.len()).try_for_each(|n| model.follow(n, to))
+}
+
+fn seats_up(model: &Model, n: usize) -> usize {
+    model.servers[n].member.status(model.now).witnesses_up
+}
+
+#[test]
+fn a_majority_resumes_ten_seconds_after_a_power_failure() -> Verdict {
+    for (members, back) in [(3, &[0, 1][..]), (3, &[1, 2]), (5, &[0, 3, 4]), (5, &[2, 3, 4])] {
+        let mut model = Model::group(1, members)?;
+        assert!(commits(&mut model, 0, 200)?);
+        power_failure(&mut model, back)?;
+        fail_over(&mut model, back[0])?;
+        model.run(9 * TIMEOUT)?;
+        assert_eq!(model.standing(back[0]), AWAITING);
+        assert!(commits(&mut model, back[0], 4 * TIMEOUT)?, "{back:?} of {members}");
+    }
+    Ok(())
+}
+
+#[test]
+fn outside_a_group_a_majority_goes_on_waiting() -> Verdict {
+    let mut model = settled(3, 3, 2)?;
+    power_failure(&mut model, &[0, 1])?;
+    model.run(30 * TIMEOUT)?;
+    assert_eq!(model.standing(0), AWAITING);
+    Ok(())
+}
+
+#[test]
+fn a_roster_of_two_needs_both() {
+    depends_on(Rule::Majority, || {
+        let mut model = Model::group(1, 3)?;
+        model.crash(2);
+        model.run(3 * TIMEOUT)?;
+        let image = model.image(1);
+        assert!(commits(&mut model, 0, 200)?);
+        power_failure(&mut model, &[2])?;
+        model.start_from(1, image)?;
+        fail_over(&mut model, 1)?;
+        model.run(30 * TIMEOUT)?;
+        assert_eq!(model.standing(1), AWAITING);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_that_has_lost_its_copy_id_is_no_part_of_the_majority() {
+    depends_on(Rule::Majority, || {
+        let mut model = Model::group(1, 3)?;
+        model.servers[2].has_aof = false;
+        model.run(100)?;
+        let images = [1, 2].map(|n| (n, model.image(n)));
+        assert!(commits(&mut model, 0, 200)?);
+        model.crash(0);
+        images.into_iter().try_for_each(|(n, image)| model.start_from(n, image))?;
+        fail_over(&mut model, 1)?;
+        model.run(30 * TIMEOUT)?;
+        assert_eq!(model.standing(1), AWAITING);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_primary_that_fails_during_a_drop_does_not_need_that_replica() -> Verdict {
+    for is_wiped in [false, true] {
+        let mut model = Model::group(1, 3)?;
+        model.shut_down(2)?;
+        let Image(_, file) = model.image(0);
+        model.run(100)?;
+        assert_eq!(copies(&model, 0), 2);
+        power_failure(&mut model, &[1])?;
+        if is_wiped {
+            model.wipe(2);
+            model.restart(2)?;
+        }
+        // The drop is decided, and the primary's file only says that it was proposed.
+        model.start_from(0, Image(model.image(0).0, file))?;
+        model.run(9 * TIMEOUT)?;
+        assert_eq!(model.standing(0), AWAITING);
+        assert!(commits(&mut model, 0, 4 * TIMEOUT)?);
+    }
+    Ok(())
+}
+
+#[test]
+fn an_uncommitted_surplus_that_cannot_take_over_does_not_stop_a_majority() -> Verdict {
+    for is_lost_later in [false, true] {
+        let mut model = Model::group(1, 3)?;
+        model.write(0)?;
+        model.replicate(1, usize::MAX)?;
+        model.write(0)?;
+        if !is_lost_later {
+            model.call(0, |member, at| member.discard_copy(at.now))?;
+        }
+        power_failure(&mut model, &[0, 1, 2])?;
+        model.follow(0, 1)?;
+        fail_over(&mut model, 1)?;
+        model.run(TIMEOUT)?;
+        if is_lost_later {
+            model.run(20 * TIMEOUT)?;
+            assert_eq!(model.standing(1), Standing::Outside(Reason::Behind));
+            model.crash(0);
+        }
+        assert!(commits(&mut model, 1, 30 * TIMEOUT)?, "{:?}", model.standing(1));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_restored_member_rejoins_under_new_ids() -> Verdict {
+    for restored in [0, 1] {
+        let mut model = Model::group(1, 3)?;
+        let (directory, before) = (model.directory(restored), model.servers[2].member.roster().cloned().unwrap());
+        let copy = model.servers[restored].member.stored().copy;
+        assert!(commits(&mut model, 0, 3 * TIMEOUT)?);
+        model.restore(restored, directory)?;
+        model.run(2 * TIMEOUT)?;
+        fail_over(&mut model, 2)?;
+        model.run(6 * TIMEOUT)?;
+        let after = model.servers[2].member.roster().unwrap();
+        assert_eq!((after.members.len(), after.members.contains(&copy)), (3, false));
+        assert_eq!((after.witnesses.difference(&before.witnesses).count(), seats_up(&model, 2)), (1, 3));
+    }
+    Ok(())
+}
+
+/// Members 0 and 1 commit a write without member 2. Then one is restored, the other stops, and member 2 returns.
+fn restore_beside_an_outdated_member(restored: usize, candidate: usize, restarts: bool) -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    let directory = model.directory(restored);
+    model.run(6 * TIMEOUT)?;
+    model.sides[2] = 1;
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+    model.crash(1 - restored);
+    model.restore(restored, directory)?;
+    if restarts {
+        model.crash(2);
+        model.restart(2)?;
+    }
+    model.sides[2] = 0;
+    // A second decision of the same version would otherwise end the scene before the loss.
+    model.forget_decisions();
+    fail_over(&mut model, candidate)?;
+    model.run(30 * TIMEOUT)?;
+    assert!(!commits(&mut model, candidate, TIMEOUT)?);
+    model.restart(1 - restored)?;
+    fail_over(&mut model, 1 - restored)?;
+    assert!(commits(&mut model, 1 - restored, 30 * TIMEOUT)? || model.has_all(1 - restored));
+    Ok(())
+}
+
+#[test]
+fn a_restored_member_and_an_outdated_one_do_not_resume_without_a_write() {
+    for (restored, candidate) in [(0, 0), (0, 2), (1, 2)] {
+        for restarts in [false, true] {
+            assert_eq!(restore_beside_an_outdated_member(restored, candidate, restarts), Ok(()));
+        }
+    }
+    for restarts in [false, true] {
+        depends_on(Rule::Stamps, || restore_beside_an_outdated_member(1, 2, restarts));
+    }
+}
+
+#[test]
+fn a_witness_that_has_forgotten_one_promise_takes_a_new_id() {
+    let answer = |witness: &mut Witnesses, request: &str| {
+        witness.answer("group", Some(&request.parse::<Request>().unwrap())).to_string()
+    };
+    let mut witness = Witnesses::new(1).with_stamps();
+    answer(&mut witness, "- stamp ");
+    let file = witness.unsaved().unwrap();
+    let shown = answer(&mut witness, "- prepare 1.1");
+    let (id, stamps) = (&shown[..16], shown.rsplit_once(' ').unwrap().1);
+    let mut restored = Witnesses::load(&file, 2).unwrap().with_stamps();
+    for (witness, is_restored) in [(&mut witness, false), (&mut restored, true)] {
+        let record = answer(witness, &format!("- stamp {stamps}"));
+        assert_eq!((witness.take_rollback(), !record.starts_with(id)), (is_restored, is_restored));
+    }
+    // Other Sentinels keep the format of 0.5.0, and so does what a server of that release is shown.
+    assert_eq!(answer(&mut Witnesses::new(1), "- stamp ").split(' ').count(), 5);
+    assert_eq!(shown.parse::<Record>().unwrap().plain().to_string(), format!("{id} - 1.1 - -"));
+}
+
+/// What happens to the disk of one member.
+#[derive(Clone, Copy, PartialEq)]
+enum Damage {
+    /// Its copy returns to any earlier state.
+    Copy,
+    /// Its directory returns to a state whose successors all members have seen.
+    Directory,
+}
+
+/// Power failures, partitions and promotions. Returns the number of acknowledged writes.
+fn history(seed: u64, damage: Damage) -> Result<usize, String> {
+    let members = if seed % 4 == 3 { 5 } else { 3 };
+    let mut model = Model::group(seed, members)?;
+    let damaged = model.below(members);
+    let (directory, mut image) = (model.directory(damaged), model.image(damaged));
+    model.run(6 * TIMEOUT)?;
+    for _ in 0..150 {
+        let (n, other) = (model.below(members), model.below(members));
+        match model.below(100) {
+            0..3 => power_failure(&mut model, &[n, other])?,
+            3..7 => model.crash(n),
+            7..11 => image = model.image(damaged),
+            11..15 if damage == Damage::Copy => model.start_from(damaged, image.clone())?,
+            11..13 => model.restore(damaged, directory.clone())?,
+            15..19 => model.sides[n] = 1,
+            19..27 => model.sides.fill(0),
+            27..34 if model.servers[n].is_up => fail_over(&mut model, n)?,
+            34..37 => model.run(11 * TIMEOUT)?,
+            37..55 => model.restart(n)?,
+            55..70 if model.standing(other) == Standing::Leading => model.follow(n, other)?,
+            _ => model.write(n)?,
+        }
+        model.run(200)?;
+        model.read(other)?;
+    }
+    if damage == Damage::Copy && model.rollbacks_found > 0 {
+        return Err("an intact witness has given up its ID".to_owned());
+    }
+    Ok(model.acknowledged.len())
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_group_loses_nothing_when_one_member_is_rolled_back() {
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 20 * number("RUBELLITE_SCALE", 1));
+    for (damage, rule) in [(Damage::Copy, Rule::Majority), (Damage::Directory, Rule::Stamps)] {
+        let run = |seed| history(seed, damage).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        let acknowledged: usize = (first..first + count).map(run).sum();
+        assert!(acknowledged as u64 > count, "only {acknowledged} writes were acknowledged");
+        weaken::set(Some(rule));
+        assert!((0..500).any(|seed| history(seed, damage).is_err()), "{rule:?} can be weakened unnoticed");
+        weaken::set(None);
+    }
+}
