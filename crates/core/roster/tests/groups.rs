@@ -161,14 +161,13 @@ fn restore_beside_an_outdated_member(restored: usize, candidate: usize, restarts
         model.restart(2)?;
     }
     model.sides[2] = 0;
-    // A second decision of the same version would otherwise end the scene before the loss.
-    model.forget_decisions();
     fail_over(&mut model, candidate)?;
     model.run(30 * TIMEOUT)?;
     assert!(!commits(&mut model, candidate, TIMEOUT)?);
     model.restart(1 - restored)?;
     fail_over(&mut model, 1 - restored)?;
-    assert!(commits(&mut model, 1 - restored, 30 * TIMEOUT)? || model.has_all(1 - restored));
+    model.run(15 * TIMEOUT)?;
+    assert!(model.has_all(1 - restored));
     Ok(())
 }
 
@@ -179,9 +178,9 @@ fn a_restored_member_and_an_outdated_one_do_not_resume_without_a_write() {
             assert_eq!(restore_beside_an_outdated_member(restored, candidate, restarts), Ok(()));
         }
     }
-    for restarts in [false, true] {
-        depends_on(Rule::Stamps, || restore_beside_an_outdated_member(1, 2, restarts));
-    }
+    // Otherwise they decide the version of the drop a second time.
+    weaken::set(Some(Rule::Stamps));
+    assert!(restore_beside_an_outdated_member(1, 2, true).is_err_and(|why| why.starts_with("two rosters")));
 }
 
 #[test]
@@ -220,7 +219,7 @@ fn history(seed: u64, damage: Damage) -> Result<usize, String> {
     let damaged = model.below(members);
     let (directory, mut image) = (model.directory(damaged), model.image(damaged));
     model.run(6 * TIMEOUT)?;
-    for _ in 0..150 {
+    for _ in 0..70 {
         let (n, other) = (model.below(members), model.below(members));
         match model.below(100) {
             0..3 => power_failure(&mut model, &[n, other])?,
@@ -231,7 +230,22 @@ fn history(seed: u64, damage: Damage) -> Result<usize, String> {
             15..19 => model.sides[n] = 1,
             19..27 => model.sides.fill(0),
             27..34 if model.servers[n].is_up => fail_over(&mut model, n)?,
-            34..37 => model.run(11 * TIMEOUT)?,
+            34..37 => {
+                // A write without one member, the damage, a lost host and a takeover that outlasts the wait for it.
+                let leader = (0..members).find(|n| model.servers[*n].member.leads()).unwrap_or(n);
+                model.sides[other] = 1;
+                model.write(leader)?;
+                model.run(2 * TIMEOUT)?;
+                model.crash(leader);
+                match damage {
+                    Damage::Copy => model.start_from(damaged, image.clone())?,
+                    Damage::Directory => model.restore(damaged, directory.clone())?,
+                }
+                model.sides.fill(0);
+                model.restart(other)?;
+                fail_over(&mut model, if n == 0 { other } else { damaged })?;
+                model.run(11 * TIMEOUT)?;
+            }
             37..55 => model.restart(n)?,
             55..70 if model.standing(other) == Standing::Leading => model.follow(n, other)?,
             _ => model.write(n)?,
@@ -248,13 +262,13 @@ fn history(seed: u64, damage: Damage) -> Result<usize, String> {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_group_loses_nothing_when_one_member_is_rolled_back() {
-    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 20 * number("RUBELLITE_SCALE", 1));
+    let (first, count) = (number("RUBELLITE_SEED", 0) % (1 << 48), 12 * number("RUBELLITE_SCALE", 1));
     for (damage, rule) in [(Damage::Copy, Rule::Majority), (Damage::Directory, Rule::Stamps)] {
         let run = |seed| history(seed, damage).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         let acknowledged: usize = (first..first + count).map(run).sum();
         assert!(acknowledged as u64 > count, "only {acknowledged} writes were acknowledged");
         weaken::set(Some(rule));
-        assert!((0..500).any(|seed| history(seed, damage).is_err()), "{rule:?} can be weakened unnoticed");
+        assert!((0..60).any(|seed| history(seed, damage).is_err()), "{rule:?} can be weakened unnoticed");
         weaken::set(None);
     }
 }
