@@ -107,6 +107,20 @@ pub enum Name {
     /// A `crash-primary` or `firewall` that ends before the failure timeout, mostly after a fault of the replicas. The plan has
     /// those faults in its place.
     ShortOutage,
+    /// A member of a group is killed, and starts again with an empty directory.
+    Wipe,
+    /// Most members restart empty at once, while the others are cut off.
+    WipeMajority,
+    /// All hosts of a group lose power. Half of the time one of them is lost.
+    Blackout,
+    /// A host of a group loses power, and returns only after the others have served without it.
+    HostLoss,
+    /// A member gets `SIGTERM`, and is started again.
+    Terminate,
+    /// A member is cut off. At the end another is restored from a backup, and the host of a third is lost.
+    RollBackUnseen,
+    /// A member is added, replaced or removed.
+    ChangeMembers,
 }
 
 const NAMES: &[(Name, &str)] = &[
@@ -158,6 +172,13 @@ const NAMES: &[(Name, &str)] = &[
     (Name::PauseReplicas, "pause-replicas"),
     (Name::CrashReplicas, "crash-replicas"),
     (Name::ShortOutage, "short-outage"),
+    (Name::Wipe, "wipe"),
+    (Name::WipeMajority, "wipe-majority"),
+    (Name::Blackout, "blackout"),
+    (Name::HostLoss, "host-loss"),
+    (Name::Terminate, "terminate"),
+    (Name::RollBackUnseen, "roll-back-unseen"),
+    (Name::ChangeMembers, "change-members"),
 ];
 
 impl Name {
@@ -169,6 +190,11 @@ impl Name {
     /// As scenarios name it.
     pub fn text(self) -> &'static str {
         NAMES.iter().find(|(kind, _)| *kind == self).map_or("?", |(_, name)| name)
+    }
+
+    /// Whether it restores the backup of a group's member.
+    pub fn restores(self) -> bool {
+        matches!(self, Name::RollBack | Name::RollBackUnseen)
     }
 
     /// Whether it can make a primary unreachable for as long as it lasts.
@@ -315,6 +341,8 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                 _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),
                 0 => random.between(1_000, 200_000),
                 1 => random.between(200_000, 1_500_000),
+                // A group runs with its default timers.
+                3 if scenario.members.high > 0 => random.between(6_000_000, 16_000_000),
                 _ => random.between(1_500_000, 6_000_000),
             };
             let amount = match name {

@@ -2,6 +2,8 @@
 //!
 //! ```text
 //!   replicas   1..5          a number, or a range from which every seed draws
+//!   members    3             the servers are a `group` of so many; with `calm-ms 0` faults hit its founding
+//!   spares     2             so many more hosts can be added to it
 //!   shards     3..4          the servers are a cluster of so many primaries, each with its replicas
 //!   zones      3             the processes share the hosts of so many zones, two in each
 //!   groups     8             the Sentinels monitor so many groups
@@ -79,6 +81,10 @@ pub struct Scenario {
     pub name: String,
     /// Primaries of a cluster; none: the servers are no cluster.
     pub shards: Span,
+    /// Members of a `group`; none: the servers are no group.
+    pub members: Span,
+    /// Hosts that can be added to it.
+    pub spares: usize,
     /// Availability zones, for the faults `host` and `zone`.
     pub zones: usize,
     /// Groups that the Sentinels monitor. Clients use the first.
@@ -163,6 +169,8 @@ impl Scenario {
         let mut scenario = Scenario {
             name: name.to_owned(),
             shards: one(0),
+            members: one(0),
+            spares: 0,
             zones: 1,
             groups: 1,
             sites: Vec::new(),
@@ -214,6 +222,8 @@ impl Scenario {
         let value = value.trim();
         match key {
             "shards" => self.shards = Span::parse(value)?,
+            "members" => self.members = Span::parse(value).filter(|it| it.low >= 3)?,
+            "spares" => self.spares = value.parse().ok()?,
             "zones" => self.zones = value.parse().ok().filter(|n| *n > 0)?,
             "groups" => self.groups = value.parse().ok().filter(|n| *n > 0)?,
             "site" => self.sites.push(SiteShape::parse(value)?),

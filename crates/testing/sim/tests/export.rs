@@ -113,10 +113,10 @@ impl World {
             }
             _ if !u.net.is_alive(conn, 1 - from) => {}
             Packet::Accepted => process.connected(conn, u),
-            Packet::Bytes(bytes) => process.received(conn, bytes, u),
+            Packet::Bytes(bytes) => process.received(conn, 1 - from, bytes, u),
             Packet::Closed | Packet::Reset => {
                 u.net.forget(conn, 1 - from);
-                process.closed(conn, packet == Packet::Reset, u);
+                process.closed(conn, 1 - from, packet == Packet::Reset, u);
             }
         }
     }

@@ -44,6 +44,9 @@ scenarios! {
     cluster_zones: "cluster-zones.txt",
     durable: "durable.txt",
     files: "files.txt",
+    group_five: "group-five.txt",
+    group_founding: "group-founding.txt",
+    group_three: "group-three.txt",
     planned: "planned.txt",
     replicated_cluster: "replicated-cluster.txt",
     replicated_cluster_disks: "replicated-cluster-disks.txt",
@@ -173,6 +176,19 @@ fn a_replica_that_acknowledges_shared_users_without_fetching_them_is_caught() {
         let template = Template::new(&scenario.server);
         let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
         assert!((0..20).filter_map(violation).any(|it| it.what.contains("admits a removed user")), "{file}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
+    for (rule, file, what) in
+        [(Rule::Found, "group-five.txt", "a second group"), (Rule::Stamps, "group-three.txt", "lacks acknowledged")]
+    {
+        let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
+        let template = Template::new(&scenario.server);
+        let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
+        assert!((0..200).filter_map(violation).any(|it| it.what.contains(what)), "{rule:?}");
     }
 }
 

@@ -70,6 +70,15 @@ impl<L: Copy + Ord> Links<L> {
         self.insert(link, Link { conn, end: CALLED, early: None });
     }
 
+    /// Whether it has opened this connection.
+    pub fn has(&self, conn: ConnId) -> bool {
+        self.names.contains_key(&(conn, CALLER))
+    }
+
+    pub fn close_all(&mut self, u: &mut Universe) {
+        std::mem::take(&mut self.names).into_keys().for_each(|(conn, end)| u.close(conn, end));
+    }
+
     fn insert(&mut self, name: L, link: Link) {
         self.names.insert((link.conn, link.end), name);
         self.links.insert(name, link);

@@ -16,6 +16,7 @@ pub mod administrator;
 pub mod appender;
 mod bus;
 pub mod client;
+pub mod group_clients;
 pub mod host;
 mod links;
 mod migrator;
@@ -34,7 +35,7 @@ mod threads;
 mod wire;
 
 use crate::disk::SimDisk;
-use crate::net::{CALLED, ConnId};
+use crate::net::{CALLED, CALLER, ConnId};
 use crate::random::Random;
 use crate::world::{Clock, Event, Micros, Pid, Universe};
 use client::ClientProgram;
@@ -107,8 +108,8 @@ pub enum Program<'s> {
 enum Held {
     Accepted(ConnId, Pid),
     Connected(ConnId),
-    Received(ConnId, Bytes),
-    Closed(ConnId, bool),
+    Received(ConnId, usize, Bytes),
+    Closed(ConnId, usize, bool),
 }
 
 /// A place where a program runs, or does not.
@@ -121,6 +122,8 @@ pub struct Process<'s> {
     pub clock: Arc<Clock>,
     /// What runs; nothing while it is down.
     pub program: Option<Program<'s>>,
+    /// The Sentinel of a group's member, which is in the process of its server.
+    pub sentinel: Option<Box<ServerProgram<'s>>>,
     /// How many faults have paused it.
     paused: u32,
     held: Vec<Held>,
@@ -139,6 +142,7 @@ impl<'s> Process<'s> {
             life: 0,
             clock: u.new_clock(),
             program: None,
+            sentinel: None,
             paused: 0,
             held: Vec::new(),
             timer: Micros::MAX,
@@ -166,6 +170,7 @@ impl<'s> Process<'s> {
         if let Program::Server(server) | Program::Sentinel(server) = program {
             server.end();
         }
+        self.sentinel.take().into_iter().for_each(|sentinel| sentinel.end());
         self.held.clear();
         if kill {
             u.net.ended(u.now, &mut u.agenda, self.pid);
@@ -173,6 +178,25 @@ impl<'s> Process<'s> {
             u.net.power(self.pid, false);
             self.disk.lose(&mut self.random);
         }
+    }
+
+    /// Closes the connections of a member's Sentinel that has stopped itself.
+    pub fn end_stopped_sentinel(&mut self, u: &mut Universe) {
+        if let Some(mut sentinel) = self.sentinel.take_if(|it| it.server.is_over()) {
+            sentinel.close_all(u);
+        }
+    }
+
+    /// Whether it accepts connections at this port. The member of a group opens its Sentinel's only while that runs.
+    pub fn listens(&self, port: u16, is_member: bool) -> bool {
+        self.program.is_some() && !(is_member && port == sentinel::PORT && self.sentinel.is_none())
+    }
+
+    /// A member's Sentinel, if this end of a connection belongs to it.
+    fn sentinel_at(&mut self, conn: ConnId, end: usize, u: &Universe) -> Option<&mut ServerProgram<'s>> {
+        let owns =
+            |it: &ServerProgram| if end == CALLED { u.net.port(conn) == sentinel::PORT } else { it.has_opened(conn) };
+        self.sentinel.as_deref_mut().filter(|it| owns(it))
     }
 
     /// Whether it runs and is not paused.
@@ -195,8 +219,8 @@ impl<'s> Process<'s> {
             match held {
                 Held::Accepted(conn, from) => self.accepted(conn, from, u),
                 Held::Connected(conn) => self.connected(conn, u),
-                Held::Received(conn, bytes) => self.received(conn, bytes, u),
-                Held::Closed(conn, reset) => self.closed(conn, reset, u),
+                Held::Received(conn, end, bytes) => self.received(conn, end, bytes, u),
+                Held::Closed(conn, end, reset) => self.closed(conn, end, reset, u),
             }
         }
         self.timer = Micros::MAX;
@@ -212,7 +236,7 @@ impl<'s> Process<'s> {
             Some(Program::Script(script)) => script.deadline(),
             Some(Program::Proxy(proxy)) => proxy.deadline(),
         };
-        let due = due.max(u.now + 1);
+        let due = self.sentinel.as_ref().map_or(due, |sentinel| sentinel.deadline().min(due)).max(u.now + 1);
         if due < self.timer {
             self.timer = due;
             u.agenda.enter(due, Event::Timer { pid: self.pid, life: self.life });
@@ -227,6 +251,10 @@ impl<'s> Process<'s> {
         self.timer = Micros::MAX;
         if self.paused > 0 {
             return;
+        }
+        if let Some(sentinel) = self.sentinel.as_mut().filter(|sentinel| sentinel.deadline() <= u.now) {
+            sentinel.live(|sentinel| sentinel.timeout(u));
+            return self.arm(u);
         }
         match &mut self.program {
             Some(Program::Server(server) | Program::Sentinel(server)) => server.live(|server| server.timeout(u)),
@@ -243,6 +271,10 @@ impl<'s> Process<'s> {
         if self.paused > 0 {
             return self.held.push(Held::Accepted(conn, from));
         }
+        if let Some(sentinel) = self.sentinel_at(conn, CALLED, u) {
+            sentinel.live(|sentinel| sentinel.accepted(conn, from, u));
+            return self.arm(u);
+        }
         match &mut self.program {
             Some(Program::Server(server) | Program::Sentinel(server)) => {
                 server.live(|server| server.accepted(conn, from, u))
@@ -257,6 +289,10 @@ impl<'s> Process<'s> {
         if self.paused > 0 {
             return self.held.push(Held::Connected(conn));
         }
+        if let Some(sentinel) = self.sentinel_at(conn, CALLER, u) {
+            sentinel.live(|sentinel| sentinel.connected(conn, u));
+            return self.arm(u);
+        }
         match &mut self.program {
             Some(Program::Server(server) | Program::Sentinel(server)) => {
                 server.live(|server| server.connected(conn, u))
@@ -270,13 +306,17 @@ impl<'s> Process<'s> {
     }
 
     /// Bytes have come.
-    pub fn received(&mut self, conn: ConnId, bytes: Bytes, u: &mut Universe) {
+    pub fn received(&mut self, conn: ConnId, end: usize, bytes: Bytes, u: &mut Universe) {
         if self.paused > 0 {
-            return self.held.push(Held::Received(conn, bytes));
+            return self.held.push(Held::Received(conn, end, bytes));
+        }
+        if let Some(sentinel) = self.sentinel_at(conn, end, u) {
+            sentinel.live(|sentinel| sentinel.received(conn, end, &bytes, u));
+            return self.arm(u);
         }
         match &mut self.program {
             Some(Program::Server(server) | Program::Sentinel(server)) => {
-                server.live(|server| server.received(conn, &bytes, u))
+                server.live(|server| server.received(conn, end, &bytes, u))
             }
             Some(Program::Client(client)) => client.received(conn, &bytes, u),
             Some(Program::Script(script)) => script.received(conn, &bytes, u),
@@ -287,13 +327,17 @@ impl<'s> Process<'s> {
     }
 
     /// A connection is gone, or could not be made.
-    pub fn closed(&mut self, conn: ConnId, reset: bool, u: &mut Universe) {
+    pub fn closed(&mut self, conn: ConnId, end: usize, reset: bool, u: &mut Universe) {
         if self.paused > 0 {
-            return self.held.push(Held::Closed(conn, reset));
+            return self.held.push(Held::Closed(conn, end, reset));
+        }
+        if let Some(sentinel) = self.sentinel_at(conn, end, u) {
+            sentinel.live(|sentinel| sentinel.closed(conn, end, reset, u));
+            return self.arm(u);
         }
         match &mut self.program {
             Some(Program::Server(server) | Program::Sentinel(server)) => {
-                server.live(|server| server.closed(conn, reset, u))
+                server.live(|server| server.closed(conn, end, reset, u))
             }
             Some(Program::Client(client)) => client.closed(conn, u),
             Some(Program::Script(script)) => script.closed(conn, u),
@@ -306,6 +350,7 @@ impl<'s> Process<'s> {
     /// Whether the server or Sentinel that runs here has ended itself, or its machine is without power.
     pub fn has_ended(&self) -> bool {
         match &self.program {
+            _ if self.sentinel.as_ref().is_some_and(|sentinel| sentinel.has_crashed()) => true,
             Some(Program::Server(server) | Program::Sentinel(server)) => server.has_ended(),
             _ => false,
         }

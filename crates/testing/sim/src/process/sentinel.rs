@@ -14,6 +14,7 @@ use resp::Value;
 use sentinel::driver::{Driver, SentinelHost, SentinelLinks, own, state_file};
 use sentinel::{Action, Environment, Event, Now, Sentinel};
 use service::drive::assemble::{Parts, assemble};
+use service::drive::member_sentinel;
 
 use super::host::{self, CONFIG, Desk, Ended};
 use super::links::{Arrival, Links};
@@ -31,7 +32,7 @@ pub const GROUP: &str = "myprimary";
 pub(super) struct Watcher<'s> {
     clock: Arc<Clock>,
     sentinel: SentinelLinks<'s>,
-    links: Links<sentinel::ConnId>,
+    pub links: Links<sentinel::ConnId>,
     /// Votes that other Sentinels have sent: the voter, the candidate and the epoch.
     pub votes: Vec<(Pid, String, u64)>,
 }
@@ -84,6 +85,17 @@ pub fn build(template: &Template, clock: Arc<Clock>, desk: Arc<Desk>, disk: &Sim
     let host = SentinelHost::new(&*server.disk, &*server.host, machine, loaded.config, Box::new(Process));
     server.features.attach(Arc::new(host));
     Ok(server)
+}
+
+/// Puts the Sentinel of a group's member together.
+pub fn build_for_member(
+    template: &Template,
+    server: &Server,
+    clock: Arc<Clock>,
+    desk: Arc<Desk>,
+    disk: &SimDisk,
+) -> Result<Server, String> {
+    member_sentinel::assemble(server, template.sentinels.clone(), host::platform(desk, disk, clock), Box::new(Process))
 }
 
 /// What a Sentinel reports about a group for which nothing is configured.

@@ -268,9 +268,9 @@ impl<'s> ServerProgram<'s> {
         self.settle(u);
     }
 
-    /// Bytes have come.
-    pub fn received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) {
-        match self.conns.get(&conn) {
+    /// Bytes have come to this end. A server that connects to itself has both.
+    pub fn received(&mut self, conn: ConnId, end: usize, bytes: &[u8], u: &mut Universe) {
+        match self.conns.get(&conn).filter(|_| end == CALLED) {
             Some(&token) => {
                 self.threads.contend(u.now, &mut u.random);
                 self.feed(token, bytes);
@@ -325,13 +325,16 @@ impl<'s> ServerProgram<'s> {
     }
 
     /// A connection is gone, or could not be made.
-    pub fn closed(&mut self, conn: ConnId, reset: bool, u: &mut Universe) {
-        if self.is_link(conn) {
-            self.calm_down(u);
-        }
-        if let Some(token) = self.conns.remove(&conn) {
+    pub fn closed(&mut self, conn: ConnId, end: usize, reset: bool, u: &mut Universe) {
+        if end == CALLED
+            && let Some(token) = self.conns.remove(&conn)
+        {
             self.tokens[token] = None;
             self.threads.of(token).closed(token);
+            return self.settle(u);
+        }
+        if self.is_link(conn) {
+            self.calm_down(u);
         }
         match &self.link {
             Link::Connecting { conn: mine, .. } if *mine == conn => {
@@ -347,8 +350,28 @@ impl<'s> ServerProgram<'s> {
         self.settle(u);
     }
 
-    /// When this process has to look at its clock.
+    /// Whether this Sentinel has opened a connection.
+    pub fn has_opened(&self, conn: ConnId) -> bool {
+        self.watcher.as_ref().is_some_and(|watcher| watcher.links.has(conn))
+    }
+
+    /// This Sentinel has stopped, in a process that goes on.
+    pub fn close_all(&mut self, u: &mut Universe) {
+        self.conns.keys().for_each(|conn| u.close(*conn, CALLED));
+        self.watcher.iter_mut().for_each(|watcher| watcher.links.close_all(u));
+    }
+
+    /// `SIGTERM`.
+    pub fn terminate(&mut self, u: &mut Universe) {
+        self.cron.asked_to_end(&self.server.control.load().config.process.shutdown_on_sigterm);
+        self.settle(u);
+    }
+
+    /// When this process has to look at its clock. The other server of a group's member may have woken this one.
     pub fn deadline(&self) -> Micros {
+        if self.desk.woken.load(Ordering::Relaxed) {
+            return 0;
+        }
         let worker = self.threads.deadline().map_or(Micros::MAX, |at| self.clock.at_wall(at));
         let worker = worker.min(self.threads.slow_until().unwrap_or(Micros::MAX));
         let link = match &self.link {
@@ -435,6 +458,11 @@ impl<'s> ServerProgram<'s> {
         }
     }
 
+    /// Whether it has ended the whole process.
+    pub fn has_crashed(&self) -> bool {
+        self.has_crashed
+    }
+
     /// Whether its machine has lost its power in the middle of something, or it has ended itself.
     pub fn has_ended(&self) -> bool {
         self.has_crashed || self.disk.is_dark() || self.server.is_over()
@@ -486,8 +514,9 @@ impl<'s> ServerProgram<'s> {
             if !self.threads.has_mail() && !self.desk.woken.load(Ordering::Relaxed) {
                 let is_live = self.has_ended() || self.threads.slow_until().is_some() || self.threads.is_calm();
                 assert!(is_live, "deadlock: requests are parked although no lock is held");
+                let kind = if self.watcher.is_some() { "Sentinel" } else { "server" };
                 for line in std::mem::take(&mut *self.desk.log.lock()) {
-                    u.trace.say(u.now, || format!("server {}: {line}", self.pid.0));
+                    u.trace.say(u.now, || format!("{kind} {}: {line}", self.pid.0));
                 }
                 return;
             }

@@ -37,9 +37,9 @@ pub(super) struct Watch {
     pub record: Rc<RefCell<Record>>,
     pub tags: Vec<String>,
     /// The newest roster of each group that any server has known.
-    rosters: BTreeMap<GroupId, Roster>,
+    pub rosters: BTreeMap<GroupId, Roster>,
     /// For each server: its life, its copy ID and its group, when it last ran.
-    copies: BTreeMap<Pid, (u32, CopyId, GroupId)>,
+    pub copies: BTreeMap<Pid, (u32, CopyId, GroupId)>,
     /// Groups in which a server has lost data in a restart while no other member was running.
     doomed: BTreeSet<GroupId>,
     /// Servers whose disk has kept everything in a power failure, until they start.
@@ -185,7 +185,9 @@ impl World<'_> {
 
     /// Whether a fault is skipped, because it could take a group's last complete copy or find it without witnesses.
     pub(super) fn is_spared(&self, name: Name, who: Pid) -> bool {
-        let Some(watch) = self.durable.as_ref().filter(|watch| !watch.is_reckless) else { return false };
+        let Some(watch) = self.durable.as_ref().filter(|watch| !watch.is_reckless && !self.is_group()) else {
+            return false;
+        };
         let (stops, loses_data) = match name {
             Name::Crash | Name::CrashPrimary => (true, !self.template.config.aof.appendonly),
             Name::Power | Name::Fuse | Name::RestartEmpty => (true, true),
@@ -254,7 +256,7 @@ impl World<'_> {
     }
 
     /// A list of its shard that is shorter on this server than clients have seen it.
-    fn lacks(&mut self, pid: Pid) -> Option<String> {
+    pub(super) fn lacks(&mut self, pid: Pid) -> Option<String> {
         let (watch, server) = (self.durable.as_ref()?, self.processes[pid.index()].server_mut()?);
         let (view, history) = (view_of(server), &watch.record.borrow().history);
         let mut keys = watch.tags.iter().map(|tag| list_key(tag)).enumerate();

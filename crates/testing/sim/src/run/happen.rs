@@ -44,6 +44,9 @@ impl World<'_> {
         self.u
             .trace
             .say(self.u.now, || format!("fault {number} {verb}: {} {} {:x}", fault.name.text(), who.0, fault.side));
+        if self.is_group() && self.group_fault(number, who, begins) {
+            return Ok(());
+        }
         let all: Vec<Pid> = self.processes[..self.own_processes()].iter().map(|process| process.pid).collect();
         let is_volatile = self.processes[who.index()].server().is_some_and(|server| !server.is_durable());
         let forgets = match fault.name {
@@ -150,6 +153,8 @@ impl World<'_> {
             Name::Users if begins => self.add_user(who),
             Name::Handovers if begins => self.hand_over_all_shards(),
             Name::Host | Name::Zone | Name::ShortOutage => unreachable!("the plan has its parts instead"),
+            Name::Wipe | Name::WipeMajority | Name::Blackout | Name::HostLoss => unreachable!("it needs a group"),
+            Name::Terminate | Name::RollBackUnseen | Name::ChangeMembers => unreachable!("it needs a group"),
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover | Name::Handovers => {}
             Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
         }
@@ -183,7 +188,7 @@ impl World<'_> {
     pub(super) fn reset(&mut self, rule: Rejection) {
         for (conn, end) in self.u.net.reset(rule) {
             let pid = self.u.net.pid(conn, end);
-            self.processes[pid.index()].closed(conn, true, &mut self.u);
+            self.processes[pid.index()].closed(conn, end, true, &mut self.u);
         }
     }
 

@@ -107,7 +107,7 @@ impl World<'_> {
         self.restore_disk(pid, image, if is_clone { OWN_FILES } else { &[] });
     }
 
-    fn restore_disk(&mut self, pid: Pid, image: Image, kept: &[&str]) {
+    pub(super) fn restore_disk(&mut self, pid: Pid, image: Image, kept: &[&str]) {
         let process = &mut self.processes[pid.index()];
         process.stop(true, &mut self.u);
         process.disk.restore(image, kept);

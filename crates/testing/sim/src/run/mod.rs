@@ -9,6 +9,7 @@ mod cluster;
 mod cluster_restart;
 mod durable;
 mod files;
+mod group;
 mod groups;
 mod happen;
 mod maintenance;
@@ -183,6 +184,8 @@ struct World<'s> {
     cluster: Option<cluster::Watch>,
     /// What is known of rosters and the history, where that must be linearizable.
     durable: Option<durable::Watch>,
+    /// What is known of a `group`, where the servers are one.
+    group: group::Group,
     /// What the administrators of shared users were told.
     roll: Rc<RefCell<Roll>>,
 }
@@ -196,6 +199,10 @@ impl<'s> World<'s> {
         let servers = shards.max(1) * (1 + scenario.replicas.draw(&mut shape) as usize);
         let servers = scenario.sites.iter().map(|site| site.servers()).reduce(|sum, n| sum + n).unwrap_or(servers);
         let servers = if scenario.archive { 0 } else { servers };
+        let servers = match scenario.members.high {
+            0 => servers,
+            _ => scenario.members.draw(&mut shape) as usize + scenario.spares,
+        };
         let sentinels = scenario.sentinels.draw(&mut shape) as usize;
         let clients = scenario.clients.draw(&mut shape) as usize;
         let mut chance = Random::new(orders.seed.rotate_left(32) ^ 0xfa17);
@@ -230,6 +237,7 @@ impl<'s> World<'s> {
             healed_in: 0,
             cluster,
             durable,
+            group: group::Group::default(),
             roll: Rc::default(),
             u,
             settings,
@@ -334,6 +342,9 @@ impl<'s> World<'s> {
         if !self.scenario.sites.is_empty() {
             return self.live_as_sites();
         }
+        if self.is_group() {
+            return self.live_as_group();
+        }
         self.start_deployment()?;
         if self.cluster.is_some() {
             self.form()?;
@@ -362,6 +373,8 @@ impl<'s> World<'s> {
         self.pass(until)?;
         if self.cluster.is_some() {
             self.watch_writers()
+        } else if self.is_group() {
+            self.tend_group()
         } else if self.sentinels == 0 && self.scenario.sites.is_empty() {
             self.tend()
         } else {
@@ -424,11 +437,12 @@ impl<'s> World<'s> {
         }
         let to = 1 - from;
         let (sender, pid) = (self.u.net.pid(conn, from), self.u.net.pid(conn, to));
+        let is_group = self.is_group();
         let process = &mut self.processes[pid.index()];
         let alive = self.u.net.is_alive(conn, to);
         let what = u64::from(conn.0) << 8;
         match packet {
-            Packet::Syn if process.program.is_none() => {
+            Packet::Syn if !process.listens(self.u.net.port(conn), is_group) => {
                 self.u.trace.note(self.u.now, what | 2, &[]);
                 self.u.net.send(self.u.now, &mut self.u.agenda, conn, CALLED, Packet::Reset);
             }
@@ -443,7 +457,7 @@ impl<'s> World<'s> {
             }
             Packet::Bytes(bytes) if alive => {
                 self.u.trace.note(self.u.now, what | (5 + to as u64), &bytes);
-                process.received(conn, bytes, &mut self.u);
+                process.received(conn, to, bytes, &mut self.u);
             }
             Packet::Accepted | Packet::Bytes(_) => {
                 self.u.net.send(self.u.now, &mut self.u.agenda, conn, to, Packet::Reset);
@@ -451,7 +465,7 @@ impl<'s> World<'s> {
             Packet::Closed | Packet::Reset if alive => {
                 self.u.trace.note(self.u.now, what | 7, &[]);
                 self.u.net.forget(conn, to);
-                process.closed(conn, packet == Packet::Reset, &mut self.u);
+                process.closed(conn, to, packet == Packet::Reset, &mut self.u);
             }
             Packet::Closed | Packet::Reset => {}
         }
@@ -468,6 +482,9 @@ impl<'s> World<'s> {
         self.watch_save(pid);
         self.watch_durability(pid)?;
         self.watch_users(pid)?;
+        if self.is_group() {
+            self.watch_member(pid)?;
+        }
         if self.processes[pid.index()].has_ended() {
             // The power has failed in the middle of something; or the server did not want to go on.
             let dark = self.processes[pid.index()].disk.is_dark();
@@ -493,6 +510,9 @@ impl<'s> World<'s> {
 
     /// A process that was killed runs again.
     fn revive(&mut self, pid: Pid) {
+        if !self.may_run(pid) {
+            return;
+        }
         self.u.net.power(pid, true);
         if self.processes[pid.index()].program.is_some() {
             return;
@@ -504,7 +524,7 @@ impl<'s> World<'s> {
         }
     }
 
-    fn heal(&mut self) -> Result<(), String> {
+    fn end_faults(&mut self) -> Result<(), String> {
         self.u.trace.say(self.u.now, || "everything is healed".to_owned());
         for number in 0..self.faults.len() {
             self.fault(number, false)?;
@@ -512,6 +532,11 @@ impl<'s> World<'s> {
         for n in 0..self.servers + self.sentinels {
             self.revive(Pid(n as u16));
         }
+        Ok(())
+    }
+
+    fn heal(&mut self) -> Result<(), String> {
+        self.end_faults()?;
         self.quieten_proxy();
         self.roll.borrow_mut().is_healed = true;
         for process in &mut self.processes[self.servers..] {

@@ -51,10 +51,9 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Waits until the deployment is ready, and schedules the faults. They are postponed by as much as it took longer than `calm-ms`.
+    /// Waits until the deployment is ready, and schedules the faults.
     pub(super) fn begin_faults(&mut self) -> Result<(), String> {
         let limit = self.u.now + READY + 2 * self.settings.extra.sync_ms * 1000;
-        let calm = self.scenario.calm_ms * 1000;
         // The checks of an asynchronous failover assume that the Sentinels know all replicas.
         let may_skip = self.durable.is_some() || !self.scenario.has_sentinels();
         let waits = !(may_skip && self.u.random.chance(250));
@@ -64,8 +63,14 @@ impl World<'_> {
             }
             self.step(self.u.now + SLICE)?;
         }
+        self.schedule_faults();
+        Ok(())
+    }
+
+    /// The faults are postponed by as much as the start took longer than `calm-ms`.
+    pub(super) fn schedule_faults(&mut self) {
         self.u.trace.say(self.u.now, || "the faults are scheduled".to_owned());
-        let delay = self.u.now.saturating_sub(calm);
+        let delay = self.u.now.saturating_sub(self.scenario.calm_ms * 1000);
         self.faults_end += delay;
         for (number, fault) in self.faults.iter_mut().enumerate() {
             (fault.at, fault.until) = (fault.at + delay, fault.until + delay);
@@ -74,7 +79,6 @@ impl World<'_> {
                 self.u.agenda.enter(fault.until, Event::Fault { number, begins: false });
             }
         }
-        Ok(())
     }
 
     /// Why the deployment could not replace a primary yet.

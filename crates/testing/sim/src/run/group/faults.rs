@@ -1,0 +1,219 @@
+//! The faults of a group's hosts, and changes of its list. None destroys the last complete copy.
+
+use super::list_of;
+use crate::fault::{Fault, Name};
+use crate::process::sentinel::GROUP;
+use crate::run::World;
+use crate::world::{Event, Micros, Pid};
+
+/// How long the operator lets a primary that it wants to remove hand over, before it stops it again.
+const STOP_INTERVAL: Micros = 15_000_000;
+
+impl World<'_> {
+    /// Begins or ends a fault. False if it needs nothing that is special to a group.
+    pub(in crate::run) fn group_fault(&mut self, number: usize, who: Pid, begins: bool) -> bool {
+        let fault = self.faults[number].clone();
+        let member = self.group.listed[who.index() % self.group.listed.len()];
+        match (fault.name, begins) {
+            (Name::RestartEmpty, true) => self.wipe(who, fault.side),
+            (Name::Wipe, true) => {
+                self.wipe(member, fault.side);
+                self.active[number] = Some(member);
+            }
+            (Name::Wipe, false) => self.revive(who),
+            (Name::WipeMajority, true) => self.wipe_majority(number, &fault),
+            (Name::Blackout, true) => self.black_out(&fault),
+            (Name::HostLoss, true) => self.lose_host(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
+            (Name::Terminate, true) => self.terminate(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
+            (Name::RollBack, true) => self.restore_backup(),
+            (Name::RollBackUnseen, true) => {
+                let (leader, backup) = (self.leader(), self.group.backup.as_ref().map(|(pid, _)| *pid));
+                let third = self.group.listed.iter().find(|pid| ![leader, backup].contains(&Some(**pid)));
+                self.cut_hosts_off(number, third.copied().into_iter().collect());
+            }
+            (Name::RollBackUnseen, false) => {
+                let cut_off = self.reconnect_hosts(number);
+                let backup = self.group.backup.as_ref().map(|(pid, _)| *pid);
+                let mut others = self.group.listed.iter().filter(|pid| Some(**pid) != backup && !cut_off.contains(pid));
+                if let Some(&other) = others.next() {
+                    self.lose_host(other);
+                }
+                self.restore_backup();
+            }
+            (Name::WipeMajority, false) => _ = self.reconnect_hosts(number),
+            (Name::ChangeMembers, true) => self.begin_change(fault.side),
+            (Name::Failover | Name::ForceFailover, true) => {
+                let process = &mut self.processes[member.index()];
+                let words = ["SENTINEL", "FAILOVER", GROUP, "COORDINATED"];
+                let words = if fault.name == Name::Failover { &words[..] } else { &words[..3] };
+                if process.is_up()
+                    && let Some(sentinel) = &mut process.sentinel
+                {
+                    sentinel.live(|sentinel| drop(sentinel.ask(words, &mut self.u)));
+                    process.nudge(&mut self.u);
+                }
+            }
+            (Name::Blackout | Name::HostLoss | Name::Terminate | Name::RollBack | Name::ChangeMembers, false) => {}
+            _ => return false,
+        }
+        true
+    }
+
+    /// Stops a server whose directory is about to be replaced. False if it has the last complete copy, or is not listed.
+    fn destroy(&mut self, pid: Pid) -> bool {
+        let is_complete = |other: &Pid| {
+            let copy = self.copy_id(*other).filter(|copy| !self.group.lost_copies.contains(copy));
+            let stays = self.group.next.as_ref().is_none_or(|next| next.contains(other));
+            *other != pid
+                && stays
+                && copy.zip(self.newest_roster()).is_some_and(|(copy, it)| it.members.contains(&copy))
+        };
+        if !self.group.listed.contains(&pid) || self.group.id.is_some() && !self.group.listed.iter().any(is_complete) {
+            return false;
+        }
+        let (copy, witness) = (self.copy_id(pid), self.witness_id(pid));
+        self.group.lost_copies.extend(copy);
+        self.group.lost_witnesses.extend(witness.into_iter().chain(self.group.witnesses.remove(&pid)));
+        self.processes[pid.index()].stop(true, &mut self.u);
+        true
+    }
+
+    /// Empties a member's directory. Its new configuration file may have the previous list.
+    fn wipe(&mut self, pid: Pid, draw: u64) {
+        if !self.destroy(pid) {
+            return;
+        }
+        self.u.trace.say(self.u.now, || format!("server {} is wiped", pid.0));
+        self.processes[pid.index()].disk.wipe(&[]);
+        self.group.backup.take_if(|(of, _)| *of == pid);
+        let is_stale = draw >> 8 & 1 == 1 && self.group.former.contains(&pid);
+        let list = if is_stale { self.group.former.clone() } else { self.group.listed.clone() };
+        self.deploy(pid, &list);
+    }
+
+    /// Most members restart empty, while the others are cut off.
+    fn wipe_majority(&mut self, number: usize, fault: &Fault) {
+        if self.defect().is_some() {
+            return;
+        }
+        let mut majority = self.group.listed.clone();
+        majority.rotate_left(fault.side as usize % self.group.listed.len());
+        let others = majority.split_off(majority.len() / 2 + 1);
+        self.cut_hosts_off(number, others);
+        for pid in majority {
+            self.wipe(pid, 0);
+            self.revive(pid);
+        }
+    }
+
+    fn cut_hosts_off(&mut self, number: usize, hosts: Vec<Pid>) {
+        self.cut_between(&hosts, true);
+        self.group.cut_off.insert(number, hosts);
+    }
+
+    fn reconnect_hosts(&mut self, number: usize) -> Vec<Pid> {
+        let hosts = self.group.cut_off.remove(&number).unwrap_or_default();
+        self.cut_between(&hosts, false);
+        hosts
+    }
+
+    /// Clients still reach both sides.
+    fn cut_between(&mut self, hosts: &[Pid], begins: bool) {
+        for other in (0..self.servers).map(|n| Pid(n as u16)).filter(|pid| !hosts.contains(pid)) {
+            for host in hosts {
+                self.u.net.cut(*host, other, begins);
+                self.u.net.cut(other, *host, begins);
+            }
+        }
+    }
+
+    /// All hosts lose power, and each returns at a time of its own. Half of the time one stays down.
+    fn black_out(&mut self, fault: &Fault) {
+        if fault.side & 1 == 1 {
+            let any = self.group.listed[(fault.side >> 2) as usize % self.group.listed.len()];
+            self.lose_host(if fault.side & 2 == 2 { self.chosen.0 } else { any });
+        }
+        for pid in self.group.deployed.clone() {
+            self.processes[pid.index()].stop(false, &mut self.u);
+            let outage = self.u.random.between(1, (fault.until - fault.at).max(2));
+            self.u.later(outage, Event::Start { pid });
+        }
+    }
+
+    /// A host loses power and stays down, unless that would leave no majority.
+    fn lose_host(&mut self, pid: Pid) {
+        if 2 * (self.group.absent.len() + 1) < self.group.listed.len() {
+            self.u.trace.say(self.u.now, || format!("host {} is lost", pid.0));
+            self.group.absent.insert(pid);
+            self.processes[pid.index()].stop(false, &mut self.u);
+        }
+    }
+
+    /// `SIGTERM`. The server is started again soon after it has ended.
+    fn terminate(&mut self, pid: Pid) {
+        let process = &mut self.processes[pid.index()];
+        if process.is_up()
+            && let Some(server) = process.server_mut()
+        {
+            server.live(|server| server.terminate(&mut self.u));
+            process.nudge(&mut self.u);
+        }
+    }
+
+    /// Restarts a member from the backup. All other members have seen a later state of it.
+    fn restore_backup(&mut self) {
+        let Some((pid, image)) = self.group.backup.take() else { return };
+        let ids = self.copy_id(pid).zip(self.witness_id(pid)).filter(|_| self.defect().is_none());
+        if !self.destroy(pid) {
+            return;
+        }
+        self.u.trace.say(self.u.now, || format!("server {} is restored from a backup", pid.0));
+        self.group.restored = ids.map(|(copy, witness)| (self.u.now, copy, witness));
+        // Until it has heard of the others, it is a replica that is behind.
+        self.group.requests.borrow_mut().floors.remove(&pid);
+        self.restore_disk(pid, image, &[]);
+        let witness = self.witness_id(pid);
+        self.group.lost_witnesses.extend(witness);
+    }
+
+    /// Adds, replaces or removes a member, one at a time. A lost host is the first to go.
+    fn begin_change(&mut self, draw: u64) {
+        let group = &mut self.group;
+        let (mut next, spare) = (group.listed.clone(), Pid(group.used as u16));
+        let adds = group.used < self.servers && (draw % 3 < 2 || next.len() == 3);
+        let removes = !draw.is_multiple_of(3) && next.len() + usize::from(adds) > 3;
+        if group.next.is_some() || !adds && !removes {
+            return;
+        }
+        if removes {
+            let lost = next.iter().position(|pid| group.absent.contains(pid));
+            next.remove(lost.unwrap_or((draw >> 8) as usize % next.len()));
+        }
+        next.extend(adds.then_some(spare));
+        group.requests.borrow_mut().change = Some((list_of(&next), group.listed.clone()));
+        (group.next, group.used) = (Some(next.clone()), group.used + usize::from(adds));
+        self.u.trace.say(self.u.now, || format!("the operator wants the members {next:?}"));
+        if adds {
+            self.deploy(spare, &next);
+            let delay = self.u.random.below(3_000_000);
+            self.u.later(delay, Event::Start { pid: spare });
+        }
+    }
+
+    /// A list must keep the primary, so the operator stops one that is to go. Half of the removed hosts are switched off.
+    pub(super) fn continue_change(&mut self) {
+        let Some(next) = self.group.next.clone() else { return };
+        let removed = self.group.listed.iter().copied().find(|pid| !next.contains(pid));
+        if self.group.requests.borrow().change.is_none() {
+            (self.group.former, self.group.next) = (std::mem::replace(&mut self.group.listed, next), None);
+            if let Some(pid) = removed.filter(|_| self.u.random.chance(500)) {
+                self.retire(pid);
+            }
+        } else if let Some(pid) =
+            removed.filter(|pid| self.leader() == Some(*pid) && self.u.now >= self.group.next_stop)
+        {
+            self.group.next_stop = self.u.now + STOP_INTERVAL;
+            self.terminate(pid);
+        }
+    }
+}

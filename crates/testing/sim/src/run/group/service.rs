@@ -1,0 +1,100 @@
+//! When a group must serve without an operator.
+//!
+//! Only a fault can excuse it: the newest roster must name a witness or a copy that was wiped or restored, or whose host is still lost.
+//! Once all hosts are back, the operator forces the best copy of a group that is excused, and that copy must have every write.
+
+use super::has_seat;
+use crate::run::{SLICE, World};
+use crate::world::{Micros, Pid};
+
+/// How long an excused group is watched. It must not serve without a write either, and a failover and a comparison fit in this time.
+const EXCUSED: Micros = 22_000_000;
+/// More acknowledgements than can have been on their way.
+const WRITES: usize = 10;
+
+impl World<'_> {
+    pub(super) fn await_service(&mut self) -> Result<(), String> {
+        let (before, mut since, mut was_excused) = (self.acknowledged(), self.u.now, false);
+        let began = self.u.now;
+        while self.acknowledged() < before + WRITES {
+            self.step(self.u.now + SLICE)?;
+            let excuse = self.excuse();
+            if std::mem::replace(&mut was_excused, excuse.is_some()) != was_excused {
+                since = self.u.now;
+            }
+            let limit = self.scenario.heal_ms * 1000;
+            match excuse {
+                _ if self.u.now - began > 3 * limit || excuse.is_none() && self.u.now - since > limit => {
+                    let (absent, why) = (&self.group.absent, self.defect().unwrap_or_default());
+                    return Err(format!("service does not return without an operator: lost hosts {absent:?}, {why}"));
+                }
+                Some(why) if self.u.now - since > EXCUSED => {
+                    self.u.trace.say(self.u.now, || format!("the group cannot serve: {why}"));
+                    if !self.group.absent.is_empty() {
+                        return Ok(());
+                    }
+                    self.force_best_copy()?;
+                    since = self.u.now;
+                }
+                _ => self.healed_in = self.healed_in.max(self.u.now - since),
+            }
+        }
+        Ok(())
+    }
+
+    fn acknowledged(&self) -> usize {
+        self.durable.as_ref().map_or(0, |watch| watch.record.borrow().history.acknowledged)
+    }
+
+    /// The hosts that run, and are on both the present list and the one that is being set.
+    fn staying(&self) -> impl Iterator<Item = Pid> {
+        let group = &self.group;
+        let stays = |pid: &Pid| !group.absent.contains(pid) && group.next.as_ref().is_none_or(|it| it.contains(pid));
+        group.listed.iter().copied().filter(stays)
+    }
+
+    /// Why the faults leave the group unable to serve.
+    fn excuse(&self) -> Option<&'static str> {
+        let group = &self.group;
+        let Some(roster) = self.newest_roster() else {
+            return (!group.absent.is_empty()).then_some("founding needs every member");
+        };
+        let present: Vec<Pid> = group.listed.iter().copied().filter(|pid| !group.absent.contains(pid)).collect();
+        let present = || {
+            present.iter().copied().chain(group.next.iter().flatten().copied().filter(|it| !group.listed.contains(it)))
+        };
+
+        let seated = |pid: Pid| group.witnesses.get(&pid).filter(|id| has_seat(&roster, id));
+        let has_lost_seat = group.lost_witnesses.iter().any(|id| has_seat(&roster, id))
+            || group.absent.iter().any(|pid| seated(*pid).is_some());
+        let votes = present().filter_map(seated).filter(|id| !group.lost_witnesses.contains(*id)).count();
+        if has_lost_seat && votes <= roster.witnesses.len() / 2 {
+            return Some("no majority of the witnesses is left");
+        }
+
+        let listed = |pid: Pid| self.copy_id(pid).filter(|copy| roster.members.contains(copy));
+        let has_lost_copy = roster.members.iter().any(|copy| group.lost_copies.contains(copy))
+            || group.absent.iter().any(|pid| listed(*pid).is_some());
+        let is_intact = |pid: &Pid| listed(*pid).is_some_and(|copy| !group.lost_copies.contains(&copy));
+        let is_verified = |pid: Pid| {
+            let server = self.processes[pid.index()].server();
+            server.and_then(|it| it.server.durability.with(|state, _| !state.member.is_unverified())) == Some(true)
+        };
+        let can_lead = present().filter(is_intact).any(is_verified)
+            || present().filter(is_intact).count() > roster.members.len() / 2;
+        (has_lost_copy && !can_lead).then_some("no majority of the roster's copies is left, and no verified one")
+    }
+
+    fn force_best_copy(&mut self) -> Result<(), String> {
+        let mut servers: Vec<Pid> = self.staying().collect();
+        // Of equal copies the last is chosen, and a primary needs no failover.
+        servers.sort_by_key(|pid| self.leader() == Some(*pid));
+        let pid = self.choose_for_recovery(&servers)?.ok_or("the copies cannot be ranked")?;
+        if self.lacks(pid).is_some() {
+            return Err("the members have destroyed the last complete copy".to_owned());
+        }
+        self.u.trace.say(self.u.now, || format!("the operator forces server {}", pid.0));
+        self.order(pid, &["DURABILITY", "FORCE"]);
+        self.look_at(pid)
+    }
+}
