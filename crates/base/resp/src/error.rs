@@ -18,6 +18,7 @@ pub mod common;
 pub mod config;
 pub mod debug;
 pub mod geo;
+pub mod group;
 pub mod hash;
 pub mod hotkeys;
 pub mod hyperloglog;

@@ -88,7 +88,7 @@ registry! {
         identity: Identity::Directory,
     }
     WITNESS {
-        name: "<sentinel.conf or cluster-config-file>.witness",
+        name: "<sentinel.conf, group.state or cluster-config-file>.witness",
         feature: "Durability",
         contents: "A witness's promises about the rosters of its groups",
         format: Format::Sealed(Envelope { name: "rubellite-witness", version: 1 }),
@@ -122,6 +122,15 @@ registry! {
         on_damage: OnDamage::Ignore,
         if_lost: "Nothing changes",
         identity: Identity::None,
+    }
+    GROUP {
+        name: "group.state",
+        feature: "Group",
+        contents: "A member's address and role, and its Sentinel's ID, votes and view. Its mode is 0600",
+        format: Format::Sealed(Envelope { name: "rubellite-group", version: 1 }),
+        on_damage: OnDamage::Exit,
+        if_lost: "The member rejoins with a new Sentinel",
+        identity: Identity::Directory,
     }
     POSITION {
         name: "<appendfilename>.position",

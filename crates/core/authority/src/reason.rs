@@ -38,6 +38,8 @@ pub enum Reason {
     CannotLead(roster::Reason),
     /// An active-active site was emptied or restored, or cannot tell yet.
     SiteRefilling,
+    /// A member of a group has neither led nor synced, or is no longer listed.
+    GroupWaiting,
 }
 
 impl Verdict {
@@ -64,6 +66,7 @@ impl Reason {
         match self {
             Reason::Loading => "loading",
             Reason::SiteRefilling => "site-refilling",
+            Reason::GroupWaiting => "group-waiting",
             Reason::RestartGuard => "restart-guard",
             Reason::AwaitingSentinels => "awaiting-sentinels",
             Reason::StaleData => "stale-data",
@@ -81,6 +84,7 @@ impl Reason {
         match self {
             Reason::Loading => "loading the dataset",
             Reason::SiteRefilling => "this site has not received its data from a peer yet; see INFO sites",
+            Reason::GroupWaiting => "this server is waiting to join its group; see INFO group",
             Reason::RestartGuard => "this primary has just started, and sentinel-guard-ms has not passed",
             Reason::AwaitingSentinels => "waiting for the Sentinels to confirm that this server is the primary",
             Reason::StaleData => "a replica has data that this primary lacks",

@@ -14,7 +14,7 @@
 //! |---|---|---|
 //! | [`Authority::applies`], [`Authority::needs_lease`] | commands with keys, when they are routed | those of the cluster |
 //! | [`Authority::on_writes`] | writes, including a script's first | a restart, the Sentinels, the disk |
-//! | [`Authority::on_data`] | reads and writes, last of all | the roster |
+//! | [`Authority::on_data`] | reads and writes, last of all | the group, the roster |
 //!
 //! [`Authority::verdict`] is the summary for monitoring.
 
@@ -39,6 +39,8 @@ pub enum Evidence {
     Roster(Standing),
     /// Whether a primary's writes wait for its disk.
     Disk(Disk),
+    /// Whether a member of a group lacks the group's data, or its place in the list.
+    GroupWaiting(bool),
     /// Time has passed.
     Tick,
 }
@@ -103,6 +105,7 @@ pub struct Authority {
     role: Role,
     roster: Roster,
     disk: Disk,
+    waits_for_group: bool,
     /// These follow from the fields above. They are stored because every command reads them.
     writes: Verdict,
     data: Verdict,
@@ -132,6 +135,7 @@ impl Authority {
             (Evidence::Sentinels(Sentinels::Stale), _) => self.role = Role::Stale,
             (Evidence::Roster(standing), _) => self.roster = self.roster.next(now, standing),
             (Evidence::Disk(disk), _) => self.disk = disk,
+            (Evidence::GroupWaiting(waits), _) => self.waits_for_group = waits,
         }
         self.decide();
     }
@@ -163,6 +167,7 @@ impl Authority {
             Role::Stale => Verdict::Hold(Reason::StaleData),
         };
         self.data = match self.roster {
+            _ if self.waits_for_group => Verdict::Refuse(Reason::GroupWaiting),
             Roster::Off | Roster::Leading => Verdict::Open,
             Roster::Pending | Roster::Outside { .. } => Verdict::Hold(Reason::AwaitingWitnesses),
             Roster::Stalled(reason) => Verdict::Refuse(Reason::CannotCommit(reason)),

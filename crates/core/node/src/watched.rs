@@ -64,11 +64,11 @@ impl Watched {
         };
         let laddr = from.laddr.map(|laddr| SocketAddr::new(laddr.ip().to_canonical(), laddr.port()));
         let route = from.addr.map(|addr| addr.ip().to_canonical()).zip(laddr);
-        let config = &control.config.replication;
+        let (announced_host, announced_port) = control.config.announced_address();
         let names_this = laddr.is_some_and(|address| {
             let ip = address.ip().to_string().into_bytes();
-            let announced = config.replica_announce_ip.as_deref() == Some(hello.primary_host);
-            let ports = [address.port(), config.replica_announce_port];
+            let announced = announced_host.is_some_and(|host| host.eq_ignore_ascii_case(hello.primary_host));
+            let ports = [address.port(), announced_port];
             (ip == hello.primary_host || announced) && hello.primary_port != 0 && ports.contains(&hello.primary_port)
         });
         let is_replaced = self.with(|monitored| {

@@ -22,6 +22,10 @@ pub trait Process: Send + Sync {
         new: &mut Config,
         changed: &[&'static Directive],
     ) -> Result<(), (&'static Directive, Reason)>;
+    /// Fails if the further ports of a group's member cannot be opened.
+    fn check_group_ports(&self, _config: &Config) -> Result<(), Reason> {
+        Ok(())
+    }
     /// What does not change while it runs.
     fn process(&self) -> &ProcessFacts;
     /// 64 random bits.

@@ -62,6 +62,8 @@ pub struct State {
     pub member: Member,
     /// The configuration was rewritten during a takeover, and so has the old role.
     pub rewrites_config: bool,
+    /// This replica was removed from its group. It asks to be dropped instead of acknowledging.
+    pub is_retiring: bool,
     settings: Settings,
     file: FileState,
     is_primary: bool,
@@ -132,7 +134,9 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
     let recovers = it.durability_recovery == DurabilityRecovery::Automatic;
     let is_electable =
         if config.cluster.enabled { !config.cluster.replica_no_failover } else { it.replica_priority != 0 };
+    let listed = config.group.list.as_ref().filter(|_| config.membership.is_some());
     Settings {
+        founding_witnesses: listed.map_or(1, |list| list.members.len()),
         is_replicated: it.durability == Mode::Replicated,
         min_copies,
         timeout_ms,
@@ -194,6 +198,7 @@ impl Durability {
         *self.state.lock() = Some(State {
             member,
             rewrites_config: false,
+            is_retiring: false,
             settings,
             file: FileState { place: place_of(config), ..FileState::default() },
             is_primary,
@@ -390,7 +395,7 @@ impl Durability {
     /// It waits for the disk if the file is behind.
     pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
         let mut guard = self.state.lock();
-        let state = guard.as_mut().filter(|state| state.is_fit() && state.final_snapshot.is_none())?;
+        let state = guard.as_mut().filter(|state| state.is_fit() && !state.is_leaving())?;
         let at = Moment { now: self.now(), end: self.journal.end().0 };
         if !aof_works {
             state.member.limit_proof(&Proof::None);
@@ -407,7 +412,7 @@ impl Durability {
     /// What a replica that is shutting down sends in place of acknowledgements.
     pub fn leaving(&self) -> Option<Ack> {
         match &*self.state.lock() {
-            Some(state) => state.member.leaving().filter(|_| state.final_snapshot.is_some()),
+            Some(state) => state.member.leaving().filter(|_| state.is_leaving()),
             None => *self.last_notice.lock(),
         }
     }
@@ -492,6 +497,10 @@ impl State {
             self.member.still_connected(at, claim);
         }
         self.check_fitness(at);
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.final_snapshot.is_some() || self.is_retiring
     }
 
     /// Whether a replica's data are exactly what its stream gives.

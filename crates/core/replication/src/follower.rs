@@ -142,11 +142,12 @@ impl<'s, L: Local> Follower<'s, L> {
         let resume = (self.journal.is_awake() && !is_stuck && !needs_full_sync).then_some(position);
         // Only the main connection shows its roster. A second one could reach a primary that has restarted empty.
         let may_use_channel = line.has_channel() && !take_over && !self.local.is_awaited();
+        let (announced_host, announced_port) = config.announced_address();
         let settings = Settings {
             logins: config.peer_logins().collect(),
             shares_config: config.security.shared_config,
-            port: if options.replica_announce_port > 0 { options.replica_announce_port } else { config.link_port() },
-            ip: options.replica_announce_ip.clone(),
+            port: if announced_port > 0 { announced_port } else { config.link_port() },
+            ip: announced_host.map(<[u8]>::to_vec),
             version: READS_VERSION.to_owned(),
             node_id,
             take_over,

@@ -56,6 +56,8 @@ pub struct Moment {
 /// The directives, and what else the server permits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Settings {
+    /// A first roster needs the votes of at least so many witnesses. In a group, that is all of them.
+    pub founding_witnesses: usize,
     pub is_replicated: bool,
     pub min_copies: usize,
     pub timeout_ms: u32,
@@ -71,6 +73,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
+            founding_witnesses: 1,
             is_replicated: true,
             min_copies: 1,
             timeout_ms: 1000,
@@ -455,8 +458,8 @@ impl Member {
         if adds_me && !self.is_member() && record.newest == self.stored.roster {
             self.unfinished_since.get_or_insert(at.now);
         }
-        let electorate = self.peers.electorate(at.now);
-        match self.proposer.as_mut().and_then(|it| it.hear(at.now, name, record, electorate, &mut self.random)) {
+        let first_quorum = (self.peers.electorate(at.now) / 2 + 1).max(self.settings.founding_witnesses);
+        match self.proposer.as_mut().and_then(|it| it.hear(at.now, name, record, first_quorum, &mut self.random)) {
             Some(Outcome::Decided(roster)) => {
                 self.proposer = None;
                 self.learn(at, &roster);

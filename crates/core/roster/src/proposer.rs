@@ -80,19 +80,19 @@ impl Proposer {
         Some(Request { base: self.base.clone(), step })
     }
 
-    /// Counts an answer. `electorate` is the number of all Sentinels or cluster nodes.
+    /// Counts an answer. `first_quorum` applies without a roster, and is at least a majority of all possible witnesses.
     pub fn hear(
         &mut self,
         now: u64,
         name: &str,
         record: &Record,
-        electorate: usize,
+        first_quorum: usize,
         random: &mut Random,
     ) -> Option<Outcome> {
         let quorum = match self.voters() {
             Some(seats) if seats.iter().any(|seat| seat.name == name && seat.id == record.id) => seats.len() / 2 + 1,
             Some(_) => return None,
-            None => (electorate / 2 + 1).max(LEAST_WITNESSES),
+            None => first_quorum.max(LEAST_WITNESSES),
         };
         if record.newest != self.base {
             return None;

@@ -56,6 +56,11 @@ impl Record {
         self.newest.as_ref().is_some_and(|roster| roster.is_active)
     }
 
+    /// The roster in force.
+    pub fn roster(&self) -> Option<&Roster> {
+        self.newest.as_ref().filter(|roster| roster.is_active)
+    }
+
     /// Whether the mode was switched off after the roster of this generation and version.
     pub fn is_off_since(&self, rank: (u64, u64)) -> bool {
         self.newest.as_ref().is_some_and(|roster| !roster.is_active && roster.rank() >= rank)

@@ -51,12 +51,15 @@ pub struct Users {
     member: Option<Arc<User>>,
     /// The table may be outdated, so only the member is admitted.
     is_gated: bool,
+    /// A client that has not logged in is the default user, whatever its password.
+    admits_anonymous: bool,
 }
 
 impl Default for Users {
     fn default() -> Self {
-        let (names, slots, vacant, member) = Default::default();
-        let mut users = Users { names, slots, vacant, free: 0, restricted: 0, digest: 0, member, is_gated: false };
+        let (names, slots, vacant, member, is_gated, admits_anonymous) = Default::default();
+        let mut users =
+            Users { names, slots, vacant, free: 0, restricted: 0, digest: 0, member, is_gated, admits_anonymous };
         users.put(User::unrestricted());
         users
     }
@@ -111,6 +114,11 @@ impl Users {
         Users { is_gated, ..self.clone() }
     }
 
+    /// The same, where a client needs no login to be the default user, or does. `AUTH` still checks the password.
+    pub fn with_anonymous(&self, admits_anonymous: bool) -> Self {
+        Users { admits_anonymous, ..self.clone() }
+    }
+
     /// Whether only the member is admitted.
     pub fn is_gated(&self) -> bool {
         self.is_gated
@@ -129,7 +137,7 @@ impl Users {
     /// Whether a new connection may run commands at once.
     pub fn open(&self) -> bool {
         let user = self.default_user();
-        user.nopass && user.on && !self.is_gated
+        user.nopass && user.on && !self.is_gated || self.admits_anonymous
     }
 
     /// The user that is let in by this name and password. The member may give its password and the previous one,

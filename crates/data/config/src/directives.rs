@@ -30,6 +30,8 @@ macro_rules! sections {
             $( $(#[doc = $doc])* pub $file: $file::$Section, )+
             /// Where it was read from, for who writes it back.
             pub sources: $crate::sources::Sources,
+            /// Set while the server is a member of its `group`. No directive gives it.
+            pub membership: Option<group::Membership>,
         }
 
         static TABLES: &[&[Directive]] = &[ $( $file::TABLE ),+ ];

@@ -64,6 +64,9 @@ impl Sentinel {
         if !instance.is_replica() {
             return false;
         }
+        if let Some(is_ours) = self.is_of_group(instance) {
+            return !is_ours;
+        }
         if !group.is_outside(&instance.data.history) {
             return group.chain.is_empty() && self.lists_only_others(instance);
         }
@@ -137,7 +140,7 @@ impl Sentinel {
             true => self.group_of(id).succession.verdict.is_lost() && self.is_stranger(id),
             false => server.foreign,
         };
-        self.is_identified(id) && !is_other && self.is_at_its_name(server)
+        self.is_identified(id) && !is_other && self.is_at_its_name(server) && !self.is_left_alone(server)
     }
 
     /// Whether the hello channel of a server is this group's.

@@ -204,7 +204,7 @@ impl Sentinel {
     }
 
     /// The Sentinel with this run ID, which is added, or moved to its new address, when it is new.
-    fn meet(&mut self, group: GroupId, runid: &[u8], addr: Addr, out: &mut Outbox) -> Option<InstanceId> {
+    pub(crate) fn meet(&mut self, group: GroupId, runid: &[u8], addr: Addr, out: &mut Outbox) -> Option<InstanceId> {
         let known = self.group(group).sentinels.get(runid).copied();
         if let Some(id) = known.filter(|id| self.instance(*id).addr.same(&addr)) {
             return Some(id);

@@ -44,6 +44,7 @@
 //! - Its clients are disconnected once the other Sentinels name the new primary (see `stale_clients.rs`).
 //! - A primary that is shutting down can ask for such a failover (see `stopping.rs`).
 //! - It is a witness for groups with `durability replicated`, and promotes only their members (see `witness.rs`).
+//! - It can run inside a member of a group (see [`member`]).
 //! - No timer reads the wall clock, so setting it moves no deadline.
 //!
 //! [`machine`] holds the state and the periodic tick. [`authority::monitored`] is the other side: what a data server knows of its Sentinels.
@@ -53,6 +54,7 @@
 pub mod driver;
 pub mod event;
 pub mod machine;
+pub mod member;
 
 mod address;
 mod commands;

@@ -53,6 +53,8 @@ pub struct Sentinel {
     pub(crate) tilt: Tilt,
     pub(crate) saving: Saving,
     pub(crate) witness: crate::witness::Memory,
+    /// In member mode.
+    pub(crate) member: Option<crate::member::Member>,
     /// When a hostile hello was last logged.
     pub(crate) hostile_logged_at: Option<Ms>,
 
@@ -172,6 +174,7 @@ impl Sentinel {
             tilt: Tilt::default(),
             saving: Saving::default(),
             witness: crate::witness::Memory::new(roster::Witnesses::new(seed)),
+            member: None,
             hostile_logged_at: None,
             next_id: 1,
             random: seed,
@@ -292,6 +295,7 @@ impl Sentinel {
     }
 
     fn tick_group(&mut self, id: GroupId, out: &mut Outbox) {
+        self.review_member(id, out);
         let group = self.group(id);
         let primary = group.primary;
         let others: Vec<InstanceId> = group.replicas.values().chain(group.sentinels.values()).copied().collect();
@@ -301,7 +305,9 @@ impl Sentinel {
         if self.acts(out) {
             self.check_dead(id, out);
             self.check_objectively_down(id, out);
-            if self.start_failover_if_needed(id, out) || self.replace_stopping_primary(id, out) {
+            if !self.awaits_roster(id)
+                && (self.start_failover_if_needed(id, out) || self.replace_stopping_primary(id, out))
+            {
                 self.ask_others(id, true, out);
             }
             self.step_failover(id, out);
@@ -357,7 +363,7 @@ impl Sentinel {
         }
     }
 
-    fn save_if_dirty(&mut self, begun: usize, out: &mut Outbox) {
+    pub(crate) fn save_if_dirty(&mut self, begun: usize, out: &mut Outbox) {
         if self.saving.dirty {
             self.saving.dirty = false;
             self.saving.retry_at = None;
@@ -387,7 +393,7 @@ impl Sentinel {
         self.saving.asked + 1
     }
 
-    fn set_time(&mut self, now: Now) {
+    pub(crate) fn set_time(&mut self, now: Now) {
         let mono = i64::try_from(now.mono_ms).unwrap_or(i64::MAX);
         self.now = self.now.max(mono);
         self.unix_ms = now.unix_ms;

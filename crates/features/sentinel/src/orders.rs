@@ -15,6 +15,7 @@
 
 use crate::address::Addr;
 use crate::event::Outbox;
+use crate::info::fields;
 use crate::instance::{HandOver, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
@@ -32,7 +33,7 @@ impl Sentinel {
             orders.push(vec![self.renamed(id, "FAILOVER"), b"ABORT".to_vec()]);
         }
         orders.push(vec![self.renamed(id, "SLAVEOF"), host, port]);
-        orders.push(self.rewrite(id));
+        orders.extend(self.rewrite(id));
         orders.extend(self.kill(id));
         self.send_transaction(id, orders, Asked::Order, out)
     }
@@ -81,13 +82,14 @@ impl Sentinel {
 
     /// After a hand-over, names the new primary to the former one, which may have missed that it has handed over.
     pub(crate) fn confirm_demotion(&mut self, id: InstanceId, primary: &Addr, out: &mut Outbox) {
-        self.send_transaction(id, vec![self.follow(id, primary), self.rewrite(id)], Asked::Order, out);
+        let orders = [self.follow(id, primary)].into_iter().chain(self.rewrite(id)).collect();
+        self.send_transaction(id, orders, Asked::Order, out);
     }
 
     /// After a hand-over, disconnects the new primary's clients. A durable one keeps them: it may already hold replies to their
     /// writes, and the other Sentinels are its witnesses.
     pub(crate) fn confirm_promotion(&mut self, id: InstanceId, out: &mut Outbox) {
-        let mut orders = vec![self.rewrite(id)];
+        let mut orders = Vec::from_iter(self.rewrite(id));
         orders.extend(self.kill(id).filter(|_| !self.is_durable(self.instance(id).group)));
         orders.push(self.unpause(id));
         self.send_transaction(id, orders, Asked::Order, out);
@@ -128,8 +130,12 @@ impl Sentinel {
         vec![self.renamed(id, "CLIENT"), b"UNPAUSE".to_vec()]
     }
 
-    fn rewrite(&self, id: InstanceId) -> Vec<Vec<u8>> {
-        vec![self.renamed(id, "CONFIG"), b"REWRITE".to_vec()]
+    /// The member of a group keeps its role in a state file.
+    fn rewrite(&self, id: InstanceId) -> Option<Vec<Vec<u8>>> {
+        let is_member = self.instance(id).info.as_deref().is_some_and(|info| {
+            fields(info).any(|(name, value)| name == b"group_state" && value != b"unlisted")
+        });
+        (!is_member).then(|| vec![self.renamed(id, "CONFIG"), b"REWRITE".to_vec()])
     }
 
     fn kill(&self, id: InstanceId) -> impl Iterator<Item = Vec<Vec<u8>>> {

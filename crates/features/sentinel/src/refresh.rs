@@ -223,6 +223,7 @@ impl Sentinel {
             verdict => verdict == Verdict::Verified,
         };
         keeps_data
+            && (self.member.is_none() || primary.calls.part.leads())
             && self.is_identified(primary.id)
             && primary.role_reported == Role::Primary
             && !primary.s_down
@@ -355,7 +356,8 @@ impl Sentinel {
     /// A failover that waits for fresh INFOs may go on.
     fn hurry_failover(&mut self, id: InstanceId) {
         let state = self.group_of(id).failover.state;
-        if state == State::SelectReplica || state == State::WaitPromotion {
+        let is_asked = self.member.is_some() && self.instance(id).stopping_since.is_some();
+        if state == State::SelectReplica || state == State::WaitPromotion || is_asked {
             self.hurry();
         }
     }

@@ -42,8 +42,12 @@ impl Sentinel {
     pub(crate) fn replace_stopping_primary(&mut self, id: GroupId, out: &mut Outbox) -> bool {
         let (group, primary) = (self.group(id), self.primary_of(id));
         let Some(since) = primary.stopping_since else { return false };
-        let is_before =
-            |other: &&InstanceId| self.instance(**other).name < self.myid && self.link(**other).commands.is_ready();
+        // The Sentinel that ends with the primary has the last turn.
+        let own = (self.is_beside_primary(id, None), &self.myid);
+        let is_before = |other: &&InstanceId| {
+            let it = self.instance(**other);
+            (self.is_beside_primary(id, Some(it)), &it.name) < own && self.link(it.id).commands.is_ready()
+        };
         let turn = group.sentinels.values().filter(is_before).count() as Ms;
         let is_due = self.now - since >= turn * TURN
             && primary.info_refresh > Some(self.now - VALID)

@@ -159,6 +159,11 @@ impl Sentinel {
         if primary.data.loading {
             return (Verdict::Checking, Vec::new());
         }
+        match self.is_of_group(primary) {
+            Some(true) => return (Verdict::Verified, Vec::new()),
+            Some(false) => return (Verdict::Stranger, "has the roster of another group. It counts as down".into()),
+            None => {}
+        }
         let passed = self.now - it.since;
         let in_window = passed < group.failover_timeout.saturating_mul(2).max(LEAST_WINDOW);
         let is_outside = !it.chain.is_empty() && place_in(&it.chain, &primary.data.history).is_none();

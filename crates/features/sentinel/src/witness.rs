@@ -37,7 +37,7 @@ const DEPOSED_MS: Ms = 500;
 pub(crate) struct Part {
     /// `durability_state`; empty for a server without the feature.
     state: Vec<u8>,
-    has_roster: bool,
+    pub has_roster: bool,
     /// Its last roster has switched the mode off.
     is_closed: bool,
     pub is_member: bool,
@@ -125,7 +125,12 @@ impl Sentinel {
         roster::GroupId::named(&self.group(id).name).to_string()
     }
 
-    fn knows_active_roster(&self, id: GroupId) -> bool {
+    /// The record of the group with this name.
+    pub(crate) fn record_of(&self, name: &[u8]) -> Option<&Record> {
+        self.witness.witnesses.get(&roster::GroupId::named(name).to_string())
+    }
+
+    pub(crate) fn knows_active_roster(&self, id: GroupId) -> bool {
         self.witness.witnesses.get(&self.record_name(id)).is_some_and(Record::is_active)
     }
 

@@ -1,10 +1,20 @@
 //! Stack traces of other threads, for the watchdog. The thread gets `SIGALRM`, whose handler (`crash.rs`) logs its stack.
 
+use std::cell::Cell;
 use std::marker::PhantomData;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Registered threads: the caller's number, and the system's handle as an integer.
 static THREADS: Mutex<Vec<(usize, usize)>> = Mutex::new(Vec::new());
+
+thread_local! {
+    static IS_EXEMPT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// This thread belongs to a second server in the process, whose numbers would hide those of the first.
+pub fn exempt_this_thread() {
+    IS_EXEMPT.set(true);
+}
 
 fn threads() -> MutexGuard<'static, Vec<(usize, usize)>> {
     THREADS.lock().unwrap_or_else(PoisonError::into_inner)
@@ -16,7 +26,9 @@ pub struct Registered(usize, PhantomData<*const ()>);
 
 /// Registers the calling thread under `number`.
 pub fn register(number: usize) -> Registered {
-    threads().push((number, this_thread()));
+    if !IS_EXEMPT.get() {
+        threads().push((number, this_thread()));
+    }
     Registered(number, PhantomData)
 }
 

@@ -12,7 +12,7 @@ pub fn rewrite(server: &Server, control: &Control, every: bool) -> Result<(), Er
     let file = host.process().config_file.as_deref().ok_or(error::config::NO_FILE)?;
     let users = [config_lines(&control.users, &control.config, registry)];
     let lasting = control.lasting_config();
-    let new = |old: &[u8]| config::rewrite(old, &lasting, &users, config::Mode::Server, every);
+    let new = |old: &[u8]| config::rewrite(old, &lasting.for_file(), &users, config::Mode::Server, every);
     if let Err(why) = disk.read(file).and_then(|old| disk.replace(file, &new(&old.unwrap_or_default()))) {
         host.log(LogLevel::Warning, &log_text::config::rewrite_failed(&why.text));
         return Err(error::config::rewrite_failed(&why.text));

@@ -148,7 +148,7 @@ impl Member {
             (first.group, first.generation, first.version) = (last.group, last.generation, last.version + 1);
         }
         first.witnesses = self.peers.choose(now, &first, now);
-        (!first.witnesses.is_empty()).then_some(first)
+        (first.witnesses.len() >= self.settings.founding_witnesses).then_some(first)
     }
 
     /// Brings the witnesses, the timeout and the mode of the roster up to date, and keeps in touch with the peers.

@@ -1,7 +1,10 @@
 //! The directives of a group.
 
 use super::Config;
-use crate::kind::{GROUP_PORT_OFFSET, GroupList, SENTINEL_PORT_OFFSET, YES_NO, group_list, int};
+use super::aof::AppendFsync;
+use super::replication::Durability;
+use crate::kind::{Endpoint, GROUP_PORT_OFFSET, GroupList, SENTINEL_PORT_OFFSET, YES_NO, group_list, int};
+use crate::reason::Reason;
 
 section! {
     /// Groups.
@@ -17,7 +20,108 @@ section! {
     discovery_login: bool = false => "group-discovery-login", YES_NO, [shared];
 }
 
+/// What a member knows about itself. A replica that only has the list from the shared configuration is no member.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Membership {
+    /// Its address in the list, unless that is unknown or it was removed.
+    pub address: Option<Endpoint>,
+}
+
+/// The directives that have another default on a member, with that default.
+pub const GROUP_DEFAULTS: [(&str, &str); 5] = [
+    ("appendonly", "yes"),
+    ("appendfsync", "always"),
+    ("durability-min-copies", "2"),
+    ("shutdown-on-sigterm", "failover"),
+    ("repl-diskless-sync-delay", "0"),
+];
+
+/// A member's other ports and its state files depend on these directives.
+const FIXED: [&str; 5] = ["port", "tls-port", "tls-replication", "bind", "dir"];
+
 impl Config {
+    /// The address under which this server is listed in its group.
+    pub fn member_address(&self) -> Option<&Endpoint> {
+        self.membership.as_ref()?.address.as_ref()
+    }
+
+    /// The host and port that this server announces as a replica. Port 0 stands for its own.
+    pub fn announced_address(&self) -> (Option<&[u8]>, u16) {
+        let it = &self.replication;
+        match self.member_address() {
+            Some(address) => (Some(&address.host), address.port),
+            None => (it.replica_announce_ip.as_deref(), it.replica_announce_port),
+        }
+    }
+
+    /// Turns `shared-config` on, and applies [`GROUP_DEFAULTS`] to the directives that have not been set. `shared` are
+    /// the items of the shared configuration.
+    pub fn apply_group_defaults(&mut self, shared: &[&str]) {
+        let usual = Config::default();
+        for (name, value) in GROUP_DEFAULTS {
+            let directive = super::find(name.as_bytes()).expect("a directive of the table");
+            if directive.same(self, &usual) && !self.sources.names(name) && !shared.contains(&name) {
+                directive.set_shown(self, value.as_bytes()).expect("a valid default");
+            }
+        }
+        self.security.shared_config = true;
+    }
+
+    /// The directives that protect less than [`GROUP_DEFAULTS`].
+    pub fn weaker_than_group_defaults(&self) -> Vec<&'static str> {
+        let checks = [
+            ("appendonly", self.aof.appendonly),
+            ("appendfsync", self.aof.appendfsync == AppendFsync::Always),
+            ("durability-min-copies", self.replication.durability_min_copies >= 2),
+            ("shutdown-on-sigterm", self.process.shutdown_on_sigterm.failover),
+        ];
+        checks.into_iter().filter(|(_, is_met)| !is_met).map(|(name, _)| name).collect()
+    }
+
+    /// Checks the directives that a member cannot have. The error names the one at fault.
+    pub fn check_member(&self) -> Result<(), Reason> {
+        let why = match (self.group_port(), self.group_sentinel_port()) {
+            _ if self.cluster.enabled => "group cannot be combined with cluster-enabled",
+            _ if self.site.name.is_some() => "group cannot be combined with site-name",
+            _ if self.link_port() == 0 || self.network.bind.is_empty() => {
+                "group needs bind, and port or else tls-port with tls-replication yes"
+            }
+            (None, _) | (_, None) => "group needs a port of at most 45535, because its Sentinel listens 20000 above it",
+            (Some(port), Some(sentinel)) if [self.network.port, self.tls.port, sentinel].contains(&port) => {
+                "the group-port of this group member is one of its other ports"
+            }
+            _ => return Ok(()),
+        };
+        Err(Reason::fixed(why))
+    }
+
+    /// Checks a member's `CONFIG SET` that leads to `next`. The error names the directive at fault.
+    pub(crate) fn check_member_change(&self, next: &Config) -> Result<(), (&'static str, Reason)> {
+        if self.membership.is_none() {
+            return Ok(());
+        }
+        let has_changed = |name: &&str| super::find(name.as_bytes()).is_some_and(|it| !it.same(self, next));
+        if let Some(name) = FIXED.into_iter().find(has_changed) {
+            return Err((name, Reason::fixed("a member of a group needs a restart to change it")));
+        }
+        if has_changed(&"durability") {
+            return Err(("durability", Reason::fixed("a group needs durability replicated, and sets it itself")));
+        }
+        Ok(())
+    }
+
+    /// What `CONFIG REWRITE` is to write. A member keeps its role elsewhere, and the line `group` would make a member of
+    /// a server that is none.
+    pub fn for_file(&self) -> Config {
+        let mut config = self.clone();
+        if self.membership.is_none() {
+            config.group.list = None;
+        } else if self.group.list.is_some() {
+            (config.replication.replicaof, config.replication.durability) = (None, Durability::Replicated);
+        }
+        config
+    }
+
     /// The group port of this server, or `None` if it would be above 65535.
     pub fn group_port(&self) -> Option<u16> {
         match self.group.port {

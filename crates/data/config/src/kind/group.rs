@@ -1,5 +1,7 @@
 //! The value of `group`: a name and the addresses of the members.
 
+use std::fmt;
+
 use super::peers::{is_name, parse_address, show_address};
 use super::{Endpoint, Given, Kind, RewriteLine};
 use crate::reason::Reason;
@@ -18,6 +20,54 @@ pub struct GroupList {
     pub name: String,
     /// Three to seven distinct addresses, in the order given.
     pub members: Vec<Endpoint>,
+}
+
+impl GroupList {
+    /// Reads the value of the directive. `None` if it is empty or invalid.
+    pub fn parse(text: &str) -> Option<GroupList> {
+        List.parse(&[text.into()], Given { current: &None, again: false }).ok()?
+    }
+
+    /// Whether it lists this address.
+    pub fn has(&self, address: &Endpoint) -> bool {
+        self.members.iter().any(|member| member.is(address))
+    }
+
+    /// Whether both have the same name and members, in any order.
+    pub fn is(&self, other: &GroupList) -> bool {
+        let has_all = other.members.iter().all(|member| self.has(member));
+        self.name == other.name && self.members.len() == other.members.len() && has_all
+    }
+
+    /// How many members are a majority.
+    pub fn majority(&self) -> usize {
+        self.members.len() / 2 + 1
+    }
+}
+
+impl fmt::Display for GroupList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        self.members.iter().try_for_each(|member| write!(f, " {member}"))
+    }
+}
+
+impl Endpoint {
+    /// Reads `host:port`.
+    pub fn parse(text: &str) -> Option<Endpoint> {
+        parse_address(text)
+    }
+
+    /// Whether both are spelled alike, in any case.
+    pub fn is(&self, other: &Endpoint) -> bool {
+        self.port == other.port && self.host.eq_ignore_ascii_case(&other.host)
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&show_address(self))
+    }
 }
 
 pub(crate) struct List;
@@ -44,7 +94,7 @@ impl Kind for List {
             if member.port.checked_add(SENTINEL_PORT_OFFSET).is_none() {
                 return Err(refuse("has no Sentinel port: its port plus 20000 is above 65535"));
             }
-            if members.iter().any(|other| other.port == member.port && other.host.eq_ignore_ascii_case(&member.host)) {
+            if members.iter().any(|other| other.is(&member)) {
                 return Err(refuse("is listed twice"));
             }
             members.push(member);
@@ -56,8 +106,7 @@ impl Kind for List {
     }
 
     fn show(&self, list: &Self::Value) -> Vec<u8> {
-        let Some(GroupList { name, members }) = list else { return Vec::new() };
-        members.iter().fold(name.clone(), |text, member| text + " " + &show_address(member)).into_bytes()
+        list.as_ref().map(GroupList::to_string).unwrap_or_default().into_bytes()
     }
 
     fn lines(&self, name: &str, list: &Self::Value, _: &Self::Value) -> Vec<RewriteLine> {

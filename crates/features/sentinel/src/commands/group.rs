@@ -74,6 +74,9 @@ pub(super) fn failover(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(
         }
         _ => Mode::Coordinated,
     };
+    if sentinel.awaits_roster(id) {
+        return Err(error::group::NO_ROSTER);
+    }
     if sentinel.group(id).failover.in_progress() {
         return Err(error::sentinel::FAILOVER_RUNNING);
     }

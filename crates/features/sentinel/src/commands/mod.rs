@@ -42,7 +42,13 @@ fn dispatch(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(), Error> {
     let lower = String::from_utf8_lossy(name).to_ascii_lowercase();
     let count = call.args.len();
     let exactly = |wanted: usize| arity(&lower, count == wanted);
+    let is_read = lower == "config" && call.args.get(2).is_some_and(|verb| verb.eq_ignore_ascii_case(b"get"));
     match lower.as_str() {
+        "monitor" | "remove" | "reset" | "flushconfig" | "set" | "config" | "debug" | "simulate-failure"
+            if sentinel.member.is_some() && !is_read =>
+        {
+            Err(error::group::MANAGED_SENTINEL)
+        }
         "myid" => exactly(2).map(|()| call.reply.bulk(sentinel.myid())),
         "masters" | "primaries" => exactly(2).map(|()| show::primaries(sentinel, call)),
         "master" | "primary" => exactly(3).and_then(|()| show::primary(sentinel, call)),

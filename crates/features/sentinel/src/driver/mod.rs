@@ -21,6 +21,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 
 pub use self::links::SentinelLinks;
+use crate::member::{Membership, Status};
 use crate::{Action, Environment, Event, Now, Outbox, Sentinel};
 use config::Config;
 use config::{Generated, Mode};
@@ -51,6 +52,9 @@ pub trait Driver: Send + Sync {
     fn wake(&self);
 }
 
+/// Keeps the `sentinel` lines of a member's Sentinel, which has no configuration file. They are durable when it returns.
+pub type LineStore = Box<dyn Fn(&dyn Disk, Vec<Vec<u8>>) -> Result<(), String> + Send + Sync>;
+
 /// The time as the state machine takes it.
 fn now(server: &Handle<'_>) -> Now {
     Now { mono_ms: server.monotonic_ms(), unix_ms: server.engine.clock().unix_millis() }
@@ -61,6 +65,7 @@ pub struct SentinelHost {
     state: Mutex<State>,
     driver: Box<dyn Driver>,
     witness: Option<WitnessFile>,
+    store: Option<LineStore>,
 }
 
 struct State {
@@ -129,6 +134,21 @@ impl SentinelHost {
         if let Some(file) = &witness {
             machine.restore_witness(file.load(disk, host));
         }
+        SentinelHost::with_files(machine, config, driver, witness, None)
+    }
+
+    /// The Sentinel of a group's member. The machine has its witness records already.
+    pub fn for_member(machine: Sentinel, driver: Box<dyn Driver>, witness: WitnessFile, store: LineStore) -> Self {
+        SentinelHost::with_files(machine, Config::default(), driver, Some(witness), Some(store))
+    }
+
+    fn with_files(
+        machine: Sentinel,
+        config: Config,
+        driver: Box<dyn Driver>,
+        witness: Option<WitnessFile>,
+        store: Option<LineStore>,
+    ) -> Self {
         let state = State {
             machine,
             outbox: Outbox::new(),
@@ -141,7 +161,19 @@ impl SentinelHost {
             saving_since: 0,
             held: VecDeque::new(),
         };
-        SentinelHost { state: Mutex::new(state), driver, witness }
+        SentinelHost { state: Mutex::new(state), driver, witness, store }
+    }
+
+    /// Gives a member's Sentinel its membership, and returns its status.
+    pub fn set_membership(&self, server: &Handle<'_>, membership: &Membership) -> Option<Status> {
+        let state = &mut *self.state.lock();
+        let deadline = state.machine.deadline();
+        state.machine.set_membership(now(server), membership, &mut state.outbox);
+        if !state.outbox.is_empty() || state.machine.deadline() != deadline {
+            self.perform_actions(server, state);
+            self.driver.wake();
+        }
+        state.machine.member_status()
     }
 
     /// Gives the machine an event, and does what it wants.
@@ -294,6 +326,9 @@ impl SentinelHost {
     }
 
     fn save(&self, server: &Handle<'_>, config: &Config, lines: Vec<Generated>) -> Result<(), String> {
+        if let Some(store) = &self.store {
+            return store(server.disk, lines.into_iter().flat_map(|option| option.lines).collect());
+        }
         let users = server.user_lines(config);
         let generated: Vec<Generated> = std::iter::once(users).chain(lines).collect();
         let file = server.host.process().config_file.as_deref().ok_or(log_text::start::SENTINEL_WITHOUT_FILE)?;

@@ -56,6 +56,7 @@ pub(crate) fn error_for(reason: Reason) -> Error {
     match reason {
         Reason::Loading => error::common::loading(PRODUCT),
         Reason::SiteRefilling => error::site::REFILLING,
+        Reason::GroupWaiting => error::group::WAITING,
         Reason::RestartGuard | Reason::AwaitingSentinels | Reason::StaleData => error::replication::GUARDED,
         Reason::DiskStalled => error::common::DISK_STALLED,
         Reason::ClusterRecovering | Reason::ClusterDown | Reason::LeaseExpired => error::cluster::DOWN,

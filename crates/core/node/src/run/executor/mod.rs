@@ -122,6 +122,8 @@ pub enum OwnTask {
     Hot,
     /// The shared configuration after a start.
     SharedConfig,
+    /// A step of a group's member.
+    Group,
 }
 
 fn own_attempt(task: OwnTask, me: usize) -> Attempt {

@@ -1,0 +1,20 @@
+//! Errors of a group's members.
+
+use super::{Error, formatted};
+
+const REFUSED: &str = "ERR Cannot change the group: ";
+
+pub const WAITING: Error = Error::fixed("LOADING This server is waiting to join its group; see INFO group");
+pub const MANAGED_SENTINEL: Error =
+    Error::fixed("ERR This Sentinel belongs to a member of a group. Send the change to that server's own port");
+pub const NO_ROSTER: Error = Error::fixed("ERR The group has not been founded yet");
+
+/// A `CONFIG SET` that has changed nothing.
+pub fn refused(why: &str) -> Error {
+    formatted(format_args!("{REFUSED}{why}"))
+}
+
+/// Whether [`refused`] has made this error, perhaps on another server.
+pub fn is_refusal(error: &Error) -> bool {
+    error.text().starts_with(REFUSED.as_bytes())
+}

@@ -1,0 +1,29 @@
+//! Which changes of the list a leader accepts.
+
+use config::{Endpoint, GroupList};
+
+/// Checks the step from the list `old` to `new`, where `None` dissolves the group. `in_sync` are the addresses of the
+/// in-sync copies, with the primary's first. The error says what to do.
+pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoint]) -> Result<(), String> {
+    let is_in_sync = |member: &&Endpoint| in_sync.iter().any(|address| address.is(member));
+    let Some(new) = new else {
+        return match old.members.iter().find(|member| !is_in_sync(member)) {
+            Some(member) => Err(format!("dissolving it needs all members, and {member} is not in sync")),
+            None => Ok(()),
+        };
+    };
+    let kept = new.members.iter().filter(is_in_sync).count();
+    match in_sync.first() {
+        Some(primary) if !new.has(primary) => {
+            Err(format!("the list must contain the primary, {primary}. Run SENTINEL FAILOVER first"))
+        }
+        _ if kept < new.majority() => {
+            Err(format!("only {kept} of the {} members would be in sync. Add fewer at a time", new.members.len()))
+        }
+        // The Sentinels of removed members stop at once, and the others have to record that.
+        _ if kept < old.majority() => {
+            Err(format!("only {kept} of the {} members would stay in sync. Remove fewer at a time", old.members.len()))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,393 @@
+//! The state machine of a member. Each decision is derived anew from the last answers of the listed addresses.
+//!
+//! ```text
+//!   Waiting ── all members answer, and none knows a roster ──► Founding ── the first roster ──┐
+//!      │ ▲                                                                                    ▼
+//!      │ └───────────────────────────── no leader ───────────────────────── Member ◄──── Joining
+//!      └── a member leads the newest roster ──────────────────────────────────────────────────▲
+//!
+//!   any state ── the list omits it ──► Removed          any state ── the list is empty ──► Dissolving ──► no member
+//! ```
+//!
+//! Invariants
+//! 1. A founder needs the reports of all listed members, with equal lists and without a roster.
+//! 2. A primary with data follows only the leader of a roster whose data it has had.
+//! 3. A member serves only once it has led, has followed the leader, or had served before it became a member.
+//! 4. A Sentinel runs only after its server has found itself at the address that its directory remembers.
+//!
+//! Times are monotonic milliseconds.
+
+use config::{Endpoint, GroupList};
+use roster::GroupId;
+use sentinel::member::View;
+
+use crate::founder::{self, Peer};
+use crate::polls::{Answer, Polls};
+use crate::report::{Holds, Report};
+use crate::status::{Reason, State, Status};
+use crate::stored::Stored;
+
+/// How often the addresses are asked: shortly after a change of state, during a long wait, and in a working group.
+const POLL_EAGER_MS: u64 = 100;
+const POLL_WAITING_MS: u64 = 500;
+const POLL_SETTLED_MS: u64 = 1_000;
+const EAGER_FOR_MS: u64 = 10_000;
+
+/// What a server knows about itself.
+#[derive(Clone, Debug)]
+pub struct Own {
+    pub report: Report,
+    /// It is loading its own files, taking over, handing over or shutting down, so its role must not change.
+    pub is_busy: bool,
+    /// The group of the roster that the server itself has.
+    pub roster_group: Option<GroupId>,
+    /// Its copy is in that roster.
+    pub is_in_sync: bool,
+    /// Its Sentinel is a witness of that roster.
+    pub has_seat: bool,
+    /// `durability replicated` is set.
+    pub is_replicated: bool,
+    /// That mode is off, also for the witnesses.
+    pub is_switched_off: bool,
+}
+
+/// A change to the server. It needs the global lock.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// Become a member.
+    Enter,
+    Follow(Endpoint),
+    /// Stop replicating, to found the group.
+    Promote,
+    /// Stop replicating, and give up the copy ID.
+    Detach,
+    /// Set `durability`.
+    SetReplicated(bool),
+    /// Stop being a member.
+    Leave,
+}
+
+/// What a member is to do and to report.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Decision {
+    pub status: Status,
+    pub step: Option<Step>,
+    /// The list in effect, which may be that of a member with a newer one.
+    pub list: Option<GroupList>,
+    /// Its confirmed address. Its Sentinel runs while there is one.
+    pub address: Option<Endpoint>,
+    /// Commands on data are refused.
+    pub waits: bool,
+    /// It takes no part in the roster: it was removed, or may have another member's directory.
+    pub is_excluded: bool,
+    pub may_found: bool,
+    /// For its Sentinel: the primary to begin with, and the members that count.
+    pub view: Option<View>,
+    pub members: Vec<(Endpoint, Option<String>)>,
+}
+
+/// See the head of this file.
+#[derive(Debug, Default)]
+pub struct Member {
+    /// `None` on a server that has never been a member. The driver saves it when it changes.
+    pub stored: Option<Stored>,
+    polls: Polls,
+    /// The address at which this process has found itself.
+    address: Option<Endpoint>,
+    /// The list of a member with a later shared configuration, and the version of that.
+    newer: Option<(u64, GroupList)>,
+    /// Invariant 3.
+    has_served: bool,
+    /// The server that it replicates, and since when.
+    role: (Option<Endpoint>, u64),
+    state: (State, u64),
+}
+
+impl Member {
+    /// A server that has started with this state.
+    pub fn new(stored: Option<Stored>) -> Member {
+        let has_served = stored.as_ref().is_some_and(|stored| stored.is_standalone);
+        Member { stored, has_served, ..Member::default() }
+    }
+
+    /// A running server becomes a member.
+    pub fn enter(&mut self, stored: Stored) {
+        (self.stored, self.has_served) = (Some(stored), true);
+    }
+
+    /// The group is dissolved.
+    pub fn leave(&mut self) {
+        let dissolved = |it: Stored| Stored { is_dissolved: true, address: None, sentinel: Vec::new(), ..it };
+        *self = Member::new(self.stored.take().map(dissolved));
+    }
+
+    /// The state of a member.
+    pub fn membership(&self) -> Option<&Stored> {
+        self.stored.as_ref().filter(|stored| !stored.is_dissolved)
+    }
+
+    /// The addresses to ask for their report now. Each request needs one call of [`Member::answered`].
+    pub fn due(&mut self, now: u64, list: &GroupList) -> Vec<Endpoint> {
+        let period_ms = match self.state {
+            (State::Member, _) => POLL_SETTLED_MS,
+            (_, since) if now < since + EAGER_FOR_MS => POLL_EAGER_MS,
+            _ => POLL_WAITING_MS,
+        };
+        let newer = self.newer.iter().flat_map(|(_, newer)| &newer.members);
+        let wanted = Vec::from_iter(list.members.iter().chain(newer).cloned());
+        self.polls.due(now, &wanted, period_ms, self.role.1)
+    }
+
+    pub fn answered(&mut self, address: &Endpoint, answer: Answer) {
+        self.polls.answered(address, answer);
+    }
+
+    /// Decides. Calling it again with the same input gives the same result.
+    pub fn decide(&mut self, now: u64, own: &Own) -> Decision {
+        if self.role.0 != own.report.upstream {
+            self.role = (own.report.upstream.clone(), now);
+        }
+        self.note_newer_list(now, &own.report);
+        let list = self.newer.as_ref().map_or(&own.report.list, |(_, list)| list).clone();
+        let mut it = Decision::default();
+        self.locate(now, &list, own, &mut it);
+        match it.address.clone() {
+            _ if self.membership().is_none() => {
+                it.status.state = State::Unlisted;
+                it.step = it.address.take().map(|_| Step::Enter);
+            }
+            Some(address) => self.take_part(now, &list, (&address, own), &mut it),
+            None => {}
+        }
+        if self.membership().is_some() {
+            self.remember(&list, own, &it);
+            self.settle_durability(own, &mut it);
+            it.waits = !self.has_served || it.is_excluded;
+        }
+        it.step.take_if(|_| own.is_busy);
+        if self.state.0 != it.status.state {
+            self.state = (it.status.state, now);
+        }
+        Decision { list: Some(list), ..it }
+    }
+
+    fn reports<'a>(&'a self, now: u64, list: &'a GroupList) -> impl Iterator<Item = Peer<'a>> {
+        list.members.iter().filter_map(move |address| match self.polls.answer(now, address)? {
+            Answer::Report(report) => Some((address, &**report)),
+            _ => None,
+        })
+    }
+
+    /// A member that was away or wiped may have missed a change of the list, and cannot get it without its leader.
+    fn note_newer_list(&mut self, now: u64, own: &Report) {
+        let is_informed = |(_, it): &Peer<'_>| {
+            let is_ours = match (own.roster, it.roster) {
+                (Some(own), Some(theirs)) => own.group == theirs.group,
+                (None, Some(_)) => self.address.as_ref().is_some_and(|address| it.list.has(address)),
+                (_, None) => false,
+            };
+            is_ours && it.is_current && it.list.name == own.list.name && it.run_id != own.run_id
+        };
+        let lists = self.newer.iter().map(|(_, list)| list).chain([&own.list]);
+        let informed = lists.flat_map(|list| self.reports(now, list)).filter(is_informed);
+        let newest = informed.map(|(_, it)| it).max_by_key(|it| it.version).map(|it| (it.version, it.list.clone()));
+        self.newer = newest.or(self.newer.take()).filter(|(version, _)| *version > own.version);
+    }
+
+    /// Finds this server among the listed addresses.
+    fn locate(&mut self, now: u64, list: &GroupList, own: &Own, it: &mut Decision) {
+        let is_own = |(_, report): &Peer<'_>| report.run_id == own.report.run_id;
+        let found = Vec::from_iter(self.reports(now, list).filter(is_own).map(|(address, _)| address.clone()));
+        let stored = self.membership().and_then(|stored| stored.address.clone());
+        let is_taken = |address: &Endpoint| self.reports(now, list).any(|peer| peer.0.is(address) && !is_own(&peer));
+        let confirmed = self.address.clone().filter(|address| list.has(address));
+        let has_heard_all = list.members.iter().all(|address| self.polls.answer(now, address).is_some());
+        let listed = stored.clone().filter(|address| list.has(address));
+        it.address = match (&found[..], listed) {
+            _ if confirmed.is_some() => confirmed,
+            (_, Some(address)) if found.iter().any(|found| found.is(&address)) => Some(address),
+            (_, Some(address)) if !found.is_empty() || is_taken(&address) => {
+                it.step = own.report.upstream.as_ref().map(|_| Step::Detach);
+                it.status.note(Reason::CopiedDirectory, [address]);
+                it.is_excluded = true;
+                None
+            }
+            ([address], None) => Some(address.clone()),
+            // The new list may spell its address in another way.
+            ([], None) if !has_heard_all => self.address.clone(),
+            ([], None) if stored.is_some() => {
+                it.step = own.report.upstream.as_ref().filter(|_| !own.is_in_sync).map(|_| Step::Detach);
+                (it.status.state, it.is_excluded) = (State::Removed, true);
+                it.status.note(Reason::NotListed, stored);
+                None
+            }
+            _ => None,
+        };
+        if found.len() > 1 {
+            it.status.note(Reason::ListedTwice, found);
+        } else if it.address.is_none() && !it.is_excluded {
+            list.members.iter().for_each(|address| self.note_silence(now, address, &mut it.status));
+            if has_heard_all && it.status.reason.is_none() {
+                it.status.note(Reason::NotListed, []);
+            }
+        }
+        self.address.clone_from(&it.address);
+    }
+
+    fn note_silence(&self, now: u64, address: &Endpoint, status: &mut Status) {
+        match self.polls.answer(now, address) {
+            Some(Answer::Unreachable) => status.note(Reason::Unreachable, [address.clone()]),
+            Some(Answer::LoginRefused) => status.note(Reason::LoginRefused, [address.clone()]),
+            _ => {}
+        }
+    }
+
+    /// The members that count, this one first. The others are noted in the status.
+    fn peers<'a>(&'a self, now: u64, list: &'a GroupList, me: Peer<'a>, status: &mut Status) -> Vec<Peer<'a>> {
+        let mut peers = vec![me];
+        for address in list.members.iter().filter(|address| !address.is(me.0)) {
+            self.note_silence(now, address, status);
+            let report = match self.polls.answer(now, address) {
+                Some(Answer::Report(report)) if report.list.name == list.name => &**report,
+                Some(Answer::Report(_) | Answer::NoGroup) => {
+                    status.note(Reason::ListsDiffer, [address.clone()]);
+                    continue;
+                }
+                _ => continue,
+            };
+            let is_foreign = me.1.roster.zip(report.roster).is_some_and(|(own, theirs)| own.group != theirs.group);
+            let twin = peers.iter().find(|(_, other)| other.run_id == report.run_id);
+            match twin.map(|(twin, _)| Endpoint::clone(twin)) {
+                // `locate` has noted this server's own.
+                Some(twin) if twin.is(me.0) => {}
+                Some(twin) => status.note(Reason::ListedTwice, [twin, address.clone()]),
+                None if !report.list.has(me.0) => status.note(Reason::NotListed, [address.clone()]),
+                None if is_foreign => status.note(Reason::OtherData, [address.clone()]),
+                None => peers.push((address, report)),
+            }
+        }
+        for (address, report) in &peers {
+            let troubles = [
+                // A change of the list reaches the members one after another.
+                (Reason::ListsDiffer, !report.list.is(list) && report.version >= me.1.version && !address.is(me.0)),
+                (Reason::Loading, report.is_loading),
+                (Reason::NoSentinel, report.sentinel.is_none()),
+            ];
+            for (reason, _) in troubles.into_iter().filter(|(_, applies)| *applies) {
+                status.note(reason, [Endpoint::clone(address)]);
+            }
+        }
+        peers
+    }
+
+    fn take_part(&self, now: u64, list: &GroupList, (address, own): (&Endpoint, &Own), it: &mut Decision) {
+        let peers = self.peers(now, list, (address, &own.report), &mut it.status);
+        let sentinel_id = |report: &Report| report.sentinel.as_ref().map(|sentinel| sentinel.id.clone());
+        it.members = peers.iter().map(|(address, report)| (Endpoint::clone(address), sentinel_id(report))).collect();
+        let is_complete = peers.len() == list.members.len();
+        let with_roster = Vec::from_iter(peers.iter().filter_map(|(address, it)| Some((*address, it.roster?))));
+        match with_roster.first() {
+            Some((_, first)) if with_roster.iter().any(|(_, roster)| roster.group != first.group) => {
+                it.status.note(Reason::OtherData, with_roster.iter().map(|(address, _)| Endpoint::clone(address)));
+            }
+            Some((_, first)) => self.follow(first.group, &peers, own, it),
+            None if own.report.is_dissolving => {}
+            None if is_complete && peers.iter().all(|(_, it)| it.list.is(list) && !it.is_loading) => {
+                Member::found(list, &peers, it);
+            }
+            None => {
+                let differing = peers.iter().filter(|(_, it)| !it.list.is(list) && it.version < own.report.version);
+                differing.for_each(|(address, _)| it.status.note(Reason::ListsDiffer, [Endpoint::clone(address)]));
+            }
+        }
+        let is_agreed = is_complete && peers.iter().all(|(_, it)| it.is_dissolving);
+        if is_agreed && own.report.leads && own.is_replicated {
+            it.step = Some(Step::SetReplicated(false));
+        }
+    }
+
+    /// Some member knows a roster of this group.
+    fn follow(&self, group: GroupId, peers: &[Peer<'_>], own: &Own, it: &mut Decision) {
+        let (address, report) = peers[0];
+        let rank = |report: &Report| report.roster.map(|roster| roster.rank);
+        let newest = peers.iter().filter_map(|(_, it)| rank(it)).max();
+        let leader = peers.iter().filter(|(_, it)| it.leads).max_by_key(|(_, it)| rank(it)).copied();
+        // The first member of a former Sentinel deployment has only its own role to go by.
+        let known = report.upstream.as_ref().filter(|_| report.is_current);
+        it.status.primary = known.or(leader.map(|(leader, _)| leader)).cloned();
+        let view = peers.iter().filter_map(|(_, it)| it.view()).max_by_key(|view| view.epoch).cloned();
+        let own_role = report.upstream.as_ref().or(own.is_in_sync.then_some(address)).cloned();
+        it.view = view.or(it.status.primary.clone().or(own_role).map(|primary| View { primary, epoch: 0 }));
+
+        let has_lineage = self.membership().is_some_and(|stored| stored.lineage == Some(group));
+        if report.upstream.is_none() && report.holds == Holds::Data && !has_lineage && !own.is_in_sync {
+            return it.status.note(Reason::OtherData, [address.clone()]);
+        }
+        it.status.state = match it.status.primary {
+            None => State::Waiting,
+            Some(_) if report.is_current && own.is_in_sync && own.has_seat => State::Member,
+            Some(_) => State::Joining,
+        };
+        if it.status.primary.is_none() || report.leads && !report.is_current {
+            it.status.state = State::Waiting;
+            it.status.note(Reason::NoPrimary, []);
+        }
+        // An answer from before the last change of role may name the primary that has just been replaced.
+        let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);
+        if let Some((leader, theirs)) = leader.filter(|(leader, _)| !leader.is(address) && !report.follows(leader))
+            && rank(theirs) == newest
+            && is_fresh(leader)
+            && report.upstream.as_ref().is_none_or(is_fresh)
+        {
+            it.step = Some(Step::Follow(leader.clone()));
+        }
+    }
+
+    /// All members have answered, and none knows a roster.
+    fn found(list: &GroupList, peers: &[Peer<'_>], it: &mut Decision) {
+        let (address, own) = peers[0];
+        let founder = match founder::choose(list, peers) {
+            Ok((founder, _)) => founder,
+            Err((reason, concerned)) => return it.status.note(reason, concerned),
+        };
+        it.status.state = State::Founding;
+        it.view = Some(View { primary: founder.clone(), epoch: 0 });
+        let is_ready = |(member, report): &Peer<'_>| {
+            let is_watched = report.sentinel.as_ref().is_some_and(|sentinel| sentinel.is_watching)
+                && report.view().is_some_and(|view| view.primary.is(founder));
+            is_watched && (member.is(founder) || report.follows(founder) && report.is_linked)
+        };
+        match (founder.is(address), &own.upstream) {
+            (true, Some(_)) => it.step = Some(Step::Promote),
+            (true, None) => it.may_found = peers.iter().all(is_ready),
+            (false, _) => it.step = (!own.follows(founder)).then(|| Step::Follow(founder.clone())),
+        }
+    }
+
+    /// Switches `durability` on when that holds no write for long, and ends the membership once the last roster is closed.
+    fn settle_durability(&self, own: &Own, it: &mut Decision) {
+        let is_standalone = self.membership().is_some_and(|stored| stored.is_standalone);
+        if own.report.is_dissolving {
+            it.status.state = State::Dissolving;
+            let is_recorded = own.is_replicated || own.is_switched_off;
+            if own.roster_group.is_none() && is_recorded {
+                it.step = Some(Step::Leave);
+            }
+        } else if !own.is_replicated && (!is_standalone || it.may_found || own.report.roster.is_some()) {
+            it.step = Some(Step::SetReplicated(true));
+        }
+    }
+
+    fn remember(&mut self, list: &GroupList, own: &Own, it: &Decision) {
+        let Some(stored) = &mut self.stored else { return };
+        stored.list.clone_from(list);
+        stored.address = it.address.clone().or(stored.address.take());
+        if own.is_in_sync || own.report.is_current {
+            (stored.lineage, self.has_served) = (own.roster_group, true);
+        }
+        // After a restart without proof, the roster says why it does not serve, and how to recover.
+        let has_copy = own.report.holds == Holds::Data && !own.report.is_loading;
+        self.has_served |= has_copy && stored.lineage.is_some() && stored.lineage == own.roster_group;
+        stored.is_standalone &= own.roster_group.is_none() && own.report.upstream.is_none();
+    }
+}
