@@ -3,6 +3,7 @@
 mod clients;
 pub mod counted_memory;
 pub mod files;
+mod leadership;
 pub mod memory;
 mod replicas;
 mod serving;
@@ -22,6 +23,7 @@ use script::{Product, Scripts};
 use session::pubsub::PubSub;
 
 use self::files::{AofSync, Files};
+pub use self::leadership::Leadership;
 use self::replicas::NoLog;
 pub use self::serving::Readiness;
 use crate::busy::Busy;

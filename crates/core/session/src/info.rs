@@ -79,6 +79,8 @@ pub enum Flag {
     Disconnected = 1 << 25,
     /// Protected mode would have refused it, and has admitted it so that it can log in as `_member`.
     MemberOnly = 1 << 26,
+    /// Connected to the group port, so its address may be that of a member which relays it.
+    GroupPort = 1 << 27,
 }
 
 /// One client as others see it. Everything is an atomic or behind a small mutex, so that CLIENT LIST on one thread never
@@ -241,8 +243,13 @@ impl ClientInfo {
         }
     }
 
-    /// Whether the peer is on this host: loopback or a Unix socket.
+    /// Whether the client is certain to be on this host, and so has local privileges.
     pub fn is_local(&self) -> bool {
+        self.has_local_address() && !self.is(Flag::GroupPort)
+    }
+
+    /// Whether the other end of the socket is on this host: loopback or a Unix socket.
+    pub fn has_local_address(&self) -> bool {
         match self.addr {
             Some(addr) => addr.ip().to_canonical().is_loopback(),
             None => true,

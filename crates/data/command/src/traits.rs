@@ -32,6 +32,9 @@ bits! {
         COMPARES_TIME = 9, "";
         /// Replies with one element for each key, so the proxy may split it by slot. Unlike a tip, this is not told to clients.
         SPLITS_BY_SLOT = 10, "";
+        /// Concerns one particular server or a link to it. The group port refuses it, because its clients do not choose
+        /// the server that they reach.
+        NEEDS_OWN_PORT = 11, "";
     }
 }
 

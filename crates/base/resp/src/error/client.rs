@@ -19,6 +19,8 @@ pub const PROTECTED_MODE: Error = Error::fixed(
      start accepting connections from the outside. In a container, add '--requirepass <password>' or \
      '--protected-mode no' to the container's arguments.",
 );
+pub const NEEDS_OWN_PORT: Error =
+    Error::fixed("ERR this command is not allowed on the group port. Connect to the member's own port");
 
 // --- HELLO
 pub const HELLO_VERSION: Error = Error::fixed("ERR Protocol version is not an integer or out of range");

@@ -2,6 +2,7 @@
 //!
 //! A client's connection state belongs to one I/O thread, in `worker`.
 
+pub mod group_port;
 pub mod line;
 pub mod memory;
 pub mod monitor;
@@ -16,6 +17,7 @@ use acl::{AclLog, UserId};
 use parking_lot::Mutex;
 use session::{Client, ClientRegistry, Mailbox};
 
+use self::group_port::GroupPortClients;
 use self::memory::ClientMemory;
 use self::owed::Owed;
 use self::tracking::Tracking;
@@ -31,6 +33,8 @@ pub struct Clients {
     pub memory: ClientMemory,
     /// Those that keep copies of keys.
     pub tracking: Tracking,
+    /// The state of the group port that admission depends on.
+    pub group_port: GroupPortClients,
     /// What each executor has for other clients.
     owed: Box<[Owed]>,
     /// The id of the newest.
@@ -55,6 +59,7 @@ impl Clients {
             mailboxes,
             memory: ClientMemory::default(),
             tracking: Tracking::default(),
+            group_port: GroupPortClients::default(),
             last_id: AtomicU64::new(0),
             denied: Mutex::default(),
             held: AtomicUsize::new(0),

@@ -2,7 +2,7 @@
 
 use crate::row::arg::{block, string};
 use crate::row::{Flags as F, Group, Row};
-use crate::traits::Permit;
+use crate::traits::{Permit, Traits};
 
 pub static ROWS: &[Row] = &[
     Row::new("config", Group::Server, "2.0.0", -2)
@@ -39,6 +39,7 @@ pub static ROWS: &[Row] = &[
         .summary("Override shared directives on this node, without saving them")
         .complexity("O(N), N = configuration parameters provided.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[block("data", &[string("parameter"), string("value")]).multiple()]),
     Row::new("config|unshare", Group::Server, "9.1.0", 3)
         .summary("Return the users or a directive from the shared configuration to each node's files")
@@ -49,6 +50,7 @@ pub static ROWS: &[Row] = &[
         .summary("Offer the shared configuration to this node (internal)")
         .complexity("O(N), N = size of the shared configuration.")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI])
+        .traits(Traits::NEEDS_OWN_PORT)
         .syscmd()
         .args(&[string("value"), string("base").optional()]),
     Row::new("debug", Group::Server, "1.0.0", -2)

@@ -2,6 +2,7 @@
 
 use crate::row::arg::{block, integer, oneof, string, word};
 use crate::row::{Categories as C, Flags as F, Group, Row};
+use crate::traits::Traits;
 
 pub static ROWS: &[Row] = &[
     Row::new("bgrewriteaof", Group::Server, "1.0.0", 1)
@@ -49,6 +50,7 @@ pub static ROWS: &[Row] = &[
         .summary("Declare this copy complete and make it the primary, which can lose writes")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE, F::NO_MULTI])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[word("anyway", "ANYWAY").optional()]),
     Row::new("durability|help", Group::Server, "9.1.0", 2)
         .summary("List the subcommands and their syntax")
@@ -63,11 +65,13 @@ pub static ROWS: &[Row] = &[
         .summary("Exchange a message between a Sentinel and this server (internal)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI, F::ALLOW_BUSY])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[string("name"), integer("sentinels"), string("record"), string("reports").optional()]),
     Row::new("failover", Group::Server, "6.2.0", -1)
         .summary("Fail over to a replica without losing writes")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::STALE])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[
             block("target", &[string("host"), integer("port"), word("force", "FORCE").optional()])
                 .token("TO")
@@ -84,16 +88,19 @@ pub static ROWS: &[Row] = &[
     Row::new("psync", Group::Server, "2.8.0", -3)
         .summary("Start or resume a replication stream (internal)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NO_MULTI, F::NOSCRIPT])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[string("replicationid"), integer("offset")]),
     Row::new("replconf", Group::Server, "3.0.0", -1)
         .summary("Configure a replication link (internal)")
         .complexity("O(1)")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::ALLOW_BUSY])
+        .traits(Traits::NEEDS_OWN_PORT)
         .syscmd(),
     Row::new("replicaof", Group::Server, "5.0.0", 3)
         .summary("Make this server a replica of another, or promote it")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[oneof(
             "args",
             &[
@@ -114,6 +121,7 @@ pub static ROWS: &[Row] = &[
         .summary("Stop the server, saving first when so configured")
         .complexity("O(N) when it saves, N = keys of all databases, else O(1).")
         .flags(&[F::ADMIN, F::NOSCRIPT, F::LOADING, F::STALE, F::NO_MULTI, F::SENTINEL, F::ALLOW_BUSY])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[oneof(
             "abort-selector",
             &[
@@ -139,6 +147,7 @@ pub static ROWS: &[Row] = &[
         .summary("Make this server a replica of another (legacy name)")
         .complexity("O(1)")
         .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NOSCRIPT, F::STALE])
+        .traits(Traits::NEEDS_OWN_PORT)
         .args(&[oneof(
             "args",
             &[
@@ -147,10 +156,8 @@ pub static ROWS: &[Row] = &[
             ],
         )])
         .deprecated("5.0.0", "`REPLICAOF`"),
-    Row::new("sync", Group::Server, "1.0.0", 1).summary("Begin a replication stream the old way").flags(&[
-        F::NO_ASYNC_LOADING,
-        F::ADMIN,
-        F::NO_MULTI,
-        F::NOSCRIPT,
-    ]),
+    Row::new("sync", Group::Server, "1.0.0", 1)
+        .summary("Begin a replication stream the old way")
+        .flags(&[F::NO_ASYNC_LOADING, F::ADMIN, F::NO_MULTI, F::NOSCRIPT])
+        .traits(Traits::NEEDS_OWN_PORT),
 ];

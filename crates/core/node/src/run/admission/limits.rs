@@ -23,7 +23,7 @@ use keyspace::UnixMillis;
 use resp::error::{self, Error};
 use session::{Client, ClientInfo, ClientKind, Flag, Wait};
 
-use super::{login, reserve};
+use super::{group_port, login, reserve};
 use crate::clients::memory::{LARGE_INPUT, STATIC_OUTPUT};
 use crate::control::Control;
 use crate::run::Executor;
@@ -52,7 +52,12 @@ const IDLE_INPUT_MS: i64 = 2000;
 /// Registers a new client, or returns why it is refused.
 pub fn admit(server: &Server, control: &Control, info: &Arc<ClientInfo>) -> Result<(), Error> {
     match refusal_of_address(server, control, info) {
-        None if reserve::enter(server, control, info) => Ok(()),
+        None if reserve::enter(server, control, info) => {
+            if info.is(Flag::GroupPort) {
+                group_port::close_if_late(server, info);
+            }
+            Ok(())
+        }
         Some(error) if !reserve::is_full(server, control) => Err(error),
         _ => Err(error::client::MAX_CLIENTS),
     }
@@ -64,12 +69,13 @@ fn refusal_of_address(server: &Server, control: &Control, info: &ClientInfo) -> 
     if most > 0 && server.clients.connected.from_address(address.ip()) >= most {
         return Some(error::client::MAX_CLIENTS_OF_ADDRESS);
     }
-    if !login::is_protected(control) {
+    // A member on this host has applied protected mode to the clients that it relays.
+    if !login::is_protected(control) || info.has_local_address() {
         return None;
     }
-    let has_member = control.config.security.member_password.is_some();
-    info.set(Flag::MemberOnly, has_member);
-    (!has_member).then_some(error::client::PROTECTED_MODE)
+    let admits_member = control.config.security.member_password.is_some() && !info.is(Flag::GroupPort);
+    info.set(Flag::MemberOnly, admits_member);
+    (!admits_member).then_some(error::client::PROTECTED_MODE)
 }
 
 /// Whether there is room for one more client of a user. Whoever has not said who he is counts by his address alone.

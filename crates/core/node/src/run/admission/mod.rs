@@ -1,6 +1,7 @@
 //! Admission: whether a command may run. The checks are in the order of Redis, so that a command with two faults gets
 //! the same error.
 
+pub mod group_port;
 pub mod limits;
 pub mod login;
 pub(crate) mod reserve;
@@ -142,6 +143,11 @@ pub fn judge(
     if how.in_exec {
         // The rest was asked of EXEC, for all its commands at once.
         return Admission::Run;
+    }
+    if client.info.is(Flag::GroupPort)
+        && let Some(admission) = group_port::judge(server, control, &client.info, row)
+    {
+        return admission;
     }
     let writes = flags.contains(Flags::WRITE);
     // What EXEC may do in a state in which only some commands may: what the last of its commands may.

@@ -87,7 +87,9 @@ fn purpose(row: &Row, args: &Args<'_>, is_logged_in: bool) -> Purpose {
 fn regular_places(server: &Server, control: &Control) -> usize {
     let descriptors = server.clients.descriptors();
     let kept = RESERVED_DESCRIPTORS.min(descriptors / 8) + server.clients.connected.count(Place::Disconnected);
-    (control.config.clients.maxclients as usize).min(descriptors.saturating_sub(kept))
+    let unserved = server.clients.group_port.unserved();
+    let places = (control.config.clients.maxclients as usize).saturating_sub(unserved);
+    places.min(descriptors.saturating_sub(kept + 2 * unserved))
 }
 
 /// Whether all regular places are taken.
@@ -100,6 +102,10 @@ pub(crate) fn enter(server: &Server, control: &Control, info: &Arc<ClientInfo>) 
     let connected = &server.clients.connected;
     if connected.add_within(info, Place::Regular, regular_places(server, control)) {
         return true;
+    }
+    // Replicas, Sentinels and administrators use the server's own port.
+    if info.is(Flag::GroupPort) {
+        return false;
     }
     info.set(Flag::Surplus, true);
     let add_pending = || connected.add_within(info, Place::Pending, PENDING_PLACES);

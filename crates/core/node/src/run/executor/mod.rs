@@ -219,11 +219,15 @@ impl<'s> Executor<'s> {
         change(&mut control);
         control.update_authority();
         let eased = control.pause < before.pause || control.authority != before.authority;
+        let has_group = before.config.group.list.is_some() || control.config.group.list.is_some();
         let global = self.lease.global().expect("a control value is published by a unit that is alone");
         control.count_accesses(&self.server.engine);
         self.server.engine.ledger.void_marks();
         self.server.notify(Event::ControlChanged { before: &before, after: &control });
         self.server.control.publish(global, Arc::new(control));
+        if has_group {
+            self.server.enforce_leadership();
+        }
         if eased {
             self.server.recheck();
         }
