@@ -24,6 +24,8 @@ use log_text::{Complaint, process};
 use mio::event::Source;
 use mio::{Events, Interest, Poll, Registry, Token};
 use parking_lot::Mutex;
+use resp::error::Error;
+use resp::error::client::MAX_CLIENTS;
 use socket2::{SockRef, TcpKeepalive};
 use tls::{Current, ServerConfig};
 
@@ -50,7 +52,11 @@ struct Entry {
     listener: Listener,
     transport: Transport,
     options: Options,
+    detour: Option<Detour>,
 }
+
+/// Takes a new connection of a listener that relays, or returns it to be served here. Runs on the acceptor's thread.
+pub type Detour = Arc<dyn Fn(Incoming) -> Option<Incoming> + Send + Sync>;
 
 /// Whether new connections inherit their TCP options from the listener, which saves five system calls for each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,7 +89,9 @@ impl Entry {
             (Options::Untested, Ok(_)) => Options::NotInherited,
             (options, _) => options,
         };
-        Ok((accepted?, self.options == Options::Inherited))
+        let mut incoming = accepted?;
+        incoming.info.may_be_relayed = self.detour.is_some();
+        Ok((incoming, self.options == Options::Inherited))
     }
 }
 
@@ -164,15 +172,38 @@ impl Acceptor {
 
     /// The same where TLS may be spoken.
     pub fn open_as(&self, group: &'static str, listeners: Vec<Listener>, transport: &Transport) -> io::Result<()> {
+        self.open_with(group, listeners, transport, None)
+    }
+
+    /// The same with a detour, which sees each connection before its TLS handshake.
+    pub fn open_with(
+        &self,
+        group: &'static str,
+        listeners: Vec<Listener>,
+        transport: &Transport,
+        detour: Option<&Detour>,
+    ) -> io::Result<()> {
         let mut table = self.shared.listeners.lock();
         for mut listener in listeners {
             let token = self.shared.next_token.fetch_add(1, Ordering::Relaxed) as usize;
             source(&mut listener).register(&self.shared.registry, Token(token), Interest::READABLE)?;
-            let mut entry = Entry { group, listener, transport: transport.clone(), options: Options::NotInherited };
+            let (transport, detour) = (transport.clone(), detour.cloned());
+            let mut entry = Entry { group, listener, transport, options: Options::NotInherited, detour };
             entry.set_options(self.shared.keepalive.load(Ordering::Relaxed));
             table.insert(token, entry);
         }
         Ok(())
+    }
+
+    /// Hands a connection that a detour has taken to the I/O threads.
+    pub fn admit(&self, incoming: Incoming, transport: &Transport) {
+        self.shared.let_in(incoming, transport);
+        self.shared.inboxes.iter().for_each(|inbox| inbox.call_if_any());
+    }
+
+    /// Closes such a connection, and counts it as refused. Without TLS it gets the error first.
+    pub fn refuse(&self, incoming: Incoming, transport: &Transport, error: &Error) {
+        self.shared.refuse(incoming.stream, transport, error);
     }
 
     /// Closes the listeners of a group. Connections that were accepted already are dealt.
@@ -270,10 +301,12 @@ impl Shared {
             let Some(entry) = listeners.get_mut(&token) else { break true };
             let keepalive = self.keepalive.load(Ordering::Relaxed);
             let accepted = entry.accept(keepalive);
-            let transport = entry.transport.clone();
+            let (transport, detour) = (entry.transport.clone(), entry.detour.clone());
             drop(listeners);
             match accepted {
-                Ok((incoming, _)) if !self.has_room(&incoming.info) => self.refuse(incoming.stream, &transport),
+                Ok((incoming, _)) if !self.has_room(&incoming.info) => {
+                    self.refuse(incoming.stream, &transport, &MAX_CLIENTS)
+                }
                 Ok((incoming, has_options)) => {
                     if self.complaint.ends() {
                         log::notice(process::ACCEPTS_AGAIN);
@@ -282,7 +315,13 @@ impl Shared {
                         // A connection that ends here and now is found out about by the first read.
                         set_options(&SockRef::from(stream), keepalive);
                     }
-                    self.let_in(incoming, &transport);
+                    let stays = match &detour {
+                        Some(detour) => detour(incoming),
+                        None => Some(incoming),
+                    };
+                    if let Some(incoming) = stays {
+                        self.let_in(incoming, &transport);
+                    }
                     dealt += 1;
                 }
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => break true,
@@ -301,18 +340,18 @@ impl Shared {
     }
 
     fn has_room(&self, info: &ConnInfo) -> bool {
-        let is_local = info.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback());
+        let is_local = info.has_local_address() && !info.may_be_relayed;
         let capacity = self.capacity.load(Ordering::Relaxed).saturating_add(if is_local { LOCAL_SURPLUS } else { 0 });
         // A new descriptor has the lowest free number, so the ceiling also covers connections that wait for a TLS handshake.
         (info.fd as usize) < self.ceiling.load(Ordering::Relaxed)
             && self.inboxes.iter().map(|inbox| inbox.connections()).sum::<usize>() < capacity
     }
 
-    fn refuse(&self, mut stream: Stream, transport: &Transport) {
+    fn refuse(&self, mut stream: Stream, transport: &Transport, error: &Error) {
         self.refused.fetch_add(1, Ordering::Relaxed);
         if matches!(transport, Transport::Plain) {
             // The client may be gone.
-            let _ = stream.write(&[b"-", resp::error::client::MAX_CLIENTS.text(), b"\r\n"].concat());
+            let _ = stream.write(&[b"-", error.text(), b"\r\n"].concat());
         }
     }
 
@@ -448,7 +487,8 @@ mod tests {
         let listener = listen::tcp(&["127.0.0.1".to_owned()], 0, &options).unwrap().0.remove(0);
         let Listener::Tcp(tcp) = &listener else { unreachable!("a TCP listener was asked for") };
         let address = tcp.local_addr().unwrap();
-        let mut entry = Entry { group: "tcp", listener, transport: Transport::Plain, options: Options::NotInherited };
+        let mut entry =
+            Entry { group: "tcp", listener, transport: Transport::Plain, options: Options::NotInherited, detour: None };
         for keepalive in [300, 60, 0] {
             let _early = TcpStream::connect(address).unwrap();
             entry.set_options(keepalive);

@@ -38,6 +38,7 @@ pub mod listen;
 pub mod log;
 pub mod pool;
 pub mod reactor;
+pub mod relay;
 pub mod resolve;
 pub mod rlimit;
 pub mod script;

@@ -710,6 +710,11 @@ impl Reenter for Core {
 }
 
 impl ConnInfo {
+    /// Whether the other end of the socket is on this host.
+    pub fn has_local_address(&self) -> bool {
+        self.peer.is_none_or(|peer| peer.ip().to_canonical().is_loopback())
+    }
+
     /// What is known of an accepted TCP connection.
     pub fn tcp(stream: &mio::net::TcpStream, peer: SocketAddr) -> Self {
         ConnInfo {
@@ -718,6 +723,7 @@ impl ConnInfo {
             path: None,
             fd: stream.as_raw_fd(),
             is_secure: false,
+            may_be_relayed: false,
             names: None,
         }
     }
@@ -730,6 +736,7 @@ impl ConnInfo {
             path: Some(path.to_owned()),
             fd: stream.as_raw_fd(),
             is_secure: false,
+            may_be_relayed: false,
             names: None,
         }
     }

@@ -24,6 +24,8 @@ pub struct ConnInfo {
     pub fd: RawFd,
     /// It speaks TLS.
     pub is_secure: bool,
+    /// Relays connect to its listener, so `peer` may not be the client's address.
+    pub may_be_relayed: bool,
     /// Whom the certificate of the other side names, if it has shown one.
     pub names: Option<Box<tls::Names>>,
 }

@@ -1,0 +1,357 @@
+//! Copies bytes between clients and another server, on one thread.
+//!
+//! ```text
+//!   client ── recv ──► one shared buffer ── send ──► server        and the same in the other direction
+//!                             └─► what the socket does not take is kept, and the sender is not read until it has left
+//! ```
+//!
+//! A request and its reply cost two reads and two writes. A read that does not fill the buffer has emptied the socket,
+//! so no call is spent on finding that out.
+//!
+//! Invariants
+//! 1. A connection holds at most [`CHUNK`] bytes per direction, and no buffer while both sides keep up.
+//! 2. In one turn a connection moves at most one chunk per direction, so a large transfer delays no other.
+//! 3. A client is not read before its connection to the server is established. Until then it can be given back.
+//! 4. The end of a client's input is passed on, and its replies still arrive. The end of the server's closes both.
+
+use std::io::{self, ErrorKind, IoSlice};
+use std::net::{IpAddr, Shutdown, SocketAddr};
+use std::os::fd::AsRawFd;
+use std::time::{Duration, Instant};
+
+use mio::{Events, Interest, Poll, Token};
+use socket2::SockRef;
+
+use crate::reactor::{ConnInfo, Incoming, Stream};
+use crate::{accept, dial};
+
+const CHUNK: usize = 64 * 1024;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const WAKER: Token = Token(usize::MAX);
+const BOTH: Interest = Interest::READABLE.add(Interest::WRITABLE);
+
+/// Where clients are relayed to.
+#[derive(Clone, Copy, Debug)]
+pub struct Target {
+    pub address: SocketAddr,
+    /// The address to connect from.
+    pub source: Option<IpAddr>,
+}
+
+/// What a turn has found.
+#[derive(Default)]
+pub struct Report {
+    /// The server has closed a connection that the client had not.
+    pub server_has_closed: bool,
+    /// The clients whose connection to the server has failed.
+    pub unconnected: Vec<Incoming>,
+}
+
+/// Ends the wait of [`Relay::turn`], from any thread.
+pub struct RelayWaker(mio::Waker);
+
+impl RelayWaker {
+    pub fn wake(&self) {
+        // It fails only if the relay is gone.
+        let _ = self.0.wake();
+    }
+}
+
+/// One socket of a pipe, as a source of bytes.
+struct End {
+    stream: Stream,
+    is_readable: bool,
+    /// Its peer has closed. No further event will announce the end of the input.
+    is_closing: bool,
+    has_ended: bool,
+    /// Read from this socket, and not yet taken by the other.
+    unsent: Vec<u8>,
+}
+
+impl End {
+    fn new(stream: Stream) -> Self {
+        End { stream, is_readable: false, is_closing: false, has_ended: false, unsent: Vec::new() }
+    }
+
+    fn can_read(&self) -> bool {
+        self.is_readable && !self.has_ended && self.unsent.is_empty()
+    }
+
+    /// Moves one chunk. If either socket fails, this direction has ended.
+    fn forward(&mut self, to: &mut Stream, buffer: &mut Vec<u8>) {
+        if self.try_forward(to, buffer).is_err() {
+            (self.has_ended, self.unsent) = (true, Vec::new());
+        }
+    }
+
+    fn try_forward(&mut self, to: &mut Stream, buffer: &mut Vec<u8>) -> io::Result<()> {
+        if !self.unsent.is_empty() {
+            self.unsent = send(to, &self.unsent)?;
+        }
+        if !self.can_read() {
+            return Ok(());
+        }
+        buffer.clear();
+        match self.stream.receive(buffer, CHUNK) {
+            Ok(0) => self.has_ended = true,
+            Ok(read) => (self.is_readable, self.unsent) = (read == CHUNK || self.is_closing, send(to, buffer)?),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}
+
+/// Returns what the socket has not taken.
+fn send(to: &mut Stream, bytes: &[u8]) -> io::Result<Vec<u8>> {
+    match to.send(&[IoSlice::new(bytes)]) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(bytes.to_vec()),
+        sent => Ok(bytes[sent?..].to_vec()),
+    }
+}
+
+/// A client with its connection to the server. Their tokens are twice its index, and one more.
+struct Pipe {
+    client: End,
+    server: End,
+    info: ConnInfo,
+    /// The deadline, until the connection is established.
+    connects_until: Option<Instant>,
+    is_due: bool,
+}
+
+impl Pipe {
+    fn into_client(self) -> Incoming {
+        Incoming { stream: self.client.stream, info: self.info }
+    }
+}
+
+/// See the head of this file.
+pub struct Relay {
+    poll: Poll,
+    events: Events,
+    pipes: Vec<Option<Pipe>>,
+    free: Vec<usize>,
+    /// The pipes that have work.
+    due: Vec<usize>,
+    /// When a connection may next time out.
+    check_at: Option<Instant>,
+    buffer: Vec<u8>,
+}
+
+impl Relay {
+    pub fn new() -> io::Result<(Relay, RelayWaker)> {
+        let poll = Poll::new()?;
+        let waker = RelayWaker(mio::Waker::new(poll.registry(), WAKER)?);
+        let (events, buffer) = (Events::with_capacity(1024), Vec::with_capacity(CHUNK));
+        let (pipes, free, due) = Default::default();
+        Ok((Relay { poll, events, pipes, free, due, check_at: None, buffer }, waker))
+    }
+
+    /// How many clients it has.
+    pub fn clients(&self) -> usize {
+        self.pipes.len() - self.free.len()
+    }
+
+    /// Begins to connect for a client, and returns the client if that fails. `keepalive` is `tcp-keepalive`.
+    pub fn add(&mut self, client: Incoming, target: Target, keepalive: u32) -> Option<Incoming> {
+        let index = self.free.last().copied().unwrap_or(self.pipes.len());
+        let begun = dial::begin(target.address, target.source, None).and_then(|mut server| {
+            // A refused connection is found by the first turn.
+            let _ = accept::set_keepalive(&SockRef::from(&server), keepalive);
+            self.poll.registry().register(&mut server, Token(2 * index + 1), BOTH).map(|()| server)
+        });
+        let Ok(server) = begun else { return Some(client) };
+        if self.free.pop().is_none() {
+            self.pipes.push(None);
+        }
+        let connects_until = Some(Instant::now() + CONNECT_TIMEOUT);
+        self.check_at = self.check_at.or(connects_until);
+        let (info, client, server) = (client.info, End::new(client.stream), End::new(server));
+        self.pipes[index] = Some(Pipe { client, server, info, connects_until, is_due: false });
+        None
+    }
+
+    /// Closes all established connections, and returns the other clients.
+    pub fn clear(&mut self) -> Vec<Incoming> {
+        (self.free, self.due, self.check_at) = Default::default();
+        let pipes = std::mem::take(&mut self.pipes).into_iter().flatten();
+        pipes.filter(|pipe| pipe.connects_until.is_some()).map(Pipe::into_client).collect()
+    }
+
+    /// Waits for a socket, the waker or the timeout, and serves each connection that is ready once.
+    pub fn turn(&mut self, timeout: Option<Duration>) -> io::Result<Report> {
+        let check = self.check_at.map(|at| at.saturating_duration_since(Instant::now()));
+        let timeout = if self.due.is_empty() { timeout.into_iter().chain(check).min() } else { Some(Duration::ZERO) };
+        match self.poll.poll(&mut self.events, timeout) {
+            Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+            _ => {}
+        }
+        for event in &self.events {
+            let Token(token) = event.token();
+            let Some(Some(pipe)) = self.pipes.get_mut(token / 2) else { continue };
+            let end = if token.is_multiple_of(2) { &mut pipe.client } else { &mut pipe.server };
+            end.is_closing |= event.is_read_closed() || event.is_error();
+            end.is_readable |= event.is_readable() || end.is_closing;
+            if !std::mem::replace(&mut pipe.is_due, true) {
+                self.due.push(token / 2);
+            }
+        }
+        let (mut report, mut due) = (Report::default(), std::mem::take(&mut self.due));
+        due.retain(|index| self.serve(*index, &mut report));
+        self.due = due;
+        if check.is_some_and(|left| left.is_zero()) {
+            self.expire(&mut report);
+        }
+        Ok(report)
+    }
+
+    /// Returns whether the pipe has more work.
+    fn serve(&mut self, index: usize, report: &mut Report) -> bool {
+        let Some(pipe) = &mut self.pipes[index] else { return false };
+        pipe.is_due = false;
+        let Pipe { client, server, .. } = pipe;
+        if pipe.connects_until.is_some() {
+            let mut register = || self.poll.registry().register(&mut client.stream, Token(2 * index), BOTH);
+            // Unlike a refusal, a reset after the connection was established may follow an error for the client.
+            let is_connected = if server.is_closing && crate::stream::unread(server.stream.as_raw_fd()) > 0 {
+                Ok(true)
+            } else {
+                server.stream.is_connected()
+            };
+            match is_connected.and_then(|is_connected| is_connected.then(&mut register).transpose()) {
+                Ok(Some(())) => pipe.connects_until = None,
+                Ok(None) => return false,
+                Err(_) => {
+                    report.unconnected.extend(self.remove(index).map(Pipe::into_client));
+                    return false;
+                }
+            }
+        }
+        if !client.has_ended {
+            client.forward(&mut server.stream, &mut self.buffer);
+            if client.has_ended {
+                // If the server is gone, its socket shows that next.
+                let _ = SockRef::from(&server.stream).shutdown(Shutdown::Write);
+            }
+        }
+        server.forward(&mut client.stream, &mut self.buffer);
+        if server.has_ended {
+            report.server_has_closed |= server.is_closing && !client.is_closing;
+            self.remove(index);
+            return false;
+        }
+        pipe.is_due = client.can_read() || server.can_read();
+        pipe.is_due
+    }
+
+    fn expire(&mut self, report: &mut Report) {
+        let now = Instant::now();
+        for index in 0..self.pipes.len() {
+            if self.pipes[index].as_ref().and_then(|pipe| pipe.connects_until).is_some_and(|until| until <= now) {
+                report.unconnected.extend(self.remove(index).map(Pipe::into_client));
+            }
+        }
+        self.check_at = self.pipes.iter().flatten().filter_map(|pipe| pipe.connects_until).min();
+    }
+
+    fn remove(&mut self, index: usize) -> Option<Pipe> {
+        self.free.push(index);
+        self.pipes[index].take()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    const TURN: Option<Duration> = Some(Duration::from_millis(5));
+
+    /// Adds a client that is relayed to `address`, and returns its own end.
+    fn add_client(relay: &mut Relay, address: SocketAddr) -> TcpStream {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (accepted, peer) = listener.accept().unwrap();
+        [&client, &accepted].iter().for_each(|socket| socket.set_nonblocking(true).unwrap());
+        let accepted = mio::net::TcpStream::from_std(accepted);
+        let incoming = Incoming { info: ConnInfo::tcp(&accepted, peer), stream: Stream::Tcp(accepted) };
+        assert!(relay.add(incoming, Target { address, source: None }, 300).is_none());
+        client
+    }
+
+    /// The client's and the server's end of a relayed connection.
+    fn connect(relay: &mut Relay) -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = add_client(relay, listener.local_addr().unwrap());
+        let server = listener.accept().unwrap().0;
+        server.set_nonblocking(true).unwrap();
+        (client, server)
+    }
+
+    /// Returns the bytes, and whether the relay has reported that the server has closed.
+    fn read_to_end(relay: &mut Relay, socket: &mut TcpStream) -> (Vec<u8>, bool) {
+        let (mut bytes, mut has_closed) = (Vec::new(), false);
+        while let Err(error) = socket.read_to_end(&mut bytes) {
+            assert_eq!(error.kind(), ErrorKind::WouldBlock);
+            has_closed |= relay.turn(TURN).unwrap().server_has_closed;
+        }
+        (bytes, has_closed)
+    }
+
+    #[test]
+    fn a_client_that_has_closed_its_sending_side_gets_its_reply() {
+        let mut relay = Relay::new().unwrap().0;
+        let (mut client, mut server) = connect(&mut relay);
+        client.write_all(b"request").unwrap();
+        client.shutdown(Shutdown::Write).unwrap();
+        assert_eq!(read_to_end(&mut relay, &mut server).0, b"request");
+        server.write_all(b"reply").unwrap();
+        drop(server);
+        assert_eq!(read_to_end(&mut relay, &mut client), (b"reply".to_vec(), false));
+        assert_eq!(relay.clients(), 0);
+    }
+
+    #[test]
+    fn a_slow_reader_stops_its_sender_and_no_other_connection() {
+        let mut relay = Relay::new().unwrap().0;
+        let (mut slow, mut server) = connect(&mut relay);
+        let block: Vec<u8> = (0..251 * 512).map(|at| (at % 251) as u8).collect();
+        let mut sent = 0;
+        loop {
+            let written = server.write(&block[sent % 251..]).unwrap_or(0);
+            sent += written;
+            relay.turn(Some(Duration::ZERO)).unwrap();
+            let held = relay.pipes[0].as_ref().unwrap().server.unsent.len();
+            assert!(held <= CHUNK && sent < 1 << 28);
+            if written == 0 && held > 0 {
+                break;
+            }
+        }
+        let (mut other, mut its_server) = connect(&mut relay);
+        its_server.write_all(b"reply").unwrap();
+        drop(its_server);
+        assert_eq!(read_to_end(&mut relay, &mut other), (b"reply".to_vec(), true));
+        drop(server);
+        let received = read_to_end(&mut relay, &mut slow).0;
+        assert_eq!(received.len(), sent);
+        assert!(received.chunks(block.len()).all(|chunk| block.starts_with(chunk)));
+    }
+
+    #[test]
+    fn a_client_whose_connection_is_refused_is_given_back_unread() {
+        // Bound, so that no other test gets the port, and not listening.
+        let closed = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        closed.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+        let mut relay = Relay::new().unwrap().0;
+        let mut client = add_client(&mut relay, closed.local_addr().unwrap().as_socket().unwrap());
+        client.write_all(b"request").unwrap();
+        let mut returned = std::iter::repeat_with(|| relay.turn(TURN).unwrap().unconnected).flatten().next().unwrap();
+        let mut request = [0; 7];
+        SockRef::from(&returned.stream).set_nonblocking(false).unwrap();
+        returned.stream.read_exact(&mut request).unwrap();
+        assert_eq!((&request, relay.clients()), (b"request", 0));
+    }
+}
