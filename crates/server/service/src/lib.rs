@@ -11,6 +11,7 @@
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
+//! | [`group_port`] | Where the connections of the group port go |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
@@ -24,6 +25,7 @@ pub mod commands;
 pub mod defrag;
 pub mod drive;
 pub mod features;
+pub mod group_port;
 pub mod info;
 pub mod reconfigure;
 pub mod replica;

@@ -273,6 +273,7 @@ fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
         Server::new(control, threads, threads + 1, shards, platform.clone(), registry, &crate::commands::ALL)
     });
     server.features.attach(Arc::new(shared));
+    server.features.attach(Arc::new(crate::group_port::GroupPort::default()));
     server.cluster = member;
     server.files.monitor = monitor;
     *server.files.stored.get_mut() = stored;
@@ -345,6 +346,11 @@ impl<'s> Node<'s> {
 
     /// A connection to a worker, from an address.
     pub fn connect_to(&mut self, thread: usize, from: &str) -> Peer {
+        self.connect_with(thread, from, &[])
+    }
+
+    /// The same for a connection that has these flags from the start.
+    pub(crate) fn connect_with(&mut self, thread: usize, from: &str, flags: &[session::Flag]) -> Peer {
         let id = self.server.clients.next_id();
         let token = self.tokens;
         self.tokens += 1;
@@ -353,6 +359,7 @@ impl<'s> Node<'s> {
         info.addr = Some(SocketAddr::new(from.ip(), from.port() + token as u16));
         info.laddr = Some("127.0.0.1:6379".parse().expect("an address"));
         info.line.open(info.fd);
+        flags.iter().for_each(|flag| info.set(*flag, true));
         self.worker(thread).accepted(token, info);
         self.settle();
         Peer { thread, token, id }

@@ -16,6 +16,7 @@ mod archive_restore;
 mod console;
 mod control;
 pub mod disk;
+mod group_port;
 mod host;
 mod migrator;
 mod offline;

@@ -29,7 +29,7 @@ use service::info::report;
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
 use super::settings::{self, Outside, Title};
-use super::{console, control, page, replica, sentinel, site, thread, traces};
+use super::{console, control, group_port, page, replica, sentinel, site, thread, traces};
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -363,14 +363,14 @@ fn introduce(server: &Server, config: &Config) {
 }
 
 /// Runs the threads until the end. `None`: the server cannot listen where it should.
-fn serve<'s>(
-    server: &'s Server,
+fn serve(
+    server: &'static Server,
     config: &Config,
     outside: &Outside,
     threads: usize,
     control_reactor: &mut Reactor,
     mut watcher: Reactor,
-) -> io::Result<Option<thread::IoPool<'s>>> {
+) -> io::Result<Option<thread::IoPool<'static>>> {
     let pool = thread::pool(server)?;
     let inboxes = pool.inboxes();
     let io_inboxes = inboxes.clone();
@@ -389,6 +389,7 @@ fn serve<'s>(
     if !listening {
         return Ok(None);
     }
+    let Some(group_port) = group_port::open(server, acceptor) else { return Ok(None) };
     // Who cannot listen here leaves the file of the server that does.
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
     log::write_in_background();
@@ -455,6 +456,7 @@ fn serve<'s>(
                 }
             })?;
         }
+        std::thread::Builder::new().name("group-port".to_owned()).spawn_scoped(scope, move || group_port.run())?;
         std::thread::Builder::new().name("aof-flush".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
             arm();
             flush::run(server);

@@ -148,6 +148,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
         info.path = connection.path.map(|path| path.display().to_string());
         info.set(Flag::Unix, info.path.is_some());
         info.set(Flag::Tls, connection.is_secure);
+        info.set(Flag::GroupPort, connection.may_be_relayed);
         info.line.open(connection.fd);
         self.worker().accepted(token, info);
         if let Some(names) = connection.names {

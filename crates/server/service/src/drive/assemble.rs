@@ -69,6 +69,7 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
         Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)
     });
     server.features.attach(Arc::new(shared));
+    server.features.attach(Arc::new(crate::group_port::GroupPort::default()));
     server.cluster = member;
     server.files.monitor = monitor;
     *server.files.stored.get_mut() = stored;

@@ -118,6 +118,7 @@ impl<'s> ServerCron<'s> {
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
         self.stall.tick(&mut self.executor);
+        crate::group_port::work(&mut self.executor);
         self.defragmenter.tick();
         self.builder.run_slice();
         let expiry = expired - expiring;
@@ -167,6 +168,7 @@ impl<'s> ServerCron<'s> {
         saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
+        crate::group_port::work(&mut self.executor);
     }
 
     /// A signal asks for the end, which is to be like this.

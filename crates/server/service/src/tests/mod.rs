@@ -17,6 +17,7 @@ mod failover;
 mod flush;
 mod functions;
 mod group;
+mod group_port;
 mod hot;
 mod import;
 mod keeping;

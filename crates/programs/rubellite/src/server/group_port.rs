@@ -1,0 +1,316 @@
+//! The thread of the group port. It keeps the listener, the waiting connections and the relay in line with the route.
+//!
+//! ```text
+//!   acceptor ── this server leads ──────────────────────────► I/O threads
+//!       └────── otherwise ──► waiting ──┬── Action::Serve ──► I/O threads
+//!                                       └── Action::Relay ──► relay ──► the leader's group port
+//! ```
+//!
+//! The leader's name is resolved once, by a probe on a thread of its own, and again after a connection has failed.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::Duration;
+
+use config::Config;
+use log_text::Complaint;
+use newtypes::HostPort;
+use node::run::admission::group_port as admission;
+use node::server::Server;
+use parking_lot::Mutex;
+use resp::error::client::{MAX_CLIENTS, PROTECTED_MODE};
+use runtime::accept::{Acceptor, Detour, Transport};
+use runtime::dial::{Dial, Source};
+use runtime::listen::{self, TcpOptions};
+use runtime::reactor::Incoming;
+use runtime::relay::{Relay, RelayWaker, Target};
+use runtime::{crash, errno, log};
+use service::group_port::{self, Action, Address, Leader, Route};
+
+use super::tls::keys;
+
+/// The acceptor's name for the listeners.
+const NAME: &str = "group";
+const LISTEN_RETRY: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before a probe that follows a failure.
+const PROBE_RETRY: Duration = Duration::from_millis(50);
+
+enum Event {
+    Changed,
+    Accepted(Incoming),
+    Probed(Address, io::Result<Target>),
+}
+
+/// Wakes the thread, which waits on the channel until it has a relay.
+struct Mailbox {
+    events: Sender<Event>,
+    waker: Mutex<Option<RelayWaker>>,
+}
+
+impl Mailbox {
+    fn post(&self, event: Event) {
+        // The thread ends with the server.
+        let _ = self.events.send(event);
+        self.waker.lock().iter().for_each(RelayWaker::wake);
+    }
+}
+
+/// The directives that the listeners depend on.
+#[derive(PartialEq)]
+struct Listening {
+    bind: Vec<String>,
+    port: Option<u16>,
+    has_tls: bool,
+}
+
+impl Listening {
+    fn of(config: &Config) -> Self {
+        let bind = config.network.bind.iter().map(|address| String::from_utf8_lossy(address).into_owned()).collect();
+        Listening { bind, port: config.group_port(), has_tls: config.tls.replication && config.tls.port != 0 }
+    }
+}
+
+/// See the head of this file.
+pub struct GroupPortThread<'a> {
+    server: &'static Server,
+    acceptor: &'a Acceptor,
+    mailbox: Arc<Mailbox>,
+    events: Receiver<Event>,
+    route: Route,
+    listening: Option<Listening>,
+    transport: Transport,
+    waiting: VecDeque<Incoming>,
+    relay: Option<Relay>,
+    /// The leader's resolved address, while it accepts connections.
+    target: Option<Target>,
+    is_probing: bool,
+    failed_probes: u32,
+    cannot_listen: Complaint,
+    cannot_connect: Complaint,
+}
+
+/// Listens if the server has a group. `None`, with the reason in the log, if that fails.
+pub fn open<'a>(server: &'static Server, acceptor: &'a Acceptor) -> Option<GroupPortThread<'a>> {
+    let (sender, events) = mpsc::channel();
+    let mailbox = Arc::new(Mailbox { events: sender, waker: Mutex::new(None) });
+    let mut thread = GroupPortThread {
+        server,
+        acceptor,
+        mailbox: mailbox.clone(),
+        events,
+        route: Route::default(),
+        listening: None,
+        transport: Transport::Plain,
+        waiting: VecDeque::new(),
+        relay: None,
+        target: None,
+        is_probing: false,
+        failed_probes: 0,
+        cannot_listen: Complaint::default(),
+        cannot_connect: Complaint::default(),
+    };
+    if !server.is_sentinel() {
+        group_port::watch(server, move || mailbox.post(Event::Changed));
+        thread.update_route();
+        thread.listen().map_err(log::warning).ok()?;
+    }
+    Some(thread)
+}
+
+impl GroupPortThread<'_> {
+    /// Runs until the server is over.
+    pub fn run(mut self) {
+        // Without a second stack a crash report has only addresses.
+        let _ = crash::arm_thread();
+        while !self.server.is_over() {
+            if let Err(error) = self.turn() {
+                log::warning(format!("The thread of the group port has failed: {}", errno::text(&error)));
+                self.server.stop(1);
+            }
+        }
+        self.acceptor.close(NAME);
+    }
+
+    fn turn(&mut self) -> io::Result<()> {
+        let timeout = (self.route.action != Action::Closed && self.listening.is_none()).then_some(LISTEN_RETRY);
+        let (mut has_news, mut first) = (timeout.is_some(), None);
+        if let Some(relay) = &mut self.relay {
+            let (before, report) = (relay.clients(), relay.turn(timeout)?);
+            // Before new connections are taken: they may come from the clients that have just been disconnected.
+            if report.server_has_closed && self.route.action == Action::Relay {
+                group_port::doubt_leader(self.server);
+            }
+            has_news |= relay.clients() != before;
+            report.unconnected.into_iter().for_each(|client| self.connection_failed(client));
+        } else {
+            first = self.events.recv_timeout(timeout.unwrap_or(Duration::MAX)).ok();
+        }
+        while let Some(event) = first.take().or_else(|| self.events.try_recv().ok()) {
+            self.handle(event);
+            has_news = true;
+        }
+        if has_news {
+            self.update_route();
+            if let Err(why) = self.listen() {
+                self.server.complain(&self.cannot_listen, &why);
+            }
+            self.dispatch();
+            self.probe();
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, event: Event) {
+        match event {
+            Event::Changed => {}
+            Event::Accepted(client) => {
+                self.count();
+                match admission::has_room(self.server) {
+                    true => self.waiting.push_back(client),
+                    false => self.acceptor.refuse(client, &self.transport, &MAX_CLIENTS),
+                }
+            }
+            Event::Probed(leader, result) if self.route.leader == Leader::At(leader.clone()) => {
+                self.is_probing = false;
+                match result.and_then(|target| self.create_relay().map(|()| target)) {
+                    Ok(target) => {
+                        self.server.relieve(&self.cannot_connect, "Group: the leader's group port is reachable again");
+                        (self.target, self.failed_probes) = (Some(target), 0);
+                        group_port::set_reached(self.server, Some(leader));
+                    }
+                    Err(error) => self.probe_failed(&leader, &error),
+                }
+            }
+            Event::Probed(..) => {}
+        }
+    }
+
+    fn create_relay(&mut self) -> io::Result<()> {
+        if self.relay.is_none() {
+            let (relay, waker) = Relay::new()?;
+            (self.relay, *self.mailbox.waker.lock()) = (Some(relay), Some(waker));
+        }
+        Ok(())
+    }
+
+    fn count(&self) {
+        group_port::set_counts(self.server, self.relay.as_ref().map_or(0, Relay::clients), self.waiting.len());
+    }
+
+    fn update_route(&mut self) {
+        let route = group_port::route(self.server);
+        if route.leader != self.route.leader || route.action == Action::Closed {
+            self.waiting.extend(self.relay.iter_mut().flat_map(Relay::clear));
+        }
+        if route.leader != self.route.leader {
+            (self.is_probing, self.failed_probes) = (false, 0);
+            self.forget_target();
+        }
+        self.route = route;
+    }
+
+    fn forget_target(&mut self) {
+        self.target = None;
+        group_port::set_reached(self.server, None);
+    }
+
+    fn connection_failed(&mut self, client: Incoming) {
+        self.waiting.push_front(client);
+        self.failed_probes = self.failed_probes.max(1);
+        self.forget_target();
+    }
+
+    /// Opens, moves or closes the listeners.
+    fn listen(&mut self) -> Result<(), String> {
+        let (server, config) = (self.server, self.server.control.load().config.clone());
+        let wanted = (self.route.action != Action::Closed).then(|| Listening::of(&config));
+        if wanted == self.listening {
+            return Ok(());
+        }
+        self.acceptor.close(NAME);
+        self.listening = None;
+        let Some(wanted) = wanted else { return Ok(()) };
+        let port = wanted.port.ok_or("group-port must be set, because the server's port plus 10000 is above 65535")?;
+        let failed = |why: String| format!("Cannot listen on group-port {port}. {why}");
+        let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
+        let (listeners, _) = listen::tcp(&wanted.bind, port, &options).map_err(|it| failed(it.warnings.join(". ")))?;
+        self.transport = if wanted.has_tls { Transport::Tls(keys().clients.clone()) } else { Transport::Plain };
+        let mailbox = self.mailbox.clone();
+        let detour: Detour = Arc::new(move |client| {
+            if group_port::serves_here(server) {
+                return Some(client);
+            }
+            mailbox.post(Event::Accepted(client));
+            None
+        });
+        self.acceptor
+            .open_with(NAME, listeners, &self.transport, Some(&detour))
+            .map_err(|e| failed(errno::text(&e)))?;
+        self.listening = Some(wanted);
+        server.relieve(&self.cannot_listen, &format!("Listening on group-port {port}"));
+        Ok(())
+    }
+
+    /// Sends the waiting connections where the route says.
+    fn dispatch(&mut self) {
+        match self.route.action {
+            Action::Closed => self.waiting.clear(),
+            Action::Wait => {}
+            Action::Serve => {
+                let clients = std::mem::take(&mut self.waiting);
+                // They must not count against `maxclients` twice.
+                self.count();
+                clients.into_iter().for_each(|client| self.acceptor.admit(client, &self.transport));
+            }
+            Action::Relay => {
+                let keepalive = self.server.control.load().config.network.tcp_keepalive;
+                while let (Some(relay), Some(target)) = (&mut self.relay, self.target)
+                    && let Some(client) = self.waiting.pop_front()
+                {
+                    if !client.info.has_local_address() && admission::is_protected(self.server) {
+                        self.acceptor.refuse(client, &self.transport, &PROTECTED_MODE);
+                    } else if let Some(client) = relay.add(client, target, keepalive) {
+                        self.connection_failed(client);
+                    }
+                }
+            }
+        }
+        self.count();
+    }
+
+    /// Looks for the address at which the leader accepts connections, unless that is known.
+    fn probe(&mut self) {
+        let (Leader::At(leader), None, false) = (&self.route.leader, self.target, self.is_probing) else { return };
+        let (leader, mailbox) = (leader.clone(), self.mailbox.clone());
+        let source = self.server.control.load().config.network.bind_source_addr.clone();
+        let pause = PROBE_RETRY * self.failed_probes.min(4);
+        let probe = move || {
+            std::thread::sleep(pause);
+            let result = find_target(&leader, source.as_deref());
+            mailbox.post(Event::Probed(leader, result));
+        };
+        // Without a thread it is tried again at the next event.
+        self.is_probing = std::thread::Builder::new().name("group-probe".to_owned()).spawn(probe).is_ok();
+    }
+
+    fn probe_failed(&mut self, (host, port): &Address, error: &io::Error) {
+        // It may have another group port by now.
+        group_port::doubt_leader(self.server);
+        self.failed_probes = self.failed_probes.saturating_add(1);
+        // A new leader may open its port a moment after its replicas have synced.
+        if self.failed_probes > 4 {
+            let (leader, why) = (HostPort { host, port: *port }, errno::text(error));
+            let text = format!("Group: cannot connect to the leader's group-port at {leader}: {why}");
+            self.server.complain(&self.cannot_connect, &text);
+        }
+    }
+}
+
+fn find_target((host, port): &Address, source: Option<&[u8]>) -> io::Result<Target> {
+    let stream = Dial::new(source, PROBE_TIMEOUT).connect(host, *port)?;
+    let address = stream.peer_addr()?.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    Ok(Target { address, source: Source::new(source).for_target(address.ip()) })
+}

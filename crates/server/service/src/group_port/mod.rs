@@ -1,0 +1,210 @@
+//! The group port, at which every member of a group answers as the primary: this module keeps its [`Route`].
+//!
+//! The control thread updates the route after each new control value and at each tick. The program has the sockets,
+//! and follows the route. `node::server::Leadership` has the rule for the connections that this server serves itself.
+
+mod router;
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use cluster_driver::fanout::peers;
+use config::Config;
+use log_text::Complaint;
+use node::control::{Control, Role};
+use node::feature::{Event, Feature};
+use node::handle::Handle;
+use node::run::Executor;
+use node::server::{Leadership, Server};
+use parking_lot::Mutex;
+use platform::sockets::PeerReply;
+
+pub use self::router::{Action, Address, Leader, Route};
+use self::router::{Answer, Position, Question, Router, WAIT_MS};
+
+/// How long the primary has to answer a question.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+struct State {
+    router: Router,
+    route: Route,
+    is_unlisted: bool,
+    /// The configuration at the last update. The listener depends on it.
+    config: Weak<Config>,
+    /// Why the last question has failed.
+    failure: Option<String>,
+}
+
+/// What a server knows about its group port.
+#[derive(Default)]
+pub(crate) struct GroupPort {
+    state: Arc<Mutex<State>>,
+    watcher: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    relayed: AtomicUsize,
+    closed: Complaint,
+}
+
+impl GroupPort {
+    fn of(server: &Server) -> &GroupPort {
+        server.features.get().expect("it is attached to every server")
+    }
+
+    fn notify(&self) {
+        if let Some(watcher) = self.watcher.get() {
+            watcher();
+        }
+    }
+}
+
+impl Feature for GroupPort {
+    fn on_event(&self, _: &Handle<'_>, event: Event<'_>) {
+        if matches!(event, Event::Stopping) {
+            self.notify();
+        }
+    }
+}
+
+/// `watcher` is called, on any thread, when the route or the configuration has changed, and when the server stops.
+pub fn watch(server: &Server, watcher: impl Fn() + Send + Sync + 'static) {
+    GroupPort::of(server).watcher.get_or_init(|| Box::new(watcher));
+}
+
+/// A server that is not in its group's list has no group port. It is taken to be listed until this says otherwise.
+pub fn set_listed(server: &Server, is_listed: bool) {
+    let was_unlisted = std::mem::replace(&mut GroupPort::of(server).state.lock().is_unlisted, !is_listed);
+    if was_unlisted == is_listed {
+        route(server);
+    }
+}
+
+/// The leader has closed or refused a relayed connection. New ones wait until it has confirmed its role and its port.
+pub fn doubt_leader(server: &Server) {
+    GroupPort::of(server).state.lock().router.doubt();
+}
+
+/// Reports the group port that this server is able to connect to.
+pub fn set_reached(server: &Server, group_port: Option<Address>) {
+    GroupPort::of(server).state.lock().router.set_reached(group_port);
+}
+
+/// Reports how many connections are relayed, and how many wait for a leader.
+pub fn set_counts(server: &Server, relayed: usize, waiting: usize) {
+    GroupPort::of(server).relayed.store(relayed, Ordering::Relaxed);
+    server.clients.group_port.set_unserved(relayed + waiting);
+}
+
+/// `group_relayed_clients`.
+pub fn relayed_clients(server: &Server) -> usize {
+    GroupPort::of(server).relayed.load(Ordering::Relaxed)
+}
+
+/// Whether a new connection can go to the I/O threads at once. Unlike the route, this never lags behind a demotion.
+pub fn serves_here(server: &Server) -> bool {
+    server.clients.group_port.is_open() && server.leadership(&server.control.load()) == Leadership::Held
+}
+
+/// The control thread's part.
+pub(crate) fn work(executor: &mut Executor<'_>) {
+    if executor.present().config.group.list.is_some() || executor.server.clients.group_port.is_open() {
+        route(executor.server);
+    }
+}
+
+/// Brings the route up to date, and returns it.
+pub fn route(server: &Server) -> Route {
+    let port = GroupPort::of(server);
+    let mut state = port.state.lock();
+    let control = server.control.load();
+    let position = if state.is_unlisted { Position::Outside } else { position(server, &control) };
+    let is_outside = matches!(position, Position::Outside);
+    let (route, question) = state.router.step(server.monotonic_ms(), position);
+    let before = std::mem::replace(&mut state.route, route.clone());
+    let is_open = route.action != Action::Closed;
+    server.clients.group_port.set_open(is_open);
+    if before.action != Action::Closed && (!is_open || before.leader == Leader::Here && route.leader != Leader::Here) {
+        server.close_group_clients();
+    }
+    if before.action != Action::Closed && !is_open && !is_outside {
+        let why = state.failure.as_ref().map(|why| format!(". Cannot ask the primary: {why}")).unwrap_or_default();
+        let text = format!("Group: closing the group port, after {} seconds without a leader{why}", WAIT_MS / 1000);
+        server.complain(&port.closed, &text);
+    }
+    let config = Arc::downgrade(&control.config);
+    let is_reconfigured = !std::mem::replace(&mut state.config, config).ptr_eq(&state.config);
+    drop(state);
+    if route != before && route.action == Action::Serve {
+        // Commands may have waited for more than the authority.
+        server.recheck();
+    }
+    if route != before && is_open {
+        server.relieve(&port.closed, "Group: reopening the group port");
+    }
+    if route != before || is_reconfigured {
+        port.notify();
+    }
+    if let Some(question) = question {
+        ask(server, &control, question);
+    }
+    route
+}
+
+fn position(server: &Server, control: &Control) -> Position {
+    match &control.role {
+        _ if control.config.group.list.is_none() => Position::Outside,
+        Role::Primary => Position::Primary(server.leadership(control)),
+        // The clients of a former leader would be disconnected a second time.
+        Role::Replica { .. } if server.life.shutdown.is_under_way() => Position::Outside,
+        Role::Replica { host, port, online } => {
+            Position::Replica { primary: (host.clone(), *port), is_linked: *online && !is_silent(server, control) }
+        }
+    }
+}
+
+/// Whether the leader's heartbeats have stopped. A link that is cut would count as up until `repl-timeout`.
+fn is_silent(server: &Server, control: &Control) -> bool {
+    let limit_ms = control.config.group.down_after.max(control.config.replication.durability_timeout);
+    let silence_ms = server.engine.now().0 - server.replication.with(|state| state.link().last_io);
+    silence_ms > i64::from(limit_ms) && server.durability.with(|it, _| it.member.roster().is_some()) == Some(true)
+}
+
+fn ask(server: &Server, control: &Control, question: Question) {
+    let Some(peer) = crate::shared::upstream(control) else { return };
+    let (state, host, asked_at) = (GroupPort::of(server).state.clone(), server.host.clone(), server.monotonic_ms());
+    let done = move |reply| {
+        let (answer, mut state) = (read_answer(reply), state.lock());
+        state.router.answered(asked_at, question, *answer.as_ref().unwrap_or(&Answer::Failed));
+        state.failure = answer.err();
+        host.wake_control();
+    };
+    server.host.ask(peers::request_to(peer, &["INFO", "group", "replication"], TIMEOUT), Box::new(done));
+}
+
+fn read_answer(reply: PeerReply) -> Result<Answer, String> {
+    let reply = reply.map_err(|error| error.to_string())?;
+    let resp::Value::Bulk(info) = &reply else {
+        return Err(String::from_utf8_lossy(reply.as_error().unwrap_or(b"its reply is malformed")).into_owned());
+    };
+    let info = String::from_utf8_lossy(info);
+    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    Ok(match field("role") {
+        Some("master") => Answer::Primary { group_port: field("group_port").and_then(|port| port.parse().ok()) },
+        _ => Answer::Replica,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_role_and_the_group_port_are_read_from_info() {
+        let read = |info: &str| read_answer(Ok(resp::Value::Bulk(info.as_bytes().to_vec())));
+        let primary = |group_port| Ok(Answer::Primary { group_port });
+        assert_eq!(read("# Replication\r\nrole:master\r\n\r\n# Group\r\ngroup_port:7000\r\n"), primary(Some(7000)));
+        assert_eq!(read("role:master\r\ngroup_ports:7000\r\n"), primary(None));
+        assert_eq!(read("role:slave\r\ngroup_port:7000\r\n"), Ok(Answer::Replica));
+        assert_eq!(read_answer(Ok(resp::Value::Error(b"denied".to_vec()))), Err("denied".to_owned()));
+    }
+}
