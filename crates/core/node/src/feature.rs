@@ -126,6 +126,12 @@ impl Features {
         self.iter().find_map(|feature| (feature as &dyn Any).downcast_ref())
     }
 
+    /// The same, to be kept by another thread.
+    pub fn shared<T: Feature>(&self) -> Option<Arc<T>> {
+        let feature = self.all.iter().find(|feature| (&***feature as &dyn Any).is::<T>())?;
+        (feature.clone() as Arc<dyn Any + Send + Sync>).downcast().ok()
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &dyn Feature> {
         self.all.iter().map(|feature| &**feature)
     }

@@ -301,7 +301,7 @@ impl Member {
             }
         }
         let is_agreed = is_complete && peers.iter().all(|(_, it)| it.is_dissolving);
-        if is_agreed && own.report.leads && own.is_replicated {
+        if is_agreed && own.report.leads && own.report.is_current && own.is_replicated {
             it.step = Some(Step::SetReplicated(false));
         }
     }
@@ -336,6 +336,7 @@ impl Member {
         let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);
         if let Some((leader, theirs)) = leader.filter(|(leader, _)| !leader.is(address) && !report.follows(leader))
             && rank(theirs) == newest
+            && !(report.leads && rank(report) == newest)
             && is_fresh(leader)
             && report.upstream.as_ref().is_none_or(is_fresh)
         {
@@ -372,6 +373,9 @@ impl Member {
             let is_recorded = own.is_replicated || own.is_switched_off;
             if own.roster_group.is_none() && is_recorded {
                 it.step = Some(Step::Leave);
+            } else if own.roster_group.is_some() && !own.is_replicated && !own.report.leads {
+                // It was replaced before it could close the roster, and may have to try again.
+                it.step = Some(Step::SetReplicated(true));
             }
         } else if !own.is_replicated && (!is_standalone || it.may_found || own.report.roster.is_some()) {
             it.step = Some(Step::SetReplicated(true));

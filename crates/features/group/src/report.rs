@@ -79,7 +79,8 @@ impl Report {
         let is_set = |name| item(name) == Some("1");
         let id = |text: &str| is_runid(text.as_bytes()).then(|| text.to_owned());
         let roster = |text: &str| {
-            let (group, (generation, version)) = text.split_once('/').and_then(|(a, b)| Some((a, b.split_once('/')?)))?;
+            let (group, (generation, version)) =
+                text.split_once('/').and_then(|(a, b)| Some((a, b.split_once('/')?)))?;
             Some(KnownRoster { group: group.parse().ok()?, rank: (generation.parse().ok()?, version.parse().ok()?) })
         };
         let view = |text: &str| {

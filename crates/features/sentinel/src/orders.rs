@@ -132,9 +132,11 @@ impl Sentinel {
 
     /// The member of a group keeps its role in a state file.
     fn rewrite(&self, id: InstanceId) -> Option<Vec<Vec<u8>>> {
-        let is_member = self.instance(id).info.as_deref().is_some_and(|info| {
-            fields(info).any(|(name, value)| name == b"group_state" && value != b"unlisted")
-        });
+        let is_member = self
+            .instance(id)
+            .info
+            .as_deref()
+            .is_some_and(|info| fields(info).any(|(name, value)| name == b"group_state" && value != b"unlisted"));
         (!is_member).then(|| vec![self.renamed(id, "CONFIG"), b"REWRITE".to_vec()])
     }
 

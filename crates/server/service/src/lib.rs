@@ -12,6 +12,7 @@
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
 //! | [`group_port`] | Where the connections of the group port go |
+//! | [`group`] | A member of a group: its start, and the steps that its state machine decides |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
@@ -25,6 +26,7 @@ pub mod commands;
 pub mod defrag;
 pub mod drive;
 pub mod features;
+pub mod group;
 pub mod group_port;
 pub mod info;
 pub mod reconfigure;

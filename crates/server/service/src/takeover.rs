@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use authority::{Evidence, Verdict};
 use command::registry::RowId;
 use engine::lease::{Attempt, Taken};
+use group::driver::Group;
 use node::cluster_actions::carry_out;
 use node::control::Role;
 use node::persistence::config_file;
@@ -40,8 +41,11 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let (server, control) = (executor.server, executor.control());
     let (aof, is_on) = (&server.persistence.aof, server.durability.is_on());
     let is_settled = !control.loading && server.cluster.as_ref().is_none_or(|node| !node.data_arrived());
-    let may_found =
-        is_settled && control.authority.on_writes() == Verdict::Open && !(is_on && expects_replicas(server));
+    let is_agreed = match control.config.membership {
+        Some(_) => server.features.get::<Group>().is_some_and(Group::may_found),
+        None => !(is_on && expects_replicas(server)),
+    };
+    let may_found = is_settled && control.authority.on_writes() == Verdict::Open && is_agreed;
     let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
     let is_sound = works && aof.trouble(&control.config).is_none();
     if is_on && !control.is_replica() {

@@ -11,7 +11,7 @@ section! {
     Group in group;
 
     /// The name of a highly available group and its three to seven members: `shop db1:6379 db2:6379 db3:6379`.
-    list: Option<GroupList> = None => "group", group_list(), [shared];
+    list: Option<GroupList> = None => "group", group_list(), [shared, announces];
     /// The port at which every member of a group answers as the primary. 0 means the server's port plus 10000.
     port: u16 = 0 => "group-port", int(0, 65_535), [immutable, restatable, per_process];
     /// Milliseconds for which the primary of a group may be silent before it is replaced.

@@ -20,11 +20,24 @@ use runtime::{ConnInfo, Reactor, Waker, clock, log, signals};
 use sentinel::driver::SentinelHost;
 use service::drive::control::ServerCron;
 
+use super::member_sentinel::Supervisor;
 use super::pulse::Pulse;
 use super::tls::keys;
 use crate::links::{Cause, Driver, LinkLoop, Route};
 
+/// The descriptors of a member's Sentinel: its loops, and its links to and from six other members.
+const SENTINEL_DESCRIPTORS: usize = 64;
+
+/// What a control thread does for its process.
+pub enum Duty {
+    /// It takes the signals, and runs the Sentinel of a group's member.
+    Process(Supervisor),
+    /// Nothing: it belongs to that Sentinel.
+    Embedded,
+}
+
 struct ControlThread<'s> {
+    duty: Duty,
     server: &'s Server,
     cron: ServerCron<'s>,
     /// In a cluster.
@@ -55,8 +68,10 @@ pub fn run(
     reactor: &mut Reactor,
     inboxes: Vec<Arc<Inbox>>,
     acceptor: &Acceptor,
+    duty: Duty,
 ) -> io::Result<()> {
     let thread = ControlThread {
+        duty,
         server,
         cron: ServerCron::new(server, first, Arc::new(WakeThis(reactor.inbox().waker().clone()))),
         bus: BusHandle::new(server).map(Bus::new),
@@ -72,7 +87,9 @@ pub fn run(
 
 impl ControlThread<'_> {
     fn woken(&mut self) {
-        if let Some(signal) = signals::take() {
+        if matches!(self.duty, Duty::Process(_))
+            && let Some(signal) = signals::take()
+        {
             let process = &self.cron.executor.control().config.process;
             self.cron.asked_to_end(match signal {
                 Signal::Interrupt => &process.shutdown_on_sigint,
@@ -87,6 +104,9 @@ impl ControlThread<'_> {
         if self.cron.is_due() {
             self.cron.tick();
             self.reserve_descriptors();
+            if let Duty::Process(supervisor) = &mut self.duty {
+                supervisor.tend();
+            }
             if let Some(node) = &self.server.cluster {
                 let limit = self.cron.executor.control().config.cluster.node_timeout as i64;
                 self.pulse.check(monotonic_ms(), limit).into_iter().for_each(|it| node.tell(Event::Stalled(it)));
@@ -101,7 +121,8 @@ impl ControlThread<'_> {
     fn reserve_descriptors(&mut self) {
         let nodes = self.cron.executor.control().cluster.as_ref().map_or(0, |view| view.nodes().len());
         let monitored = self.server.features.get::<SentinelHost>().map_or(0, SentinelHost::link_count);
-        self.server.clients.set_descriptors(self.acceptor.reserve_descriptors(2 * (nodes + monitored)));
+        let embedded = self.cron.executor.present().config.membership.as_ref().map_or(0, |_| SENTINEL_DESCRIPTORS);
+        self.server.clients.set_descriptors(self.acceptor.reserve_descriptors(2 * (nodes + monitored) + embedded));
         stats::add(&self.cron.executor.counters.rejected_connections, self.acceptor.take_refused());
     }
 }

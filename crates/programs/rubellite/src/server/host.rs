@@ -151,6 +151,10 @@ impl Process for ProcessHost {
         self.outside.change(old, new, changed)
     }
 
+    fn check_group_ports(&self, config: &Config) -> Result<(), Reason> {
+        super::member_sentinel::check_ports(config)
+    }
+
     fn process(&self) -> &ProcessFacts {
         &self.facts
     }

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A Sentinel is the same server with other commands: it has one I/O thread, no link, no data, and a thread that watches
-//! (`sentinel.rs`).
+//! (`sentinel.rs`). The member of a group runs one beside its server (`member_sentinel.rs`).
 
 mod archive;
 mod archive_restore;
@@ -18,6 +18,7 @@ mod control;
 pub mod disk;
 mod group_port;
 mod host;
+mod member_sentinel;
 mod migrator;
 mod offline;
 pub mod page;

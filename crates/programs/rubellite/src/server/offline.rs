@@ -11,7 +11,7 @@ use newtypes::LogLevel;
 use node::server::Server;
 use platform::Platform;
 use runtime::{Reactor, entropy, log};
-use service::drive::assemble::{self, Parts};
+use service::drive::assemble;
 
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, SystemClock};
@@ -50,8 +50,5 @@ pub fn beside_server(
     let waker = Reactor::new().map_err(|error| error.to_string())?.inbox().waker().clone();
     let host = Arc::new(ProcessHost::new(waker, Arc::default(), None, usize::MAX));
     let platform = Platform { disk: Arc::new(SystemDisk), clock: Arc::new(SystemClock), host };
-    assemble::assemble(
-        Parts { config: Arc::new(config), declared: Vec::new(), registry, threads: 1, shards: 1 },
-        platform,
-    )
+    assemble::offline(Arc::new(config), registry, platform)
 }

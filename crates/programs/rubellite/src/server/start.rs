@@ -26,8 +26,10 @@ use service::drive::assemble::{self, Parts};
 use service::drive::{disk, flush, snapshot};
 use service::info::report;
 
+use super::control::Duty;
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
+use super::member_sentinel::{self, Supervisor as SentinelSupervisor};
 use super::settings::{self, Outside, Title};
 use super::{console, control, group_port, page, replica, sentinel, site, thread, traces};
 
@@ -386,6 +388,9 @@ fn serve(
         bus_acceptor = Acceptor::start(vec![control_reactor.inbox().clone()], 0)?;
         listening = settings::listen_bus(config, &bus_acceptor);
     }
+    if listening && config.membership.is_some() {
+        listening = member_sentinel::check_ports(config).map_err(|why| log::warning(format!("Group: {why}"))).is_ok();
+    }
     if !listening {
         return Ok(None);
     }
@@ -394,7 +399,7 @@ fn serve(
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
     log::write_in_background();
     std::thread::scope(|scope| -> io::Result<()> {
-        let pool = &pool;
+        let (pool, duty) = (&pool, Duty::Process(SentinelSupervisor::new(server)));
         for index in 0..pool.threads() {
             let name = format!("io-{index}");
             std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {
@@ -430,7 +435,7 @@ fn serve(
                     }
                 },
             )?;
-            let ended = control::run(server, threads, control_reactor, io_inboxes, acceptor);
+            let ended = control::run(server, threads, control_reactor, io_inboxes, acceptor, duty);
             disk::stop(server);
             return ended;
         }
@@ -466,7 +471,7 @@ fn serve(
             disk::run_aof_sync(server);
         })?;
         let ended =
-            control::run(server, threads, control_reactor, io_inboxes, acceptor).inspect_err(|_| server.stop(1));
+            control::run(server, threads, control_reactor, io_inboxes, acceptor, duty).inspect_err(|_| server.stop(1));
         flush::stop(server);
         disk::stop(server);
         ended

@@ -89,6 +89,13 @@ fn set(call: &mut Call<'_, '_>) -> Done {
             return Err(error::config::shared::RESERVED_USER);
         }
     }
+    let enters_group = update.touches("group") && update.config.group.list.is_some();
+    if enters_group {
+        shared::check_entry(server, &control, &update.config)?;
+    } else if update.touches("member-password") && update.config.membership.is_some() {
+        let checked = group::driver::check_member(&update.config, &control.users, &server.registry);
+        checked.map_err(|why| error::group::refused(&why))?;
+    }
     let switches_off = update.config.replication.durability == Durability::Async
         && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));
     let wait_ms = if switches_off { crate::takeover::check_switch_off(server, call.executor.in_exec())? } else { None };
@@ -121,6 +128,10 @@ fn set(call: &mut Call<'_, '_>) -> Done {
         server.durability.with(|state, _| state.member.expect_switch_off());
     }
     reconfigure::publish(call.executor, update);
+    if enters_group {
+        crate::group::enter(call.executor, true);
+        call.executor.await_files(server.files.thread.request());
+    }
     match wait_ms {
         Some(ms) => {
             let deadline = Some(UnixMillis(server.engine.now().0 + ms));

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use group::driver::Group;
 use resp::error::{self, Error};
 use roster::{Greeting, Record};
 
@@ -143,12 +144,15 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
     }
     let reports = call.args.get(5);
     let mut unlisted: Vec<String> = Vec::new();
-    let answer = server.durability.with(|state, at| {
-        state.reports_received(at.now, &name, reports.unwrap_or_default());
-        state.sentinel_called(at, call.client.id(), &name, sentinels.into(), &record);
-        let member = &mut state.member;
-        unlisted.extend(member.refusing_members(at.now).filter(|_| reports.is_some()).map(str::to_owned));
-        (member.standing(at.now).name(), member.is_member(), member.take_request(&name), member.report(at))
+    let is_accepted = server.features.get::<Group>().is_none_or(Group::accepts_witnesses);
+    let answer = is_accepted.then_some(&server.durability).and_then(|it| {
+        it.with(|state, at| {
+            state.reports_received(at.now, &name, reports.unwrap_or_default());
+            state.sentinel_called(at, call.client.id(), &name, sentinels.into(), &record);
+            let member = &mut state.member;
+            unlisted.extend(member.refusing_members(at.now).filter(|_| reports.is_some()).map(str::to_owned));
+            (member.standing(at.now).name(), member.is_member(), member.take_request(&name), member.report(at))
+        })
     });
     let (state, is_member, request, report) = answer.unwrap_or(("loading", false, None, None));
     if request.is_some() && server.durability.with(|state, _| state.is_saving()) == Some(true) {

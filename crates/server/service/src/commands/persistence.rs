@@ -103,6 +103,7 @@ fn lastsave(call: &mut Call<'_, '_>) -> Done {
 }
 
 fn end(call: &mut Call<'_, '_>) -> Done {
+    crate::group::check_not_embedded(call.executor.server)?;
     let (mut wish, mut abort) = (Wish::default(), false);
     for word in call.args.from(1).iter() {
         match word.to_ascii_lowercase().as_slice() {

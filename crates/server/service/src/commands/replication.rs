@@ -15,6 +15,7 @@ use persistence::export::{Position, Tail};
 use platform::replication_id;
 use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
+use roster::Ack;
 use session::{Flag, Mailbox, Message, Wait};
 use stats::add;
 use structures::number;
@@ -117,17 +118,28 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
                 let declines = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
-                let shares_config = server.replication.with(|state| {
+                let config = &call.executor.present().config;
+                let list = config.member_address().and(config.group.list.as_ref());
+                let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
-                    state.replica(client).filter(|it| !it.is_ending()).map(|it| it.announced().shares_config)
+                    let replica = state.replica(client).filter(|it| !it.is_ending())?;
+                    let announced = replica.announced();
+                    let address = || config::Endpoint { host: replica.ip().into_bytes(), port: announced.port };
+                    Some((announced.shares_config, list.is_none_or(|list| list.has(&address()))))
                 });
-                if let (Some(shares_config), Some(offset)) = (shares_config, number) {
+                if let (Some((shares_config, is_listed)), Some(offset)) = (sender, number) {
                     let has_ack = args.at(args.len() - 2).eq_ignore_ascii_case(b"durability");
                     if has_ack || server.durability.is_on() {
                         let ack = has_ack.then(|| super::durability::parse(args.at(args.len() - 1)).ok()).flatten();
                         // A copy without the shared users must not be able to take over.
                         let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
-                        server.durability.with(|state, at| state.acknowledged(at, client, ack));
+                        server.durability.with(|state, at| {
+                            // A group adds only the copies that it lists.
+                            let is_member =
+                                |ack: &Ack| state.member.roster().is_some_and(|it| it.members.contains(&ack.copy));
+                            let ack = ack.filter(|ack| is_listed || is_member(ack));
+                            state.acknowledged(at, client, ack);
+                        });
                     }
                     primary::acknowledged(server, call.client, offset.max(0) as u64, fsynced.max(0) as u64);
                 }

@@ -6,16 +6,18 @@ use acl::Declared;
 use command::registry::{Mode, Registry};
 use config::Config;
 use node::cluster::ClusterNode;
-use node::control::Role;
+use node::control::{Control, Role};
 use node::server::Server;
 use node::server::files::Stored;
 use node::users;
 use persistence::load::LoadError;
 use platform::Platform;
+use platform::disk_monitor::DiskMonitor;
 
 use super::recover;
-use crate::commands;
+use crate::group::Opening;
 use crate::shared::SharedConfig;
+use crate::{commands, group_port};
 
 /// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.
 pub const LINK: usize = 2;
@@ -50,14 +52,37 @@ pub fn shards_for(threads: usize) -> usize {
 
 /// Puts a server together. It has no data yet. The error is for the log.
 pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> {
-    let Parts { config, declared, registry, threads, shards } = parts;
-    let monitor = platform::disk_monitor::DiskMonitor::install(&mut platform);
-    let has_data = registry.mode() == Mode::Server;
+    let Parts { mut config, declared, registry, threads, shards } = parts;
+    let monitor = DiskMonitor::install(&mut platform);
+    let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, &platform)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };
     let (shared, mut control) = SharedConfig::open(&stored, &registry, &platform)?;
-    let config = control.config.clone();
-    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform)).transpose()?;
+    let group = opening.map(|it| it.finish(&mut control, &shared.value(), &registry, &platform)).transpose()?;
+    // The last directives may change what commands depend on.
+    let control = control.with_config(control.config.clone());
+    let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
+    server.features.attach(Arc::new(shared));
+    group.into_iter().for_each(|group| server.features.attach(Arc::new(group)));
+    *server.files.stored.get_mut() = stored;
+    Ok(server)
+}
+
+/// A server that only works on data. It ignores the state files of the working directory, which may be another's.
+pub fn offline(config: Arc<Config>, registry: Registry, mut platform: Platform) -> Result<Server, String> {
+    let monitor = DiskMonitor::install(&mut platform);
+    build(Control::new(config, Arc::default()), registry, (1, 1), &platform, monitor)
+}
+
+pub(super) fn build(
+    mut control: Control,
+    registry: Registry,
+    (threads, shards): (usize, usize),
+    platform: &Platform,
+    monitor: Arc<DiskMonitor>,
+) -> Result<Server, String> {
+    let (config, has_data) = (control.config.clone(), registry.mode() == Mode::Server);
+    let member = config.cluster.enabled.then(|| ClusterNode::join(&config, platform)).transpose()?;
     (control.loading, control.recovering) = (has_data, has_data);
     if let Some(primary) = config.replication.replicaof.as_ref().filter(|_| has_data) {
         let host = String::from_utf8_lossy(&primary.host).into_owned();
@@ -65,14 +90,13 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     }
     control.cluster = member.as_ref().map(ClusterNode::view);
     let executors = threads + EXECUTORS + usize::from(config.site.name.is_some());
-    let mut server = crate::features::attach(control, shards, &platform, |control| {
+    let mut server = crate::features::attach(control, shards, platform, |control| {
         Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)
     });
-    server.features.attach(Arc::new(shared));
-    server.features.attach(Arc::new(crate::group_port::GroupPort::default()));
+    server.features.attach(Arc::new(group_port::GroupPort::default()));
     server.cluster = member;
     server.files.monitor = monitor;
-    *server.files.stored.get_mut() = stored;
+    group_port::set_listed(&server, config.membership.is_some());
     Ok(server)
 }
 

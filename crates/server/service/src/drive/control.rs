@@ -161,6 +161,7 @@ impl<'s> ServerCron<'s> {
         }
         self.executor.evict_in_background();
         crate::takeover::work(&mut self.executor, &mut self.attempts.takeover);
+        self.attempts.group.work(&mut self.executor, false);
         self.attempts.shared.work(&mut self.executor);
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);

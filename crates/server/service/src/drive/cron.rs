@@ -6,6 +6,7 @@ use node::feature::Event;
 use node::run::{Executor, OwnTask};
 use node::server::counted_memory;
 
+use crate::group::GroupCron;
 use crate::shared::Startup;
 
 /// What lasts from one tick to the next: the tasks' places in the queue for the global lock, and the time.
@@ -16,6 +17,7 @@ pub struct Attempts {
     pub(super) takeover: Attempt,
     pub(super) shutdown: Option<Attempt>,
     pub(super) shared: Startup,
+    pub(super) group: GroupCron,
 }
 
 impl Attempts {
@@ -28,6 +30,7 @@ impl Attempts {
             save: executor.new_attempt(OwnTask::Save),
             shutdown: None,
             shared: Startup::new(executor),
+            group: GroupCron::new(executor),
         }
     }
 }
@@ -39,6 +42,7 @@ pub fn tick(executor: &mut Executor<'_>, attempts: &mut Attempts, now: UnixMilli
     crate::drive::pause::end_if_due(executor, now);
     crate::drive::pause::end_guard_if_due(executor);
     node::replication::watched::tick(executor, now);
+    attempts.group.work(executor, true);
     crate::takeover::tick(executor, &mut attempts.takeover);
     attempts.shared.work(executor);
     node::replication::failover::tick(executor, &mut attempts.failover);

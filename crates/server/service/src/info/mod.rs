@@ -22,6 +22,7 @@ mod debug;
 mod durability;
 mod errorstats;
 pub mod fields;
+mod group;
 mod keyspace;
 mod latencystats;
 mod memory;
@@ -82,6 +83,7 @@ const SECTIONS: &[Section] = &[
     Section { name: "cluster", title: "Cluster", shown: Shown::Default, write: cluster::write },
     Section { name: "aside", title: "Aside", shown: Shown::Default, write: cluster::write_aside },
     Section { name: "durability", title: "Durability", shown: Shown::Default, write: durability::write },
+    Section { name: "group", title: "Group", shown: Shown::Default, write: group::write },
     Section { name: "archive", title: "Archive", shown: Shown::Default, write: archive::write },
     Section { name: "sites", title: "Sites", shown: Shown::Default, write: sites::write },
     Section { name: "search", title: "Search", shown: Shown::Default, write: search::write },
@@ -148,6 +150,7 @@ pub fn page(executor: &mut Executor<'_>, names: Args<'_>) -> String {
 
 fn is_there(server: &Server, section: &Section) -> bool {
     match section.name {
+        "group" => group::is_there(server),
         name if server.is_sentinel() => OF_A_SENTINEL.contains(&name),
         "sentinel" => false,
         "archive" => server.features.get::<::archive::driver::Archive>().is_some(),

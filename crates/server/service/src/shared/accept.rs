@@ -17,6 +17,7 @@ use platform::sockets::Peer;
 use resp::Error;
 use resp::error::config::shared as error;
 
+use super::group_list;
 use super::guards::check_first_change;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
@@ -153,6 +154,9 @@ fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> 
         // The first table replaces the users of every node, so it must derive from those of this one.
         if edited_users.flatten().is_some_and(|theirs| digest(&control.users) != theirs) {
             return Err(error::OTHER_USERS);
+        }
+        if base.is_some_and(|base| base != protocol::RESTORE) {
+            group_list::check_offer(server, &control, &own, &value)?;
         }
         shared.install(executor, value)?;
         // A shared directive may have changed the role.

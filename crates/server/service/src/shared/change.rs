@@ -196,9 +196,11 @@ impl Change {
             Progress { made: Some(now), may_have_applied: true, has_applied: made.is_some(), ..before.clone() };
         let base = protocol::base(base.version, own_users.as_deref());
         let published = agreement::publish(self, &nodes.owners, &value, &base).await;
-        if published.as_ref().is_err_and(|why| why.text() == error::OTHER_USERS.text()) {
+        if let Err(why) = &published
+            && (why.text() == error::OTHER_USERS.text() || resp::error::group::is_refusal(why))
+        {
             *self.progress.lock() = before;
-            return Err(error::OTHER_USERS);
+            return Err(why.clone());
         }
         let note = |why: &Error| self.progress.lock().has_applied |= why.code() == b"UNCONFIRMED";
         let Some(results) = published.inspect_err(note)? else {

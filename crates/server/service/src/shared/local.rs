@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use config::{Update, directives};
 use node::control::Control;
 use node::run::Executor;
-use node::run::admission::asked;
+use node::run::admission::{asked, login};
 use node::run::call::{Call, Done};
 use node::server::LogLevel;
 use resp::Error;
@@ -35,6 +35,12 @@ pub(crate) fn set_local(call: &mut Call<'_, '_>) -> Done {
         return Err(error::not_overridable(name));
     }
     let update = value::set(&control.config, &pairs)?;
+    if update.changed.iter().any(|directive| directive.flags.announces) {
+        login::protect_member(server, &control, call.client)?;
+    }
+    if update.touches("group") {
+        super::group_list::check_override(server, update.config.group.list.as_ref())?;
+    }
     let (lasting, mut overridden) = (control.lasting_config(), control.overridden.clone());
     for directive in &update.changed {
         if directive.same(&lasting, &update.config) {

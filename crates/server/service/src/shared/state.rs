@@ -31,6 +31,8 @@ const CONFLICT: &str = "another primary has an unrelated value without users; ru
 /// The feature. Every server has it, and [`SharedConfig::of`] finds it if it is on.
 pub struct SharedConfig {
     is_on: AtomicBool,
+    /// It was off at the start, and found a file.
+    pub(super) ignores_file: bool,
     state: Mutex<State>,
     pub(super) announcer: Announcer,
 }
@@ -62,6 +64,8 @@ impl SharedConfig {
         let is_on = config.security.shared_config && registry.mode() == Mode::Server;
         let (mut control, mut value) = (Control::new(config.clone(), users.clone()), Value::default());
         let mut receipt = Receipt::default();
+        let ignores_file =
+            !is_on && registry.mode() == Mode::Server && platform.disk.len(Path::new(SHARED.name)).is_some();
         if is_on {
             (value, receipt) = files::read(platform)?;
             let (mut update, users) = value.apply(config, users, registry).map_err(|why| unusable(message(&why)))?;
@@ -69,7 +73,7 @@ impl SharedConfig {
             let _ = platform.host.config_changed(config, &mut update.config, &update.changed);
             let users = users.with_gate(config.security.member_password.is_some());
             control = Control::new(Arc::new(update.config), Arc::new(users));
-        } else if registry.mode() == Mode::Server && platform.disk.len(Path::new(SHARED.name)).is_some() {
+        } else if ignores_file {
             guards::check_off(files::read(platform).map(|(value, _)| value), own, registry)?;
             platform.warning(format!("Shared configuration: {} is ignored without shared-config yes", SHARED.name));
         }
@@ -88,8 +92,21 @@ impl SharedConfig {
             is_current: false,
             trouble: None,
         };
-        let shared = SharedConfig { is_on: is_on.into(), state: Mutex::new(state), announcer: Announcer::default() };
-        Ok((shared, control))
+        let (is_on, state) = (is_on.into(), Mutex::new(state));
+        Ok((SharedConfig { is_on, ignores_file, state, announcer: Announcer::default() }, control))
+    }
+
+    /// Turns it on for a running server, whose users are current. The caller holds the global lock, sets the directive,
+    /// and closes the link to a primary.
+    pub(crate) fn turn_on(server: &Server) {
+        if let Some(shared) = server.features.get::<SharedConfig>().filter(|it| !it.is_on.swap(true, Relaxed)) {
+            shared.state.lock().is_current = true;
+        }
+    }
+
+    /// Whether a value has been written.
+    pub(crate) fn has_file(&self) -> bool {
+        self.state.lock().saved != Version::default()
     }
 
     /// `None` without `shared-config yes`.

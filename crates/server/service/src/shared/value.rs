@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use acl::{DEFAULT_USER, Declared, Misdeclared, PasswordHash, Users};
 use cluster_driver::agreement::Stamp;
 use command::registry::Registry;
+use config::directives::group::GROUP_DEFAULTS;
 use config::{Config, Origin, SetError, Update, directives};
 use node::server::files::Stored;
 use resp::error::config::shared as error;
@@ -89,7 +90,9 @@ impl Value {
         let (users, mut items) = (table(&own.users), self.items());
         items.retain(|item| match (self.settings.get(item), directives::find(item.as_bytes())) {
             (Some(shared), Some(it)) => {
-                let is_stated = own.config.sources.names(item) || !it.same(&own.config, &Config::default());
+                let is_implied = GROUP_DEFAULTS.iter().any(|(name, _)| name == item);
+                let is_stated =
+                    own.config.sources.names(item) || !is_implied && !it.same(&own.config, &Config::default());
                 is_stated && it.show(&own.config) != *shared
             }
             _ => *item == USERS && users != self.users && users != table(&Users::default()),

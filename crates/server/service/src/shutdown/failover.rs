@@ -91,7 +91,7 @@ pub(super) fn step(
         Handover::Telling => tell_successor(executor, progress.offset, attempt),
         Handover::Told { until } if now < until => Outcome::Next(state),
         Handover::AskingSentinels { .. } if is_failing_over || is_replica => Outcome::Next(Handover::BySentinel),
-        Handover::AskingSentinels { until } if now < until.min(deadline) => {
+        Handover::AskingSentinels { until } if now < until.min(deadline) && !candidates(server).is_empty() => {
             hooks::publish(server, executor.counters, authority::hello::HELLO_CHANNEL, authority::hello::STOPPING, 0);
             Outcome::Next(state)
         }

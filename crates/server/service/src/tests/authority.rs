@@ -140,6 +140,7 @@ fn bring_about(node: &mut Node<'_>, reason: Reason) {
             let admin = node.connect();
             assert_eq!(node.say(admin, "CONFIG SET site-peers us=127.0.0.1:1"), "+OK\r\n");
         }
+        Reason::GroupWaiting => observe(node, Evidence::GroupWaiting(true)),
         Reason::LeaseExpired => node.pass_idle(501),
         Reason::AwaitingWitnesses => observe(node, Evidence::Roster(Standing::TakingOver)),
         Reason::CannotCommit(why) => observe(node, Evidence::Roster(Standing::Stalled(why))),
@@ -163,6 +164,7 @@ fn every_reason_of_the_authority_stops_every_way_to_write_and_is_reported() {
         (Reason::StaleData, "", Held),
         (Reason::DiskStalled, "", Held),
         (Reason::SiteRefilling, "site-name eu", Held),
+        (Reason::GroupWaiting, "", Refused(&["LOADING"])),
         (Reason::ClusterRecovering, CLUSTER, DOWN),
         (Reason::ClusterDown, CLUSTER, DOWN),
         (Reason::LeaseExpired, CLUSTER, DOWN),

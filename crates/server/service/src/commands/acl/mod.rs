@@ -103,6 +103,7 @@ fn deluser(call: &mut Call<'_, '_>) -> Done {
 /// Publishes other users.
 fn replace(call: &mut Call<'_, '_>, users: Users) -> Done {
     let control = call.executor.control();
+    crate::group::check_not_embedded(call.executor.server)?;
     shared::check_reserved(&control.config, &control.users, &users)?;
     reconfigure::replace_users(call.executor, Some(call.client), users);
     Ok(())

@@ -1,0 +1,72 @@
+//! The configuration and the users of a member's Sentinel, which follow those of its server.
+//!
+//! Every user keeps its name and passwords, and has only the rights of discovery. `_member` has all. Without a
+//! `member-password` anybody can administer the server, and so everybody has all rights here too.
+
+use acl::{Declared, User, Users};
+use command::registry::Registry;
+use config::Config;
+
+const DISCOVERY: &[&str] = &[
+    "acl|whoami",
+    "client|capa",
+    "client|getname",
+    "client|id",
+    "client|info",
+    "client|setinfo",
+    "client|setname",
+    "command",
+    "info",
+    "ping",
+    "psubscribe",
+    "punsubscribe",
+    "role",
+    "sentinel|ckquorum",
+    "sentinel|get-master-addr-by-name",
+    "sentinel|get-primary-addr-by-name",
+    "sentinel|help",
+    "sentinel|master",
+    "sentinel|masters",
+    "sentinel|myid",
+    "sentinel|primaries",
+    "sentinel|primary",
+    "sentinel|replicas",
+    "sentinel|sentinels",
+    "sentinel|slaves",
+    "subscribe",
+    "unsubscribe",
+];
+
+/// The Sentinel's configuration, from that of its `server`.
+pub(super) fn config(server: &Config) -> Config {
+    let mut config = Config { network: server.network.clone(), tls: server.tls.clone(), ..Config::default() };
+    let port = server.group_sentinel_port().unwrap_or_default();
+    let has_tls = server.tls.replication && server.tls.port != 0;
+    (config.network.port, config.tls.port) = if has_tls { (0, port) } else { (port, 0) };
+    (config.network.unixsocket, config.network.timeout) = (None, 0);
+    config.security.member_password.clone_from(&server.security.member_password);
+    config.general.extended_redis_compatibility = server.general.extended_redis_compatibility;
+    config.general.dir.clone_from(&server.general.dir);
+    config.clients.maxclients = server.clients.maxclients;
+    config.snapshot.save.clear();
+    config
+}
+
+/// The Sentinel's users, in the places of its `present` ones, from the configuration and the `users` of its server.
+pub(super) fn users(present: &Users, server: &Config, users: &Users, registry: &Registry) -> Users {
+    let known = DISCOVERY.iter().filter(|name| registry.by_fullname(name.as_bytes()).is_some());
+    let rights = match server.security.member_password {
+        Some(_) => Vec::from_iter(known.map(|name| format!("+{name}").into_bytes())),
+        None => vec![b"+@all".to_vec()],
+    };
+    let declare = |user: &User| {
+        let flags = [(user.on, "on"), (user.nopass, "nopass"), (true, "allchannels")];
+        let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.as_bytes().to_vec());
+        let passwords = user.passwords().iter().map(|hash| [&b"#"[..], &hash.hex()].concat());
+        Declared { name: user.name.clone(), rules: flags.chain(passwords).chain(rights.iter().cloned()).collect() }
+    };
+    let declared = Vec::from_iter(users.iter().map(declare));
+    let own = present.replaced_by(&declared, node::users::vocabulary(server, registry));
+    let own = node::users::with_member(&own.expect("the rules name known commands and existing users"), server);
+    own.with_gate(users.is_gated()).with_anonymous(!server.group.discovery_login)
+}

@@ -1,0 +1,266 @@
+//! Shares a [`Member`] between the control thread, the threads that bring answers, and its Sentinel.
+//!
+//! ```text
+//!   control thread ── Own ──► decide ──► Decision ──► INFO, the roster's gates, the server's own steps
+//!   other threads ── Answer ──┘   └────► Membership ──► the Sentinel's control thread ── Status ──┐
+//!                                 ▲───────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! The Sentinel uses nothing else of its server, so it goes on while that loads, runs a script or sleeps.
+
+mod file;
+mod logins;
+mod sentinel;
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::sentinel::member::{Membership, Status as SentinelStatus};
+use acl::Users;
+use authority::dataset::fields;
+use command::registry::Registry;
+use config::{Config, Endpoint};
+use node::control::{Control, Role};
+use node::feature::{Event, Feature};
+use node::handle::Handle;
+use parking_lot::Mutex;
+use platform::sockets::{Peer, PeerReply, PeerRequest};
+use platform::{Host, LogLevel};
+
+pub use self::file::{read_former, read_stored, remove_stored};
+pub use self::sentinel::Embedded;
+use crate::{Answer, Decision, Member, Own, Reason, Report, State, Status, Stored};
+
+/// How long a member may be silent.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// A reason is logged once it has lasted so long. Most are over sooner.
+const LOG_AFTER_MS: u64 = 1_000;
+/// The commands that members and their Sentinels send to each other.
+const NEEDED: [&str; 13] = [
+    "auth",
+    "client",
+    "durability",
+    "exec",
+    "failover",
+    "info",
+    "multi",
+    "ping",
+    "psync",
+    "publish",
+    "replconf",
+    "slaveof",
+    "subscribe",
+];
+
+/// The feature. Every server has it, and it is idle without a list.
+pub struct Group {
+    inner: Mutex<Inner>,
+    /// What `group.state` holds. Locked during disk I/O, before `inner`.
+    written: Mutex<Option<Stored>>,
+}
+
+#[derive(Default)]
+struct Inner {
+    member: Member,
+    decision: Decision,
+    report: Option<Report>,
+    /// An answer or a new control value has come since the last decision.
+    has_news: bool,
+    /// The state whose write was requested last, and when a write has failed.
+    requested: Option<Stored>,
+    failed_at: Option<u64>,
+    /// Since when the status has been what it is, and the one that was logged last.
+    status_since: u64,
+    logged: Status,
+    /// What its Sentinel is given, while one is wanted, and what that has answered.
+    membership: Option<Membership>,
+    sentinel: Option<SentinelStatus>,
+    logins: Option<(Arc<Config>, Arc<Users>)>,
+    is_stopping: bool,
+}
+
+/// Fails if a server with these directives, users and commands cannot be a member. The error names the cause.
+pub fn check_member(config: &Config, users: &Users, registry: &Registry) -> Result<(), String> {
+    config.check_member().map_err(|why| why.to_string())?;
+    let default = users.default_user();
+    if config.security.member_password.is_none() && !(default.nopass && default.on && default.is_free()) {
+        return Err("group needs member-password, because the default user has a password or is restricted".to_owned());
+    }
+    let is_renamed = |name: &&str| registry.command(name.as_bytes()) != registry.by_fullname(name.as_bytes());
+    match NEEDED.into_iter().find(is_renamed) {
+        Some(name) => Err(format!("group cannot be combined with rename-command {name}")),
+        None => Ok(()),
+    }
+}
+
+/// The server that this one replicates. A host that no list could name is replaced by one that does not exist.
+pub fn upstream(control: &Control) -> Option<Endpoint> {
+    let Role::Replica { host, port, .. } = &control.role else { return None };
+    let valid = Endpoint::parse(&Endpoint { host: host.clone().into_bytes(), port: *port }.to_string());
+    valid.or(Some(Endpoint { host: b"host.invalid".to_vec(), port: 1 }))
+}
+
+impl Group {
+    /// `written` is what the file holds, and `stored` what it is to hold.
+    pub fn new(stored: Option<Stored>, written: Option<Stored>) -> Group {
+        let mut inner = Inner { has_news: true, requested: written.clone(), ..Inner::default() };
+        inner.member = Member::new(stored);
+        Group { inner: Mutex::new(inner), written: Mutex::new(written) }
+    }
+
+    /// Reads or changes the state machine.
+    pub fn with<R>(&self, step: impl FnOnce(&mut Member) -> R) -> R {
+        step(&mut self.inner.lock().member)
+    }
+
+    /// Whether a decision is due before the next tick.
+    pub fn take_news(&self) -> bool {
+        std::mem::take(&mut self.inner.lock().has_news)
+    }
+
+    /// The last decision, and the report that it was made with.
+    pub fn last(&self) -> (Decision, Option<Report>) {
+        let inner = self.inner.lock();
+        (inner.decision.clone(), inner.report.clone())
+    }
+
+    /// Whether this member may make the first roster.
+    pub fn may_found(&self) -> bool {
+        self.inner.lock().decision.may_found
+    }
+
+    /// False while the directory may be a copy, or its member has been removed. Without witnesses it cannot lead.
+    pub fn accepts_witnesses(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.decision.address.is_some() || inner.member.membership().is_none_or(|stored| stored.address.is_none())
+    }
+
+    /// Whether a Sentinel is to run.
+    pub fn wants_sentinel(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.membership.is_some() && !inner.is_stopping
+    }
+
+    /// `None` while none is running.
+    pub fn sentinel(&self) -> Option<SentinelStatus> {
+        self.inner.lock().sentinel.clone()
+    }
+
+    /// Decides, and passes the result on to the Sentinel, the file and the log. The caller carries out the rest.
+    /// `obstacle` is why this server cannot become a member.
+    pub fn decide(&self, server: &Handle<'_>, control: &Control, own: Own, obstacle: Option<String>) -> Decision {
+        let (now, config) = (server.monotonic_ms(), &control.config);
+        let inner = &mut *self.inner.lock();
+        let mut decision = inner.member.decide(now, &own);
+        let obstacle = obstacle.filter(|_| decision.status.state == State::Unlisted && decision.step.take().is_some());
+        obstacle.iter().for_each(|_| decision.status.note(Reason::BadConfig, []));
+        inner.membership = decision.list.clone().zip(decision.address.clone()).map(|(list, address)| Membership {
+            list,
+            address,
+            down_after_ms: config.group.down_after,
+            password: config.security.member_password.clone(),
+            view: decision.view.clone(),
+            members: decision.members.clone(),
+        });
+        inner.logins = Some((config.clone(), control.users.clone()));
+        inner.report = decision.list.clone().map(|list| Report { list, ..own.report });
+        if inner.decision.status != decision.status {
+            inner.status_since = now;
+        }
+        let has_lasted = decision.status.reason.is_none() || now >= inner.status_since + LOG_AFTER_MS;
+        if has_lasted && inner.logged != decision.status {
+            inner.logged = decision.status.clone();
+            log(server.host, &decision.status, obstacle);
+        }
+        inner.decision = decision.clone();
+        inner.request_write(server);
+        decision
+    }
+
+    /// This server has no list, and is no member.
+    pub fn rest(&self) {
+        let inner = &mut *self.inner.lock();
+        (inner.decision, inner.report, inner.membership, inner.logins) = Default::default();
+    }
+
+    /// Asks the addresses that are due. `peer` says how to connect and log in.
+    pub fn poll(self: &Arc<Self>, now: u64, host: &Arc<dyn Host>, peer: impl Fn(&Endpoint) -> Peer) {
+        let mut inner = self.inner.lock();
+        let Some(list) = inner.decision.list.clone() else { return };
+        let due = inner.member.due(now, &list);
+        drop(inner);
+        for address in due {
+            let mut request = PeerRequest { peer: peer(&address), command: Vec::new(), timeout: TIMEOUT };
+            resp::encode::command(&mut request.command, &["INFO", "group"]);
+            let (group, waker) = (Arc::downgrade(self), Arc::downgrade(host));
+            let done = move |reply| {
+                let Some((group, host)) = group.upgrade().zip(waker.upgrade()) else { return };
+                let mut inner = group.inner.lock();
+                inner.member.answered(&address, answer(reply));
+                inner.has_news = true;
+                drop(inner);
+                host.wake_control();
+            };
+            host.ask(request, Box::new(done));
+        }
+    }
+}
+
+fn answer(reply: PeerReply) -> Answer {
+    const REFUSALS: [&[u8]; 4] = [b"NOAUTH", b"WRONGPASS", b"NOPERM", b"DENIED"];
+    let is_refusal = |text: &[u8]| REFUSALS.iter().any(|code| text.starts_with(code)) || text.ends_with(b"_member");
+    match reply {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Answer::LoginRefused,
+        Ok(resp::Value::Error(text)) if is_refusal(&text) => Answer::LoginRefused,
+        Ok(resp::Value::Bulk(info)) => match fields(&info).find(|(name, _)| *name == b"group_report") {
+            None => Answer::NoGroup,
+            // It is empty for a moment after a start.
+            Some((_, text)) => {
+                let report = str::from_utf8(text).ok().and_then(Report::parse);
+                report.map_or(Answer::Unreachable, |report| Answer::Report(Box::new(report)))
+            }
+        },
+        _ => Answer::Unreachable,
+    }
+}
+
+fn log(host: &dyn Host, status: &Status, obstacle: Option<String>) {
+    let primary = status.primary.as_ref().map(|primary| format!(", and the primary is {primary}")).unwrap_or_default();
+    let state = format!("Group: the state is {}{primary}", status.state.name());
+    let Some(reason) = status.reason else { return host.log(LogLevel::Notice, &state) };
+    let concerned: String = status.concerned.iter().map(|address| format!(" {address}")).collect();
+    let detail = obstacle.map(|why| format!(": {why}")).unwrap_or_default();
+    let level =
+        if status.state == State::Unlisted && detail.is_empty() { LogLevel::Verbose } else { LogLevel::Warning };
+    host.log(level, &format!("{state}. Reason: {}{concerned}. {}{detail}", reason.name(), reason.text()));
+}
+
+impl Feature for Group {
+    fn on_event(&self, server: &Handle<'_>, event: Event<'_>) {
+        match event {
+            Event::ControlChanged { after, .. } => {
+                let inner = &mut *self.inner.lock();
+                if let Some(stored) = &mut inner.member.stored {
+                    stored.upstream = upstream(after);
+                    if stored.password.is_some() {
+                        stored.password.clone_from(&after.config.security.member_password);
+                    }
+                }
+                inner.has_news = true;
+                inner.request_write(server);
+            }
+            Event::Tick => self.inner.lock().request_write(server),
+            Event::WriteFiles => self.write(server),
+            Event::Stopping => self.inner.lock().is_stopping = true,
+            _ => {}
+        }
+    }
+
+    fn unready(&self) -> Option<&'static str> {
+        let inner = self.inner.lock();
+        let is_exempt = inner.member.membership().is_none_or(|stored| stored.is_standalone);
+        let is_ready = is_exempt || matches!(inner.decision.status.state, State::Member | State::Dissolving);
+        (!is_ready).then_some("this member lacks its primary, its in-sync copy or its witness seat; see INFO group")
+    }
+}

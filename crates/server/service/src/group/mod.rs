@@ -1,0 +1,119 @@
+//! A member of a group. Crate `group` decides; this module describes the server to it, and changes the server.
+
+mod open;
+mod own;
+mod steps;
+
+use std::sync::Arc;
+
+use ::group::driver::{Embedded, Group};
+use ::group::{Decision, Step};
+use authority::Evidence;
+use cluster_driver::fanout::peers;
+use config::Config;
+use engine::lease::{Attempt, Taken};
+use node::control::Control;
+use node::run::{Executor, OwnTask};
+use node::server::Server;
+use platform::sockets::Peer;
+use resp::Error;
+
+pub(crate) use self::open::Opening;
+pub(crate) use self::steps::enter;
+use crate::{group_port, reconfigure};
+
+/// Whether the program is to run this server's Sentinel. See [`crate::drive::member_sentinel`].
+pub fn wants_sentinel(server: &Server) -> bool {
+    server.features.get::<Group>().is_some_and(Group::wants_sentinel)
+}
+
+/// Fails on a member's Sentinel, which has no users or end of its own.
+pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
+    server.features.get::<Embedded>().map_or(Ok(()), |_| Err(resp::error::group::MANAGED_SENTINEL))
+}
+
+/// The control thread's part, on a server and on its Sentinel.
+pub(crate) struct GroupCron {
+    attempt: Attempt,
+}
+
+impl GroupCron {
+    pub fn new(executor: &Executor<'_>) -> Self {
+        GroupCron { attempt: executor.new_attempt(OwnTask::Group) }
+    }
+
+    /// Does what is due. Between ticks, that is only what follows from an answer or a new control value.
+    pub fn work(&mut self, executor: &mut Executor<'_>, is_tick: bool) {
+        let server = executor.server;
+        if server.is_sentinel() {
+            return server.features.get::<Embedded>().into_iter().for_each(|it| self.follow_server(executor, it));
+        }
+        let control = executor.present();
+        if control.config.group.list.is_none() && control.config.membership.is_none() {
+            return self.attempt.reset();
+        }
+        let Some(group) = server.features.shared::<Group>() else { return };
+        if !(group.take_news() || is_tick || self.attempt.is_queued()) {
+            return;
+        }
+        let decision = decide(executor, &group);
+        if decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
+            self.attempt.reset();
+        } else if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
+            // A command may have changed the role meanwhile.
+            decide(executor, &group).into_iter().for_each(|decision| steps::apply(executor, &group, decision));
+            executor.lease.release();
+            self.attempt.reset();
+            server.host.wake_control();
+        }
+        let config = executor.control().config.clone();
+        group.poll(server.monotonic_ms(), &server.host, |address| peer(&config, address));
+    }
+
+    fn follow_server(&mut self, executor: &mut Executor<'_>, embedded: &Embedded) {
+        let server = executor.server;
+        if !embedded.group.wants_sentinel() && !server.is_over() {
+            return server.stop(0);
+        }
+        if !embedded.has_new_logins() {
+            self.attempt.reset();
+        } else if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
+            if let Some((config, users)) = embedded.logins(&executor.control().users, &server.registry) {
+                executor.publish_control(|control| *control = control.with_config(Arc::new(config)));
+                reconfigure::replace_users(executor, None, users);
+            }
+            executor.lease.release();
+            self.attempt.reset();
+        }
+    }
+}
+
+/// Decides, and carries out what needs no lock.
+fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
+    let (server, control) = (executor.server, executor.control());
+    let own = own::describe(server, &control, group)?;
+    let is_member = control.config.membership.is_some();
+    let obstacle = (!is_member).then(|| obstacle(server, &control, &control.config)).flatten();
+    let decision = group.decide(&server.handle(), &control, own, obstacle);
+    server.durability.with(|state, _| state.is_retiring = decision.is_excluded);
+    group_port::set_listed(server, is_member && !decision.is_excluded);
+    Some(decision)
+}
+
+fn is_in_effect(executor: &mut Executor<'_>, decision: &Decision) -> bool {
+    let control = executor.control();
+    let step = decision.step.as_ref().filter(|step| !(control.loading && **step == Step::Enter));
+    step.is_none()
+        && !steps::moves(&control.config, decision)
+        && !executor.is_news(Evidence::GroupWaiting(decision.waits))
+}
+
+/// Why a running server cannot become a member with this configuration.
+fn obstacle(server: &Server, control: &Control, config: &Config) -> Option<String> {
+    ::group::driver::check_member(config, &control.users, &server.registry).err()
+}
+
+fn peer(config: &Config, address: &config::Endpoint) -> Peer {
+    let (host, source) = (String::from_utf8_lossy(&address.host).into_owned(), config.network.bind_source_addr.clone());
+    Peer { host, port: address.port, is_upstream: true, source, logins: peers::logins(config) }
+}

@@ -1,0 +1,131 @@
+//! The start of a member: `group.state`, the defaults of a group, and the configurations that cannot work.
+//!
+//! ```text
+//!   files and flags ─► Opening::new: the group's defaults ─► shared.state outranks them ─► Opening::finish: the role
+//! ```
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ::group::Stored;
+use ::group::driver::{self, Group};
+use authority::Evidence;
+use command::registry::Registry;
+use config::Config;
+use config::directives::group::Membership;
+use config::directives::replication::Durability;
+use node::control::Control;
+use platform::Platform;
+use statefile::{GROUP, SHARED};
+
+use super::steps::warn_of_weak_values;
+use crate::shared::Value;
+
+/// What is known before the shared configuration is read. Errors are for the log.
+pub(crate) struct Opening {
+    written: Option<Stored>,
+    /// The files or flags have these directives.
+    has_list: bool,
+    has_password: bool,
+}
+
+fn refuse<T>(why: impl std::fmt::Display) -> Result<T, String> {
+    Err(format!("Group: {why}"))
+}
+
+impl Opening {
+    /// Reads `group.state`, and completes the configuration of the files if the server is or was a member.
+    pub fn new(config: &mut Arc<Config>, platform: &Platform) -> Result<Opening, String> {
+        let (has_list, has_password) = (config.group.list.is_some(), config.security.member_password.is_some());
+        let mut written = driver::read_stored(&*platform.disk)?;
+        let is_rewritten =
+            config.security.shared_config && config.sources.names("appendonly") || config.cluster.enabled;
+        if written.take_if(|stored| stored.is_dissolved && !has_list && is_rewritten).is_some() {
+            driver::remove_stored(&*platform.disk);
+        }
+        if has_list && config.sources.names("durability") && config.replication.durability == Durability::Async {
+            return refuse("group cannot be combined with durability async");
+        }
+        if has_list && config.sources.names("shared-config") && !config.security.shared_config {
+            return refuse("group cannot be combined with shared-config no");
+        }
+        if has_list || written.is_some() {
+            Arc::make_mut(config).apply_group_defaults(&[]);
+        }
+        if let Some(stored) = &written {
+            let config = Arc::make_mut(config);
+            if stored.is_commanded && !stored.is_dissolved && !has_list {
+                config.group.list = Some(stored.list.clone());
+                platform.warning(format!("Group: add this line to the configuration file: group {}", stored.list));
+            }
+            if stored.password.is_some() && !has_password {
+                config.security.member_password.clone_from(&stored.password);
+                platform.warning("Group: add member-password to the configuration file");
+            }
+            if stored.has_shared_state && platform.disk.len(Path::new(SHARED.name)).is_none() {
+                let (group, shared) = (GROUP.name, SHARED.name);
+                return refuse(format!("{group} needs {shared}, which is missing. Copy it from another member"));
+            }
+        }
+        Ok(Opening { written, has_list, has_password })
+    }
+
+    /// Gives the first control value, which has the `shared` configuration, the membership and the stored role.
+    pub fn finish(
+        self,
+        control: &mut Control,
+        shared: &Value,
+        registry: &Registry,
+        platform: &Platform,
+    ) -> Result<Group, String> {
+        let mut stored = self.state(&control.config, shared.items().contains(&"group"), platform)?;
+        let Some(state) = &mut stored else { return Ok(Group::new(None, None)) };
+        state.is_commanded &= !self.has_list;
+        state.password.take_if(|_| self.has_password);
+        let config = Arc::make_mut(&mut control.config);
+        if !state.is_dissolved {
+            driver::check_member(config, &control.users, registry).or_else(refuse)?;
+            if config.replication.replicaof.is_some() {
+                platform.warning("Group: replicaof is ignored, because the members of a group choose their primary");
+            }
+            warn_of_weak_values(&*platform.host, config);
+            let address = state.address.clone().filter(|address| state.list.has(address));
+            config.membership = Some(Membership { address });
+            config.replication.durability =
+                if state.is_standalone { Durability::Async } else { Durability::Replicated };
+            control.authority.observe(0, Evidence::GroupWaiting(!state.is_standalone));
+        }
+        config.replication.replicaof.clone_from(&state.upstream);
+        platform.host.role_changed(state.upstream.is_some());
+        Ok(Group::new(stored, self.written))
+    }
+
+    /// The state to start with. `is_shared`: the list of `config`, or its absence, is from the shared configuration.
+    fn state(&self, config: &Config, is_shared: bool, platform: &Platform) -> Result<Option<Stored>, String> {
+        let file = GROUP.name;
+        Ok(match (self.written.clone(), config.group.list.clone()) {
+            (Some(stored), _) if stored.is_dissolved && (is_shared || !self.has_list) => Some(stored),
+            // The group is being dissolved.
+            (Some(stored), None) if is_shared => Some(stored),
+            (Some(stored), None) => {
+                return refuse(format!(
+                    "{file} shows that this directory is a member's, but the configuration has no line 'group {}'. Add \
+                     it, or run rubellite reset-identity and start with appendonly yes to keep the data outside the group",
+                    stored.list
+                ));
+            }
+            (Some(stored), Some(list)) if !stored.is_dissolved && stored.list.name == list.name => {
+                Some(Stored { list, ..stored })
+            }
+            (Some(stored), Some(list)) if !stored.is_dissolved && stored.lineage.is_some() => {
+                return refuse(format!("{file} belongs to the group {}, not to {}", stored.list.name, list.name));
+            }
+            (None, _) if !self.has_list => None,
+            (_, list) => list.map(|list| {
+                // The data of a copied directory may be replaced by those of the group that they came from.
+                let lineage = driver::read_former(&*platform.disk).and_then(|former| former.lineage);
+                Stored { lineage, ..Stored::new(list) }
+            }),
+        })
+    }
+}

@@ -1,0 +1,77 @@
+//! Describes this server to its state machine.
+
+use ::group::driver::{Group, upstream};
+use ::group::{Holds, KnownRoster, Own, Report, SentinelReport};
+use config::directives::replication::Durability;
+use node::control::{Control, Role};
+use node::server::Server;
+use roster::Standing;
+
+use crate::shared::SharedConfig;
+
+/// `None` without a list.
+pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Option<Own> {
+    let config = &control.config;
+    let shared = SharedConfig::of(server);
+    let (last_list, is_standalone) = group.with(|member| {
+        if let Some(stored) = &mut member.stored {
+            stored.has_shared_state = shared.is_some_and(SharedConfig::has_file);
+        }
+        member.membership().map(|stored| (stored.list.clone(), stored.is_standalone)).unzip()
+    });
+    let list = config.group.list.clone().or(last_list)?;
+    let state = server
+        .durability
+        .with(|state, at| (state.status(at), state.member.is_taking_over(), state.is_switched_off(at.now)));
+    let (status, is_taking_over, is_switched_off) =
+        state.map_or((None, false, false), |(status, is_taking_over, is_off)| (Some(status), is_taking_over, is_off));
+    let roster = status.as_ref().and_then(|status| status.roster.as_ref()).filter(|roster| roster.is_active);
+    let (standing, is_in_sync) = status.as_ref().map_or((Standing::Off, false), |it| (it.standing, it.is_member));
+    let sentinel = group.sentinel();
+    let own_roster = roster.map(KnownRoster::of);
+    let witnessed = sentinel.as_ref().and_then(|it| it.roster.as_ref()).map(KnownRoster::of);
+    let is_newer =
+        |theirs: &KnownRoster| own_roster.is_none_or(|own| own.group == theirs.group && own.rank < theirs.rank);
+    let newer = witnessed.filter(is_newer);
+    let is_named = roster.zip(status.as_ref()).is_some_and(|(roster, status)| roster.primary == status.copy);
+    let leads = !control.is_replica() && is_named && is_in_sync && newer.is_none();
+    let is_linked = matches!(control.role, Role::Replica { online: true, .. });
+    let has_seat = status
+        .iter()
+        .flat_map(|status| &status.witnesses)
+        .any(|(seat, is_up)| *is_up && sentinel.as_ref().is_some_and(|sentinel| seat.name.starts_with(&sentinel.id)));
+    let has_data = server.engine.counts().values().any(|count| count.keys > 0) || !server.functions.codes().is_empty();
+    let version = shared.map_or(0, |shared| shared.value().version.number);
+    let history = server.journal.history();
+    let report = Report {
+        run_id: server.life.run_id.clone(),
+        list,
+        version,
+        is_dissolving: config.group.list.is_none(),
+        is_loading: control.loading,
+        holds: match () {
+            () if has_data || is_standalone == Some(true) => Holds::Data,
+            () if version > 0 => Holds::Settings,
+            () => Holds::Nothing,
+        },
+        offset: server.journal.end().0,
+        history: [history.id].into_iter().chain(history.second.map(|(id, _)| id)).map(|id| id.to_string()).collect(),
+        upstream: upstream(control),
+        is_linked,
+        roster: newer.or(own_roster),
+        leads,
+        is_current: standing == Standing::Leading || is_linked && standing == Standing::Following,
+        sentinel: sentinel.map(|it| SentinelReport { id: it.id, view: it.view, is_watching: it.is_watching }),
+    };
+    let is_stopping = server.life.shutdown.progress().is_some();
+    let is_handing_over = server.replication.with(|state| state.is_failing_over());
+    Some(Own {
+        report,
+        is_busy: control.recovering || is_taking_over || is_handing_over || is_stopping,
+        roster_group: own_roster.map(|roster| roster.group),
+        is_in_sync,
+        has_seat,
+        is_replicated: config.replication.durability == Durability::Replicated,
+        is_switched_off,
+    })
+}

@@ -1,0 +1,66 @@
+//! Checks a new value of `group`, however it is set.
+
+use config::{Config, Endpoint, GroupList};
+use group::driver::{self, Group};
+use node::control::Control;
+use node::server::Server;
+use resp::Error;
+use resp::error::group::refused;
+
+use super::state::SharedConfig;
+use super::value::Value;
+
+const NAME: &str = "group";
+
+/// Fails if a server that is no member cannot become one under the configuration `next`.
+pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> Result<(), Error> {
+    driver::check_member(next, &control.users, &server.registry).map_err(|why| refused(&why))?;
+    if control.loading {
+        return Err(refused("this server is loading its data"));
+    }
+    if server.features.get::<SharedConfig>().is_some_and(|shared| shared.ignores_file) {
+        return Err(refused(
+            "this server ignores a shared.state. Restart it with shared-config yes, or without that file",
+        ));
+    }
+    server.host.check_group_ports(next).map_err(|why| refused(why.as_str()))
+}
+
+/// Fails if the primary must not replace its `own` value by an `offered` one with another list.
+pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offered: &Value) -> Result<(), Error> {
+    let Some(text) = offered.settings.get(NAME).filter(|text| own.settings.get(NAME) != Some(text)) else {
+        return Ok(());
+    };
+    let new = GroupList::parse(&String::from_utf8_lossy(text));
+    let Some(old) = list_of_member(server) else {
+        return new.map_or(Ok(()), |_| check_entry(server, control, &control.config));
+    };
+    check_name(&old, new.as_ref())?;
+    // Before the first roster, any list may replace a wrong one.
+    let has_roster = server.durability.with(|state, _| state.member.roster().is_some()) == Some(true);
+    let Some(address) = control.config.member_address().filter(|_| has_roster) else { return Ok(()) };
+    let is_in_sync = |id| server.durability.with(|state, _| state.member_copy(id)).flatten().is_some();
+    let replicas = server.replication.replicas().into_iter().filter(|replica| is_in_sync(replica.id()));
+    let replicas = replicas.map(|it| Endpoint { host: it.ip().into_bytes(), port: it.announced().port });
+    let in_sync = Vec::from_iter([address.clone()].into_iter().chain(replicas));
+    group::check_change(&old, new.as_ref(), &in_sync).map_err(|why| refused(&why))
+}
+
+/// `CONFIG SETLOCAL` may only give a member other addresses.
+pub(super) fn check_override(server: &Server, new: Option<&GroupList>) -> Result<(), Error> {
+    match (list_of_member(server), new) {
+        (Some(old), Some(new)) => check_name(&old, Some(new)),
+        _ => Err(refused("use CONFIG SET to make or dissolve a group")),
+    }
+}
+
+fn list_of_member(server: &Server) -> Option<GroupList> {
+    server.features.get::<Group>()?.with(|member| member.membership().map(|stored| stored.list.clone()))
+}
+
+fn check_name(old: &GroupList, new: Option<&GroupList>) -> Result<(), Error> {
+    match new.is_none_or(|new| new.name == old.name) {
+        true => Ok(()),
+        false => Err(refused(&format!("its name is {}. Dissolve it to rename it", old.name))),
+    }
+}
