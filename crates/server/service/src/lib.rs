@@ -11,6 +11,8 @@
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
+//! | [`group_port`] | Where the connections of the group port go |
+//! | [`group`] | A member of a group: its start, and the steps that its state machine decides |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
@@ -24,6 +26,8 @@ pub mod commands;
 pub mod defrag;
 pub mod drive;
 pub mod features;
+pub mod group;
+pub mod group_port;
 pub mod info;
 pub mod reconfigure;
 pub mod replica;
