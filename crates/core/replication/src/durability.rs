@@ -23,6 +23,7 @@ use config::directives::replication::{Durability as Mode, DurabilityRecovery};
 use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
+use roster::weaken::{Rule, is_weak};
 use roster::{
     Ack, Claim, Contents, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status,
     Stored, Upstream,
@@ -134,7 +135,7 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
     let recovers = it.durability_recovery == DurabilityRecovery::Automatic;
     let is_electable =
         if config.cluster.enabled { !config.cluster.replica_no_failover } else { it.replica_priority != 0 };
-    let listed = config.group.list.as_ref().filter(|_| config.membership.is_some());
+    let listed = config.group.list.as_ref().filter(|_| config.membership.is_some() && !is_weak(Rule::Found));
     Settings {
         founding_witnesses: listed.map_or(1, |list| list.members.len()),
         is_replicated: it.durability == Mode::Replicated,

@@ -19,6 +19,7 @@
 
 use config::{Endpoint, GroupList};
 use roster::GroupId;
+use roster::weaken::{Rule, is_weak};
 use sentinel::member::View;
 
 use crate::founder::{self, Peer};
@@ -284,7 +285,7 @@ impl Member {
         let peers = self.peers(now, list, (address, &own.report), &mut it.status);
         let sentinel_id = |report: &Report| report.sentinel.as_ref().map(|sentinel| sentinel.id.clone());
         it.members = peers.iter().map(|(address, report)| (Endpoint::clone(address), sentinel_id(report))).collect();
-        let is_complete = peers.len() == list.members.len();
+        let is_complete = peers.len() >= if is_weak(Rule::Found) { list.majority() } else { list.members.len() };
         let with_roster = Vec::from_iter(peers.iter().filter_map(|(address, it)| Some((*address, it.roster?))));
         match with_roster.first() {
             Some((_, first)) if with_roster.iter().any(|(_, roster)| roster.group != first.group) => {

@@ -78,6 +78,8 @@ struct Inner {
     sentinel: Option<SentinelStatus>,
     logins: Option<(Arc<Config>, Arc<Users>)>,
     is_stopping: bool,
+    /// Its Sentinel has found that the directory was rolled back, and the copy has yet to give up its ID.
+    is_rolled_back: bool,
 }
 
 /// Fails if a server with these directives, users and commands cannot be a member. The error names the cause.
@@ -117,6 +119,11 @@ impl Group {
     /// Whether a decision is due before the next tick.
     pub fn take_news(&self) -> bool {
         std::mem::take(&mut self.inner.lock().has_news)
+    }
+
+    /// Whether its Sentinel has found, since the last call, that the directory was rolled back.
+    pub fn take_rollback(&self) -> bool {
+        std::mem::take(&mut self.inner.lock().is_rolled_back)
     }
 
     /// The last decision, and the report that it was made with.

@@ -11,6 +11,7 @@ use node::handle::Handle;
 use parking_lot::Mutex;
 use platform::{Disk, Platform};
 use replication::durability::WitnessFile;
+use roster::Witnesses;
 use sentinel::driver::{Driver, SentinelHost};
 use sentinel::{Environment, Now, Sentinel};
 
@@ -58,9 +59,11 @@ impl Embedded {
         let machine = Sentinel::new(&lines, sentinel::Own::default(), platform.host.entropy(), now, &mut Nothing);
         let (mut machine, witness) = (machine.map_err(|error| error.to_string())?, WitnessFile::beside(file::path()));
         // Beside a new Sentinel, the file is left from an earlier membership.
-        if !lines.is_empty() {
-            machine.restore_witness(witness.load(&*platform.disk, &*platform.host));
-        }
+        let records = match lines.is_empty() {
+            true => Witnesses::new(platform.host.entropy()),
+            false => witness.load(&*platform.disk, &*platform.host),
+        };
+        machine.restore_witness(records.with_stamps());
         let store = group.clone();
         let store = Box::new(move |disk: &dyn Disk, lines: Vec<Vec<u8>>| {
             store.with(|member| {
@@ -94,7 +97,10 @@ impl Embedded {
     pub fn exchange(&self, server: &Handle<'_>) {
         let membership = self.group.inner.lock().membership.clone();
         let status = membership.and_then(|membership| self.host.set_membership(server, &membership));
-        self.group.inner.lock().sentinel = status;
+        let is_rolled_back = self.host.take_rollback();
+        let inner = &mut *self.group.inner.lock();
+        inner.sentinel = status;
+        inner.is_rolled_back |= is_rolled_back;
     }
 }
 

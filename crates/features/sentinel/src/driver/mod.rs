@@ -176,6 +176,11 @@ impl SentinelHost {
         state.machine.member_status()
     }
 
+    /// See [`Sentinel::take_rollback`].
+    pub fn take_rollback(&self) -> bool {
+        self.state.lock().machine.take_rollback()
+    }
+
     /// Gives the machine an event, and does what it wants.
     fn handle(&self, server: &Handle<'_>, event: Event) {
         let mut state = self.state.lock();

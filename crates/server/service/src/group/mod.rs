@@ -91,6 +91,8 @@ impl GroupCron {
 /// Decides, and carries out what needs no lock.
 fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     let (server, control) = (executor.server, executor.control());
+    // While the data are loading there is no copy yet, and the finding is kept.
+    server.durability.with(|state, at| group.take_rollback().then(|| state.member.rolled_back(at.now)));
     let own = own::describe(server, &control, group)?;
     let is_member = control.config.membership.is_some();
     let obstacle = (!is_member).then(|| obstacle(server, &control, &control.config)).flatten();
