@@ -9,7 +9,7 @@
 use std::net::SocketAddr;
 
 use crate::sentinels::NAME;
-use crate::{Access, Cluster, Group, Host, Hosts, Program, Server, tls, words};
+use crate::{Access, Cluster, Group, Host, Hosts, Members, Program, Server, ports, tls, words};
 
 /// The options of a deployment. Each method that starts something returns when that is ready for clients.
 #[derive(Clone)]
@@ -26,6 +26,8 @@ pub struct Builder {
     variables: Vec<(String, String)>,
     access: Access,
     is_durable: bool,
+    /// Directives for the members of a group only.
+    member_config: String,
 }
 
 impl Builder {
@@ -50,6 +52,7 @@ impl Builder {
             variables: Vec::new(),
             access: Access::default(),
             is_durable: false,
+            member_config: String::new(),
         }
     }
 
@@ -91,7 +94,8 @@ impl Builder {
     }
 
     /// How long a server may be silent before the cluster or its Sentinels replace it.
-    pub fn failure_timeout_ms(self, timeout: u32) -> Builder {
+    pub fn failure_timeout_ms(mut self, timeout: u32) -> Builder {
+        self.member_config = format!("group-down-after {timeout}");
         self.config(&format!("cluster-node-timeout {timeout}")).sentinel_config(&format!(
             "sentinel down-after-milliseconds {NAME} {timeout}; sentinel failover-timeout {NAME} 10000"
         ))
@@ -166,6 +170,27 @@ impl Builder {
         group
     }
 
+    /// A group of this many members, all in sync.
+    pub fn members(&self, count: usize) -> Members {
+        let mut members = self.plan_members(count);
+        members.servers.iter_mut().for_each(Server::boot);
+        members.settle();
+        members
+    }
+
+    /// The same without the processes.
+    pub fn plan_members(&self, count: usize) -> Members {
+        let mut members = Members { servers: (0..count).map(|index| self.plan_member(index)).collect() };
+        let list = members.list();
+        members.servers.iter_mut().for_each(|server| server.add_arguments(&["--group", &list]));
+        members
+    }
+
+    /// A server that has the ports of a member, but no `group` line and no process yet.
+    pub fn plan_member(&self, index: usize) -> Server {
+        self.plan_server(index, &self.member_config, Some(ports::claim_member_row(1)))
+    }
+
     /// A cluster of this many shards, each with this many replicas.
     pub fn cluster(&self, shards: usize, replicas: usize) -> Cluster {
         let cluster = Cluster::create(self.nodes(shards * (1 + replicas)), replicas);
@@ -187,8 +212,15 @@ impl Builder {
     }
 
     fn start_server(&self, index: usize, role: &str) -> Server {
+        let mut server = self.plan_server(index, role, None);
+        server.boot();
+        server
+    }
+
+    fn plan_server(&self, index: usize, role: &str, port: Option<u16>) -> Server {
         let program = &self.programs[index % self.programs.len()];
         let config = format!("{}{}{role}\n", self.listening(index), self.config);
+        let config = port.map_or(config.clone(), |port| config.replace("PORT", &port.to_string()));
         let mut server = if self.has_config_file {
             let defaults = lines("save \"\"; enable-debug-command yes; repl-diskless-sync-delay 0");
             Server::prepare_file(program, "server.conf", &(defaults + &config))
@@ -202,13 +234,17 @@ impl Builder {
         };
         self.arguments.iter().for_each(|word| server.add_arguments(&[word]));
         self.variables.iter().for_each(|(name, value)| server.set_variable(name, value));
-        self.boot(index, server, self.access.clone())
+        server.port = port.unwrap_or(server.port);
+        self.place(index, server, self.access.clone())
     }
 
     fn start_sentinel(&self, index: usize, primary: &Server, quorum: usize) -> Server {
         let program = &self.sentinel_programs[index % self.sentinel_programs.len()];
         let config = self.listening(index) + &self.monitor(primary.address(), quorum);
-        self.boot(index, Server::prepare_sentinel(program, &config), Access { login: None, ..self.access })
+        let access = Access { login: None, ..self.access };
+        let mut sentinel = self.place(index, Server::prepare_sentinel(program, &config), access);
+        sentinel.boot();
+        sentinel
     }
 
     fn host(&self, index: usize) -> Option<&Host> {
@@ -220,10 +256,9 @@ impl Builder {
         lines(&self.host(index).map_or("port PORT; bind 127.0.0.1".to_owned(), on_host))
     }
 
-    fn boot(&self, index: usize, mut process: Server, access: Access) -> Server {
+    fn place(&self, index: usize, mut process: Server, access: Access) -> Server {
         self.host(index).into_iter().for_each(|host| process.move_to(host));
         process.access = access;
-        process.boot();
         process
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   Program ──── a directory of binaries: Rubellite, Valkey or Redis
 //!      │
-//!   Builder ──── starts a Group (replicas, Sentinels) or a Cluster, which a Load writes to and checks
+//!   Builder ──── starts a Group (replicas, Sentinels), Members or a Cluster, which a Load writes to and checks
 //!      │
 //!   Server  ──── one process with its own directory and port; its log; kill −9, restart, shell commands
 //!      │ connect            │ through
@@ -39,6 +39,7 @@ pub mod dataset;
 mod hosts;
 pub mod load;
 mod log;
+pub mod members;
 pub mod ports;
 mod program;
 mod proxy;
@@ -57,6 +58,7 @@ pub use builder::Builder;
 pub use cluster::Cluster;
 pub use connection::{Access, Connection, encode};
 pub use hosts::{Fault, Host, Hosts};
+pub use members::Members;
 pub use program::{Program, absent, released};
 pub use proxy::Proxy;
 pub use reply::Reply;

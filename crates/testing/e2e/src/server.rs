@@ -12,7 +12,7 @@ use tempfile::TempDir;
 /// A running server, or one that has ended and may be started again with the same folder, port and arguments.
 pub struct Server {
     program: Program,
-    port: u16,
+    pub(crate) port: u16,
     arguments: Vec<String>,
     pub(crate) access: Access,
     /// Signals that the process ignores from its first moment.
@@ -116,6 +116,14 @@ impl Server {
         let path = server.folder().join(file);
         std::fs::write(&path, text.replace("PORT", &server.port.to_string())).expect("a file in a folder of ours");
         server.arguments = vec![file.to_string()];
+        server
+    }
+
+    /// The same for a member of a group, which needs three ports.
+    pub fn prepare_member_file(file: &str, text: &str) -> Server {
+        let port = ports::claim_member_row(1);
+        let mut server = Server::prepare_file(&Program::ours(), file, &text.replace("PORT", &port.to_string()));
+        server.port = port;
         server
     }
 

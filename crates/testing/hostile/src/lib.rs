@@ -49,6 +49,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "fanout", run: cluster_driver::fanout::hostile::messages },
     Target { name: "filter_chunks", run: data::filter_chunks },
     Target { name: "glob", run: data::glob },
+    Target { name: "group_report", run: texts::group_report },
+    Target { name: "group_state", run: texts::group_state },
     Target { name: "http", run: console::hostile::request },
     Target { name: "hyperloglog", run: data::hyperloglog },
     Target { name: "json_path", run: json::hostile::path },

@@ -42,6 +42,19 @@ pub fn shared_config(bytes: &[u8]) {
     assert!(again.changed.is_empty() && acl::lines(&same) == acl::lines(&users));
 }
 
+/// What a member of a group shows the others.
+pub fn group_report(bytes: &[u8]) {
+    let Some(report) = group::Report::parse(String::from_utf8_lossy(bytes).trim_end()) else { return };
+    assert_eq!(group::Report::parse(&report.to_string()), Some(report));
+}
+
+/// The body of `group.state`.
+pub fn group_state(bytes: &[u8]) {
+    let file = statefile::GROUP.envelope().seal(&format!("{}\n", String::from_utf8_lossy(bytes)));
+    let Ok(stored) = group::Stored::decode(file.as_bytes()) else { return };
+    assert_eq!(group::Stored::decode(stored.encode().as_bytes()).ok(), Some(stored));
+}
+
 /// A server's configuration, which includes nothing.
 pub fn config_file(bytes: &[u8]) {
     let Ok(loaded) = config::load(bytes, config::Mode::Server, &mut Alone) else { return };

@@ -2,7 +2,7 @@
 //!
 //! A heartbeat is a `PING` in the stream. One that carries the roster tells the replicas which reign the stream belongs to.
 
-use authority::{Evidence, Verdict};
+use authority::{Evidence, Reason, Verdict};
 use journal::{Kind, Record, RecordKind};
 use resp::args::Args;
 use resp::encode;
@@ -40,7 +40,10 @@ pub fn update(executor: &mut Executor<'_>) {
         executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
         server.host.log(LogLevel::Notice, "Durability: this server leads its group");
     }
-    if let Verdict::Refuse(reason) = after.on_data() {
+    // A member that waits for its group logs for whom.
+    if let Verdict::Refuse(reason) = after.on_data()
+        && reason != Reason::GroupWaiting
+    {
         let what = if reason.allows_committed_reads() { "writes" } else { "commands on data" };
         server.host.log(LogLevel::Warning, &format!("Durability: {what} are refused: {}", reason.text()));
     }

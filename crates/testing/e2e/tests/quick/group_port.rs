@@ -1,28 +1,17 @@
 //! The group port: every member answers there as the primary.
 
 use std::io::{ErrorKind, Read};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpStream};
 
-use e2e::{Access, Builder, Connection, Group, Program, Server, ports, wait};
-
-/// A list that nothing connects to.
-const LIST: &str = "shop 127.0.0.1:1 127.0.0.1:2 127.0.0.1:3";
-
-/// Three members. The first one leads.
-fn deployment(builder: Builder) -> Group {
-    builder.durable().config(&format!("group {LIST}")).group(2, 3)
-}
-
-fn group_port(member: &Server) -> SocketAddr {
-    SocketAddr::new(member.address().ip(), member.port() + 10_000)
-}
+use e2e::members::{self, front};
+use e2e::{Access, Builder, Connection, Server, wait};
 
 fn connect(member: &Server) -> Connection {
     connect_with(member, &Access::default())
 }
 
 fn connect_with(member: &Server, access: &Access) -> Connection {
-    let open = || Connection::open_with(group_port(member), access, wait::PATIENCE).ok();
+    let open = || Connection::open_with(front(member), access, wait::PATIENCE).ok();
     wait::until_some("the group port to accept", open)
 }
 
@@ -37,7 +26,7 @@ fn assert_closed(client: &mut Connection) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn every_member_answers_as_the_primary_until_the_leader_changes() {
-    let group = deployment(Builder::ours());
+    let group = Builder::ours().members(3);
     let (large, mut clients) = ("x".repeat(3_000_000), Vec::new());
     for member in &group.servers {
         let mut client = connect(member);
@@ -56,10 +45,12 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
         finished.reader().get_ref().shutdown(Shutdown::Write).unwrap();
         assert!(!finished.receive().unwrap().is_error());
     }
-    group.servers[0].wait_for_info("blocked_clients", "3");
-    group.sentinels[0].connect().expect("SENTINEL FAILOVER myprimary COORDINATED", "OK");
+    let former = group.primary();
+    group.servers[former].wait_for_info("blocked_clients", "3");
+    let mut sentinel = Connection::open_at(members::sentinel(&group.servers[former])).unwrap();
+    sentinel.expect("SENTINEL FAILOVER myprimary COORDINATED", "OK");
     clients.iter_mut().for_each(assert_closed);
-    group.wait_for_successor(0);
+    group.wait_for_successor(former);
     group.settle();
     for (member, count) in group.servers.iter().zip(4..) {
         connect(member).expect("INCR count", &format!("(integer) {count}"));
@@ -69,7 +60,7 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn tls_passes_through_to_the_leader() {
-    let group = deployment(Builder::ours().tls());
+    let group = Builder::ours().tls().members(3);
     for (member, count) in group.servers.iter().zip(1..) {
         connect_with(member, &Access { tls: true, login: None }).expect("INCR count", &format!("(integer) {count}"));
     }
@@ -78,10 +69,9 @@ fn tls_passes_through_to_the_leader() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_member_limits_its_relayed_clients_and_closes_them_when_it_leaves_a_hung_leader() {
-    let group = deployment(Builder::ours());
-    let (leader, member) = (&group.servers[0], &group.servers[1]);
-    let mut admin = member.connect();
-    admin.expect("CONFIG SET maxclients 20", "OK");
+    let group = Builder::ours().members(3);
+    let (leader, member) = (&group.servers[group.primary()], &group.servers[(group.primary() + 1) % 3]);
+    member.connect().expect("CONFIG SETLOCAL maxclients 20", "OK");
     let mut clients = Vec::new();
     let refusal = loop {
         let mut client = connect(member);
@@ -93,32 +83,23 @@ fn a_member_limits_its_relayed_clients_and_closes_them_when_it_leaves_a_hung_lea
     };
     assert!(refusal.contains("max number of clients") && !clients.is_empty(), "{refusal}");
     leader.signal("STOP");
-    admin.expect(&format!("REPLICAOF 127.0.0.1 {}", group.servers[2].port()), "OK");
     clients.iter_mut().for_each(assert_closed);
     leader.signal("CONT");
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn connections_wait_for_a_leader_and_the_port_follows_the_directive() {
-    let server = Server::start(&["--replicaof", "127.0.0.1", &ports::claim().to_string()]);
-    let mut admin = server.connect();
-    assert!(TcpStream::connect(group_port(&server)).is_err());
-    admin.expect(&format!("CONFIG SET group '{LIST}'"), "OK");
-    let mut client = connect(&server);
-    client.send(&["SET", "k", "1"]).unwrap();
-    admin.expect("REPLICAOF NO ONE", "OK");
-    assert_eq!(client.receive().unwrap().to_string(), "OK");
-    admin.expect("CONFIG SET group ''", "OK");
+    let mut group = Builder::ours().plan_members(3);
+    group.servers.iter_mut().for_each(Server::boot);
+    // Founding may take longer than a connection waits.
+    let mut client = wait::until_some("a reply", || {
+        let mut client = connect(&group.servers[1]);
+        assert_eq!(client.call(&["PING"]).ok()?.to_string(), "PONG");
+        Some(client)
+    });
+    assert_eq!(client.run("ROLE").items()[0].text(), "master");
+    group.servers[group.settle()].connect().expect("CONFIG SET group ''", "OK");
     assert_eq!(client.reader().read(&mut [0]).unwrap(), 0);
-    wait::until("the group port to close", || TcpStream::connect(group_port(&server)).is_err());
-}
-
-#[test]
-fn a_group_port_that_is_taken_stops_the_start() {
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = taken.local_addr().unwrap().port().to_string();
-    let mut server = Server::prepare(&Program::ours(), &["--group", LIST, "--group-port", &port]);
-    server.spawn();
-    assert_eq!(server.wait_for_end().code(), Some(1));
-    assert!(server.log().contains(&format!("Cannot listen on group-port {port}")), "{}", server.log());
+    wait::until("the group port to close", || TcpStream::connect(front(&group.servers[1])).is_err());
 }

@@ -25,6 +25,7 @@ mod doctor;
 mod durability;
 mod files;
 mod full_server;
+mod group;
 mod group_port;
 mod harness;
 mod help;

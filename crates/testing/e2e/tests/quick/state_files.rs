@@ -17,6 +17,7 @@ struct Deployment {
     server: Server,
     node: Server,
     sentinel: Server,
+    member: Server,
     _archive: Archive,
 }
 
@@ -41,10 +42,14 @@ impl Deployment {
         for name in ["PARTIAL-RESTORE.txt", "nodes-a.conf.damaged", "old.conf.former", "shared.state.replaced"] {
             fs::write(node.file(name), "some text\n").unwrap();
         }
-        let deployment = Deployment { server, node, sentinel, _archive: archive };
+        let mut member = Builder::ours().plan_members(3).servers.remove(0);
+        member.boot();
+        wait::until("a member's Sentinel", || !member.info("group_sentinel_id").is_empty());
+        let deployment = Deployment { server, node, sentinel, member, _archive: archive };
         for file in statefile::ALL {
             let has_it = |it: &&Server| find(&read_all(it.folder()), file).is_some();
-            wait::until(file.name, || [&deployment.server, &deployment.node, &deployment.sentinel].iter().any(has_it));
+            let Deployment { server, node, sentinel, member, .. } = &deployment;
+            wait::until(file.name, || [server, node, sentinel, member].iter().any(has_it));
         }
         deployment
     }
@@ -110,8 +115,8 @@ fn every_state_file_is_deleted_truncated_and_corrupted() {
     if !is_rubellite("state files") {
         return;
     }
-    let Deployment { server, node, sentinel, _archive } = Deployment::start();
-    let mut all = [sentinel, server, node].map(|mut it| {
+    let Deployment { server, node, sentinel, member, _archive } = Deployment::start();
+    let mut all = [sentinel, server, node, member].map(|mut it| {
         let before = (node_id(&it), keys(&it));
         assert!(it.shut_down("").success());
         (read_all(it.folder()), before, it)
@@ -177,7 +182,7 @@ fn a_reset_keeps_the_data_and_gives_up_every_identity() {
     if !is_rubellite("state files") {
         return;
     }
-    let Deployment { server, node, sentinel, _archive } = Deployment::start();
+    let Deployment { server, node, sentinel, _archive, .. } = Deployment::start();
     for mut it in [sentinel, server, node] {
         let (id, data, was_member) = (node_id(&it), keys(&it), it.run("INFO").text().contains("durability_member:1"));
         assert_in_use(it.folder());

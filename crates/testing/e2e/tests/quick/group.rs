@@ -1,0 +1,241 @@
+//! Groups: founding, failover, and the changes that an operator makes.
+
+use std::fs;
+use std::net::TcpListener;
+
+use e2e::members::{self, front};
+use e2e::sentinels::NAME;
+use e2e::{Builder, Connection, Members, Server, ports, wait};
+
+use crate::support::is_rubellite;
+
+const LOGINS: &str = "requirepass first";
+
+fn write(member: &Server, key: &str) {
+    let attempt = || member.connect().call(&["SET", key, "1"]).is_ok_and(|reply| !reply.is_error());
+    wait::until("a write", attempt);
+}
+
+#[track_caller]
+fn assert_has(member: &Server, key: &str) {
+    assert_eq!(member.read(&format!("GET {key}")).to_string(), "\"1\"");
+}
+
+#[track_caller]
+fn assert_refused(client: &mut Connection, line: &str, text: &str) {
+    let reply = client.run(line);
+    assert!(reply.is_error() && reply.to_string().contains(text), "{line}: {reply}");
+}
+
+fn set_list(member: &Server, list: &str) {
+    member.connect().expect(&format!("CONFIG SET group '{list}'"), "OK");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_group_needs_all_to_begin_and_survives_crashes_and_stops() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Builder::ours().shared("between").config(LOGINS).plan_members(3);
+    group.servers[1..].iter_mut().for_each(Server::boot);
+    let absent = group.servers[0].address().to_string();
+    group.servers[1].wait_for_info("group_waiting_for", &absent);
+    group.servers[1].wait_for_log(&format!("unreachable {absent}"));
+    assert_refused(&mut group.servers[1].connect(), "GET key", "LOADING");
+    group.servers[0].boot();
+    for signal in ["KILL", "TERM"] {
+        let former = group.settle();
+        write(&group.servers[former], signal);
+        group.servers[former].signal(signal);
+        assert_eq!(group.servers[former].wait_for_end().success(), signal == "TERM");
+        assert_has(&group.servers[group.wait_for_successor(former)], signal);
+        group.servers[former].boot();
+    }
+    group.settle();
+    group.servers.iter().for_each(|member| member.signal("TERM"));
+    group.servers.iter_mut().for_each(|member| assert!(member.wait_for_end().success()));
+    group.servers.iter_mut().for_each(Server::boot);
+    assert_has(&group.servers[group.settle()], "KILL");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn members_with_host_names_speak_only_tls() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Builder::ours().tls().plan_members(3);
+    let list = group.list().replace("127.0.0.1", "localhost");
+    for member in &mut group.servers {
+        member.add_arguments(&["--group", &list]);
+        member.boot();
+    }
+    let former = group.settle();
+    group.servers[former].kill();
+    let successor = &group.servers[group.wait_for_successor(former)];
+    successor.wait_for_info("group_primary", &format!("localhost:{}", successor.port()));
+    group.servers[former].boot();
+    group.settle();
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_server_grows_into_a_group_which_is_dissolved_again() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let builder = Builder::ours().shared("between").config(LOGINS);
+    let mut old = Builder::ours().password("first").config_file().plan_member(0);
+    old.boot();
+    write(&old, "early");
+    let mut group = Members { servers: vec![builder.plan_member(1), builder.plan_member(2), old] };
+    let list = group.list();
+    group.servers[2].connect().expect("CONFIG SET member-password between", "OK");
+    let taken = TcpListener::bind(front(&group.servers[2])).unwrap();
+    assert_refused(&mut group.servers[2].connect(), &format!("CONFIG SET group '{list}'"), "group-port");
+    ports::release(taken);
+    set_list(&group.servers[2], &list);
+    write(&group.servers[2], "waiting");
+    for member in &mut group.servers[..2] {
+        member.add_arguments(&["--group", &list]);
+        member.boot();
+    }
+    assert_eq!(group.settle(), 2);
+    // Its file has neither the list nor the password.
+    group.servers[2].kill_and_restart();
+    let primary = group.settle();
+    ["early", "waiting"].into_iter().for_each(|key| assert_has(&group.servers[primary], key));
+    assert_eq!(group.servers[2].info("aof_enabled"), "1");
+
+    set_list(&group.servers[primary], "");
+    group.servers.iter().for_each(|member| member.wait_for_info("group_state", ""));
+    write(&group.servers[primary], "late");
+    // The arguments of the others still have the list.
+    let replica = &mut group.servers[(primary + 1) % 2];
+    replica.kill_and_restart();
+    replica.wait_for_sync();
+    wait::until("the write to arrive", || replica.read("EXISTS late").to_string() == "(integer) 1");
+    assert_eq!(replica.info("group_state"), "");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn one_command_replaces_a_member() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let (mut group, mut new) = (Builder::ours().members(3), Builder::ours().plan_member(3));
+    let primary = group.primary();
+    let [leader, kept, old] = [0, 1, 2].map(|offset| &group.servers[(primary + offset) % 3]);
+    write(leader, "key");
+    let without_primary = format!("CONFIG SET group '{}'", members::list(&[kept, old, &new]));
+    assert_refused(&mut leader.connect(), &without_primary, "must contain the primary");
+    assert_refused(&mut leader.connect(), "CONFIG SET durability async", "group");
+    let list = members::list(&[leader, kept, &new]);
+    set_list(leader, &list);
+    old.wait_for_info("group_state", "removed");
+    assert!(old.read("GET key").is_error());
+    for address in [front(old), members::sentinel(old)] {
+        wait::until("its ports to close", || Connection::open_at(address).is_err());
+    }
+    new.add_arguments(&["--group", &list]);
+    new.boot();
+    let _removed = std::mem::replace(&mut group.servers[(primary + 2) % 3], new);
+    assert_has(&group.servers[group.settle()], "key");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_backup_founds_a_group_unless_another_member_has_data_too() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let source = Builder::ours().server();
+    write(&source, "saved");
+    source.connect().expect("SAVE", "OK");
+    let mut group = Builder::ours().plan_members(3);
+    for member in &group.servers[1..] {
+        fs::copy(source.file("dump.rdb"), member.file("dump.rdb")).unwrap();
+    }
+    group.servers.iter_mut().for_each(Server::boot);
+    group.servers[0].wait_for_info("group_reason", "several-with-data");
+    group.servers[1].kill();
+    fs::remove_dir_all(group.servers[1].folder()).and_then(|()| fs::create_dir(group.servers[1].folder())).unwrap();
+    group.servers[1].boot();
+    assert_eq!(group.settle(), 2);
+    assert_has(&group.servers[2], "saved");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_sentinel_deployment_becomes_a_group_host_by_host() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    for builder in [Builder::ours(), Builder::ours().durable()] {
+        let mut group = Members { servers: (0..3).map(|index| builder.plan_member(index)).collect() };
+        group.servers.iter_mut().for_each(Server::boot);
+        let [first, second, primary] = &group.servers[..] else { unreachable!() };
+        [first, second].into_iter().for_each(|replica| replica.follow(primary.port()));
+        let sentinels = [(); 3].map(|()| builder.sentinel_of(primary, 2));
+        write(primary, "key");
+        if !primary.info("durability_state").is_empty() && primary.info("durability_state") != "off" {
+            primary.wait_for_info("durability_witnesses_up", "3");
+        }
+        for (sentinel, member) in sentinels.into_iter().zip(&group.servers) {
+            drop(sentinel);
+            set_list(member, &group.list());
+            wait::until("its Sentinel", || !member.info("group_sentinel_id").is_empty());
+            write(primary, "key");
+        }
+        assert_has(&group.servers[group.settle()], "key");
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_sentinel_port_is_for_discovery_and_follows_the_logins() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let group = Builder::ours().shared("between").config(LOGINS).members(3);
+    let (primary, discover) = (&group.servers[group.primary()], format!("SENTINEL GET-MASTER-ADDR-BY-NAME {NAME}"));
+    let connect = || Connection::open_at(members::sentinel(primary)).unwrap();
+    let mut client = connect();
+    assert_eq!(client.run(&discover).items()[1].text(), primary.port().to_string());
+    assert_refused(&mut client, &format!("SENTINEL FAILOVER {NAME}"), "NOPERM");
+    client.expect("AUTH _member between", "OK");
+    assert_refused(&mut client, &format!("SENTINEL REMOVE {NAME}"), "group");
+
+    primary.connect().expect("CONFIG SET group-discovery-login yes", "OK");
+    primary.connect().expect("ACL SETUSER app on >secret", "OK");
+    wait::until("a login to be required", || connect().run(&discover).is_error());
+    let mut client = connect();
+    wait::until("the new user", || !client.run("AUTH app secret").is_error());
+    assert!(!client.run(&discover).is_error());
+}
+
+#[test]
+fn a_member_that_cannot_work_does_not_start() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let refusal = |mut member: Server, arguments: &[&str]| {
+        member.add_arguments(arguments);
+        member.spawn();
+        assert_eq!(member.wait_for_end().code(), Some(1));
+        member.log()
+    };
+    let plan = || Builder::ours().plan_members(3).servers.remove(0);
+    for (name, value) in [("cluster-enabled", "yes"), ("replicaof", "127.0.0.1 1"), ("durability", "async")] {
+        let log = refusal(plan(), &[&format!("--{name}"), value]);
+        assert!(log.contains(name), "{log}");
+    }
+    for port_of in [front, members::sentinel] {
+        let member = plan();
+        let taken = TcpListener::bind(port_of(&member)).unwrap();
+        let log = refusal(member, &[]);
+        assert!(log.contains(&format!("port {} ", taken.local_addr().unwrap().port())), "{log}");
+    }
+}
