@@ -1,1 +1,203 @@
+//! The decisions of one member, from the answers of the addresses `a:1`, `b:1` and `c:1`.
 
+use config::{Endpoint, GroupList};
+use roster::GroupId;
+use sentinel::member::View;
+
+use crate::*;
+
+fn at(host: &str) -> Endpoint {
+    Endpoint { host: host.into(), port: 1 }
+}
+
+fn list(hosts: &str) -> GroupList {
+    GroupList { name: "shop".into(), members: hosts.split(' ').map(at).collect() }
+}
+
+/// An empty primary without a roster. The host is one hexadecimal digit.
+fn blank(host: &str) -> Report {
+    Report {
+        run_id: host.repeat(40),
+        list: list("a b c"),
+        version: 0,
+        is_dissolving: false,
+        is_loading: false,
+        holds: Holds::Nothing,
+        offset: 0,
+        history: vec![host.repeat(40)],
+        upstream: None,
+        is_linked: false,
+        roster: None,
+        leads: false,
+        is_current: false,
+        sentinel: Some(SentinelReport { id: host.repeat(40), view: None, is_watching: false }),
+    }
+}
+
+fn with_data(host: &str) -> Report {
+    Report { holds: Holds::Data, ..blank(host) }
+}
+
+/// It and its Sentinel are attached to `primary`.
+fn attached(host: &str, primary: &str) -> Report {
+    let view = Some(View { primary: at(primary), epoch: 0 });
+    let sentinel = Some(SentinelReport { id: host.repeat(40), view, is_watching: true });
+    let upstream = (host != primary).then(|| at(primary));
+    Report { is_linked: upstream.is_some(), upstream, sentinel, history: vec![primary.repeat(40)], ..blank(host) }
+}
+
+/// A member of the roster with this version, which `primary` leads.
+fn serving(host: &str, primary: &str, version: u64) -> Report {
+    let roster = Some(KnownRoster { group: GroupId::named(b"shop"), rank: (1, version) });
+    Report { roster, holds: Holds::Data, leads: host == primary, is_current: true, ..attached(host, primary) }
+}
+
+fn own(report: &Report) -> Own {
+    Own {
+        report: report.clone(),
+        is_busy: false,
+        roster_group: report.roster.map(|roster| roster.group),
+        is_in_sync: report.roster.is_some(),
+        has_seat: report.roster.is_some(),
+        is_replicated: true,
+        is_switched_off: false,
+    }
+}
+
+fn started(address: Option<&str>) -> Member {
+    Member::new(Some(Stored { address: address.map(at), ..Stored::new(list("a b c")) }))
+}
+
+/// Polls until newer lists are known too. Each report answers at the host of its run ID, and other hosts are down.
+fn decide(member: &mut Member, own: &Own, others: &[Report]) -> Decision {
+    let mut decision = Decision::default();
+    for now in [0, 1_000, 2_000] {
+        for address in member.due(now, &own.report.list) {
+            let report = others.iter().chain([&own.report]).find(|it| it.run_id.as_bytes().starts_with(&address.host));
+            member.answered(&address, report.map_or(Answer::Unreachable, |it| Answer::Report(Box::new(it.clone()))));
+        }
+        decision = member.decide(now, own);
+    }
+    decision
+}
+
+/// The decision of a new member with the first report.
+fn first(reports: &[Report]) -> Decision {
+    decide(&mut started(None), &own(&reports[0]), &reports[1..])
+}
+
+#[track_caller]
+fn assert_waits(it: Decision, reason: Reason, hosts: &[&str]) {
+    assert_eq!((it.status.reason, it.status.concerned), (Some(reason), hosts.iter().copied().map(at).collect()));
+    assert!(it.waits && !it.may_found && it.step.is_none(), "{:?}", it.step);
+}
+
+#[test]
+fn founding_waits_for_every_member_and_says_for_which() {
+    assert_waits(first(&[blank("a"), blank("b")]), Reason::Unreachable, &["c"]);
+    let differing = Report { list: list("a c d"), ..blank("c") };
+    assert_waits(first(&[blank("a"), blank("b"), differing]), Reason::ListsDiffer, &["c"]);
+    let loading = Report { is_loading: true, ..blank("c") };
+    assert_waits(first(&[blank("b"), blank("a"), loading]), Reason::Loading, &["c"]);
+    assert_waits(first(&[blank("a"), with_data("b"), with_data("c")]), Reason::SeveralWithData, &["b", "c"]);
+    assert_waits(first(&[blank("d"), blank("a"), blank("b"), blank("c")]), Reason::NotListed, &[]);
+}
+
+#[test]
+fn the_founder_has_the_data_or_else_the_lowest_address() {
+    assert_eq!(first(&[blank("c"), blank("a"), blank("b")]).step, Some(Step::Follow(at("a"))));
+    assert_eq!(first(&[blank("a"), with_data("b"), blank("c")]).step, Some(Step::Follow(at("b"))));
+    // The first founder has lost its disk.
+    let copy = Report { holds: Holds::Data, ..attached("b", "a") };
+    assert_eq!(first(&[copy, blank("a"), blank("c")]).step, Some(Step::Promote));
+}
+
+#[test]
+fn the_first_roster_needs_every_replica_and_sentinel() {
+    assert!(!first(&[attached("a", "a"), attached("b", "a"), blank("c")]).may_found);
+    let decision = first(&[attached("a", "a"), attached("b", "a"), attached("c", "a")]);
+    assert!(decision.may_found && decision.waits);
+}
+
+#[test]
+fn wiped_members_found_nothing_beside_a_roster() {
+    let survivor = Report { is_current: false, is_linked: false, ..serving("c", "a", 3) };
+    assert_waits(first(&[blank("a"), blank("b"), survivor]), Reason::NoPrimary, &[]);
+    let joining = first(&[blank("a"), serving("b", "b", 3)]);
+    assert_eq!((joining.step, joining.status.state), (Some(Step::Follow(at("b"))), State::Joining));
+}
+
+#[test]
+fn only_the_leader_of_the_newest_roster_is_followed() {
+    assert_eq!(first(&[serving("a", "a", 3), serving("b", "b", 4)]).step, Some(Step::Follow(at("b"))));
+    assert_eq!(first(&[serving("b", "b", 4), serving("a", "a", 3)]).step, None);
+    assert_eq!(first(&[blank("c"), serving("a", "a", 3), serving("b", "c", 4)]).step, None);
+    let busy = Own { is_busy: true, ..own(&serving("a", "a", 3)) };
+    assert_eq!(decide(&mut started(None), &busy, &[serving("b", "b", 4)]).step, None);
+}
+
+#[test]
+fn foreign_data_are_not_replaced() {
+    assert_waits(first(&[with_data("a"), serving("b", "b", 3), serving("c", "b", 3)]), Reason::OtherData, &["a"]);
+}
+
+#[test]
+fn a_copied_directory_takes_no_part() {
+    let it = decide(&mut started(Some("b")), &own(&serving("c", "a", 3)), &[serving("a", "a", 3)]);
+    assert_eq!((it.status.reason, it.address, it.step), (Some(Reason::CopiedDirectory), None, Some(Step::Detach)));
+    assert!(it.is_excluded && it.waits);
+}
+
+#[test]
+fn a_member_that_was_away_learns_of_its_removal() {
+    let leader = Report { list: list("a b d"), version: 1, ..serving("a", "a", 4) };
+    let it = decide(&mut started(Some("c")), &own(&serving("c", "b", 3)), &[leader]);
+    assert_eq!((it.status.state, it.address, it.waits), (State::Removed, None, true));
+}
+
+#[test]
+fn a_lone_server_serves_on_and_becomes_durable_with_its_copies() {
+    let mut member = Member::default();
+    member.enter(Stored { is_standalone: true, ..Stored::new(list("a b c")) });
+    let alone = Own { is_replicated: false, ..own(&Report { holds: Holds::Data, ..attached("c", "c") }) };
+    let it = decide(&mut member, &alone, &[]);
+    assert_eq!((it.waits, it.step), (false, None));
+    let it = decide(&mut Member::new(member.stored), &alone, &[attached("a", "c"), attached("b", "c")]);
+    assert_eq!((it.waits, it.step), (false, Some(Step::SetReplicated(true))));
+}
+
+#[test]
+fn the_roster_is_closed_once_all_are_dissolving() {
+    let dissolving = |host| Report { is_dissolving: true, ..serving(host, "a", 3) };
+    assert_eq!(first(&[dissolving("a"), dissolving("b"), serving("c", "a", 3)]).step, None);
+    assert_eq!(first(&["a", "b", "c"].map(dissolving)).step, Some(Step::SetReplicated(false)));
+    assert_eq!(first(&[Report { roster: None, ..dissolving("b") }]).step, Some(Step::Leave));
+}
+
+#[test]
+fn a_change_keeps_the_primary_and_both_majorities() {
+    let check = |old, new: Option<&str>, in_sync| {
+        check_change(&list(old), new.map(list).as_ref(), &list(in_sync).members).err().unwrap_or_default()
+    };
+    assert_eq!(check("a b c", Some("a b d"), "a b"), "");
+    assert_eq!(check("a b c", Some("a b c d e"), "a b c"), "");
+    assert!(check("a b c", Some("b c d"), "a b c").contains("the primary"));
+    assert!(check("a b c", Some("a d e"), "a b c").contains("Add fewer"));
+    assert!(check("a b c d e", Some("a b f"), "a b c d e").contains("Remove fewer"));
+    assert!(check("a b c", None, "a b").contains("c:1 is not in sync"));
+}
+
+#[test]
+fn reports_and_files_are_read_as_written() {
+    for report in [blank("a"), serving("b", "a", 3)] {
+        assert_eq!(Report::parse(&format!("{report},future=1")), Some(report));
+    }
+    let stored = Stored {
+        upstream: Endpoint::parse("[::1]:6379"),
+        password: Some(b"a \"b\"\n\xff".to_vec()),
+        sentinel: vec!["sentinel current-epoch 1".to_owned()],
+        ..Stored::new(list("a b c"))
+    };
+    assert!(Stored::decode(stored.encode().replace("6379", "6378").as_bytes()).is_err());
+    assert_eq!(Stored::decode(stored.encode().as_bytes()).ok(), Some(stored));
+}

@@ -6,5 +6,6 @@ mod election;
 mod failover;
 mod groups;
 mod identity;
+mod member;
 mod planned;
 mod universe;

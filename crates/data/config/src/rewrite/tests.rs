@@ -23,6 +23,21 @@ fn write(old: &str, config: &Config, generated: &[Generated]) -> String {
     String::from_utf8(rewrite(old.as_bytes(), config, generated, Mode::Server, false)).unwrap()
 }
 
+#[test]
+fn a_members_given_values_outrank_the_defaults_of_a_group_and_survive_a_rewrite() {
+    let as_member = |text: &str| {
+        let mut config = Config { membership: Some(Default::default()), ..read(text) };
+        config.apply_group_defaults(&[]);
+        config
+    };
+    let old = "group shop a:1 b:1 c:1\nappendfsync everysec\n";
+    let config = as_member(old);
+    assert_eq!(config.weaker_than_group_defaults(), ["appendfsync"]);
+    let config = set(&config, &[(b"appendonly", b"no")], Origin::default()).unwrap().config;
+    let rewritten = as_member(&write(old, &config.for_file(), &[]));
+    assert_eq!(rewritten.weaker_than_group_defaults(), ["appendonly", "appendfsync"]);
+}
+
 /// The old file, and what valkey-server 9.1 made of it; new lines apart, whose order is ours.
 #[test]
 fn a_file_is_rewritten_as_the_peer_does() {

@@ -417,6 +417,12 @@ impl Universe {
         self.execute(node, &mut out);
     }
 
+    pub fn set_membership(&mut self, node: usize, membership: &sentinel::member::Membership) {
+        let (now, mut out) = (self.time(), Outbox::new());
+        self.nodes[node].machine.as_mut().expect("it runs").set_membership(now, membership, &mut out);
+        self.execute(node, &mut out);
+    }
+
     /// Does what a machine wants, in order. False if a save failed.
     fn execute(&mut self, node: usize, out: &mut Outbox) -> bool {
         let mut all_saved = true;

@@ -228,7 +228,7 @@ fn a_member_that_cannot_work_does_not_start() {
         member.log()
     };
     let plan = || Builder::ours().plan_members(3).servers.remove(0);
-    for (name, value) in [("cluster-enabled", "yes"), ("replicaof", "127.0.0.1 1"), ("durability", "async")] {
+    for (name, value) in [("cluster-enabled", "yes"), ("shared-config", "no"), ("durability", "async")] {
         let log = refusal(plan(), &[&format!("--{name}"), value]);
         assert!(log.contains(name), "{log}");
     }

@@ -1,0 +1,62 @@
+//! Member mode: a Sentinel that its server configures.
+
+use config::{Endpoint, GroupList};
+use sentinel::member::{Membership, View};
+
+use crate::universe::{Universe, server_at};
+
+fn at(number: u8) -> Endpoint {
+    Endpoint::parse(&format!("10.0.0.{number}:6379")).unwrap()
+}
+
+/// The membership of the first of these servers.
+fn membership(numbers: &[u8], primary: u8) -> Membership {
+    Membership {
+        list: GroupList { name: "shop".to_owned(), members: numbers.iter().copied().map(at).collect() },
+        address: at(numbers[0]),
+        down_after_ms: 2_000,
+        password: None,
+        view: Some(View { primary: at(primary), epoch: 0 }),
+        members: numbers.iter().map(|number| (at(*number), None)).collect(),
+    }
+}
+
+fn started() -> Universe {
+    let mut universe = Universe::new(1, "", 1).with_servers(2);
+    universe.start_all();
+    universe.set_membership(0, &membership(&[1, 2, 3], 1));
+    universe.run(3_000);
+    universe
+}
+
+#[test]
+fn the_quorum_and_the_timeout_follow_the_membership() {
+    let mut universe = started();
+    let settings = |it: &mut Universe| ["quorum", "down-after-milliseconds"].map(|name| it.field(0, "shop", name));
+    assert_eq!(settings(&mut universe), ["2", "2000"].map(|it| Some(it.to_owned())));
+    universe.set_membership(0, &Membership { down_after_ms: 700, ..membership(&[1, 2, 3, 4, 5], 1) });
+    assert_eq!(settings(&mut universe), ["3", "700"].map(|it| Some(it.to_owned())));
+}
+
+#[test]
+fn before_the_first_roster_only_its_server_changes_the_primary() {
+    let mut universe = started();
+    assert!(matches!(universe.sentinel(0, "FAILOVER shop"), resp::Value::Error(_)));
+    universe.server(3).primary = Some(server_at(2));
+    universe.run(60_000);
+    universe.kill(1);
+    universe.run(60_000);
+    assert!(universe.servers.values().all(|server| server.orders.is_empty()), "{}", universe.story());
+    universe.set_membership(0, &membership(&[1, 2, 3], 2));
+    assert_eq!(universe.primary_of(0, "shop").as_deref(), Some("10.0.0.2"));
+}
+
+#[test]
+fn only_an_unlisted_server_is_forgotten_when_it_is_down() {
+    let mut universe = started();
+    [2, 3].into_iter().for_each(|number| universe.kill(number));
+    universe.set_membership(0, &membership(&[1, 2, 4], 1));
+    universe.run(10_000);
+    let is_known = [2, 3].map(|number| universe.replica_field(0, "shop", &at(number).to_string(), "flags").is_some());
+    assert_eq!(is_known, [true, false], "{}", universe.story());
+}
