@@ -48,7 +48,8 @@ impl WitnessLease {
         let Some(MinimalReign { roster, since, timeout_ms }) = minimal else { return };
         let term = self.term.get_or_insert_with(|| Term {
             reign: roster.reign,
-            admits_from: since + u64::from(roster.timeout_ms),
+            // A group's very first roster has no predecessor.
+            admits_from: since + if roster.rank() == (1, 1) { 0 } else { u64::from(roster.timeout_ms) },
             timeout_ms,
             rank: roster.rank(),
             answers: BTreeMap::new(),
@@ -152,6 +153,12 @@ mod tests {
         }
         lease.follow(5_500, None);
         assert_eq!(lease.deadline(), 0, "a successor could drop this server from a larger roster");
+    }
+
+    #[test]
+    fn only_a_founder_admits_newcomers_at_once() {
+        let rosters = [roster(1), roster(2), Roster { generation: 2, ..roster(1) }];
+        assert_eq!(rosters.map(|roster| leading(&roster).admits_newcomers(100)), [true, false, false]);
     }
 
     #[test]

@@ -167,6 +167,7 @@ impl Sentinel {
             return false;
         }
         let wait = group.failover_timeout.saturating_mul(2);
+        let wait = if self.member.is_some() { crate::member::RETRY_MS } else { wait };
         let wait = if self.has_lost_candidate(id) { wait.min(self.periods.election) } else { wait };
         let has_found = group.failover.lacked && self.now - group.failover.state_since > FIND_AGAIN;
         // A primary that has just returned makes its replicas fit again a moment before its SDOWN ends.

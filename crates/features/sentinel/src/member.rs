@@ -23,6 +23,8 @@ use crate::text::text;
 
 const TILT_MS: Ms = 3_000;
 const FAILOVER_TIMEOUT_MS: Ms = 10_000;
+/// How long a vote or a failed attempt delays the next one.
+pub(crate) const RETRY_MS: Ms = 5_000;
 /// With an election, this is about as long as the crashed primary's lease.
 const DEAD_GRACE_MS: Ms = 400;
 /// How often the instances are compared with the list.
