@@ -102,6 +102,7 @@ fn a_server_grows_into_a_group_which_is_dissolved_again() {
         member.boot();
     }
     assert_eq!(group.settle(), 2);
+    group.servers[2].set_member_password("between");
     // Its file has neither the list nor the password.
     group.servers[2].kill_and_restart();
     let primary = group.settle();

@@ -71,7 +71,7 @@ fn tls_passes_through_to_the_leader() {
 fn a_member_limits_its_relayed_clients_and_closes_them_when_it_leaves_a_hung_leader() {
     let group = Builder::ours().members(3);
     let (leader, member) = (&group.servers[group.primary()], &group.servers[(group.primary() + 1) % 3]);
-    member.connect().expect("CONFIG SETLOCAL maxclients 20", "OK");
+    member.connect().expect("CONFIG SET maxclients 20", "OK");
     let mut clients = Vec::new();
     let refusal = loop {
         let mut client = connect(member);
