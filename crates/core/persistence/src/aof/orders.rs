@@ -72,6 +72,16 @@ impl Aof {
         self.post(Order::Restart(Start::at_end(&self.journal)));
     }
 
+    /// Like [`Aof::restart`], with the restart of the journal. A flush between the two would look for the old history in the
+    /// new journal, and take its absence for a loss. It waits for the disk.
+    pub fn restart_with(&self, restart_journal: impl FnOnce()) {
+        let _no_flush = self.is_on().then(|| self.lock());
+        restart_journal();
+        if self.is_on() {
+            self.restart();
+        }
+    }
+
     /// A rewrite starts at the journal's end, and so does a new increment. Returns where the new base is to be written. Needs the
     /// global lock.
     pub fn begin_rewrite(&self, config: &Config) -> PathBuf {

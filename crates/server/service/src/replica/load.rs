@@ -115,7 +115,7 @@ impl Applier<'_> {
         self.retire_old_data();
         let told = staged.install(&mut self.executor);
         let db = DbIndex(told.stream_db.unwrap_or(0));
-        server.journal.restart(History::new(load.id), load.offset, Some(db));
+        server.persistence.aof.restart_with(|| server.journal.restart(History::new(load.id), load.offset, Some(db)));
         server.replication.with(|state| state.snapshot_installed());
         server.replication.take_local_writes();
         server.replication.set_keepalive_bytes(0);
@@ -142,10 +142,9 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Restarts the AOF with the new data, and returns the name of its base if that is the received snapshot.
+    /// Gives the restarted AOF a base, and returns its name if that is the received snapshot.
     fn restart_log(&mut self, received: Option<(Received, Header)>) -> Option<PathBuf> {
         let (server, control) = (self.server, self.executor.control());
-        server.persistence.aof.restart();
         server.persistence.aof.record_position();
         server.persistence.aof.catch_up();
         server.persistence.cancel(&[Kind::Rewrite]);
