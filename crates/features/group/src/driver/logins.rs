@@ -52,10 +52,10 @@ pub(super) fn config(server: &Config) -> Config {
     config
 }
 
-/// The Sentinel's users, in the places of its `present` ones, from the configuration and the `users` of its server.
-pub(super) fn users(present: &Users, server: &Config, users: &Users, registry: &Registry) -> Users {
+/// The Sentinel's users, in the places of its `present` ones, from the `config` and the `users` of its server.
+pub(super) fn users(present: &Users, config: &Config, users: &Users, registry: &Registry) -> Users {
     let known = DISCOVERY.iter().filter(|name| registry.by_fullname(name.as_bytes()).is_some());
-    let rights = match server.security.member_password {
+    let rights = match config.security.member_password {
         Some(_) => Vec::from_iter(known.map(|name| format!("+{name}").into_bytes())),
         None => vec![b"+@all".to_vec()],
     };
@@ -66,7 +66,7 @@ pub(super) fn users(present: &Users, server: &Config, users: &Users, registry: &
         Declared { name: user.name.clone(), rules: flags.chain(passwords).chain(rights.iter().cloned()).collect() }
     };
     let declared = Vec::from_iter(users.iter().map(declare));
-    let own = present.replaced_by(&declared, node::users::vocabulary(server, registry));
-    let own = node::users::with_member(&own.expect("the rules name known commands and existing users"), server);
-    own.with_gate(users.is_gated()).with_anonymous(!server.group.discovery_login)
+    let own = present.replaced_by(&declared, node::users::vocabulary(config, registry));
+    let own = node::users::with_member(&own.expect("the rules name known commands and existing users"), config);
+    own.with_gate(users.is_gated()).with_anonymous(!config.group.discovery_login)
 }

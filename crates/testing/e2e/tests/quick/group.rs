@@ -228,6 +228,9 @@ fn a_member_that_cannot_work_does_not_start() {
         assert_eq!(member.wait_for_end().code(), Some(1));
         member.log()
     };
+    let two = Server::prepare_member_file("server.conf", "port PORT\ngroup shop 127.0.0.1:PORT localhost:PORT\n");
+    let log = refusal(two, &[]);
+    assert!(log.contains("group shop"), "{log}");
     let plan = || Builder::ours().plan_members(3).servers.remove(0);
     for (name, value) in [("cluster-enabled", "yes"), ("shared-config", "no"), ("durability", "async")] {
         let log = refusal(plan(), &[&format!("--{name}"), value]);
