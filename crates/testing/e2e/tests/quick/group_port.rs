@@ -1,0 +1,105 @@
+//! The group port: every member answers there as the primary.
+
+use std::io::{ErrorKind, Read};
+use std::net::{Shutdown, TcpStream};
+
+use e2e::members::{self, front};
+use e2e::{Access, Builder, Connection, Server, wait};
+
+fn connect(member: &Server) -> Connection {
+    connect_with(member, &Access::default())
+}
+
+fn connect_with(member: &Server, access: &Access) -> Connection {
+    let open = || Connection::open_with(front(member), access, wait::PATIENCE).ok();
+    wait::until_some("the group port to accept", open)
+}
+
+#[track_caller]
+fn assert_closed(client: &mut Connection) {
+    match client.receive() {
+        Ok(reply) => panic!("a reply instead of the end of the connection: {reply}"),
+        Err(error) => assert!(!matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{error}"),
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn every_member_answers_as_the_primary_until_the_leader_changes() {
+    let group = Builder::ours().members(3);
+    let (large, mut clients) = ("x".repeat(3_000_000), Vec::new());
+    for member in &group.servers {
+        let mut client = connect(member);
+        assert_eq!(client.run("ROLE").items()[0].text(), "master");
+        assert_eq!(client.call(&["SET", "large", &large]).unwrap().to_string(), "OK");
+        assert!(client.run("GET large").text() == large);
+        assert!(client.run("SHUTDOWN").to_string().contains("not allowed on the group port"));
+        let own_address = format!(" addr={} ", client.reader().get_ref().local_addr().unwrap());
+        assert_eq!(client.run("CLIENT INFO").text().contains(&own_address), member.info("role") == "master");
+
+        let (mut blocked, mut subscribed, mut finished) = (connect(member), connect(member), connect(member));
+        blocked.send(&["BLPOP", "jobs", "0"]).unwrap();
+        subscribed.run("SUBSCRIBE news");
+        clients.extend([client, blocked, subscribed]);
+        finished.send(&["INCR", "count"]).unwrap();
+        finished.reader().get_ref().shutdown(Shutdown::Write).unwrap();
+        assert!(!finished.receive().unwrap().is_error());
+    }
+    let former = group.primary();
+    group.servers[former].wait_for_info("blocked_clients", "3");
+    let mut sentinel = Connection::open_at(members::sentinel(&group.servers[former])).unwrap();
+    sentinel.expect("SENTINEL FAILOVER myprimary COORDINATED", "OK");
+    clients.iter_mut().for_each(assert_closed);
+    group.wait_for_successor(former);
+    group.settle();
+    for (member, count) in group.servers.iter().zip(4..) {
+        connect(member).expect("INCR count", &format!("(integer) {count}"));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn tls_passes_through_to_the_leader() {
+    let group = Builder::ours().tls().members(3);
+    for (member, count) in group.servers.iter().zip(1..) {
+        connect_with(member, &Access { tls: true, login: None }).expect("INCR count", &format!("(integer) {count}"));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_limits_its_relayed_clients_and_closes_them_when_it_leaves_a_hung_leader() {
+    let group = Builder::ours().members(3);
+    let (leader, member) = (&group.servers[group.primary()], &group.servers[(group.primary() + 1) % 3]);
+    member.connect().expect("CONFIG SET maxclients 20", "OK");
+    let mut clients = Vec::new();
+    let refusal = loop {
+        let mut client = connect(member);
+        match client.run("PING") {
+            reply if reply.is_error() => break reply.to_string(),
+            _ => clients.push(client),
+        }
+        assert!(clients.len() < 20);
+    };
+    assert!(refusal.contains("max number of clients") && !clients.is_empty(), "{refusal}");
+    leader.signal("STOP");
+    clients.iter_mut().for_each(assert_closed);
+    leader.signal("CONT");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn connections_wait_for_a_leader_and_the_port_follows_the_directive() {
+    let mut group = Builder::ours().plan_members(3);
+    group.servers.iter_mut().for_each(Server::boot);
+    // Founding may take longer than a connection waits.
+    let mut client = wait::until_some("a reply", || {
+        let mut client = connect(&group.servers[1]);
+        assert_eq!(client.call(&["PING"]).ok()?.to_string(), "PONG");
+        Some(client)
+    });
+    assert_eq!(client.run("ROLE").items()[0].text(), "master");
+    group.servers[group.settle()].connect().expect("CONFIG SET group ''", "OK");
+    assert_eq!(client.reader().read(&mut [0]).unwrap(), 0);
+    wait::until("the group port to close", || TcpStream::connect(front(&group.servers[1])).is_err());
+}
