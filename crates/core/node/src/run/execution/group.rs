@@ -320,9 +320,11 @@ impl Admitted {
     }
 }
 
-/// Client flags that need no work between two commands.
+/// Client flags that need no work between two commands. A client of the group port is checked with the first one, and
+/// the control value does not change before the last.
 const HANDLED_FLAGS: u32 = Flag::Unix as u32
     | Flag::Tls as u32
+    | Flag::GroupPort as u32
     | Flag::PubSub as u32
     | Flag::NoEvict as u32
     | Flag::NoTouch as u32
@@ -344,4 +346,23 @@ fn is_ordinary(client: &Client) -> bool {
         && client.request.progress().is_none()
         && !client.request.attempt.is_queued()
         && client.info.flags.load(Ordering::Relaxed) & !HANDLED_FLAGS == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use session::ClientInfo;
+
+    use super::*;
+
+    #[test]
+    fn pipelines_are_batched_on_every_kind_of_port() {
+        let is_batched = |flag| {
+            let client = Client::new(Arc::new(ClientInfo::new(1, 0, -1, 0)), true);
+            client.info.set(flag, true);
+            is_ordinary(&client)
+        };
+        assert_eq!([Flag::Unix, Flag::Tls, Flag::GroupPort, Flag::Surplus].map(is_batched), [true, true, true, false]);
+    }
 }
