@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use structures::trim::Trim;
 
-use crate::ClientInfo;
+use crate::{ClientInfo, Flag};
 
 /// Which limit a client counts against. The rules are in `node::run::reserve`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -27,6 +27,10 @@ pub enum Place {
     Disconnected,
 }
 
+/// An IP address, and whether the client uses the group port. The clients that a member relays have that member's
+/// address, and must not use up the connections of its replication link and its Sentinel.
+type Source = (IpAddr, bool);
+
 /// The info of all connected clients.
 #[derive(Default)]
 pub struct ClientRegistry {
@@ -36,7 +40,7 @@ pub struct ClientRegistry {
 #[derive(Default)]
 struct Connected {
     infos: HashMap<u64, Arc<ClientInfo>>,
-    addresses: HashMap<IpAddr, usize>,
+    addresses: HashMap<Source, usize>,
     users: HashMap<Vec<u8>, usize>,
     /// The ids of the clients in each place but the regular one.
     places: HashMap<Place, BTreeSet<u64>>,
@@ -60,8 +64,8 @@ impl Connected {
             self.places.entry(place).or_default().insert(info.id);
         }
         if place != Place::Disconnected {
-            if let Some(address) = address(&info) {
-                *self.addresses.entry(address).or_default() += 1;
+            if let Some(source) = source(&info) {
+                *self.addresses.entry(source).or_default() += 1;
             }
             *self.users.entry(info.texts.lock().user.clone()).or_default() += 1;
         }
@@ -75,8 +79,8 @@ impl Connected {
             ids.remove(&id);
         }
         if place != Place::Disconnected {
-            if let Some(address) = address(&info) {
-                one_less(&mut self.addresses, &address);
+            if let Some(source) = source(&info) {
+                one_less(&mut self.addresses, &source);
             }
             one_less(&mut self.users, &info.texts.lock().user);
         }
@@ -141,9 +145,9 @@ impl ClientRegistry {
         connected.places.get(&place).into_iter().flatten().filter_map(|id| connected.infos.get(id).cloned()).collect()
     }
 
-    /// How many clients come from an address.
-    pub fn from_address(&self, address: IpAddr) -> usize {
-        self.connected.lock().addresses.get(&address.to_canonical()).copied().unwrap_or(0)
+    /// How many clients come from the address of this one. Those of the group port are counted separately.
+    pub fn with_address_of(&self, info: &ClientInfo) -> usize {
+        source(info).and_then(|source| self.connected.lock().addresses.get(&source).copied()).unwrap_or(0)
     }
 
     /// How many clients are a user.
@@ -174,8 +178,8 @@ impl ClientRegistry {
     }
 }
 
-fn address(info: &ClientInfo) -> Option<IpAddr> {
-    info.addr.map(|address| address.ip().to_canonical())
+fn source(info: &ClientInfo) -> Option<Source> {
+    info.addr.map(|address| (address.ip().to_canonical(), info.is(Flag::GroupPort)))
 }
 
 /// Whom nobody is any more takes no room.
@@ -204,8 +208,7 @@ mod tests {
             info
         };
         let (one, two) = (add(1, "10.0.0.1:1"), add(2, "[::ffff:10.0.0.1]:2"));
-        let home = "10.0.0.1".parse().expect("an address");
-        let counts = || (infos.from_address(home), infos.of_user(b"default"), infos.of_user(b"app"));
+        let counts = || (infos.with_address_of(&one), infos.of_user(b"default"), infos.of_user(b"app"));
         assert_eq!(counts(), (2, 2, 0));
         infos.become_user(&one, b"app");
         infos.become_user(&one, b"app");

@@ -97,3 +97,24 @@ fn a_client_of_the_group_port_has_no_local_privileges() {
     let (surplus, local) = (connect(&mut node), node.connect());
     assert!(node.is_closing(surplus) && !node.is_closing(local));
 }
+
+#[test]
+fn relayed_clients_leave_room_for_the_links_of_their_member() {
+    let mut node = leader("maxclients-per-address 1\nprotected-mode no");
+    let mut is_admitted = |flags: &[Flag]| {
+        let client = node.connect_with(0, "10.0.0.2:5000", flags);
+        node.heard(client).is_empty()
+    };
+    assert!(is_admitted(&[Flag::GroupPort]));
+    assert!(!is_admitted(&[Flag::GroupPort]));
+    assert!(is_admitted(&[]));
+    assert!(!is_admitted(&[]));
+}
+
+#[test]
+fn protected_mode_admits_no_remote_client_of_the_group_port() {
+    let mut node = leader("");
+    let (remote, local) = (node.connect_with(0, "10.0.0.2:5000", &[Flag::GroupPort]), connect(&mut node));
+    assert!(node.heard(remote).starts_with("-DENIED"));
+    assert_eq!(node.say(local, "PING"), "+PONG\r\n");
+}

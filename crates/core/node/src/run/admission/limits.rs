@@ -64,9 +64,11 @@ pub fn admit(server: &Server, control: &Control, info: &Arc<ClientInfo>) -> Resu
 }
 
 fn refusal_of_address(server: &Server, control: &Control, info: &ClientInfo) -> Option<Error> {
-    let address = info.addr.filter(|_| !info.is_local())?;
+    if info.is_local() {
+        return None;
+    }
     let most = control.config.clients.per_address as usize;
-    if most > 0 && server.clients.connected.from_address(address.ip()) >= most {
+    if most > 0 && server.clients.connected.with_address_of(info) >= most {
         return Some(error::client::MAX_CLIENTS_OF_ADDRESS);
     }
     // A member on this host has applied protected mode to the clients that it relays.
