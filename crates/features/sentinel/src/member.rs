@@ -1,5 +1,5 @@
-//! Member mode: the Sentinel inside a member of a group. Its server gives it a [`Membership`] in place of a configuration
-//! file, and reads its [`Status`].
+//! Member mode: the Sentinel inside a member of a group. Its server gives it a [`Membership`] in place of a
+//! configuration file, and reads its [`Status`].
 //!
 //! | | In this mode |
 //! |---|---|
@@ -72,7 +72,8 @@ pub(crate) struct Member {
     next_review: Ms,
 }
 
-fn field<'a>(server: &'a Instance, wanted: &[u8]) -> Option<&'a [u8]> {
+/// A field of the server's last `INFO`.
+pub(crate) fn field<'a>(server: &'a Instance, wanted: &[u8]) -> Option<&'a [u8]> {
     fields(server.info.as_deref()?).find(|(name, _)| *name == wanted).map(|(_, value)| value)
 }
 

@@ -15,10 +15,10 @@
 
 use crate::address::Addr;
 use crate::event::Outbox;
-use crate::info::fields;
 use crate::instance::{HandOver, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
+use crate::member::field;
 use crate::text::text;
 
 impl Sentinel {
@@ -132,11 +132,7 @@ impl Sentinel {
 
     /// The member of a group keeps its role in a state file.
     fn rewrite(&self, id: InstanceId) -> Option<Vec<Vec<u8>>> {
-        let is_member = self
-            .instance(id)
-            .info
-            .as_deref()
-            .is_some_and(|info| fields(info).any(|(name, value)| name == b"group_state" && value != b"unlisted"));
+        let is_member = field(self.instance(id), b"group_state").is_some_and(|state| state != b"unlisted");
         (!is_member).then(|| vec![self.renamed(id, "CONFIG"), b"REWRITE".to_vec()])
     }
 

@@ -52,7 +52,7 @@ pub trait Driver: Send + Sync {
     fn wake(&self);
 }
 
-/// Keeps the `sentinel` lines of a member's Sentinel, which has no configuration file. They are durable when it returns.
+/// Saves the `sentinel` lines of a member's Sentinel, which has no configuration file. Returns once they are durable.
 pub type LineStore = Box<dyn Fn(&dyn Disk, Vec<Vec<u8>>) -> Result<(), String> + Send + Sync>;
 
 /// The time as the state machine takes it.

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use resp::error::client::{MAX_CLIENTS, PROTECTED_MODE};
 use runtime::accept::{Acceptor, Detour, Transport};
 use runtime::dial::{Dial, Source};
-use runtime::listen::{self, TcpOptions};
+use runtime::listen::{self, Listener, TcpOptions};
 use runtime::reactor::Incoming;
 use runtime::relay::{Relay, RelayWaker, Target};
 use runtime::{crash, errno, log};
@@ -58,21 +58,6 @@ impl Mailbox {
     }
 }
 
-/// The directives that the listeners depend on.
-#[derive(PartialEq)]
-struct Listening {
-    bind: Vec<String>,
-    port: Option<u16>,
-    has_tls: bool,
-}
-
-impl Listening {
-    fn of(config: &Config) -> Self {
-        let bind = config.network.bind.iter().map(|address| String::from_utf8_lossy(address).into_owned()).collect();
-        Listening { bind, port: config.group_port(), has_tls: config.tls.replication && config.tls.port != 0 }
-    }
-}
-
 /// See the head of this file.
 pub struct GroupPortThread<'a> {
     server: &'static Server,
@@ -80,7 +65,7 @@ pub struct GroupPortThread<'a> {
     mailbox: Arc<Mailbox>,
     events: Receiver<Event>,
     route: Route,
-    listening: Option<Listening>,
+    is_listening: bool,
     transport: Transport,
     waiting: VecDeque<Incoming>,
     relay: Option<Relay>,
@@ -90,6 +75,19 @@ pub struct GroupPortThread<'a> {
     failed_probes: u32,
     cannot_listen: Complaint,
     cannot_connect: Complaint,
+}
+
+/// Opens one of a member's further ports, at the addresses of `bind`.
+pub fn bind(config: &Config, port: u16) -> Result<Vec<Listener>, String> {
+    let addresses = Vec::from_iter(config.network.bind.iter().map(|it| String::from_utf8_lossy(it).into_owned()));
+    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
+    listen::tcp(&addresses, port, &options).map(|(listeners, _)| listeners).map_err(|it| it.warnings.join(". "))
+}
+
+/// Those ports speak TLS if the links between the members do.
+pub fn transport(config: &Config) -> Transport {
+    let has_tls = config.tls.replication && config.tls.port != 0;
+    if has_tls { Transport::Tls(keys().clients.clone()) } else { Transport::Plain }
 }
 
 /// Listens if the server has a group. `None`, with the reason in the log, if that fails.
@@ -102,7 +100,7 @@ pub fn open<'a>(server: &'static Server, acceptor: &'a Acceptor) -> Option<Group
         mailbox: mailbox.clone(),
         events,
         route: Route::default(),
-        listening: None,
+        is_listening: false,
         transport: Transport::Plain,
         waiting: VecDeque::new(),
         relay: None,
@@ -135,7 +133,7 @@ impl GroupPortThread<'_> {
     }
 
     fn turn(&mut self) -> io::Result<()> {
-        let timeout = (self.route.action != Action::Closed && self.listening.is_none()).then_some(LISTEN_RETRY);
+        let timeout = (self.route.action != Action::Closed && !self.is_listening).then_some(LISTEN_RETRY);
         let (mut has_news, mut first) = (timeout.is_some(), None);
         if let Some(relay) = &mut self.relay {
             let (before, report) = (relay.clients(), relay.turn(timeout)?);
@@ -223,21 +221,22 @@ impl GroupPortThread<'_> {
         self.forget_target();
     }
 
-    /// Opens, moves or closes the listeners.
+    /// Opens or closes the listeners. A member cannot change the directives that they depend on.
     fn listen(&mut self) -> Result<(), String> {
-        let (server, config) = (self.server, self.server.control.load().config.clone());
-        let wanted = (self.route.action != Action::Closed).then(|| Listening::of(&config));
-        if wanted == self.listening {
+        let is_wanted = self.route.action != Action::Closed;
+        if is_wanted == self.is_listening {
             return Ok(());
         }
         self.acceptor.close(NAME);
-        self.listening = None;
-        let Some(wanted) = wanted else { return Ok(()) };
-        let port = wanted.port.ok_or("group-port must be set, because the server's port plus 10000 is above 65535")?;
+        self.is_listening = false;
+        if !is_wanted {
+            return Ok(());
+        }
+        let (server, config) = (self.server, self.server.control.load().config.clone());
+        let port = config.group_port().ok_or("group-port would be above 65535")?;
         let failed = |why: String| format!("Cannot listen on group-port {port}. {why}");
-        let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-        let (listeners, _) = listen::tcp(&wanted.bind, port, &options).map_err(|it| failed(it.warnings.join(". ")))?;
-        self.transport = if wanted.has_tls { Transport::Tls(keys().clients.clone()) } else { Transport::Plain };
+        let listeners = bind(&config, port).map_err(failed)?;
+        self.transport = transport(&config);
         let mailbox = self.mailbox.clone();
         let detour: Detour = Arc::new(move |client| {
             if group_port::serves_here(server) {
@@ -249,7 +248,7 @@ impl GroupPortThread<'_> {
         self.acceptor
             .open_with(NAME, listeners, &self.transport, Some(&detour))
             .map_err(|e| failed(errno::text(&e)))?;
-        self.listening = Some(wanted);
+        self.is_listening = true;
         server.relieve(&self.cannot_listen, &format!("Listening on group-port {port}"));
         Ok(())
     }

@@ -14,16 +14,15 @@ use config::{Config, Reason};
 use log_text::Complaint;
 use node::server::Server;
 use platform::Platform;
-use runtime::accept::{Acceptor, Transport};
-use runtime::listen::{self, Listener, TcpOptions};
+use runtime::accept::Acceptor;
+use runtime::listen::Listener;
 use runtime::{Reactor, crash, errno, log, trace};
 use service::drive::{disk, member_sentinel};
 
 use super::control::{self, Duty};
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
-use super::tls::keys;
-use super::{sentinel, thread};
+use super::{group_port, sentinel, thread};
 
 /// The least time between two starts.
 const RETRY: Duration = Duration::from_secs(1);
@@ -76,11 +75,7 @@ pub fn check_ports(config: &Config) -> Result<(), Reason> {
 }
 
 fn bind(config: &Config, name: &str, port: u16) -> Result<Vec<Listener>, String> {
-    let bind = Vec::from_iter(config.network.bind.iter().map(|it| String::from_utf8_lossy(it).into_owned()));
-    let options = TcpOptions { backlog: config.network.tcp_backlog as i32, mark: config.network.socket_mark_id };
-    let failed =
-        |warnings: Vec<String>| format!("the {name} {port} of this group member is not free. {}", warnings.join(". "));
-    listen::tcp(&bind, port, &options).map(|(listeners, _)| listeners).map_err(|refused| failed(refused.warnings))
+    group_port::bind(config, port).map_err(|why| format!("the {name} {port} of this group member is not free. {why}"))
 }
 
 fn prepare_thread() {
@@ -109,8 +104,7 @@ fn serve(server: &Server, listeners: Vec<Listener>, control: &mut Reactor, mut w
     let (config, pool) = (server.startup_config.clone(), thread::pool(server)?);
     let watch = server.features.get::<SentinelHost>().expect("a Sentinel has its state machine");
     let acceptor = Acceptor::start(pool.inboxes(), config.network.tcp_keepalive)?;
-    let transport = if config.tls.port == 0 { Transport::Plain } else { Transport::Tls(keys().clients.clone()) };
-    acceptor.open_as("sentinel", listeners, &transport)?;
+    acceptor.open_as("sentinel", listeners, &group_port::transport(&config))?;
     std::thread::scope(|scope| {
         let pool = &pool;
         let mut started = (0..pool.threads())

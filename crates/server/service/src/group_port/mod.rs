@@ -6,11 +6,10 @@
 mod router;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cluster_driver::fanout::peers;
-use config::Config;
 use log_text::Complaint;
 use node::control::{Control, Role};
 use node::feature::{Event, Feature};
@@ -31,8 +30,6 @@ struct State {
     router: Router,
     route: Route,
     is_unlisted: bool,
-    /// The configuration at the last update. The listener depends on it.
-    config: Weak<Config>,
     /// Why the last question has failed.
     failure: Option<String>,
 }
@@ -66,12 +63,12 @@ impl Feature for GroupPort {
     }
 }
 
-/// `watcher` is called, on any thread, when the route or the configuration has changed, and when the server stops.
+/// `watcher` is called, on any thread, when the route has changed and when the server stops.
 pub fn watch(server: &Server, watcher: impl Fn() + Send + Sync + 'static) {
     GroupPort::of(server).watcher.get_or_init(|| Box::new(watcher));
 }
 
-/// A server that is not in its group's list has no group port. It is taken to be listed until this says otherwise.
+/// Only a member that is in its group's list has a group port.
 pub fn set_listed(server: &Server, is_listed: bool) {
     let was_unlisted = std::mem::replace(&mut GroupPort::of(server).state.lock().is_unlisted, !is_listed);
     if was_unlisted == is_listed {
@@ -131,17 +128,15 @@ pub fn route(server: &Server) -> Route {
         let text = format!("Group: closing the group port, after {} seconds without a leader{why}", WAIT_MS / 1000);
         server.complain(&port.closed, &text);
     }
-    let config = Arc::downgrade(&control.config);
-    let is_reconfigured = !std::mem::replace(&mut state.config, config).ptr_eq(&state.config);
     drop(state);
-    if route != before && route.action == Action::Serve {
-        // Commands may have waited for more than the authority.
-        server.recheck();
-    }
-    if route != before && is_open {
-        server.relieve(&port.closed, "Group: reopening the group port");
-    }
-    if route != before || is_reconfigured {
+    if route != before {
+        if route.action == Action::Serve {
+            // Commands may have waited for the shared users, which is no change of the authority.
+            server.recheck();
+        }
+        if is_open {
+            server.relieve(&port.closed, "Group: reopening the group port");
+        }
         port.notify();
     }
     if let Some(question) = question {
