@@ -20,20 +20,17 @@ use runtime::{ConnInfo, Reactor, Waker, clock, log, signals};
 use sentinel::driver::SentinelHost;
 use service::drive::control::ServerCron;
 
-use super::member_sentinel::Supervisor;
+use super::member_sentinel::{Descriptors, Supervisor};
 use super::pulse::Pulse;
 use super::tls::keys;
 use crate::links::{Cause, Driver, LinkLoop, Route};
-
-/// The descriptors of a member's Sentinel: its loops, and its links to and from six other members.
-const SENTINEL_DESCRIPTORS: usize = 64;
 
 /// What a control thread does for its process.
 pub enum Duty {
     /// It takes the signals, and runs the Sentinel of a group's member.
     Process(Supervisor),
-    /// Nothing: it belongs to that Sentinel.
-    Embedded,
+    /// It belongs to that Sentinel, which shares the process's descriptors.
+    Embedded(Arc<Descriptors>),
 }
 
 struct ControlThread<'s> {
@@ -121,8 +118,12 @@ impl ControlThread<'_> {
     fn reserve_descriptors(&mut self) {
         let nodes = self.cron.executor.control().cluster.as_ref().map_or(0, |view| view.nodes().len());
         let monitored = self.server.features.get::<SentinelHost>().map_or(0, SentinelHost::link_count);
-        let embedded = self.cron.executor.present().config.membership.as_ref().map_or(0, |_| SENTINEL_DESCRIPTORS);
-        self.server.clients.set_descriptors(self.acceptor.reserve_descriptors(2 * (nodes + monitored) + embedded));
+        let (links, is_member) = (2 * (nodes + monitored), self.cron.executor.present().config.membership.is_some());
+        self.server.clients.set_descriptors(match &self.duty {
+            Duty::Process(it) if is_member => self.acceptor.reserve_descriptors(links + it.descriptors.of_sentinel()),
+            Duty::Process(_) => self.acceptor.reserve_descriptors(links),
+            Duty::Embedded(it) => self.acceptor.reserve_descriptors(links).min(it.for_clients_of(self.server)),
+        });
         stats::add(&self.cron.executor.counters.rejected_connections, self.acceptor.take_refused());
     }
 }

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{Builder, JoinHandle, Scope};
 use std::time::{Duration, Instant};
 
@@ -12,11 +13,12 @@ use ::sentinel::driver::SentinelHost;
 use command::registry::{Mode, Registry};
 use config::{Config, Reason};
 use log_text::Complaint;
+use node::run::admission::group_port::spare_descriptors;
 use node::server::Server;
 use platform::Platform;
 use runtime::accept::Acceptor;
 use runtime::listen::Listener;
-use runtime::{Reactor, crash, errno, log, trace};
+use runtime::{Reactor, crash, errno, log, rlimit, trace};
 use service::drive::{disk, member_sentinel};
 
 use super::control::{self, Duty};
@@ -27,16 +29,45 @@ use super::{group_port, sentinel, thread};
 /// The least time between two starts.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// A Sentinel's loops, and its links to and from six other members.
+const OWN_DESCRIPTORS: usize = 64;
+/// It has room for so many clients even if its server has used up the descriptors.
+const LEAST_CLIENTS: usize = 16;
+
+/// Divides the limit of open files between a member and its Sentinel. Each must see that it is full before the process
+/// is, or it has no reserve for the other members.
+pub struct Descriptors {
+    member: &'static Server,
+    sentinel_clients: AtomicUsize,
+}
+
+impl Descriptors {
+    /// How many the member has to leave.
+    pub fn of_sentinel(&self) -> usize {
+        OWN_DESCRIPTORS + self.sentinel_clients.load(Ordering::Relaxed)
+    }
+
+    /// How many the Sentinel's clients may have: at most half of all, because they need no login. Records their number.
+    pub fn for_clients_of(&self, sentinel: &Server) -> usize {
+        let (clients, half) = (sentinel.clients.connected.len(), rlimit::open_files() / 2);
+        self.sentinel_clients.store(clients, Ordering::Relaxed);
+        let available = clients.saturating_add(spare_descriptors(self.member));
+        available.min(usize::try_from(half).unwrap_or(usize::MAX)).max(LEAST_CLIENTS)
+    }
+}
+
 /// Runs the Sentinel of a server for as long as it is a member. Dropping it waits for the Sentinel's end.
 pub struct Supervisor {
     member: &'static Server,
+    pub descriptors: Arc<Descriptors>,
     last: Option<(JoinHandle<()>, Instant)>,
     failure: Arc<Complaint>,
 }
 
 impl Supervisor {
     pub fn new(member: &'static Server) -> Self {
-        Supervisor { member, last: None, failure: Arc::default() }
+        let descriptors = Arc::new(Descriptors { member, sentinel_clients: AtomicUsize::new(0) });
+        Supervisor { member, descriptors, last: None, failure: Arc::default() }
     }
 
     /// Starts the Sentinel if it is wanted and not running.
@@ -45,10 +76,12 @@ impl Supervisor {
         if self.last.as_ref().is_some_and(is_running) || !service::group::wants_sentinel(self.member) {
             return;
         }
-        let (member, failure) = (self.member, self.failure.clone());
+        let (member, descriptors, failure) = (self.member, self.descriptors.clone(), self.failure.clone());
         let run = move || {
             prepare_thread();
-            if let Err(why) = run(member) {
+            let ended = run(member, Duty::Embedded(descriptors.clone()));
+            descriptors.sentinel_clients.store(0, Ordering::Relaxed);
+            if let Err(why) = ended {
                 member.complain(&failure, &format!("Group: cannot run the Sentinel: {why}"));
             }
         };
@@ -85,7 +118,7 @@ fn prepare_thread() {
 }
 
 /// Runs one Sentinel until it stops.
-fn run(member: &Server) -> Result<(), String> {
+fn run(member: &Server, duty: Duty) -> Result<(), String> {
     let (config, failed) = (member.control.load().config.clone(), |error: io::Error| errno::text(&error));
     let port = config.group_sentinel_port().unwrap_or_default();
     let listeners = bind(&config, "Sentinel port", port)?;
@@ -95,12 +128,18 @@ fn run(member: &Server) -> Result<(), String> {
     let driver = sentinel::process(&config, &watcher);
     let server = member_sentinel::assemble(member, Registry::new(Mode::Sentinel), platform, driver)?;
     log::notice(format!("Group: the Sentinel listens on port {port}"));
-    serve(&server, listeners, &mut control, watcher).map_err(failed)?;
+    serve(&server, listeners, &mut control, watcher, duty).map_err(failed)?;
     server.write_files();
     Ok(())
 }
 
-fn serve(server: &Server, listeners: Vec<Listener>, control: &mut Reactor, mut watcher: Reactor) -> io::Result<()> {
+fn serve(
+    server: &Server,
+    listeners: Vec<Listener>,
+    control: &mut Reactor,
+    mut watcher: Reactor,
+    duty: Duty,
+) -> io::Result<()> {
     let (config, pool) = (server.startup_config.clone(), thread::pool(server)?);
     let watch = server.features.get::<SentinelHost>().expect("a Sentinel has its state machine");
     let acceptor = Acceptor::start(pool.inboxes(), config.network.tcp_keepalive)?;
@@ -123,7 +162,7 @@ fn serve(server: &Server, listeners: Vec<Listener>, control: &mut Reactor, mut w
                 sentinel::run(server, watch, &mut watcher, &config)
             })
         });
-        let ended = started.and_then(|()| control::run(server, 1, control, pool.inboxes(), &acceptor, Duty::Embedded));
+        let ended = started.and_then(|()| control::run(server, 1, control, pool.inboxes(), &acceptor, duty));
         acceptor.close_all();
         server.stop(0);
         disk::stop(server);

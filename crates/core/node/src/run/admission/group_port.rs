@@ -14,6 +14,12 @@ pub fn has_room(server: &Server) -> bool {
     !reserve::is_full(server, &server.control.load())
 }
 
+/// How many of the descriptors for a member's clients are unused. Its Sentinel may have those.
+pub fn spare_descriptors(server: &Server) -> usize {
+    let clients = &server.clients;
+    clients.descriptors().saturating_sub(clients.connected.len() + 2 * clients.group_port.unserved())
+}
+
 /// Whether protected mode refuses clients on other hosts. The leader cannot apply it to those that are relayed.
 pub fn is_protected(server: &Server) -> bool {
     login::is_protected(&server.control.load())
