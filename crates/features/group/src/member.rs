@@ -11,7 +11,7 @@
 //!
 //! Invariants
 //! 1. A founder needs the reports of all listed members, with equal lists and without a roster.
-//! 2. A primary with data follows only the leader of a roster whose data it has had.
+//! 2. A server with data follows the leader of a roster only if they are that group's, or a copy of a member's.
 //! 3. A member serves only once it has led, has followed the leader, or had served before it became a member.
 //! 4. A Sentinel runs only after its server has found itself at the address that its directory remembers.
 //!
@@ -291,7 +291,7 @@ impl Member {
             Some((_, first)) if with_roster.iter().any(|(_, roster)| roster.group != first.group) => {
                 it.status.note(Reason::OtherData, with_roster.iter().map(|(address, _)| Endpoint::clone(address)));
             }
-            Some((_, first)) => self.follow(first.group, &peers, own, it),
+            Some((_, first)) => self.follow(first.group, list, &peers, own, it),
             None if own.report.is_dissolving => {}
             None if is_complete && peers.iter().all(|(_, it)| it.list.is(list) && !it.is_loading) => {
                 Member::found(list, &peers, it);
@@ -308,7 +308,7 @@ impl Member {
     }
 
     /// Some member knows a roster of this group.
-    fn follow(&self, group: GroupId, peers: &[Peer<'_>], own: &Own, it: &mut Decision) {
+    fn follow(&self, group: GroupId, list: &GroupList, peers: &[Peer<'_>], own: &Own, it: &mut Decision) {
         let (address, report) = peers[0];
         let rank = |report: &Report| report.roster.map(|roster| roster.rank);
         let newest = peers.iter().filter_map(|(_, it)| rank(it)).max();
@@ -320,9 +320,16 @@ impl Member {
         let own_role = report.upstream.as_ref().or(own.is_in_sync.then_some(address)).cloned();
         it.view = view.or(it.status.primary.clone().or(own_role).map(|primary| View { primary, epoch: 0 }));
 
-        let has_lineage = self.membership().is_some_and(|stored| stored.lineage == Some(group));
-        if report.upstream.is_none() && report.holds == Holds::Data && !has_lineage && !own.is_in_sync {
-            return it.status.note(Reason::OtherData, [address.clone()]);
+        // The roster vouches for this server, which is the first, while it is in sync.
+        let unproven = &peers[usize::from(own.is_in_sync)..];
+        let foreign = Vec::from_iter(unproven.iter().copied().filter(|peer| has_other_data(*peer, group, list, peers)));
+        for &(other, theirs) in &foreign {
+            it.status.note(Reason::OtherData, [other.clone()]);
+            // The Sentinel would repoint such a replica.
+            it.members.retain(|(member, _)| !member.is(other) || theirs.upstream.is_none());
+        }
+        if foreign.iter().any(|(other, _)| other.is(address)) {
+            return;
         }
         it.status.state = match it.status.primary {
             None => State::Waiting,
@@ -366,7 +373,7 @@ impl Member {
         }
     }
 
-    /// Switches `durability` on when that holds no write for long, and ends the membership once the last roster is closed.
+    /// Switches `durability` on when that delays no write for long. Ends the membership once the last roster is closed.
     fn settle_durability(&self, own: &Own, it: &mut Decision) {
         let is_standalone = self.membership().is_some_and(|stored| stored.is_standalone);
         if own.report.is_dissolving {
@@ -395,4 +402,13 @@ impl Member {
         self.has_served |= has_copy && stored.lineage.is_some() && stored.lineage == own.roster_group;
         stored.is_standalone &= own.roster_group.is_none() && own.report.upstream.is_none();
     }
+}
+
+/// Invariant 2: whether a full sync from the leader of `group` would destroy data that came from elsewhere.
+fn has_other_data((address, report): Peer<'_>, group: GroupId, list: &GroupList, peers: &[Peer<'_>]) -> bool {
+    // A replica may know a member under another address than the listed one.
+    let is_related = |(other, theirs): &Peer<'_>| !other.is(address) && theirs.shares_history(report);
+    let is_copy = report.upstream.as_ref().is_some_and(|upstream| list.has(upstream) || peers.iter().any(is_related));
+    let is_ours = report.lineage == Some(group) || report.leads || report.is_current;
+    report.holds == Holds::Data && !is_ours && !is_copy
 }

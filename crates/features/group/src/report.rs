@@ -19,7 +19,9 @@ pub enum Holds {
     Nothing,
     /// Only a shared configuration.
     Settings,
-    /// Keys or functions, or clients that may write some at any time.
+    /// No data yet, but clients that may write some at any time.
+    Clients,
+    /// Keys or functions.
     Data,
 }
 
@@ -57,6 +59,8 @@ pub struct Report {
     pub is_dissolving: bool,
     pub is_loading: bool,
     pub holds: Holds,
+    /// The roster group whose data it has had.
+    pub lineage: Option<GroupId>,
     pub offset: u64,
     /// Its replication IDs, the current one first.
     pub history: Vec<String>,
@@ -97,6 +101,7 @@ impl Report {
             is_dissolving: is_set("dissolving"),
             is_loading: is_set("loading"),
             holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
+            lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
             history: item("history")?.split('/').take(2).map(id).collect::<Option<_>>()?,
             upstream: optional(item("upstream"), Endpoint::parse)?,
@@ -112,12 +117,17 @@ impl Report {
         self.upstream.as_ref().is_some_and(|upstream| upstream.is(address))
     }
 
+    pub(crate) fn shares_history(&self, other: &Report) -> bool {
+        self.history.iter().any(|id| other.history.contains(id))
+    }
+
     pub(crate) fn view(&self) -> Option<&View> {
         self.sentinel.as_ref()?.view.as_ref()
     }
 }
 
-const HOLDS: [(Holds, &str); 3] = [(Holds::Nothing, "nothing"), (Holds::Settings, "settings"), (Holds::Data, "data")];
+const HOLDS: [(Holds, &str); 4] =
+    [(Holds::Nothing, "nothing"), (Holds::Settings, "settings"), (Holds::Clients, "clients"), (Holds::Data, "data")];
 
 /// `None` if the item is there and malformed.
 pub(crate) fn optional<T>(text: Option<&str>, parse: impl FnOnce(&str) -> Option<T>) -> Option<Option<T>> {
@@ -129,6 +139,9 @@ impl fmt::Display for Report {
         let Report { run_id, list, version, offset, .. } = self;
         let (holds, history) = (HOLDS[self.holds as usize].1, self.history.join("/"));
         write!(f, "run={run_id},list={list},version={version},holds={holds},offset={offset},history={history}")?;
+        if let Some(lineage) = self.lineage {
+            write!(f, ",lineage={lineage}")?;
+        }
         if let Some(upstream) = &self.upstream {
             write!(f, ",upstream={upstream}")?;
         }

@@ -80,13 +80,17 @@ impl Reason {
             ),
             Reason::ListedTwice => ("listed-twice", "These addresses lead to the same server"),
             Reason::NotListed => ("not-listed", "No address of the list leads to this server, or the others omit it"),
-            Reason::OtherData => {
-                ("other-data", "That server has data or a roster that are not this group's. Empty its directory")
-            }
+            Reason::OtherData => (
+                "other-data",
+                "That server has data or a roster from elsewhere. To discard them, empty its directory. To found a new \
+                 group with the data of a replica, run REPLICAOF NO ONE on it",
+            ),
             Reason::SeveralWithData => {
                 ("several-with-data", "Only one server may bring data into a group. Empty the other directories")
             }
-            Reason::LoginRefused => ("login-refused", "Give all members the same member-password"),
+            Reason::LoginRefused => {
+                ("login-refused", "Give all members the same member-password. Without one, protected-mode refuses them")
+            }
             Reason::ListsDiffer => ("lists-differ", "That server has another group directive, or none"),
             Reason::Unreachable => ("unreachable", "That server does not answer"),
             Reason::Loading => ("loading", "That server is loading its data"),

@@ -23,6 +23,7 @@ fn blank(host: &str) -> Report {
         is_dissolving: false,
         is_loading: false,
         holds: Holds::Nothing,
+        lineage: None,
         offset: 0,
         history: vec![host.repeat(40)],
         upstream: None,
@@ -49,7 +50,8 @@ fn attached(host: &str, primary: &str) -> Report {
 /// A member of the roster with this version, which `primary` leads.
 fn serving(host: &str, primary: &str, version: u64) -> Report {
     let roster = Some(KnownRoster { group: GroupId::named(b"shop"), rank: (1, version) });
-    Report { roster, holds: Holds::Data, leads: host == primary, is_current: true, ..attached(host, primary) }
+    let (lineage, leads) = (roster.map(|roster| roster.group), host == primary);
+    Report { roster, lineage, leads, holds: Holds::Data, is_current: true, ..attached(host, primary) }
 }
 
 fn own(report: &Report) -> Own {
@@ -142,6 +144,38 @@ fn foreign_data_are_not_replaced() {
 }
 
 #[test]
+fn a_replica_of_an_outside_primary_keeps_its_data() {
+    let (replica, leader) = (Report { holds: Holds::Data, ..attached("a", "e") }, serving("b", "b", 3));
+    assert_waits(first(&[replica.clone(), leader.clone(), serving("c", "b", 3)]), Reason::OtherData, &["a"]);
+    let members = first(&[leader.clone(), replica.clone()]).members;
+    assert_eq!(Vec::from_iter(members.into_iter().map(|(address, _)| address)), [at("b")]);
+    // `e` is another name of the leader.
+    let alias = Report { history: leader.history.clone(), ..replica };
+    assert_eq!(first(&[alias, leader]).step, Some(Step::Follow(at("b"))));
+}
+
+#[test]
+fn the_members_report_a_listed_server_with_foreign_data() {
+    let status = |other| first(&[serving("b", "b", 3), serving("c", "b", 3), other]).status;
+    let it = status(with_data("a"));
+    assert_eq!((it.state, it.reason, it.concerned), (State::Member, Some(Reason::OtherData), vec![at("a")]));
+    let former_primary = Report { lineage: Some(GroupId::named(b"shop")), ..with_data("a") };
+    assert_eq!(status(former_primary).reason, None);
+}
+
+#[test]
+fn running_servers_without_data_found_or_join_a_group() {
+    let running = |host| Report { holds: Holds::Clients, ..blank(host) };
+    assert_eq!(first(&["b", "a", "c"].map(running)).step, Some(Step::Follow(at("a"))));
+    assert_eq!(first(&[blank("a"), blank("b"), running("c")]).step, Some(Step::Follow(at("c"))));
+    assert_eq!(first(&[running("a"), with_data("b"), blank("c")]).step, Some(Step::Follow(at("b"))));
+    assert_eq!(first(&[running("a"), serving("b", "b", 3)]).step, Some(Step::Follow(at("b"))));
+    // The founder's first write has arrived before its next report.
+    let it = first(&[Report { holds: Holds::Data, ..attached("a", "c") }, blank("b"), running("c")]);
+    assert_eq!((it.status.state, it.step), (State::Founding, None));
+}
+
+#[test]
 fn a_copied_directory_takes_no_part() {
     let it = decide(&mut started(Some("b")), &own(&serving("c", "a", 3)), &[serving("a", "a", 3)]);
     assert_eq!((it.status.reason, it.address, it.step), (Some(Reason::CopiedDirectory), None, Some(Step::Detach)));
@@ -159,7 +193,7 @@ fn a_member_that_was_away_learns_of_its_removal() {
 fn a_lone_server_serves_on_and_becomes_durable_with_its_copies() {
     let mut member = Member::default();
     member.enter(Stored { is_standalone: true, ..Stored::new(list("a b c")) });
-    let alone = Own { is_replicated: false, ..own(&Report { holds: Holds::Data, ..attached("c", "c") }) };
+    let alone = Own { is_replicated: false, ..own(&Report { holds: Holds::Clients, ..attached("c", "c") }) };
     let it = decide(&mut member, &alone, &[]);
     assert_eq!((it.waits, it.step), (false, None));
     let it = decide(&mut Member::new(member.stored), &alone, &[attached("a", "c"), attached("b", "c")]);

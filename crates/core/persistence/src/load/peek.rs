@@ -16,6 +16,14 @@ pub fn has_aof(disk: &dyn Disk, config: &Config) -> bool {
     config.aof.appendonly && disk.len(&manifest).or_else(|| disk.len(disk::path(name))).is_some()
 }
 
+/// Whether a start would load an AOF, although the snapshot file was written after that had begun.
+pub fn hides_later_snapshot(disk: &dyn Disk, config: &Config) -> bool {
+    let (name, snapshot) = (&config.aof.appendfilename, disk::path(&config.snapshot.dbfilename));
+    let manifest = disk::path(&config.aof.appenddirname).join(disk::path(&Names::new(name).manifest()));
+    let aof = if disk.len(&manifest).is_some() { manifest.as_path() } else { disk::path(name) };
+    config.aof.appendonly && !disk.written_after(snapshot, aof).is_zero()
+}
+
 /// The position that the snapshot file records, if there is one.
 pub fn snapshot_position(disk: &dyn Disk, config: &Config) -> Option<(ReplId, ReplOffset)> {
     let mut head = [0; HEAD];

@@ -110,8 +110,8 @@ impl Config {
         Ok(())
     }
 
-    /// What `CONFIG REWRITE` is to write. A member keeps its role elsewhere, and the line `group` would make a member of
-    /// a server that is none.
+    /// What `CONFIG REWRITE` is to write. A member keeps its role elsewhere, and the line `group` would make a member
+    /// of a server that is none.
     pub fn for_file(&self) -> Config {
         let mut config = self.clone();
         if self.membership.is_none() {

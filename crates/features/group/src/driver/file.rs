@@ -22,13 +22,27 @@ pub fn read_stored(disk: &dyn Disk) -> Result<Option<Stored>, String> {
     let decode = |bytes: Vec<u8>| Stored::decode(&bytes).map_err(|damage| damage.to_string());
     let stored = disk.read(path()).map_err(String::from).and_then(|bytes| bytes.map(decode).transpose());
     stored.map_err(|why| {
-        format!("Group: cannot use {}: {why}. Empty the directory, and this server joins as a new member", GROUP.name)
+        let remedy = "If the other members are serving, empty the directory, and this server joins as a new member";
+        format!("Group: cannot use {}: {why}. {remedy}. Otherwise remove only that file", GROUP.name)
     })
 }
 
 /// The file as it was before `rubellite reset-identity`.
 pub fn read_former(disk: &dyn Disk) -> Option<Stored> {
     Stored::decode(&disk.read(&FORMER.beside(path())).ok()??).ok()
+}
+
+/// Removes that file from a directory whose server starts outside the group, and so gets data of its own.
+pub fn remove_former(disk: &dyn Disk) {
+    let former = FORMER.beside(path());
+    if disk.len(&former).is_some() {
+        disk.remove(&former);
+    }
+}
+
+/// Whether a directory without `group.state` has other files of a member.
+pub fn was_member(disk: &dyn Disk) -> bool {
+    disk.len(&FORMER.beside(path())).or_else(|| disk.len(&WITNESS.beside(path()))).is_some()
 }
 
 /// Removes the files of a dissolved group.
@@ -60,6 +74,16 @@ impl Group {
         file.commit()?;
         *written = Some(stored);
         Ok(())
+    }
+
+    /// The configuration file has the role and the defaults now, so the files of a dissolved group can go.
+    pub fn forget_dissolved(&self, disk: &dyn Disk) {
+        let mut written = self.written.lock();
+        let dissolved = self.inner.lock().member.stored.take_if(|stored| stored.is_dissolved);
+        if dissolved.is_some() {
+            remove_stored(disk);
+            *written = None;
+        }
     }
 
     pub(super) fn write(&self, server: &Handle<'_>) {

@@ -28,9 +28,9 @@ use parking_lot::Mutex;
 use platform::sockets::{Peer, PeerReply, PeerRequest};
 use platform::{Host, LogLevel};
 
-pub use self::file::{read_former, read_stored, remove_stored};
+pub use self::file::{read_former, read_stored, remove_former, remove_stored, was_member};
 pub use self::sentinel::Embedded;
-use crate::{Answer, Decision, Member, Own, Reason, Report, State, Status, Stored};
+use crate::{Answer, Decision, Member, Own, Reason, Report, State, Status, Step, Stored};
 
 /// How long a member may be silent.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -160,8 +160,11 @@ impl Group {
         let (now, config) = (server.monotonic_ms(), &control.config);
         let inner = &mut *self.inner.lock();
         let mut decision = inner.member.decide(now, &own);
-        let obstacle = obstacle.filter(|_| decision.status.state == State::Unlisted && decision.step.take().is_some());
-        obstacle.iter().for_each(|_| decision.status.note(Reason::BadConfig, []));
+        let obstacle = obstacle.filter(|_| decision.step == Some(Step::Enter));
+        if obstacle.is_some() {
+            decision.step = None;
+            decision.status.note(Reason::BadConfig, []);
+        }
         inner.membership = decision.list.clone().zip(decision.address.clone()).map(|(list, address)| Membership {
             list,
             address,
@@ -186,7 +189,7 @@ impl Group {
     }
 
     /// This server has no list, and is no member.
-    pub fn rest(&self) {
+    pub fn clear(&self) {
         let inner = &mut *self.inner.lock();
         (inner.decision, inner.report, inner.membership, inner.logins) = Default::default();
     }
@@ -267,7 +270,8 @@ impl Feature for Group {
     fn unready(&self) -> Option<&'static str> {
         let inner = self.inner.lock();
         let is_exempt = inner.member.membership().is_none_or(|stored| stored.is_standalone);
-        let is_ready = is_exempt || matches!(inner.decision.status.state, State::Member | State::Dissolving);
+        let Decision { status, waits, .. } = &inner.decision;
+        let is_ready = is_exempt || status.state == State::Member || status.state == State::Dissolving && !*waits;
         (!is_ready).then_some("this member lacks its primary, its in-sync copy or its witness seat; see INFO group")
     }
 }

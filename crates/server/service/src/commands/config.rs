@@ -153,7 +153,11 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
         return Err(error::config::NO_FILE);
     }
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
-    call.reply_after(move |server| config_file::rewrite(server, &control, every));
+    call.reply_after(move |server| {
+        config_file::rewrite(server, &control, every)?;
+        crate::group::config_rewritten(server, &control.config);
+        Ok(())
+    });
     Ok(())
 }
 

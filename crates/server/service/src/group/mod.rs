@@ -32,6 +32,13 @@ pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
     server.features.get::<Embedded>().map_or(Ok(()), |_| Err(resp::error::group::MANAGED_SENTINEL))
 }
 
+/// `CONFIG REWRITE` has written this configuration. It waits for the disk.
+pub(crate) fn config_rewritten(server: &Server, config: &Config) {
+    if let Some(group) = server.features.get::<Group>().filter(|_| config.membership.is_none()) {
+        group.forget_dissolved(&*server.disk);
+    }
+}
+
 /// The control thread's part, on a server and on its Sentinel.
 pub(crate) struct GroupCron {
     attempt: Attempt,
@@ -60,7 +67,7 @@ impl GroupCron {
         if decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
             self.attempt.reset();
         } else if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
-            // A command may have changed the role meanwhile.
+            // A command may have changed the role, or written the first key, meanwhile.
             decide(executor, &group).into_iter().for_each(|decision| steps::apply(executor, &group, decision));
             executor.lease.release();
             self.attempt.reset();

@@ -15,6 +15,7 @@ use config::Config;
 use config::directives::group::Membership;
 use config::directives::replication::Durability;
 use node::control::Control;
+use persistence::load::peek;
 use platform::Platform;
 use statefile::{GROUP, SHARED};
 
@@ -52,6 +53,13 @@ impl Opening {
         if has_list || written.is_some() {
             Arc::make_mut(config).apply_group_defaults(&[]);
         }
+        let begins_aof = has_list && written.is_none() && !config.sources.names("appendonly");
+        if begins_aof && !driver::was_member(&*platform.disk) && peek::hides_later_snapshot(&*platform.disk, config) {
+            return refuse(
+                "the directory has an AOF and a later snapshot. A member has appendonly yes by default, and would \
+                 ignore the snapshot. If the AOF is current, add appendonly yes. Otherwise move the AOF away",
+            );
+        }
         if let Some(stored) = &written {
             let config = Arc::make_mut(config);
             if stored.is_commanded && !stored.is_dissolved && !has_list {
@@ -79,7 +87,10 @@ impl Opening {
         platform: &Platform,
     ) -> Result<Group, String> {
         let mut stored = self.state(&control.config, shared.items().contains(&"group"), platform)?;
-        let Some(state) = &mut stored else { return Ok(Group::new(None, None)) };
+        let Some(state) = &mut stored else {
+            driver::remove_former(&*platform.disk);
+            return Ok(Group::new(None, None));
+        };
         state.is_commanded &= !self.has_list;
         state.password.take_if(|_| self.has_password);
         let config = Arc::make_mut(&mut control.config);
@@ -94,6 +105,16 @@ impl Opening {
             config.replication.durability =
                 if state.is_standalone { Durability::Async } else { Durability::Replicated };
             control.authority.observe(0, Evidence::GroupWaiting(!state.is_standalone));
+        } else {
+            if self.has_list {
+                // A rewrite during the membership has left `durability replicated` beside that line.
+                config.replication.durability = Durability::Async;
+            }
+            platform.warning(format!(
+                "Group: the group was dissolved. Until CONFIG REWRITE, the role is the one in {}, and the defaults are \
+                 those of a member",
+                GROUP.name
+            ));
         }
         config.replication.replicaof.clone_from(&state.upstream);
         platform.host.role_changed(state.upstream.is_some());
@@ -109,8 +130,9 @@ impl Opening {
             (Some(stored), None) if is_shared => Some(stored),
             (Some(stored), None) => {
                 return refuse(format!(
-                    "{file} shows that this directory is a member's, but the configuration has no line 'group {}'. Add \
-                     it, or run rubellite reset-identity and start with appendonly yes to keep the data outside the group",
+                    "{file} shows that this directory is a member's, but the configuration has no line 'group {}'. \
+                     Add it, or run rubellite reset-identity and start with appendonly yes to keep the data outside \
+                     the group",
                     stored.list
                 ));
             }

@@ -13,11 +13,14 @@ use crate::shared::SharedConfig;
 pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Option<Own> {
     let config = &control.config;
     let shared = SharedConfig::of(server);
-    let (last_list, is_standalone) = group.with(|member| {
+    let (last_list, is_standalone, lineage) = group.with(|member| {
         if let Some(stored) = &mut member.stored {
             stored.has_shared_state = shared.is_some_and(SharedConfig::has_file);
         }
-        member.membership().map(|stored| (stored.list.clone(), stored.is_standalone)).unzip()
+        match member.membership() {
+            Some(stored) => (Some(stored.list.clone()), stored.is_standalone, stored.lineage),
+            None => (None, false, None),
+        }
     });
     let list = config.group.list.clone().or(last_list)?;
     let state = server
@@ -50,10 +53,12 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_dissolving: config.group.list.is_none(),
         is_loading: control.loading,
         holds: match () {
-            () if has_data || is_standalone == Some(true) => Holds::Data,
+            () if has_data => Holds::Data,
+            () if is_standalone => Holds::Clients,
             () if version > 0 => Holds::Settings,
             () => Holds::Nothing,
         },
+        lineage,
         offset: server.journal.end().0,
         history: [history.id].into_iter().chain(history.second.map(|(id, _)| id)).map(|id| id.to_string()).collect(),
         upstream: upstream(control),

@@ -41,7 +41,11 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
         None => {}
         Some(Step::Enter) if control.loading => {}
         Some(Step::Enter) => enter(executor, false),
-        Some(Step::Follow(leader)) => follow(executor, &leader, !decision.waits),
+        Some(Step::Follow(leader)) => {
+            // The client that has sent `CONFIG SET group` to an empty server may still await its reply.
+            let is_standalone = group.with(|member| member.membership().is_some_and(|stored| stored.is_standalone));
+            follow(executor, &leader, !decision.waits && !is_standalone);
+        }
         Some(Step::Promote) => {
             change_role(executor, Role::Primary);
             notice("Group: this server is the founder, and stops replicating");
@@ -56,7 +60,7 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
         }),
         Some(Step::Leave) => {
             group.with(|member| member.leave());
-            group.rest();
+            group.clear();
             group_port::set_listed(server, false);
             configure(executor, |config| {
                 (config.membership, config.replication.durability) = (None, Durability::Async)
@@ -67,12 +71,12 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
     }
 }
 
-fn follow(executor: &mut Executor<'_>, leader: &Endpoint, has_served: bool) {
+fn follow(executor: &mut Executor<'_>, leader: &Endpoint, has_served_group: bool) {
     let (server, was_primary) = (executor.server, !executor.control().is_replica());
     let host = String::from_utf8_lossy(&leader.host).into_owned();
     change_role(executor, Role::Replica { host, port: leader.port, online: false });
     server.host.log(LogLevel::Notice, &log_text::replica::following(&leader.to_string(), "the group"));
-    if was_primary && has_served {
+    if was_primary && has_served_group {
         // As after a Sentinel's order: many clients ask for the primary only when their connection closes.
         let connected = server.clients.connected.all();
         for info in connected.iter().filter(|info| matches!(info.kind(), ClientKind::Normal | ClientKind::PubSub)) {

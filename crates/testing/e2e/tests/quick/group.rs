@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::time::{Duration, SystemTime};
 
 use e2e::members::{self, front};
 use e2e::sentinels::NAME;
@@ -215,6 +216,61 @@ fn the_sentinel_port_is_for_discovery_and_follows_the_logins() {
     let mut client = connect();
     wait::until("the new user", || !client.run("AUTH app secret").is_error());
     assert!(!client.run(&discover).is_error());
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let builder = Builder::ours().config_file();
+    let mut group = Members { servers: (0..3).map(|index| builder.plan_member(index)).collect() };
+    group.servers.iter_mut().for_each(Server::boot);
+    group.servers.iter().for_each(|member| set_list(member, &group.list()));
+    let index = group.settle();
+    set_list(&group.servers[index], "");
+    group.servers.iter().for_each(|member| member.wait_for_info("group_state", ""));
+
+    let primary = &mut group.servers[index];
+    primary.connect().expect("CONFIG SET appendonly no", "OK");
+    primary.connect().expect("CONFIG REWRITE", "OK");
+    write(primary, "late");
+    assert!(primary.shut_down("SAVE").success());
+    primary.boot();
+    assert_eq!(primary.info("aof_enabled"), "0");
+    assert_has(primary, "late");
+}
+
+#[test]
+fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let source = Builder::ours().server();
+    write(&source, "saved");
+    source.connect().expect("SAVE", "OK");
+    let mut member = Builder::ours().plan_members(3).servers.remove(0);
+    fs::copy(source.file("dump.rdb"), member.file("dump.rdb")).unwrap();
+    let aof = fs::File::create(member.file("appendonly.aof")).unwrap();
+    aof.set_modified(SystemTime::now() - Duration::from_secs(3600)).unwrap();
+    member.spawn();
+    assert_eq!(member.wait_for_end().code(), Some(1));
+    assert!(member.log().contains("a later snapshot"), "{}", member.log());
+    fs::remove_file(member.file("appendonly.aof")).unwrap();
+    member.boot();
+    wait::until("the snapshot's key", || member.info("db0").starts_with("keys=1,"));
+}
+
+#[test]
+fn a_directory_that_was_used_alone_forgets_its_former_group() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut server = Builder::ours().plan_member(0);
+    fs::write(server.file("group.state.former"), "some text\n").unwrap();
+    server.boot();
+    assert!(!server.file("group.state.former").exists());
 }
 
 #[test]
