@@ -5,7 +5,7 @@
 
 use acl::{Declared, User, Users};
 use command::registry::Registry;
-use config::Config;
+use config::{Config, Share};
 
 const DISCOVERY: &[&str] = &[
     "acl|whoami",
@@ -47,7 +47,11 @@ pub(super) fn config(server: &Config) -> Config {
     config.security.member_password.clone_from(&server.security.member_password);
     config.general.extended_redis_compatibility = server.general.extended_redis_compatibility;
     config.general.dir.clone_from(&server.general.dir);
-    config.clients.maxclients = server.clients.maxclients;
+    let clients = &mut config.clients;
+    (clients.maxclients, clients.per_address) = (server.clients.maxclients, server.clients.per_address);
+    // These clients need no login, and share the process's memory with the data.
+    (clients.client_query_buffer_limit, clients.proto_max_bulk_len) = (1 << 20, 1 << 20);
+    clients.maxmemory_clients = Share::Bytes((32 << 20) + 8192 * u64::from(clients.maxclients));
     config.snapshot.save.clear();
     config
 }
