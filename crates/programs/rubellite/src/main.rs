@@ -11,6 +11,7 @@
 //!                                   rubellite upgrade      gives running servers a new version
 //!                                   rubellite restore, archive    point-in-time restore, and what an archive holds
 //!                                   rubellite reset-identity      a new identity for a copied directory
+//!                                   rubellite certificates a CA, and TLS certificates for hosts
 //!                                   rubellite pod-init     the init container of the operator's pods
 //!                                   rubellite console      all this in a browser
 //!                                   rubellite doctor, top  what is wrong with a running server, and what it does
@@ -65,6 +66,7 @@ enum Program {
     Restore,
     Archive,
     ResetIdentity,
+    Certificates,
     PodInit,
     Console,
     Doctor,
@@ -100,6 +102,7 @@ impl Program {
             "restore" => Program::Restore,
             "archive" => Program::Archive,
             "reset-identity" => Program::ResetIdentity,
+            "certificates" => Program::Certificates,
             "pod-init" => Program::PodInit,
             "console" => Program::Console,
             "doctor" => Program::Doctor,
@@ -154,6 +157,7 @@ fn main() -> ExitCode {
         Program::Restore => backup::restore_main(&args, server::offline),
         Program::Archive => backup::archive_main(&args, server::offline),
         Program::ResetIdentity => identity::main(&args),
+        Program::Certificates => certificates::main(&args),
         Program::PodInit => pod_init::main(&args, server::offline),
         Program::Console => console::main(&args),
         Program::Doctor => inspect::doctor_main(&args),

@@ -20,6 +20,7 @@ Usage: rubellite <program> [arguments]
   restore         restore to a point in time:    rubellite restore url directory [--to-time time]
   archive         list or verify backups:        rubellite archive list|verify url
   reset-identity  renew a copied directory:      rubellite reset-identity directory
+  certificates    create TLS certificates:       rubellite certificates directory host...
   pod-init        prepare an operator's pod:     rubellite pod-init host settings directory
   console         serve the web console:         rubellite console [host:port]
   doctor          diagnose a deployment:         rubellite doctor [host:port]

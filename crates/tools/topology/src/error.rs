@@ -50,8 +50,8 @@ pub enum Error {
     Unrecognized { node: String, port: u16, process_id: i32, pid_file: PathBuf },
     #[error("{node} (process {process_id}) is still running after the shutdown request")]
     StillRunning { node: String, process_id: i32 },
-    #[error("cannot generate the TLS certificates: {0}")]
-    Certificates(#[from] rcgen::Error),
+    #[error(transparent)]
+    Certificates(#[from] certificates::Error),
     /// The cluster manager.
     #[error("{command} failed:\n{output}")]
     Command { command: String, output: String },

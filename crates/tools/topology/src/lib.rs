@@ -18,7 +18,7 @@
 //! 4. If `up` fails or is interrupted, it stops what it started. Nodes that have joined and only report that they are not ready
 //!    keep running.
 //!
-//! `--tls` creates a private CA and TLS-only nodes (`certificates.rs`). `--metrics-port` writes files for Prometheus and
+//! `--tls` creates a private CA and TLS-only nodes (`node.rs`). `--metrics-port` writes files for Prometheus and
 //! Grafana (`monitoring.rs`). `--proxy` adds a proxy in front of the nodes (`proxy.rs`).
 //!
 //! `--durable` sets `durability replicated` and waits for a complete roster (`durable.rs`).
@@ -30,7 +30,6 @@
 #![forbid(unsafe_code)]
 
 pub mod admin;
-mod certificates;
 mod down;
 mod durable;
 mod error;

@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 
 use resp::inline;
 
-use crate::certificates;
-
 /// What a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
@@ -38,6 +36,11 @@ pub struct Files {
     pub config: PathBuf,
     pub pid: PathBuf,
     pub log: PathBuf,
+}
+
+/// The directory of a topology's CA, and of the certificate that all its nodes and clients present.
+pub(crate) fn tls_directory(topology: &Path) -> PathBuf {
+    topology.join("tls")
 }
 
 impl Node {
@@ -85,6 +88,21 @@ impl Node {
         fs::write(&files.config, self.config(files))
     }
 
+    /// The lines that make it accept only TLS.
+    fn tls_directives(&self, topology: &Path) -> [String; 8] {
+        let file = |name: &str| quoted(&tls_directory(topology).join(name));
+        [
+            "port 0".to_owned(),
+            format!("tls-port {}", self.port),
+            format!("tls-cert-file {}", file(certificates::CERTIFICATE)),
+            format!("tls-key-file {}", file(certificates::KEY)),
+            format!("tls-ca-cert-file {}", file(certificates::CA_CERTIFICATE)),
+            "tls-auth-clients optional".to_owned(),
+            "tls-replication yes".to_owned(),
+            "tls-cluster yes".to_owned(),
+        ]
+    }
+
     fn config(&self, files: &Files) -> String {
         let head = match self.program {
             Program::Server | Program::Proxy => "# Generated once by `rubellite up`. Your edits are kept.",
@@ -92,7 +110,7 @@ impl Node {
         };
         let mut lines = vec![head.to_owned()];
         match files.folder.parent().filter(|_| self.is_secure) {
-            Some(topology) => lines.extend(certificates::directives(topology, self.port, quoted)),
+            Some(topology) => lines.extend(self.tls_directives(topology)),
             None => lines.push(format!("port {}", self.port)),
         }
         lines.extend([

@@ -18,12 +18,12 @@ use discovery::{Fields, Unready};
 use crate::folder::Folder;
 use crate::health::{self, Lack};
 use crate::interrupt::Interrupt;
-use crate::node::{Files, Node, Program};
+use crate::node::{Files, Node, Program, tls_directory};
 use crate::probe::{self, Answers};
 use crate::screen::{self, Progress};
 use crate::shape::{Recipe, Shape};
 use crate::words::Up;
-use crate::{Error, INTERVAL, PATIENCE, certificates, durable, grow, monitoring, process, proxy, status};
+use crate::{Error, INTERVAL, PATIENCE, durable, grow, monitoring, process, proxy, status};
 
 /// The state of a node that is where it should be.
 const READY: &str = "is ready";
@@ -62,15 +62,18 @@ pub fn run(up: &Up) -> Result<(), Error> {
     let mut nodes = (recipe.nodes)(&folder.sizes)?;
     monitoring::assign(&mut nodes, &folder.path, up.metrics_port)?;
     durable::assign(&mut nodes, &folder.path, up.is_durable)?;
+    let tls = tls_directory(&folder.path);
     if up.is_secure {
         let is_plain =
             |node: &Node| node.files(&folder.path).config.exists() && node.files(&folder.path).tls().is_none();
         if nodes.iter().any(is_plain) {
             return Err(Error::WithoutTls(folder.path.clone()));
         }
-        certificates::make(&folder.path)?;
+        if !tls.join(certificates::CERTIFICATE).exists() {
+            certificates::create_for_localhost(&tls)?;
+        }
     }
-    let is_secure = certificates::place(&folder.path).exists();
+    let is_secure = tls.exists();
     nodes.iter_mut().for_each(|node| node.is_secure = is_secure);
     let own = nodes.len();
     let proxy = proxy::existing(&folder.path).map(Ok).or_else(|| up.has_proxy.then(|| proxy::new(&nodes)));
@@ -152,7 +155,7 @@ impl Topology {
 
     fn show(&self, answers: &Answers) -> Result<(), Error> {
         let mut text = format!("\n{}\nTry next:\n", status::table(&self.nodes, &self.files, answers, &[]));
-        let authority = certificates::place(&self.folder.path).join("ca.crt");
+        let authority = tls_directory(&self.folder.path).join(certificates::CA_CERTIFICATE);
         let secure = if authority.exists() {
             format!("--tls --cacert {} ", screen::shell_word(&authority))
         } else {

@@ -1,4 +1,5 @@
 //! TLS with other implementations.
 
+mod certificates;
 mod peers;
 mod samples;
