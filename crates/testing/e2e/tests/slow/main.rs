@@ -10,6 +10,7 @@ mod active_active;
 mod clients;
 mod cluster;
 mod console;
+mod group;
 mod kubernetes;
 mod manual;
 mod operations;

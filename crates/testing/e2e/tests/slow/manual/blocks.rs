@@ -77,8 +77,8 @@ fn every_block_of_the_manual_runs_as_it_is_printed() {
     let guide = std::fs::read_dir(root.join("docs/guide")).expect("the guide");
     let mut pages: Vec<PathBuf> = guide.map(|page| page.expect("a page").path()).collect();
     pages.push(root.join("README.md"));
-    // The area `kubernetes` runs that page.
-    pages.retain(|page| !page.ends_with("kubernetes.md"));
+    // The areas `kubernetes` and `group` run these pages.
+    pages.retain(|page| !page.ends_with("kubernetes.md") && !page.ends_with("production.md"));
     pages.sort();
     let mut faults = Vec::new();
     let mut ran = 0;

@@ -1,0 +1,34 @@
+"""Runs jobs with Celery, whose worker is another process."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from celery import Celery
+from driver import LOGIN, NAME, TLS, drive
+
+URL = f"rediss://app:{LOGIN['password']}@shop.example.com:16379/{os.environ['DATABASE']}"
+URL += f"?ssl_cert_reqs=required&ssl_ca_certs={TLS['ssl_ca_certs']}"
+DONE = Path.home() / f"{NAME}.done"
+
+app = Celery("celery_app", broker=URL, backend=URL)
+if "SOCKET_TIMEOUT" in os.environ:
+    app.conf.broker_transport_options = {"socket_timeout": int(os.environ["SOCKET_TIMEOUT"])}
+
+
+@app.task(name="record")
+def record(number):
+    with DONE.open("a") as file:
+        print(number, file=file)
+
+
+def check(numbers, lost_hosts):
+    """A job is gone once BRPOP has returned it, so a connection that breaks can take one job with it, on any server."""
+    missing = numbers - set(map(int, DONE.read_text().split()))
+    return missing if len(missing) > lost_hosts or max(numbers) in missing else set()
+
+
+if __name__ == "__main__":
+    subprocess.Popen([sys.executable, "-m", "celery", "-A", "celery_app", "worker", "--concurrency", "1"], stdin=subprocess.DEVNULL)
+    drive(record.delay, check)

@@ -1,0 +1,139 @@
+//! The guide's machines, and a shell on its workstation into which the page is typed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use e2e::{Hosts, Shell, require};
+use tempfile::TempDir;
+
+use super::machine::{Machine, WORKSTATION};
+
+const PAGE: &str = include_str!("../../../../../../docs/guide/production.md");
+/// `shop.example.com` is the load balancer on `balanced`, and the first three hosts everywhere else.
+const MACHINES: [&str; 9] = ["db1", "db2", "db3", "db4", "dr1", "store", "direct", "balanced", WORKSTATION];
+
+const START_STORE: &str = "\
+    cd /var/lib && exec weed server -dir=. -ip=127.0.0.1 -ip.bind=0.0.0.0 -master.telemetry=false \
+    -master.volumeSizeLimitMB=64 -volume.max=50 -s3 -s3.port=8333 -s3.port.iceberg=0";
+/// 409: an attempt that failed while the store was starting has created the bucket.
+const CREATE_BUCKET: &str = "\
+    until curl -s -o /dev/null -w '%{http_code}' -XPUT --aws-sigv4 aws:amz:us-east-1:s3 \
+    -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY $AWS_ENDPOINT_URL/backups | grep -e 200 -e 409; do sleep 1; done";
+
+/// A fenced block of the page.
+struct Block {
+    heading: &'static str,
+    language: &'static str,
+    text: String,
+}
+
+fn blocks() -> Vec<Block> {
+    let (mut blocks, mut heading, mut lines) = (Vec::new(), "", PAGE.lines());
+    while let Some(line) = lines.next() {
+        if let Some(language) = line.strip_prefix("```") {
+            let text = lines.by_ref().take_while(|line| *line != "```").flat_map(|line| [line, "\n"]).collect();
+            blocks.push(Block { heading, language, text });
+        } else if line.starts_with('#') {
+            heading = line.trim_start_matches(['#', ' ']);
+        }
+    }
+    blocks
+}
+
+/// The block under this heading that is no shell command.
+pub fn file_under(heading: &str) -> String {
+    blocks().into_iter().find(|block| block.heading == heading && block.language != "sh").expect(heading).text
+}
+
+/// The fields are dropped in this order.
+pub struct Deployment {
+    shell: Shell,
+    _store: Shell,
+    machines: Vec<Machine>,
+    hosts: Hosts,
+    directory: TempDir,
+    /// The page's commands that have not run yet.
+    unread: Vec<Block>,
+    scripts: usize,
+}
+
+impl Deployment {
+    /// Installs this binary on the hosts, and follows the page until the group runs and has its user.
+    pub fn start(binary: &Path) -> Deployment {
+        ["weed", "curl", "openssl"].into_iter().for_each(|tool| drop(require::tool(tool)));
+        let (hosts, directory) = (Hosts::new(MACHINES.len() as u8), tempfile::tempdir().unwrap());
+        let line = |at: usize, name: &str| format!("{} {name}\n", hosts.host(at).ip);
+        let names: String = MACHINES.iter().enumerate().map(|(at, name)| line(at, name)).collect();
+        let boot = |(at, name): (usize, &'static str)| {
+            let shop = if name == "balanced" { at..at + 1 } else { 0..3 };
+            let shop: String = shop.map(|at| line(at, "shop.example.com")).collect();
+            Machine::new(name, hosts.host(at), directory.path(), &format!("127.0.0.1 localhost\n{names}{shop}"), binary)
+        };
+        let machines: Vec<Machine> = MACHINES.into_iter().enumerate().map(boot).collect();
+        let open = |name: &str, line: &str| Shell::open(machines[index(name)].command(line));
+        let (shell, store) = (open(WORKSTATION, "exec bash -e"), open("store", START_STORE));
+        let unread = blocks().into_iter().filter(|block| block.language == "sh").collect();
+        let mut deployment = Deployment { shell, _store: store, machines, hosts, directory, unread, scripts: 0 };
+
+        deployment.run(&format!("cd; {CREATE_BUCKET}"));
+        deployment.follow("Create certificates");
+        fs::write(deployment.on_workstation("rubellite.conf"), file_under("Write the configuration")).unwrap();
+        deployment.follow("Start the group");
+        deployment
+    }
+
+    /// Runs the commands under this heading.
+    pub fn follow(&mut self, heading: &str) {
+        let blocks: Vec<Block> = self.unread.extract_if(.., |block| block.heading == heading).collect();
+        assert!(!blocks.is_empty(), "the page has no commands under {heading:?}");
+        blocks.iter().for_each(|block| self.run(&block.text));
+    }
+
+    /// The headings whose commands have not run.
+    pub fn unread(&self) -> Vec<&str> {
+        self.unread.iter().map(|block| block.heading).collect()
+    }
+
+    /// Runs commands in the workstation's shell. One that fails ends the shell, and so the test.
+    pub fn run(&mut self, script: &str) {
+        self.scripts += 1;
+        let (path, end) = (self.directory.path().join("script"), format!("--- end of script {}.", self.scripts));
+        fs::write(&path, script).unwrap();
+        self.shell.type_line(&format!("cat {0}; echo; . {0} </dev/null; echo '{end}'", path.display()));
+        self.shell.wait_for(&end);
+    }
+
+    pub fn on_workstation(&self, file: &str) -> PathBuf {
+        self.directory.path().join(WORKSTATION).join(file)
+    }
+
+    pub fn machine(&self, name: &str) -> &Machine {
+        &self.machines[index(name)]
+    }
+
+    /// The host vanishes: no peer learns that its connections have ended.
+    pub fn lose(&mut self, name: &str) {
+        self.hosts.cut(index(name));
+        self.machines[index(name)].power_off();
+    }
+
+    /// Boots a lost host, and waits until it is a member again.
+    pub fn bring_back(&mut self, name: &str) {
+        self.hosts.mend(index(name));
+        self.machines[index(name)].power_on();
+        self.run(&format!("ssh {name} systemctl start rubellite; await {name}"));
+    }
+}
+
+fn index(name: &str) -> usize {
+    MACHINES.iter().position(|known| *known == name).expect(name)
+}
+
+impl Drop for Deployment {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let logs = self.machines.iter().map(|machine| (machine.name, machine.log()));
+            logs.filter(|(_, log)| !log.is_empty()).for_each(|(name, log)| eprintln!("--- log of {name}\n{log}"));
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Every command of the guide runs as it is printed, and does what the page says.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use e2e::{Output, Program, Server};
+
+use super::deployment::{Deployment, file_under};
+use crate::support::archive::instant;
+
+/// `app HOST COMMAND...` sends a command to a host's group port. `verified` also checks the host's name, as libraries do.
+const DEFINITIONS: &str = r#"
+password=APP-PASSWORD
+app() { REDISCLI_AUTH=$password cli --user app -p 16379 -h "$@"; }
+eventually() { until "$@"; do sleep 0.5; done; }
+everywhere() { for host in $hosts; do test "$(app $host GET $1)" = "$2"; done; }
+verified() { openssl s_client -brief -connect $1:$2 -verify_hostname $1 -verify_return_error -CAfile tls/ca.crt; }
+field() { cli -h $1 INFO everything | tr -d '\r' | sed -n "s/^$2://p"; }
+primary() { field $1 group_primary | cut -d: -f1; }
+"#;
+
+/// Writes a copy of the binary that reports other source code, as an earlier release does. Returns the real ID.
+fn write_earlier_release(path: &Path) -> String {
+    let id = Server::start(&[]).info("rubellite_source_id");
+    let mut bytes = fs::read(Program::ours().by_own_name().get_program()).unwrap();
+    let places: Vec<usize> = memchr::memmem::find_iter(&bytes, &id).collect();
+    places.into_iter().for_each(|at| bytes[at..at + id.len()].fill(b'0'));
+    fs::write(path, bytes).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    id
+}
+
+#[test]
+fn the_guide_runs_as_it_is_printed() {
+    let directory = tempfile::tempdir().unwrap();
+    let source_id = write_earlier_release(&directory.path().join("rubellite"));
+    let mut deployment = Deployment::start(&directory.path().join("rubellite"));
+    deployment.run(DEFINITIONS);
+
+    let configuration = file_under("Write the configuration");
+    assert!(configuration.lines().count() <= 15, "{configuration}");
+    for host in ["db1", "db2", "db3"].map(|name| deployment.machine(name)) {
+        assert_eq!(fs::read_to_string(host.file("/etc/rubellite/rubellite.conf")).unwrap(), configuration);
+        assert_eq!(Output::of(host.command("pgrep -c rubellite")).success(), "1\n", "on {}", host.name);
+    }
+
+    deployment.follow("Connect");
+    deployment.run("everywhere greeting hello; test \"$(app db1 FLUSHALL 2>&1 | cut -c-6)\" = NOPERM");
+    deployment.run("for host in $hosts; do for port in 6379 16379 26379; do verified $host $port; done; done");
+    deployment.run(&format!(
+        "{} - <<'END'\nimport redis\n{}assert client.get('greeting') == b'hello'\nEND",
+        e2e::require::virtual_environment("celery").get_program().display(),
+        file_under("With a Sentinel client")
+    ));
+
+    deployment.follow("Rotate a password");
+    deployment.run(
+        "for host in $hosts; do
+           app $host PING 2>&1 | grep WRONGPASS
+           REDISCLI_AUTH=MEMBER-PASSWORD cli -h $host --user _member PING 2>&1 | grep WRONGPASS
+         done
+         password=NEW-APP-PASSWORD; everywhere greeting hello",
+    );
+
+    // A failover shows that the Sentinels have the new password too.
+    deployment.run("test $(primary db1) = db1");
+    deployment.lose("db1");
+    deployment.run("eventually app db2 SET failover survived");
+    deployment.bring_back("db1");
+
+    deployment.lose("db3");
+    deployment.run("eventually app db1 SET before-replacement yes");
+    deployment.follow("Replace a host");
+    deployment.run("everywhere before-replacement yes; eventually verified db4 16379");
+
+    let binary = Program::ours().by_own_name().get_program().display().to_string();
+    deployment.run(&format!(
+        "for host in $hosts dr1; do ssh $host ln -sf {binary} /usr/local/bin/rubellite; done
+         test $(field db1 rubellite_source_id) != {source_id}"
+    ));
+    deployment.follow("Upgrade");
+    deployment.run(&format!("for host in $hosts; do test $(field $host rubellite_source_id) = {source_id}; done"));
+    deployment.run("everywhere failover survived");
+
+    deployment.run(&format!("when={}; app db1 SET greeting mistake", instant()));
+    deployment.follow("Restore");
+    deployment.run(
+        "everywhere greeting hello; everywhere before-replacement yes
+         app db2 SET after-restore yes; cli -h db1 -p 16379 ARCHIVE FLUSH
+         rubellite restore s3://backups/shop latest; grep -a after-restore latest/dump.rdb",
+    );
+
+    deployment.follow("Keep a standby in another region");
+    deployment.run(
+        "former=$(primary db1); ssh $former systemctl restart rubellite; await $former
+         follows() { test $(primary db1) != $former && test \"$(field dr1 master_host)\" = $(primary db1); }
+         eventually follows; eventually app db1 SET last write",
+    );
+    deployment.follow("Switch to the standby");
+    deployment.run(
+        "app db1 SET too late 2>&1 | grep NOREPLICAS
+         test $(app dr1 -p 6379 GET last) = write; app dr1 -p 6379 SET first write
+         ssh dr1 systemctl restart rubellite; eventually app dr1 -p 6379 SET second write
+         test $(app dr1 -p 6379 GET first) = write",
+    );
+    assert_eq!(deployment.unread(), [""; 0]);
+}

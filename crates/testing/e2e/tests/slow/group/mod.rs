@@ -1,0 +1,6 @@
+//! A group as `docs/guide/production.md` deploys it, on machines with names and with default timers.
+
+mod clients;
+mod deployment;
+mod guide;
+mod machine;
