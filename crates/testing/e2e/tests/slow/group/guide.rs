@@ -58,7 +58,7 @@ fn the_guide_runs_as_it_is_printed() {
     deployment.run(
         "for host in $hosts; do
            app $host PING 2>&1 | grep WRONGPASS
-           REDISCLI_AUTH=MEMBER-PASSWORD cli -h $host --user _member PING 2>&1 | grep WRONGPASS
+           REDISCLI_AUTH=MEMBER-PASSWORD cli -h $host PING 2>&1 | grep WRONGPASS
          done
          password=NEW-APP-PASSWORD; everywhere greeting hello",
     );
