@@ -26,10 +26,12 @@ use service::drive::assemble::{self, Parts};
 use service::drive::{disk, flush, snapshot};
 use service::info::report;
 
+use super::control::Duty;
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
+use super::member_sentinel::{self, Supervisor as SentinelSupervisor};
 use super::settings::{self, Outside, Title};
-use super::{console, control, page, replica, sentinel, site, thread, traces};
+use super::{console, control, group_port, page, replica, sentinel, site, thread, traces};
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -363,14 +365,14 @@ fn introduce(server: &Server, config: &Config) {
 }
 
 /// Runs the threads until the end. `None`: the server cannot listen where it should.
-fn serve<'s>(
-    server: &'s Server,
+fn serve(
+    server: &'static Server,
     config: &Config,
     outside: &Outside,
     threads: usize,
     control_reactor: &mut Reactor,
     mut watcher: Reactor,
-) -> io::Result<Option<thread::IoPool<'s>>> {
+) -> io::Result<Option<thread::IoPool<'static>>> {
     let pool = thread::pool(server)?;
     let inboxes = pool.inboxes();
     let io_inboxes = inboxes.clone();
@@ -386,14 +388,18 @@ fn serve<'s>(
         bus_acceptor = Acceptor::start(vec![control_reactor.inbox().clone()], 0)?;
         listening = settings::listen_bus(config, &bus_acceptor);
     }
+    if listening && config.membership.is_some() {
+        listening = member_sentinel::check_ports(config).map_err(|why| log::warning(format!("Group: {why}"))).is_ok();
+    }
     if !listening {
         return Ok(None);
     }
+    let Some(group_port) = group_port::open(server, acceptor) else { return Ok(None) };
     // Who cannot listen here leaves the file of the server that does.
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
     log::write_in_background();
     std::thread::scope(|scope| -> io::Result<()> {
-        let pool = &pool;
+        let (pool, duty) = (&pool, Duty::Process(SentinelSupervisor::new(server)));
         for index in 0..pool.threads() {
             let name = format!("io-{index}");
             std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {
@@ -429,7 +435,7 @@ fn serve<'s>(
                     }
                 },
             )?;
-            let ended = control::run(server, threads, control_reactor, io_inboxes, acceptor);
+            let ended = control::run(server, threads, control_reactor, io_inboxes, acceptor, duty);
             disk::stop(server);
             return ended;
         }
@@ -455,6 +461,7 @@ fn serve<'s>(
                 }
             })?;
         }
+        std::thread::Builder::new().name("group-port".to_owned()).spawn_scoped(scope, move || group_port.run())?;
         std::thread::Builder::new().name("aof-flush".to_owned()).stack_size(STACK).spawn_scoped(scope, move || {
             arm();
             flush::run(server);
@@ -464,7 +471,7 @@ fn serve<'s>(
             disk::run_aof_sync(server);
         })?;
         let ended =
-            control::run(server, threads, control_reactor, io_inboxes, acceptor).inspect_err(|_| server.stop(1));
+            control::run(server, threads, control_reactor, io_inboxes, acceptor, duty).inspect_err(|_| server.stop(1));
         flush::stop(server);
         disk::stop(server);
         ended

@@ -118,6 +118,7 @@ impl<'s> ServerCron<'s> {
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
         self.stall.tick(&mut self.executor);
+        crate::group_port::work(&mut self.executor);
         self.defragmenter.tick();
         self.builder.run_slice();
         let expiry = expired - expiring;
@@ -160,6 +161,7 @@ impl<'s> ServerCron<'s> {
         }
         self.executor.evict_in_background();
         crate::takeover::work(&mut self.executor, &mut self.attempts.takeover);
+        self.attempts.group.work(&mut self.executor, false);
         self.attempts.shared.work(&mut self.executor);
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
@@ -167,6 +169,7 @@ impl<'s> ServerCron<'s> {
         saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
+        crate::group_port::work(&mut self.executor);
     }
 
     /// A signal asks for the end, which is to be like this.
