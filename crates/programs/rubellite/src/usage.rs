@@ -12,7 +12,7 @@ Usage: rubellite <program> [arguments]
   benchmark       benchmark a server:            rubellite benchmark [-t set,get] [-P 16] [command]
   check-rdb       check an RDB file:             rubellite check-rdb dump.rdb
   check-aof       check or repair an AOF:        rubellite check-aof [--fix] file.manifest
-  up              start a local topology:        rubellite up primary-replica|sentinel|cluster|active-active
+  up              start a local topology:        rubellite up group|primary-replica|sentinel|cluster|active-active
   status          show a local topology:         rubellite status [--dir directory]
   down            stop a local topology:         rubellite down [--dir directory]
   adopt           migrate from Redis or Valkey:  rubellite adopt host:port

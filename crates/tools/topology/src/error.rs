@@ -97,6 +97,10 @@ pub enum Usage {
     SeveralPrimaries,
     #[error("a cluster needs at least {0} primaries for automatic failover")]
     TooFewPrimaries(u16),
+    #[error("a group has three to seven members: one primary, and --replicas 2 to 6")]
+    Members,
+    #[error("each member needs two more ports, 10000 and 20000 higher; choose a lower --base-port")]
+    MemberPorts,
     #[error("active-active needs 2 to {most} sites, each with at least one primary")]
     Sites { most: u16 },
     #[error("{count} nodes starting at port {first} need ports outside 1 to 65535")]

@@ -37,6 +37,7 @@ pub fn lack(recipe: &Recipe, at: usize, nodes: &[Node], answers: &Answers) -> Op
         _ if nodes[at].program == Program::Proxy && !info.is_proxy() => Some(Lack::Shape("is not a proxy".to_owned())),
         unready if nodes[at].program == Program::Proxy => unready.map(Lack::Server),
         Some(loading @ Unready::Loading { .. }) => Some(Lack::Server(loading)),
+        _ if info.is("group_state", "waiting") => (recipe.lacks)(at, nodes, answers).map(Lack::Shape),
         _ if durable::needs_sentinels_first(nodes, answers) => None,
         Some(link @ Unready::LinkDown { .. }) => Some(Lack::Server(link)),
         unready => {

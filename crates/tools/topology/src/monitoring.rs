@@ -29,7 +29,7 @@ fn place(topology: &Path) -> PathBuf {
 /// Gives each node its port: the one in its file, or else the next from `wished` on, or from that of the first node on.
 pub fn assign(nodes: &mut [Node], topology: &Path, wished: Option<u16>) -> Result<(), Error> {
     let first = wished.or_else(|| nodes.first()?.files(topology).metrics_port());
-    let taken: Vec<u16> = nodes.iter().map(|node| node.port).collect();
+    let taken: Vec<u16> = nodes.iter().flat_map(Node::ports).collect();
     for (at, node) in nodes.iter_mut().enumerate() {
         let files = node.files(topology);
         let is_written = files.config.exists();

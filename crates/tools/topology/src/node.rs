@@ -29,6 +29,8 @@ pub struct Node {
     /// It speaks TLS, and nothing else.
     pub is_secure: bool,
     pub metrics_port: Option<u16>,
+    /// Of a group's member: its group port and its Sentinel port.
+    pub member_ports: Option<[u16; 2]>,
 }
 
 /// Where a node's files are.
@@ -49,6 +51,7 @@ impl Node {
             directives: Vec::new(),
             is_secure: false,
             metrics_port: None,
+            member_ports: None,
         }
     }
 
@@ -59,6 +62,11 @@ impl Node {
     pub fn with(mut self, directive: &str) -> Node {
         self.directives.push(directive.to_owned());
         self
+    }
+
+    /// The ports at which it serves clients.
+    pub fn ports(&self) -> impl Iterator<Item = u16> + use<> {
+        [self.port].into_iter().chain(self.member_ports.into_iter().flatten())
     }
 
     /// Its files, given the absolute path of the topology's folder.
@@ -115,6 +123,14 @@ impl Files {
     /// The password that the configuration asks for.
     pub fn password(&self) -> Option<Vec<u8>> {
         self.directive("requirepass").filter(|password| !password.is_empty())
+    }
+
+    /// The user and the password for administration. A group's shared users may differ from those in its files.
+    pub fn login(&self) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
+        match self.directive("member-password").filter(|it| !it.is_empty() && self.directive("group").is_some()) {
+            Some(password) => (Some(b"_member".to_vec()), Some(password)),
+            None => (None, self.password()),
+        }
     }
 
     /// The port that the configuration says, if it says one.

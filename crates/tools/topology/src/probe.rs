@@ -23,8 +23,8 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
         ..Options::new(files.tls().map_or(Security::Plain, |flags| Security::tls(Caller::new(&flags))))
     };
     let mut client = Client::connect(&Address::tcp("127.0.0.1", node.port), &options).ok()?;
-    if let Some(password) = files.password() {
-        client.call(&[b"AUTH".to_vec(), password]).ok()?;
+    if let (user, Some(password)) = files.login() {
+        client.call(&Vec::from_iter([b"AUTH".to_vec()].into_iter().chain(user).chain([password]))).ok()?;
     }
     Some(client)
 }
@@ -33,14 +33,20 @@ pub fn connect(node: &Node, files: &Files) -> Option<Client> {
 pub fn info(node: &Node, files: &Files) -> Option<Fields> {
     let mut client = connect(node, files)?;
     let mut text = Vec::new();
-    for section in ["server", "persistence", "replication", "durability", "sites", "cluster", "sentinel", "proxy"] {
+    for section in
+        ["server", "persistence", "replication", "durability", "group", "sites", "cluster", "sentinel", "proxy"]
+    {
         text.extend(client.call(&["INFO", section]).ok()?.as_bytes()?);
     }
     let mut info = Fields::of_lines(&String::from_utf8_lossy(&text));
     if info.is_cluster() {
         info.set("cluster_state", Fields::of_info(&client.call(&["CLUSTER", "INFO"]).ok()?).text("cluster_state"));
     }
-    if let Some(group) = monitored(&info) {
+    if let Some([_, port]) = node.member_ports.filter(|_| info.is("group_state", "member")) {
+        // A member is ready for a failover only when its Sentinel knows the others.
+        let sentinel = self::info(&Node::sentinel(&node.name, port), files).unwrap_or_default();
+        ["master0", HEALTHY_REPLICAS].into_iter().for_each(|field| info.set(field, sentinel.text(field)));
+    } else if let Some(group) = monitored(&info) {
         let replicas = client.call(&["SENTINEL", "REPLICAS", group.text("name")]).ok()?;
         info.set(
             HEALTHY_REPLICAS,

@@ -17,13 +17,13 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// Lines of a log that are shown when a node fails.
 pub const LAST_WORDS: usize = 5;
 
-/// Whether a node's port is free.
+/// Whether a node's ports are free.
 pub fn check_port(node: &Node) -> Result<(), Error> {
     let check = |port: u16, flag| {
         let bound = TcpListener::bind(("127.0.0.1", port));
         bound.map(drop).map_err(|source| Error::PortInUse { node: node.name.clone(), port, flag, source })
     };
-    check(node.port, "--base-port")?;
+    node.ports().try_for_each(|port| check(port, "--base-port"))?;
     node.metrics_port.map_or(Ok(()), |port| check(port, "--metrics-port"))
 }
 

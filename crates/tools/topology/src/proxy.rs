@@ -24,10 +24,13 @@ pub fn new(nodes: &[Node]) -> Result<Node, Usage> {
     let port = nodes.first().map(|first| first.port - 1).filter(|&port| port > 0);
     let has_sentinels = nodes.iter().any(|node| node.program == Program::Sentinel);
     let seeds = nodes.iter().filter(|node| !has_sentinels || node.program == Program::Sentinel).take(16);
-    let seeds: String = seeds.map(|node| format!(" 127.0.0.1:{}", node.port)).collect();
+    let seeds: String = seeds
+        .map(|node| format!(" 127.0.0.1:{}", node.member_ports.map_or(node.port, |[_, sentinel]| sentinel)))
+        .collect();
     let mut proxy = at(port.ok_or(Usage::ProxyPort)?).with(&format!("upstream{seeds}"));
     proxy.metrics_port = nodes.first().and_then(|first| first.metrics_port?.checked_sub(1));
-    let is_taken = |port: &u16| *port == 0 || nodes.iter().chain([&proxy]).any(|node| node.port == *port);
+    let is_taken =
+        |port: &u16| *port == 0 || nodes.iter().chain([&proxy]).flat_map(Node::ports).any(|taken| taken == *port);
     if let Some(port) = proxy.metrics_port.filter(is_taken) {
         return Err(Usage::MetricsPort { node: proxy.name, port: port.into() });
     }

@@ -2,6 +2,7 @@
 
 mod active_active;
 pub mod cluster;
+mod group;
 mod primary_replica;
 mod sentinel;
 
@@ -14,6 +15,7 @@ use crate::probe::Answers;
 /// What a shape is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
+    Group,
     PrimaryReplica,
     Sentinel,
     Cluster,
@@ -60,7 +62,8 @@ pub struct Recipe {
 }
 
 /// By name, in the order in which they are shown.
-const SHAPES: [(&str, Shape); 4] = [
+const SHAPES: [(&str, Shape); 5] = [
+    ("group", Shape::Group),
     ("primary-replica", Shape::PrimaryReplica),
     ("sentinel", Shape::Sentinel),
     ("cluster", Shape::Cluster),
@@ -83,11 +86,12 @@ impl Shape {
 
     /// Whether it is one data set with automatic failover, as a proxy and `durability replicated` need.
     pub fn has_failover(self) -> bool {
-        matches!(self, Shape::Sentinel | Shape::Cluster)
+        matches!(self, Shape::Group | Shape::Sentinel | Shape::Cluster)
     }
 
     pub fn recipe(self) -> &'static Recipe {
         match self {
+            Shape::Group => &group::RECIPE,
             Shape::PrimaryReplica => &primary_replica::RECIPE,
             Shape::Sentinel => &sentinel::RECIPE,
             Shape::Cluster => &cluster::RECIPE,

@@ -10,11 +10,14 @@ use crate::shape::{Shape, Wish};
 pub const FOLDER: &str = "rubellite-topology";
 
 pub const UP_HELP: &str = "\
-Usage: rubellite up primary-replica|sentinel|cluster|active-active [options]
+Usage: rubellite up group|primary-replica|sentinel|cluster|active-active [options]
 
 Creates a directory with a configuration file for each node, starts the nodes in the background, waits until the
 topology is healthy, and prints commands to try. In an existing directory it restarts stopped nodes, and adds nodes
 to a cluster if --primaries or --replicas is higher than before.
+
+A group is three identical servers with automatic failover. Each also answers as the primary on its port plus 10000,
+and as a Sentinel on its port plus 20000.
 
   --dir <directory>    directory for configuration, logs and data (default ./rubellite-topology)
   --base-port <port>   port of the first node; the others use consecutive ports (default 7000)
@@ -22,9 +25,9 @@ to a cluster if --primaries or --replicas is higher than before.
   --primaries <count>  number of cluster primaries (default 3; in a site 1, and more make it a cluster)
   --replicas <count>   replicas per primary (default 2; in a cluster 1; in a site 0)
   --durable            set `durability replicated`, so that a failover loses no acknowledged write
-                       (sentinel and cluster only)
+                       (for sentinel and cluster; a group always has it)
   --tls                accept only TLS connections, with generated certificates
-  --proxy              start a proxy in front of a cluster or a Sentinel group, on the port below the first node
+  --proxy              start a proxy in front of a group, Sentinels or a cluster, on the port below the first node
   --metrics-port <p>   metrics port of the first node; the others use consecutive ports, and a proxy the one
                        below. Files for Prometheus and Grafana are written to monitoring/ in the directory
 
@@ -108,7 +111,7 @@ impl Up {
         up.shape = shape.ok_or(Usage::NoShape)?;
         let has_failover = up.shape.has_failover();
         let conflicts = [
-            (up.has_proxy && !has_failover, "--proxy", "the topology sentinel or cluster"),
+            (up.has_proxy && !has_failover, "--proxy", "the topology group, sentinel or cluster"),
             (up.wish.sites.is_some() && up.shape != Shape::ActiveActive, "--sites", "the topology active-active"),
             (
                 up.is_durable && !has_failover,
@@ -120,6 +123,8 @@ impl Up {
         if let Some((_, flag, what)) = conflicts.into_iter().find(|(applies, ..)| *applies) {
             return Err(Usage::Needs { flag, what });
         }
+        // The `group` line sets the mode.
+        up.is_durable &= up.shape != Shape::Group;
         Ok(Request::Run(up))
     }
 }
@@ -176,8 +181,11 @@ mod tests {
     #[test]
     fn what_is_wrong_is_one_line() {
         for (line, expect) in [
-            ("", "specify a topology: primary-replica, sentinel, cluster, active-active"),
-            ("ring", "unknown topology \"ring\"; choose one of: primary-replica, sentinel, cluster, active-active"),
+            ("", "specify a topology: group, primary-replica, sentinel, cluster, active-active"),
+            (
+                "ring",
+                "unknown topology \"ring\"; choose one of: group, primary-replica, sentinel, cluster, active-active",
+            ),
             ("cluster x", "unknown argument \"x\"; try rubellite up --help"),
             (
                 "primary-replica --durable",

@@ -3,6 +3,8 @@
 //! The servers are those of [`primary_replica`](super::primary_replica). A Sentinel is well when it reaches the primary and
 //! knows all replicas and all other Sentinels; whichever server is the primary by then.
 
+use discovery::Fields;
+
 use super::{Recipe, Sizes, primary_replica};
 use crate::error::Usage;
 use crate::node::{Node, Program};
@@ -20,7 +22,7 @@ pub const RECIPE: Recipe = Recipe {
 const SENTINELS: u16 = 3;
 
 /// What clients call the primary.
-const NAME: &str = "myprimary";
+pub const NAME: &str = "myprimary";
 
 fn nodes(sizes: &Sizes) -> Result<Vec<Node>, Usage> {
     let count = u32::from(sizes.replicas) + 1 + u32::from(SENTINELS);
@@ -52,9 +54,13 @@ fn lacks(at: usize, nodes: &[Node], answers: &Answers) -> Option<String> {
     if !info.is_sentinel() {
         return Some("is not a Sentinel".to_owned());
     }
+    unknown(info, servers as u64 - 1, (nodes.len() - servers) as u64)
+}
+
+/// What a Sentinel does not know yet of a primary with so many replicas and Sentinels.
+pub fn unknown(info: &Fields, all_replicas: u64, all_sentinels: u64) -> Option<String> {
     let group = probe::monitored(info).unwrap_or_default();
     let (replicas, sentinels) = (info.number(probe::HEALTHY_REPLICAS), group.number("sentinels"));
-    let (all_replicas, all_sentinels) = (servers as u64 - 1, (nodes.len() - servers) as u64);
     if !group.is("status", "ok") {
         return Some("cannot reach the primary".to_owned());
     }
@@ -79,7 +85,6 @@ fn hints(nodes: &[Node], answers: &Answers) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::probe::answer;
-    use discovery::Fields;
 
     fn all() -> Vec<Node> {
         nodes(&Sizes { base_port: 9000, ..RECIPE.sizes }).unwrap()
