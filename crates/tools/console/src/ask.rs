@@ -4,6 +4,7 @@ use client::{Address, Value};
 use cluster_admin::Slot;
 use command::{Flags, Row};
 use discovery::Refusal;
+use inspect::group;
 use resp::{OwnedArgs, inline};
 use serde_json::{Value as Json, json};
 
@@ -38,6 +39,13 @@ pub fn connect(watch: &Watch, place: &str, database: i64) -> Result<Link, Error>
         Some(text) if database != 0 => Err(Error::Refused(text.to_vec())),
         _ => Ok(client),
     }
+}
+
+/// Connects for a `SENTINEL` command, which a group's member takes at its Sentinel port.
+pub fn connect_to_sentinel(watch: &Watch, place: &str) -> Result<Link, Error> {
+    let member = watch.board().nodes.get(place).and_then(|node| node.server.listed_address());
+    let Some(address) = member.and_then(|member| group::sentinel_of(&member)) else { return connect(watch, place, 0) };
+    Link::open(&watch.access, address.clone()).map_err(|why| Error::Unreachable(address.to_string(), why))
 }
 
 /// Primaries that can be asked, in their order.
@@ -75,7 +83,10 @@ pub fn run(watch: &Watch, permit: &Permit, line: &Line<'_>) -> Result<Json, Erro
         return Ok(json!({ "confirm": confirm, "node": place }));
     }
     let send = |mut link: Link| link.client.call(&words);
-    let mut reply = send(connect(watch, &place, line.database)?)?;
+    let mut reply = send(match permit.row(&words).is_some_and(|row| row.has(Flags::ONLY_SENTINEL)) {
+        true => connect_to_sentinel(watch, &place)?,
+        false => connect(watch, &place, line.database)?,
+    })?;
     // The slot may have moved since the last poll.
     let refusal = reply.as_error().and_then(Refusal::parse);
     if let Some(Refusal::Moved(redirect) | Refusal::Ask(redirect)) = &refusal {
@@ -128,7 +139,7 @@ pub fn owner(watch: &Watch, key: Option<&[u8]>) -> Result<String, Error> {
     if let Some(owner) = key.and_then(|key| board.slots.owner(Slot::of(key))) {
         return Ok(owner.to_owned());
     }
-    let first = watch.access.server.address().to_string();
+    let first = board.place(&watch.access.server.address());
     let preferred = match board.nodes.get(&first).map(|node| &node.role) {
         Some(Role::Replica(primary)) => primary,
         _ => &first,

@@ -14,6 +14,7 @@ use client::Address;
 use discovery::{Fields, Kind};
 use inspect::access::Failure;
 use inspect::doctor::Verdict;
+use inspect::group;
 use inspect::picture::Server;
 
 use crate::colours::Colours;
@@ -98,15 +99,24 @@ impl Board {
             self.lose(now, place, why);
             return News { is_over: self.forget(now, place), ..News::default() };
         }
+        let listed = server.listed_address();
+        if let Some(member) = listed.as_ref().filter(|_| group::is_embedded_sentinel(&server.info)) {
+            self.merge(place, member.to_string());
+            return News { found: Vec::from_iter(self.follow(now, member).then(|| member.clone())), is_over: true };
+        }
         let run = server.info.text("run_id");
         let is_first = node.server.info.is_empty();
         if is_first && !run.is_empty() {
             let twin =
                 self.nodes.values().find(|other| other.place != place && other.server.info.text("run_id") == run);
-            if let Some(twin) = twin.map(|twin| twin.place.clone()) {
-                self.nodes.remove(place);
-                self.aliases.insert(place.to_owned(), twin);
-                return News { is_over: true, ..News::default() };
+            match twin.map(|twin| twin.place.clone()) {
+                // The other address may be a group port, which leads to another server after a failover.
+                Some(twin) if listed.as_ref() == Some(&server.address) => self.merge(&twin, place.to_owned()),
+                Some(twin) => {
+                    self.merge(place, twin);
+                    return News { is_over: true, ..News::default() };
+                }
+                None => {}
             }
         }
         let take_over = self.note_changes(now, place, &server.info);
@@ -125,6 +135,19 @@ impl Board {
         }
         self.note_slots(now);
         News { found: self.neighbours(now, place), is_over: false }
+    }
+
+    /// Makes `place` an alias.
+    fn merge(&mut self, place: &str, into: String) {
+        self.nodes.remove(place);
+        self.aliases.insert(place.to_owned(), into);
+    }
+
+    /// The name of the group that lists a server, which need not have answered.
+    pub fn group_of(&self, node: &Node) -> Option<&str> {
+        let members = self.nodes.values().map(|other| &other.server).filter(|server| server.is_member());
+        let mut listing = members.filter(|it| group::list(&it.info).any(|address| self.place(&address) == node.place));
+        listing.find_map(|server| server.info.get("group_name"))
     }
 
     /// How many elections there were at most until the server at `place` won one: each takes the next epoch. So does a slot that moves,
@@ -301,6 +324,12 @@ impl Board {
             self.aliases.insert(address, place.to_owned());
         }
         let mut addresses = node.server.neighbours();
+        // A proxy also names the Sentinel port of a member that is down.
+        for member in Vec::from_iter(group::list(&node.server.info)) {
+            if let Some(sentinel) = group::sentinel_of(&member) {
+                self.merge(&sentinel.to_string(), member.to_string());
+            }
+        }
         addresses.retain(|address| self.follow(now, address));
         addresses
     }

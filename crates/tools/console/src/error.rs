@@ -68,7 +68,7 @@ pub enum Error {
     NotClusterPrimary(String),
     #[error("{0} is no longer a reachable primary. Restart the search.")]
     ScanInterrupted(String),
-    #[error("A failover needs Cluster or Sentinel, so that clients find the new primary.")]
+    #[error("A failover needs a group, Cluster or Sentinel, so that clients find the new primary.")]
     NoFailover,
     #[error("The failover was requested, but has not completed. {0}.")]
     FailoverIncomplete(&'static str),

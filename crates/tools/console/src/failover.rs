@@ -6,7 +6,7 @@ use cluster_admin::failover::{Failover, Next, Requests};
 use discovery::Fields;
 use serde_json::{Value as Json, json};
 
-use crate::ask::connect;
+use crate::ask::connect_to_sentinel;
 use crate::board::Board;
 use crate::error::Error;
 use crate::node::{Node, Role};
@@ -22,7 +22,7 @@ pub fn run(watch: &Watch, place: &str, wants_confirmation: bool) -> Result<Json,
         return Ok(json!({ "effect": failover.effect() }));
     }
     let observed = if failover == Failover::Cluster { place.to_owned() } else { primary_of(&watch.board(), place) };
-    connect(watch, &recipient, 0)?.ask(&failover.command())?;
+    connect_to_sentinel(watch, &recipient)?.ask(&failover.command())?;
     // This form never aborts, and Redis demotes the former primary only much later.
     if failover.can_lose_writes() {
         return Ok(Json::Null);
@@ -52,6 +52,9 @@ fn plan(board: &Board, place: &str) -> Result<(String, Failover), Error> {
         return Ok((place.to_owned(), Failover::Cluster));
     }
     let place = primary_of(board, place);
+    if let Some(group) = board.nodes.get(&place).and_then(|primary| board.group_of(primary)) {
+        return Ok((place, Failover::Coordinated { group: group.to_owned(), replica: None }));
+    }
     let unknown = Fields::default();
     let primary = board.nodes.get(&place).filter(|primary| primary.is_up()).map_or(&unknown, |it| &it.server.info);
     let through = |sentinel: &Node| {

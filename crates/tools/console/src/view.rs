@@ -74,6 +74,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "place": &node.place,
         "role": role,
         "site": info.get("site_name"),
+        "group": board.group_of(node),
         "colour": board.colours.of(&node.place),
         "of": of,
         "state": state,
@@ -120,6 +121,7 @@ fn roster(board: &Board, node: &Node) -> Json {
             "witnessesUp": info.number("durability_witnesses_up"),
         }),
         Role::Replica(of) => match board.nodes.get(of).filter(|primary| durability::is_on(&primary.server.info)) {
+            Some(primary) if primary.server.is_member() && !node.server.is_member() => Json::Null,
             Some(primary) => json!({ "member": durability::has_member(&primary.server.info, info) }),
             None => Json::Null,
         },

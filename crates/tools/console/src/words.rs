@@ -12,7 +12,7 @@ use arguments::Action::{Help, Switch, Value};
 const HEAD: &str = "\
 Usage: rubellite console [URL or HOST:PORT] [options]
 
-Serves a web console for a standalone server, a Sentinel deployment or a cluster: topology, load, slow log, keys and
+Serves a web console for a server, a group, a Sentinel deployment or a cluster: topology, load, slow log, keys and
 a command prompt. Give any one node (default: 127.0.0.1:6379); the others are discovered from it. The console is
 read-only unless --write is given. It also works with Redis and Valkey.
 

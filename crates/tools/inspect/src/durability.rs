@@ -3,6 +3,7 @@
 use discovery::Fields;
 use resp::Value;
 
+use crate::group;
 use crate::text::shown;
 
 /// Something that needs attention on a primary.
@@ -24,6 +25,9 @@ pub struct Replica {
 const RESTORE_WITNESSES: &str = "Restore the Sentinels or cluster nodes, or the network to them. \
                                  A Sentinel's ACL user needs +durability|witness.";
 
+const RESTORE_MEMBERS: &str = "Restore the other members, or the network to all their ports. Only if most of them are \
+                               gone for good, run DURABILITY FORCE on the server that rubellite doctor names.";
+
 /// Whether the server is in the mode. One that is still loading its data does not count.
 pub fn is_on(info: &Fields) -> bool {
     info.get("durability_reason").is_some()
@@ -38,11 +42,14 @@ fn is_leading(info: &Fields) -> bool {
     info.is("durability_state", "leading")
 }
 
-/// The replicas that are connected to a primary.
+/// The replicas that are connected to a primary, without the standbys of a group.
 pub fn replicas(primary: &Fields) -> Vec<Replica> {
     let address = |line: &Fields| shown(&format!("{}:{}", line.text("ip"), line.text("port")));
     let members: Vec<String> = member_lines(primary).map(|line| address(&line)).collect();
-    let addresses = primary.numbered("slave").map(|(_, line)| address(&line));
+    let is_listed = |line: &Fields| group::list(primary).any(|member| line.address("ip", "port") == Some(member));
+    let lines = primary.numbered("slave").map(|(_, line)| line);
+    let lines = lines.filter(|line| !group::is_member(primary) || is_listed(line) || members.contains(&address(line)));
+    let addresses = lines.map(|line| address(&line));
     addresses.map(|address| Replica { is_member: members.contains(&address), address }).collect()
 }
 
@@ -108,6 +115,11 @@ pub fn stall(info: &Fields) -> Option<Problem> {
         ),
         other => (shown(other), "See DURABILITY STATUS and the server's log."),
     };
+    let remedy = match reason {
+        "too-few-witnesses" | "no-witness-majority" if group::is_member(info) => RESTORE_MEMBERS,
+        "replaced" if group::is_member(info) => "It becomes a replica by itself.",
+        _ => remedy,
+    };
     Some(Problem { cause, remedy })
 }
 
@@ -125,6 +137,9 @@ pub fn witness_shortage(info: &Fields) -> Option<Problem> {
     let majority = all / 2 + 1;
     if !is_leading(info) || up > majority {
         return None;
+    }
+    if group::is_member(info) {
+        return Some(Problem { cause: witnesses_up(info), remedy: RESTORE_MEMBERS });
     }
     if all == 0 {
         let remedy = "For automatic failover, monitor it with at least three Rubellite Sentinels.";

@@ -26,6 +26,7 @@ pub mod doctor;
 pub mod draft;
 pub mod durability;
 pub mod facts;
+pub mod group;
 mod hello;
 pub mod hosts;
 pub mod login;

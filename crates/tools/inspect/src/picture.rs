@@ -11,6 +11,7 @@ use discovery::{Fields, Kind, Node, Unready};
 use crate::access::Failure;
 use crate::acl::User;
 use crate::facts::{Histogram, Slow};
+use crate::group;
 use crate::hosts::Hosts;
 use crate::login::Login;
 use crate::renames::Hidden;
@@ -72,6 +73,10 @@ pub struct Server {
     pub watched: Vec<Fields>,
     /// Of a Sentinel: the primary, the other Sentinels and the replicas of each group, with the name of the group.
     pub instances: Vec<(String, Instance)>,
+    /// Of a group's member: the reading of its Sentinel port.
+    pub sentinel: Option<Box<Server>>,
+    /// Of a group's member that knows a primary: what has answered at its group port.
+    pub front: Option<Box<Server>>,
     /// Milliseconds that its clock is ahead of ours.
     pub clock: Option<i64>,
     /// Its process, if it runs here: `open_files`, `huge_pages`, `swapped`, `disk_free`, `disk_total`.
@@ -94,6 +99,19 @@ impl Picture {
 
     pub fn sentinels(&self) -> impl Iterator<Item = &Server> {
         self.servers.iter().filter(|server| server.is_sentinel())
+    }
+
+    /// The members of a group, as its primary lists them, or else the first member. Empty for other deployments.
+    pub fn listed(&self) -> Vec<Address> {
+        let best = self.data().filter(|server| server.is_member()).min_by_key(|server| !server.leads_group());
+        best.into_iter().flat_map(|server| group::list(&server.info)).collect()
+    }
+
+    /// Whether a server is a replica of a group that does not list it. It never votes, delays a commit or takes over.
+    pub fn is_standby(&self, server: &Server) -> bool {
+        let listed = self.listed();
+        let is_listed = server.is_member() || server.addresses().any(|address| listed.contains(address));
+        server.is_replica() && !listed.is_empty() && !is_listed
     }
 
     /// The `site-name` of the first server that has one.
@@ -179,6 +197,8 @@ impl Server {
             witnesses: Vec::new(),
             watched: Vec::new(),
             instances: Vec::new(),
+            sentinel: None,
+            front: None,
             clock: None,
             process: Fields::default(),
         }
@@ -219,9 +239,12 @@ impl Server {
 
     /// The servers that it names.
     pub fn neighbours(&self) -> Vec<Address> {
+        if group::is_embedded_sentinel(&self.info) {
+            return Vec::from_iter(self.listed_address());
+        }
         let nodes = self.nodes.iter().filter(|node| !node.has_flag("noaddr") && !node.has_flag("myself"));
         let instances = self.instances.iter().map(|(_, instance)| instance.address.clone());
-        let all = instances.chain(self.info.upstreams()).chain(self.info.primary());
+        let all = group::list(&self.info).chain(instances).chain(self.info.upstreams()).chain(self.info.primary());
         let all = all.chain(self.info.replicas().map(|replica| replica.address));
         let is_known =
             |it: &Address| !matches!(it, Address::Tcp { host, port } if *port == 0 || host.is_empty() || host == "?");
@@ -248,7 +271,7 @@ impl Server {
     }
 
     /// Whether `member-password` is set. Only then does `CONFIG GET` omit it, for a user who may not administer ACLs.
-    pub(crate) fn has_member_password(&self) -> bool {
+    pub fn has_member_password(&self) -> bool {
         self.config.get("shared-config").is_some() && self.config.get("member-password") != Some("")
     }
 
@@ -293,6 +316,20 @@ impl Server {
 
     pub fn is_sentinel(&self) -> bool {
         self.info.is_sentinel()
+    }
+
+    /// Whether it is a member of a group, or waits to become one.
+    pub fn is_member(&self) -> bool {
+        group::is_member(&self.info)
+    }
+
+    /// The address under which its group lists it. It may have been read at another.
+    pub fn listed_address(&self) -> Option<Address> {
+        group::listed_address(&self.info)
+    }
+
+    pub(crate) fn leads_group(&self) -> bool {
+        !self.is_replica() && self.listed_address().is_some_and(|own| group::primary(&self.info) == Some(own))
     }
 
     /// Whether it is neither a Sentinel nor a proxy.

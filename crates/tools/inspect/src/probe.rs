@@ -15,7 +15,7 @@ use crate::login::{Link, Login};
 use crate::picture::Server;
 use crate::renames::Hidden;
 use crate::text::shown_bytes;
-use crate::{acl, durability, facts, machine};
+use crate::{acl, durability, facts, group, machine};
 
 /// A clock that took longer than this to read says nothing about its offset.
 const BLUR_MS: i64 = 200;
@@ -41,16 +41,18 @@ pub struct Depth {
     /// `CLIENT LIST`.
     pub clients: bool,
     /// Directives, users, logins, renamed commands, functions, witnesses, latency events, the clock, and the process if
-    /// it runs on this machine.
+    /// it runs on this machine. Of a group's member, also its Sentinel port.
     pub settings: bool,
+    /// What answers at a member's group port.
+    pub front: bool,
 }
 
 impl Depth {
     /// Roles, links, slots and readiness.
     pub const STATUS: Depth =
-        Depth { nodes: true, commands: false, histograms: false, clients: false, settings: false };
+        Depth { nodes: true, commands: false, histograms: false, clients: false, settings: false, front: false };
     /// All that the checks need.
-    pub const ALL: Depth = Depth { commands: true, clients: true, settings: true, ..Depth::STATUS };
+    pub const ALL: Depth = Depth { commands: true, clients: true, settings: true, front: true, ..Depth::STATUS };
 }
 
 /// The connection to one address, made when it is needed.
@@ -63,6 +65,8 @@ pub struct Probe {
     forbidden: BTreeMap<String, (Instant, String)>,
     /// The renamed commands of the process with this run ID. They cannot change, and are costly to read.
     hidden: Option<(String, Hidden)>,
+    /// Of a group's member whose settings were read: the connection to its Sentinel port.
+    sentinel: Option<Box<Probe>>,
 }
 
 /// Reads servers in parallel, so that those that hang cost one timeout together. The result is in the order of `probes`.
@@ -81,7 +85,14 @@ pub fn read_all<'a>(probes: impl IntoIterator<Item = &'a mut Probe>, depth: Dept
 
 impl Probe {
     pub fn new(access: &Access, address: Address) -> Probe {
-        Probe { access: access.clone(), address, client: None, forbidden: BTreeMap::new(), hidden: None }
+        Probe {
+            access: access.clone(),
+            address,
+            client: None,
+            forbidden: BTreeMap::new(),
+            hidden: None,
+            sentinel: None,
+        }
     }
 
     pub fn address(&self) -> &Address {
@@ -98,8 +109,12 @@ impl Probe {
         if was_connected && server.away == Some(Failure::Closed) { self.read(depth) } else { server }
     }
 
-    /// Sends a command at most once. An error reply is a value.
+    /// Sends a command at most once. An error reply is a value. A member's Sentinel gets the `SENTINEL` commands.
     pub fn call<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value, Failure> {
+        let is_for_sentinel = words.first().is_some_and(|name| name.as_ref() == b"SENTINEL");
+        if let Some(sentinel) = self.sentinel.as_mut().filter(|_| is_for_sentinel) {
+            return sentinel.call(words);
+        }
         let mut client = self.take_client()?;
         // After an error the connection is dropped, because a late reply would be taken for the next one.
         let reply = self.access.traffic.count(&self.address, words, || client.call(words))?;
@@ -115,6 +130,12 @@ impl Probe {
             // A server that closes every connection must not be polled in a tight loop.
             thread::sleep(time.min(Duration::from_millis(50)));
         }
+    }
+
+    /// Another port of a member, which has the users of the server.
+    fn beside(&self, address: Address) -> Probe {
+        self.access.expect(&address, false);
+        Probe::new(&self.access, address)
     }
 
     fn take_client(&mut self) -> Result<Client, Failure> {
@@ -151,6 +172,7 @@ impl Reading<'_> {
             self.server.logins.extend(Login::of_proxy(&self.server.info));
         } else {
             self.data(depth)?;
+            self.other_ports(depth);
         }
         if depth.settings {
             self.server.process = machine::process(&self.server.info, &self.server.config);
@@ -241,6 +263,23 @@ impl Reading<'_> {
             self.clock()?;
         }
         Ok(())
+    }
+
+    /// Reads a member's Sentinel port and group port. Their failures are findings, and do not end the reading.
+    fn other_ports(&mut self, depth: Depth) {
+        let (probe, server) = (&mut *self.probe, &mut *self.server);
+        let address = server.listed_address().and_then(|own| group::sentinel_of(&own));
+        let Some(address) = address.filter(|_| depth.settings && server.is_member()) else { return };
+        let known = probe.sentinel.take().filter(|sentinel| sentinel.address == address);
+        let mut sentinel = known.unwrap_or_else(|| Box::new(probe.beside(address)));
+        let reading = sentinel.read(Depth::STATUS);
+        server.unseen.extend(reading.unseen.iter().filter(|_| reading.failure().is_none()).cloned());
+        (server.sentinel, probe.sentinel) = (Some(Box::new(reading)), Some(sentinel));
+        // Without a primary, the group port would keep the connection waiting.
+        let has_primary = server.info.is("durability_state", "leading") || server.info.is_linked();
+        let is_due = depth.front && has_primary && server.info.is("group_state", "member");
+        let front = group::front(&server.info).filter(|_| is_due);
+        server.front = front.map(|address| Box::new(probe.beside(address).read(Depth::STATUS)));
     }
 
     /// The users, and the commands that none of them can run under its own name.

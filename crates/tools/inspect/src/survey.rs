@@ -5,6 +5,8 @@
 //!                     with the password                            └─ without it from here on
 //! ```
 //!
+//! A member of a group is one server at its listed address, whichever of its ports was named.
+//!
 //! Any client can publish a hello message. So neither its sender nor a server that only its sender names gets the password.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +20,7 @@ use crate::picture::{Picture, Server, order};
 use crate::probe::{self, AT_ONCE, Depth, Probe, RETRY_FORBIDDEN};
 use crate::shard_memory::Measurements;
 use crate::text::{several, shown};
-use crate::{hello, machine};
+use crate::{group, hello, machine};
 
 /// The servers that one survey reads.
 const MOST: usize = 500;
@@ -75,7 +77,8 @@ impl Gap {
 
 /// A server to which Sentinels are connected, if no Sentinel is known.
 fn unannounced(picture: &Picture) -> Option<&Server> {
-    picture.data().find(|server| hello::expected(server) > 0).filter(|_| picture.sentinels().next().is_none())
+    let is_known = picture.sentinels().next().is_some() || picture.data().any(Server::is_member);
+    picture.data().find(|server| hello::expected(server) > 0).filter(|_| !is_known)
 }
 
 impl Survey {
@@ -187,6 +190,9 @@ impl Surveyor {
             next.iter().filter(|_| logs_in).for_each(|it| self.access.expect(it, sentinels.contains(it)));
             servers.into_iter().for_each(|server| add(picture, server));
         }
+        // A proxy also names the Sentinel port of a member that is down.
+        let ports: Vec<Address> = picture.listed().iter().filter_map(group::sentinel_of).collect();
+        picture.servers.retain(|server| !server.info.is_empty() || !ports.contains(&server.address));
     }
 
     fn read(&mut self, logs_in: bool, addresses: &[Address]) -> Vec<Server> {
@@ -216,12 +222,21 @@ impl Surveyor {
 }
 
 /// A server may have several addresses. Its run ID shows that it is known already.
-fn add(picture: &mut Picture, server: Server) {
+fn add(picture: &mut Picture, mut server: Server) {
+    if group::is_embedded_sentinel(&server.info) && server.listed_address().is_some() {
+        return;
+    }
     let id = server.info.text("run_id");
     match picture.servers.iter_mut().find(|known| !id.is_empty() && known.info.text("run_id") == id) {
         Some(known) => {
-            known.aliases.push(server.address);
-            known.ips.extend(server.ips);
+            if server.listed_address().as_ref() == Some(&server.address) {
+                std::mem::swap(known, &mut server);
+            }
+            // Another member's group port leads to the primary too, but says nothing about the primary's host.
+            if !known.is_member() || order(&known.address).1 == order(&server.address).1 {
+                known.aliases.push(server.address);
+                known.ips.extend(server.ips);
+            }
         }
         None => picture.servers.push(server),
     }
@@ -244,6 +259,19 @@ mod tests {
         }
         assert_eq!(picture.servers.len(), 4, "those that do not answer have no ID, and each is itself");
         assert_eq!(picture.position(&Address::tcp("a", 2)), Some(0));
+    }
+
+    #[test]
+    fn a_member_is_one_server_at_its_listed_address() {
+        let at = |host, port| Server { address: Address::tcp(host, port), ..group::recorded::member("a", "") };
+        let sentinel = server(20_001, "redis_mode:sentinel\nrun_id:s\ngroup_server_run_id:a\ngroup_address:a:1");
+        assert_eq!(sentinel.neighbours(), [Address::tcp("a", 1)]);
+        let mut picture = Picture::default();
+        for server in [sentinel, at("b", 10_001), at("a", 1), at("10.0.0.1", 1), at("c", 10_001)] {
+            add(&mut picture, server);
+        }
+        let addresses = picture.servers.iter().map(|it| Vec::from_iter(it.addresses().map(Address::to_string)));
+        assert_eq!(Vec::from_iter(addresses), [["a:1", "10.0.0.1:1"]]);
     }
 
     #[test]

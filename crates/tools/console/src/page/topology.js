@@ -67,7 +67,7 @@ function replication(node, state) {
   return [node.lag <= 1 && node.behind < 100_000 ? 'up to date' : `lag ${size(node.behind)}`, node.lag <= 5]
 }
 
-/** The failover button, where clients would learn of the new primary: in a cluster or under Sentinel. */
+/** The failover button, where clients would learn of the new primary: in a group, in a cluster or under Sentinel. */
 function failoverButton(node, state) {
   if (!known.about?.write || node.state !== 'up') return null
   const button = (text, title) =>
@@ -78,7 +78,7 @@ function failoverButton(node, state) {
       ? button('Promote', `Promote ${node.place} to primary?`)
       : null
   }
-  const hasSentinel = state.nodes.some(one => one.role === 'sentinel' && one.state === 'up')
+  const hasSentinel = node.group || state.nodes.some(one => one.role === 'sentinel' && one.state === 'up')
   return hasSentinel && node.role === 'primary' && state.nodes.some(one => one.of === node.place && one.link)
     ? button('Fail over', `Fail over ${node.place}?`)
     : null
@@ -130,7 +130,8 @@ function shards(state) {
     // A chained replica belongs to the shard of the primary at the top.
     let head = node
     for (let steps = 0; head.role === 'replica' && byPlace.has(head.of) && steps < 5; steps += 1) head = byPlace.get(head.of)
-    const name = head.role === 'replica' ? head.of : head.place
+    // The members of a group stay together while it has no primary.
+    const name = node.group ?? head.group ?? (head.role === 'replica' ? head.of : head.place)
     groups.set(name, [...(groups.get(name) ?? []), node])
   }
   const rank = node => (node.role === 'replica' ? 1 : 0)
@@ -141,7 +142,7 @@ function shards(state) {
   const cards = ordered.map(([name, nodes]) => {
     const head = byPlace.get(name)
     const has = head?.slots ?? 0
-    const title = !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
+    const title = nodes.some(one => one.group === name) ? `Group ${name}` : !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
     return h('section', { class: 'shard', 'data-id': name, 'aria-label': `${title}: ${name}` },
       h('h3', {}, has > 0 ? swatch(name) : null, ' ', title),
       h('ul', {}, nodes.sort((one, other) => rank(one) - rank(other) || one.place.localeCompare(other.place)).map(one => server(one, state))))

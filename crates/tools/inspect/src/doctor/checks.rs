@@ -7,6 +7,7 @@ mod cluster;
 mod drift;
 mod durability;
 mod failover;
+mod group;
 mod logins;
 mod machine;
 mod memory;
@@ -125,6 +126,7 @@ impl Case {
 
 const CHECKS: &[&[Check]] = &[
     logins::CHECKS,
+    group::CHECKS,
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,
@@ -154,6 +156,7 @@ pub fn examine(picture: &Picture) -> Vec<Finding> {
         .filter(|f| !f.cases.is_empty())
         .collect();
     logins::fold_symptoms(picture, &mut findings);
+    group::fold_symptoms(picture, &mut findings);
     findings.sort_by_key(|finding| finding.check.gravity);
     findings
 }

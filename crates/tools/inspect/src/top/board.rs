@@ -10,6 +10,7 @@ use discovery::Fields;
 
 use crate::access::Access;
 use crate::doctor::{self, Glance, Verdict};
+use crate::group;
 use crate::picture::Server;
 use crate::probe::{Depth, Probe};
 
@@ -57,12 +58,20 @@ struct Shared {
 impl Board {
     /// Asks the server that was named. If it does not answer at the very start, the name is wrong more often than the server.
     pub fn open(access: &Access, interval: Duration) -> Result<Board, Box<Server>> {
-        let address = access.server.address();
-        let mut probe = Probe::new(access, address.clone());
-        let first = probe.read(FIGURES);
+        let mut probe = Probe::new(access, access.server.address());
+        let mut first = probe.read(FIGURES);
         if first.info.is_empty() {
             return Err(Box::new(first));
         }
+        // A member is followed at its listed address, if that works from here.
+        if let Some(listed) = first.listed_address().filter(|listed| *listed != first.address) {
+            let mut direct = Probe::new(access, listed);
+            let server = direct.read(FIGURES);
+            if server.failure().is_none() {
+                (probe, first) = (direct, server);
+            }
+        }
+        let address = first.address.clone();
         let shared = Arc::new(Shared {
             access: access.clone(),
             interval,
@@ -176,6 +185,12 @@ impl Seat {
 
     pub fn is_gone(&self) -> bool {
         self.away.as_ref().is_some_and(|(since, _)| since.elapsed() > FORGET)
+    }
+
+    /// Whether it is the Sentinel port of a group's member, which has a seat of its own.
+    pub fn is_embedded_sentinel(&self, all: &[Seat]) -> bool {
+        self.info().is_some_and(group::is_embedded_sentinel)
+            || all.iter().filter_map(Seat::info).any(|info| group::has_sentinel_at(info, &self.address))
     }
 
     /// The same server may be named by several addresses: it is shown once.

@@ -116,7 +116,7 @@ pub fn draw(seats: &[Seat], verdict: Option<&Verdict>, choice: &Choice, (columns
 /// A server that several addresses lead to is shown under the first of them; who has been away for long, not at all.
 fn without_twins(seats: &[Seat]) -> Vec<&Seat> {
     let mut kept: Vec<&Seat> = Vec::new();
-    for seat in seats {
+    for seat in seats.iter().filter(|seat| !seat.is_embedded_sentinel(seats)) {
         if kept.is_empty() || !seat.is_gone() && !kept.iter().any(|other| seat.is_twin_of(other)) {
             kept.push(seat);
         }

@@ -66,7 +66,7 @@ pub const CHECKS: &[Check] = &[
         title: "A node that may be a primary does not share the configuration",
         why: "It misses changes to users and settings, and would serve with its own.",
         look: Look::Member(|picture, server| {
-            if server.shares_config() || !server.may_lead() {
+            if server.shares_config() || !server.may_lead() || picture.is_standby(server) {
                 return None;
             }
             let other = picture.data().find(|other| other.shares_config())?;
@@ -101,7 +101,7 @@ pub const CHECKS: &[Check] = &[
 
 /// Directives whose difference on a replica another check reports, with its own consequences.
 const CHECKED_ELSEWHERE: &[&str] =
-    &["durability", "durability-min-copies", "durability-timeout", "member-password", "replica-read-only"];
+    &["durability", "durability-min-copies", "durability-timeout", "group", "member-password", "replica-read-only"];
 
 fn is_about(difference: &Difference, names: &[&str]) -> bool {
     matches!(difference, Difference::Setting { directive, .. } if names.contains(&directive.name))

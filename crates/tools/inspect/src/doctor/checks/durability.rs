@@ -72,14 +72,15 @@ fn stalled(picture: &Picture, server: &Server) -> Option<Case> {
     Some(case(stall).tell(server, "DURABILITY STATUS"))
 }
 
-/// The servers that share a replication history or a primary with this one, including itself.
+/// The servers that share a replication history or a primary with this one, including itself. A standby is alone.
 pub fn group<'p>(picture: &'p Picture, server: &'p Server) -> impl Iterator<Item = &'p Server> {
     let histories = |server: &'p Server| {
         let ids = ["master_replid", "master_replid2"].map(|field| server.info.text(field));
         ids.into_iter().filter(|id| id.bytes().any(|digit| digit != b'0'))
     };
     let head = |server: &Server| server.info.address("master_host", "master_port").unwrap_or(server.address.clone());
-    picture.data().filter(move |other| {
+    let is_apart = move |other: &Server| picture.is_standby(other) || picture.is_standby(server);
+    picture.data().filter(move |other| other.address == server.address || !is_apart(other)).filter(move |other| {
         head(other) == head(server) || histories(other).any(|id| histories(server).any(|own| own == id))
     })
 }

@@ -35,6 +35,9 @@ pub fn of_replica(picture: &Picture, replica: &Server) -> Option<&'static str> {
     if replica.is_in_cluster() {
         return is_unreachable(picture, &primary).then(|| in_cluster(picture, &primary));
     }
+    if !picture.listed().is_empty() {
+        return is_unreachable(picture, &primary).then_some(PENDING);
+    }
     let mut monitored = picture.sentinels().flat_map(|sentinel| &sentinel.watched);
     if let Some(entry) = monitored.find(|entry| entry.address("ip", "port").as_ref() == Some(&primary)) {
         return of_monitored(picture, entry);

@@ -27,7 +27,7 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
-/// The addresses that a Sentinel or the cluster lists in this server's group.
+/// The addresses that a Sentinel, the cluster or the members list in this server's group.
 fn listed_with(picture: &Picture, server: &Server) -> Vec<Address> {
     let instances = || picture.sentinels().flat_map(|sentinel| &sentinel.instances);
     let name = instances().find(|(_, it)| server.addresses().any(|own| *own == it.address)).map(|(name, _)| name);
@@ -35,7 +35,12 @@ fn listed_with(picture: &Picture, server: &Server) -> Vec<Address> {
     let head = server.myself().map(|own| own.primary.as_ref().unwrap_or(&own.id));
     let shard = server.nodes.iter().filter(|node| head == Some(node.primary.as_ref().unwrap_or(&node.id)));
     let shard = shard.map(|node| Address::tcp(&node.host, node.port));
-    monitored.map(|(_, it)| it.address.clone()).chain(shard).chain(server.info.primary()).collect()
+    monitored
+        .map(|(_, it)| it.address.clone())
+        .chain(shard)
+        .chain(server.info.primary())
+        .chain(picture.listed())
+        .collect()
 }
 
 /// The servers of a group, whether they answer or not. Two primaries that have restarted may share no replication ID.
@@ -105,7 +110,8 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
 }
 
 fn would_wait(picture: &Picture, primary: &Server) -> Option<Case> {
-    if !durability::is_primary(&primary.info) || primary.config.is_empty() {
+    // `group-weakened` covers a member.
+    if !durability::is_primary(&primary.info) || primary.config.is_empty() || primary.is_member() {
         return None;
     }
     let servers = || group(picture, primary).filter(|it| durability::is_on(&it.info) && !it.config.is_empty());

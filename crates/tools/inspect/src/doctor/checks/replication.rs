@@ -1,7 +1,7 @@
 //! Whether copies are whole, near and able to take over.
 
 use super::Gravity::{Advice, Danger, Warning};
-use super::{Case, Check, Look, failover};
+use super::{Case, Check, Look, failover, group};
 use crate::access::Failure;
 use crate::picture::Server;
 use crate::text::{bytes, shown, span};
@@ -162,7 +162,8 @@ pub const CHECKS: &[Check] = &[
         title: "A server is unreachable",
         why: "No checks were run on it.",
         look: Look::All(|picture| {
-            let silent = || picture.servers.iter().filter(|server| server.info.is_empty() && !server.lacks_login());
+            let is_silent = |it: &&Server| it.info.is_empty() && !it.lacks_login() && !group::is_down(picture, it);
+            let silent = || picture.servers.iter().filter(is_silent);
             let away: Vec<String> = silent().map(reason).collect();
             let remedy = if silent().all(|server| server.away == Some(Failure::NotListening)) {
                 "Nothing listens on that port. Check the server's log and restart it."

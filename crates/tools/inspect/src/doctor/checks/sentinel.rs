@@ -50,7 +50,8 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(|server| {
             let has_replicas = server.info.int("connected_slaves")? > 0 && !server.is_replica();
             let has_looked = !server.clients.is_empty();
-            (has_replicas && has_looked && !server.is_in_cluster() && hello::expected(server) == 0).then(|| {
+            let has_failover = server.is_in_cluster() || server.is_member();
+            (has_replicas && has_looked && !has_failover && hello::expected(server) == 0).then(|| {
                 Case::new("no Sentinel is connected")
                     .say("See docs/guide/sentinel.md, or try a local setup with `rubellite up sentinel`.")
             })

@@ -90,10 +90,11 @@ pub const CHECKS: &[Check] = &[
         why: "Without it no failover can be authorized, and the service stops until it is back.",
         look: Look::Risk(|group, risk| match risk {
             Risk::NoMajority(domain, shortage) => Some(no_majority(group, domain, shortage)),
-            Risk::NoWitnessMajority(domain, shard, shortage) => Some(
-                at(&shard.primary, too_few(group, domain, "its witnesses", shard.witnesses.len(), shortage))
-                    .say(format!("Run the Sentinels or cluster nodes {}.", spread_over(domain))),
-            ),
+            Risk::NoWitnessMajority(domain, shard, shortage) => {
+                let voters = if group.has_members() { "members" } else { "Sentinels or cluster nodes" };
+                let case = at(&shard.primary, too_few(group, domain, "its witnesses", shard.witnesses.len(), shortage));
+                Some(case.say(format!("Run the {voters} {}.", spread_over(domain))))
+            }
             _ => None,
         }),
     },
@@ -140,6 +141,7 @@ fn add_replica(case: Case, group: &Group<'_>, shard: &Shard<'_>) -> Case {
             let flags = format!(" --cluster-replica --cluster-primary-id {}", shell_word(shard.primary.id));
             with_manager(case, group, "add-node <new-host:port>", &flags)
         }
+        _ if group.has_members() => case.say("Add members on other hosts with CONFIG SET group."),
         (_, client::Address::Tcp { port, .. }) => {
             case.say(format!("On a server on another host: REPLICAOF {} {port}", shown(&shard.primary.host)))
         }
@@ -175,6 +177,11 @@ fn no_majority(group: &Group<'_>, domain: Domain<'_>, shortage: Shortage) -> Cas
         let fact = too_few(group, domain, "the primaries", group.shards.len(), shortage);
         return spread_primaries(Case::new(format!("{fact}. It has {}", listed(&lost))), group, domain);
     };
+    if group.has_members() {
+        let remedy = format!("Run the members {}. CONFIG SET group replaces one.", spread_over(domain));
+        return at(&group.shards[0].primary, too_few(group, domain, "its members", sentinels.len(), shortage))
+            .say(remedy);
+    }
     let case = at(&group.shards[0].primary, too_few(group, domain, "its Sentinels", sentinels.len(), shortage));
     let majority = sentinels.len() / 2 + 1;
     if shortage.left >= majority {

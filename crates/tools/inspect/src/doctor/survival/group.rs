@@ -114,11 +114,20 @@ impl<'p> Group<'p> {
     pub fn all(picture: &'p Picture) -> Vec<Group<'p>> {
         let finder = Finder::new(picture);
         let is_primary = |server: &&Server| match server.kind() {
+            Some(_) if server.is_member() => server.leads_group(),
             Some(kind) => kind == Kind::Primary && !server.is_in_cluster(),
             None => picture.monitors(server).next().is_some(),
         };
-        let groups = picture.servers.iter().filter(is_primary).map(|primary| finder.replication_group(primary));
+        let groups = picture.servers.iter().filter(is_primary).map(|primary| match primary.is_member() {
+            true => finder.listed_group(primary),
+            false => finder.replication_group(primary),
+        });
         finder.cluster().into_iter().chain(groups).collect()
+    }
+
+    /// Whether its servers are the members of a `group` line, which are their own Sentinels.
+    pub fn has_members(&self) -> bool {
+        self.shards.iter().any(|shard| shard.primary.server.is_some_and(Server::is_member))
     }
 
     pub fn members(&self) -> impl Iterator<Item = &Member<'p>> {
@@ -221,6 +230,27 @@ impl<'p> Finder<'p> {
         // The order of `CLUSTER NODES` differs between nodes, and the suggested failovers should not.
         shards.sort_by_key(|shard| shard.primary.id);
         Some(Group::new(Failover::Cluster, shards, !self.zones.is_empty()))
+    }
+
+    /// Each listed member is a copy, a voter and a witness.
+    fn listed_group(&self, primary: &'p Server) -> Group<'p> {
+        let member = |address: Address| {
+            let id = self.picture.find(&address).map_or("", |server| server.info.text("group_sentinel_id"));
+            let is_connected = primary.info.replicas().any(|link| link.address == address);
+            self.member(&address, id, self.is_silent(&address) && !is_connected)
+        };
+        let own = primary.listed_address();
+        let others = crate::group::list(&primary.info).filter(|address| Some(address) != own.as_ref());
+        let members: Vec<Member<'p>> = [primary.address.clone()].into_iter().chain(others).map(member).collect();
+        let quorum = members.len() / 2 + 1;
+        let sentinels =
+            members.iter().map(|it| Sentinel { member: it.clone(), quorum, is_locked_out: false }).collect();
+        let failover =
+            Failover::Sentinels { name: primary.info.text("group_name"), sentinels, fewest_known: members.len() };
+        let exclusion =
+            |it: &Member<'_>| it.server.is_some_and(Server::has_priority_zero).then_some(Obstacle::PriorityZero);
+        let replicas = members[1..].iter().map(|member| (member.clone(), exclusion(member)));
+        Group::new(failover, vec![shard(members[0].clone(), replicas, &members)], !self.zones.is_empty())
     }
 
     fn replication_group(&self, primary: &'p Server) -> Group<'p> {

@@ -131,7 +131,9 @@ fn links(picture: &Picture) -> Vec<(&Server, Link, &str, &Server)> {
         let members: Vec<&Server> = [head].into_iter().chain(picture.replicas_of(head)).collect();
         // The replica of a replica stays where it is.
         let leaders = if head.is_replica() { &members[..1] } else { &members[..] };
-        for &target in leaders.iter().filter(|it| it.address == head.address || it.may_lead()) {
+        for &target in
+            leaders.iter().filter(|it| it.address == head.address || it.may_lead() && !picture.is_standby(it))
+        {
             links.extend(members.iter().map(|&source| (source, Link::Primary, "", target)));
         }
         let monitors: Vec<_> = picture.monitors(head).collect();

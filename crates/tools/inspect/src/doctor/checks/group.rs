@@ -1,0 +1,231 @@
+//! Whether every listed member of a group takes part. A member that is down or waits is reported as the one cause.
+
+use client::Address;
+
+use super::Gravity::{Advice, Danger, Warning};
+use super::{Case, Check, Finding, Look};
+use crate::access::Failure;
+use crate::picture::{Picture, Server};
+use crate::text::{listed, shown};
+use crate::{durability, group};
+
+pub const CHECKS: &[Check] = &[
+    Check {
+        name: "group-down",
+        gravity: Danger,
+        title: "A group accepts no writes",
+        why: "It needs most of its members, one of them with all the data. A new group needs every member.",
+        look: Look::Cases(|picture| only(!is_serving(picture), [down(picture), waiting(picture)].concat())),
+    },
+    Check {
+        name: "group-member-down",
+        gravity: Warning,
+        title: "A member of the group is down",
+        why: "The others serve, but may not survive another failure.",
+        look: Look::Cases(|picture| only(is_serving(picture), down(picture))),
+    },
+    Check {
+        name: "group-member-waits",
+        gravity: Warning,
+        title: "A member does not take part in its group",
+        why: "The others serve, but may not survive another failure.",
+        look: Look::Cases(|picture| only(is_serving(picture), waiting(picture))),
+    },
+    Check {
+        name: "group-port-fails",
+        gravity: Warning,
+        title: "A member's group port or Sentinel port does not lead to the primary",
+        why: "Clients that use this address are not served.",
+        look: Look::Member(port_fails),
+    },
+    Check {
+        name: "group-weakened",
+        gravity: Warning,
+        title: "A member's settings are weaker than the defaults of a group",
+        why: "A failure can lose acknowledged writes, or interrupt the service for longer.",
+        look: Look::Data(weakened),
+    },
+    Check {
+        name: "group-even-members",
+        gravity: Advice,
+        title: "The group has an even number of members",
+        why: "It survives no more failures than with one member less, and stops if the network splits it in halves.",
+        look: Look::All(|picture| {
+            let count = picture.listed().len();
+            let case = Case::new(format!("{count} members")).say("Add or remove one with CONFIG SET group.");
+            (count > 0 && count.is_multiple_of(2)).then_some(case)
+        }),
+    },
+];
+
+/// The checks that report a cause, and those that it sets off at the members.
+const CAUSES: [&str; 3] = ["group-down", "group-member-down", "group-member-waits"];
+const SYMPTOMS: [&str; 10] = [
+    "link-down",
+    "majority-at-risk",
+    "no-successor",
+    "not-serving",
+    "replica-late",
+    "replica-not-in-sync",
+    "single-copy",
+    "too-few-copies-left",
+    "too-few-witnesses",
+    "writes-stalled",
+];
+
+pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
+    if findings.iter().any(|finding| CAUSES.contains(&finding.check.name)) {
+        let is_member = |case: &Case| members(picture).any(|member| member.address.to_string() == case.place);
+        for finding in findings.iter_mut().filter(|finding| SYMPTOMS.contains(&finding.check.name)) {
+            finding.cases.retain(|case| !is_member(case));
+        }
+        findings.retain(|finding| !finding.cases.is_empty());
+    }
+}
+
+fn only(applies: bool, cases: Vec<Case>) -> Vec<Case> {
+    if applies { cases } else { Vec::new() }
+}
+
+fn members(picture: &Picture) -> impl Iterator<Item = &Server> {
+    picture.data().filter(|server| server.is_member())
+}
+
+fn is_serving(picture: &Picture) -> bool {
+    members(picture).any(|member| member.info.is("durability_state", "leading"))
+}
+
+fn at(server: &Server, fact: String) -> Case {
+    Case { place: server.address.to_string(), ..Case::new(fact) }
+}
+
+fn names(addresses: impl Iterator<Item = Address>) -> String {
+    listed(&Vec::from_iter(addresses.map(|address| shown(&address.to_string()))))
+}
+
+/// Whether a server is a listed member that is down, and not merely out of this tool's reach.
+pub fn is_down(picture: &Picture, server: &Server) -> bool {
+    let is_missed = || members(picture).any(|it| group::awaited(&it.info).any(|address| address == server.address));
+    let answers_elsewhere = || members(picture).any(|it| it.listed_address().as_ref() == Some(&server.address));
+    server.info.is_empty()
+        && server.away.as_ref().is_some_and(|why| *why == Failure::NotListening || why.is_down() && is_missed())
+        && picture.listed().contains(&server.address)
+        && !answers_elsewhere()
+}
+
+fn down(picture: &Picture) -> Vec<Case> {
+    let down: Vec<&Server> = picture.servers.iter().filter(|server| is_down(picture, server)).collect();
+    let has_roster = members(picture).any(|member| member.info.number("durability_version") > 0);
+    let is_passing = !is_serving(picture) && has_roster && down.len() * 2 < picture.listed().len();
+    let case = |server: &&Server| {
+        let case = at(server, server.silence()).say(
+            "Start it. If its disk is lost, start it with an empty directory, never with a backup. If its host is \
+             gone, replace its address with CONFIG SET group.",
+        );
+        if is_passing { case.say("The others are a majority, so run doctor again in a few seconds.") } else { case }
+    };
+    down.iter().map(case).collect()
+}
+
+/// What the members report, except for the consequences of one that is down.
+fn waiting(picture: &Picture) -> Vec<Case> {
+    let is_gone = |address: Address| picture.find(&address).is_some_and(|server| is_down(picture, server));
+    let sorted = |server: &Server| std::collections::BTreeSet::from_iter(group::list(&server.info));
+    let lists_differ = members(picture).any(|one| members(picture).any(|other| sorted(one) != sorted(other)));
+    let case = |server: &Server| {
+        let info = &server.info;
+        let (state, reason) = (info.get("group_state")?, info.text("group_reason"));
+        let remedy = match (state, reason) {
+            ("unlisted", _) => return None,
+            ("removed", _) => "Stop it. To let it return, list it again with CONFIG SET group.",
+            (_, "none" | "lists-differ") if lists_differ => {
+                let fact = format!("lists-differ: it lists {}", shown(&info.text("group_members").replace(',', " ")));
+                return Some(at(server, fact).say(remedy("lists-differ")));
+            }
+            ("member", "none") => return None,
+            (_, "unreachable") if group::awaited(info).all(is_gone) => return None,
+            (_, "no-primary") if picture.listed().into_iter().any(is_gone) => return None,
+            _ => remedy(reason),
+        };
+        let mut fact = format!("{}: {}", shown(state), shown(reason));
+        match (reason, group::awaited(info).next()) {
+            ("none", _) => fact = format!("group_state is {}", shown(state)),
+            (_, Some(_)) => fact += &format!(" ({})", names(group::awaited(info))),
+            _ => {}
+        }
+        let case = at(server, fact).say(remedy);
+        Some(match durability::stall(info).filter(|_| reason == "no-primary") {
+            Some(stall) => case.say(format!("{}: {}. {}", server.address, stall.cause, stall.remedy)),
+            None => case,
+        })
+    };
+    picture.data().filter_map(case).collect()
+}
+
+fn remedy(reason: &str) -> &'static str {
+    match reason {
+        "none" | "loading" => "Wait until the members have their data. If it makes no progress, see the member's log.",
+        "unreachable" => {
+            "Check bind, the firewall, the names and the certificates: each member must reach all three ports of \
+             every member, including its own."
+        }
+        "login-refused" => "Give every member the same member-password. Without one, protected-mode refuses them.",
+        "lists-differ" => "Give every member the same group line, and restart those that you change.",
+        "not-listed" => "Correct its group line, or add its address with CONFIG SET group on the primary.",
+        "listed-twice" => "Two of the addresses lead to one server. Correct the group line on every member.",
+        "several-with-data" => {
+            "A new group takes its data from one server. Stop the others, move their directories away, and start them."
+        }
+        "other-data" => {
+            "Its data are not the group's. Check the address. To discard them, stop it, move its directory away, and \
+             start it."
+        }
+        "copied-directory" => {
+            "Its directory is a copy of another member's. Stop it, and empty the directory or run rubellite \
+             reset-identity on it."
+        }
+        "no-primary" => "A failover takes a few seconds, so run doctor again.",
+        "no-sentinel" => "Free its Sentinel port, which is its own port plus 20000. Its log has the error.",
+        _ => "See the member's log.",
+    }
+}
+
+fn port_fails(picture: &Picture, server: &Server) -> Option<Case> {
+    let primary = group::primary(&server.info).filter(|_| is_serving(picture))?;
+    let fault = |port: &Server, named: Option<Address>| match named {
+        _ if port.failure().is_some() => Some(format!("{}: {}", shown(&port.address.to_string()), port.silence())),
+        Some(named) if named == primary => None,
+        _ if !port.unseen.is_empty() => None,
+        _ => Some(format!(
+            "{} does not lead to {}",
+            names([port.address.clone()].into_iter()),
+            shown(&primary.to_string())
+        )),
+    };
+    let front = server.front.as_deref().and_then(|port| fault(port, port.listed_address()));
+    let sentinel = server.sentinel.as_deref().filter(|_| server.info.is("group_state", "member"));
+    let sentinel = sentinel.and_then(|port| fault(port, port.watched.first().and_then(|it| it.address("ip", "port"))));
+    let faults: Vec<String> = front.into_iter().chain(sentinel).collect();
+    (!faults.is_empty()).then(|| {
+        Case::new(faults.join("; ")).say(
+            "Open all three ports of each member to the clients and to the other members, and see the member's log. \
+             During a failover, run doctor again.",
+        )
+    })
+}
+
+fn weakened(server: &Server) -> Option<Case> {
+    let names = server.info.get("group_weakened").filter(|names| !names.is_empty() && server.is_member())?;
+    let defaults = [
+        ("appendonly", "yes"),
+        ("appendfsync", "always"),
+        ("durability-min-copies", "2"),
+        ("shutdown-on-sigterm", "failover"),
+    ];
+    let weak = defaults.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
+    let case = Case::new(shown(&names.replace(',', ", ")));
+    Some(weak.fold(case, |case, (name, value)| case.tell(server, &format!("CONFIG SET {name} {value}"))))
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,95 @@
+use discovery::Fields;
+
+use super::*;
+use crate::doctor::checks::examine;
+use crate::group::recorded::member;
+
+const DROPPED: &str = "durability_copies:2 durability_witnesses_up:2 durability_replica1:ip=c,port=1,copy=c,member=0";
+const MISSES_C: &str = "group_reason:unreachable group_waiting_for:c:1";
+const WAITS: &str = "role:master durability_state:outside durability_version:0 serving_state:refuse \
+                     serving_reason:group-waiting group_state:waiting group_primary:";
+
+fn picture(servers: impl IntoIterator<Item = Server>) -> Picture {
+    Picture { servers: servers.into_iter().collect(), ..Picture::default() }
+}
+
+fn all(changes: &str) -> Picture {
+    picture(["a", "b", "c"].map(|host| member(host, changes)))
+}
+
+fn away(host: &str, why: Failure) -> Server {
+    Server { away: Some(why), ..Server::new(Address::tcp(host, 1), String::new()) }
+}
+
+/// The names of the findings, and all their text.
+fn report(picture: &Picture) -> (Vec<&'static str>, String) {
+    let findings = examine(picture);
+    let text = findings.iter().map(|finding| format!("{:?}", finding.cases)).collect::<String>();
+    assert!(!text.contains("SENTINEL ") && !text.contains("Sentinels") && !text.contains("REPLICAOF"), "{text}");
+    (findings.iter().map(|finding| finding.check.name).collect(), text)
+}
+
+/// Each has the one finding that is named, with that text.
+pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
+    let without_c =
+        |why| picture([member("a", &format!("{DROPPED} {MISSES_C}")), member("b", MISSES_C), away("c", why)]);
+    let orphan = |host| member(host, "master_link_status:down group_reason:no-primary");
+    let stranger = member("c", &format!("{WAITS} group_reason:other-data group_waiting_for:a:1"));
+    let mut firewalled = all("");
+    firewalled.servers[1].front =
+        Some(Box::new(Server { address: Address::tcp("b", 10001), ..away("b", Failure::TimedOut) }));
+    let mut misled = all("");
+    misled.servers[1].front = Some(Box::new(member("c", "")));
+    let mut differing = all(&format!("{WAITS} group_reason:lists-differ"));
+    differing.servers[2].info.set("group_members", "a:1,c:1,d:1");
+    let mut four = all("group_members:a:1,b:1,c:1,d:1");
+    four.servers.push(member("d", "group_members:a:1,b:1,c:1,d:1"));
+    four.servers[0].info.set("durability_replica2", "ip=d,port=1,copy=d,member=1");
+    let mut crowded = all("");
+    crowded.servers[1..].iter_mut().for_each(|server| server.ips.push([10, 0, 0, 2].into()));
+    let mut local = all("");
+    local.servers.iter_mut().for_each(|server| server.ips.push([10, 0, 0, 2].into()));
+    let founding = format!("{WAITS} {MISSES_C}");
+    vec![
+        (without_c(Failure::NotListening), "group-member-down", "\"c:1\", fact: \"Connection refused"),
+        (without_c(Failure::TimedOut), "group-member-down", "timed out"),
+        (picture([member("a", ""), member("b", ""), away("c", Failure::TimedOut)]), "out-of-reach", "c:1: timed out"),
+        (picture([away("a", Failure::NotListening), orphan("b"), orphan("c")]), "group-down", "are a majority"),
+        (
+            picture([member("a", &founding), member("b", &founding), away("c", Failure::NotListening)]),
+            "group-down",
+            "Start it.",
+        ),
+        (all(&format!("{WAITS} group_reason:several-with-data group_waiting_for:a:1,b:1")), "group-down", "(a:1, b:1)"),
+        (differing, "group-down", "it lists a:1 c:1 d:1"),
+        (picture([member("a", DROPPED), member("b", ""), stranger]), "group-member-waits", "other-data (a:1)"),
+        (firewalled, "group-port-fails", "b:10001: timed out"),
+        (misled, "group-port-fails", "does not lead to a:1"),
+        (all("group_weakened:appendfsync"), "group-weakened", "CONFIG SET appendfsync always"),
+        (four, "group-even-members", "4 members"),
+        (crowded, "majority-at-risk", "1 of its members"),
+        (local, "one-host", "three hosts"),
+    ]
+}
+
+#[test]
+fn each_fault_of_a_group_is_one_finding() {
+    for (picture, check, expected) in examples() {
+        let (checks, text) = report(&picture);
+        assert!(checks == [check] && text.contains(expected), "{check}, {expected}: {checks:?} {text}");
+    }
+}
+
+#[test]
+fn a_healthy_group_has_no_findings_with_or_without_a_standby() {
+    assert_eq!(report(&all("")).0, [""; 0]);
+    for standby in ["valkey_version:9", "durability_mode:async", "group_state:unlisted durability_mode:replicated"] {
+        let mut picture = all("");
+        picture.servers[0].info.set("slave2", "ip=s,port=1,state=online");
+        let replica =
+            "role:slave master_host:a master_port:1 master_link_status:up master_replid:5a slave_priority:100";
+        let info = Fields::of_lines(&format!("rubellite_version:1 {replica} {standby}").replace(' ', "\n"));
+        picture.servers.push(Server { info, ..Server::new(Address::tcp("s", 1), String::new()) });
+        assert_eq!(report(&picture), (Vec::new(), String::new()), "{standby}");
+    }
+}
