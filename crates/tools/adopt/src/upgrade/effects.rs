@@ -42,7 +42,8 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         let Ok(told) = settings::ask(&mut fleet.connect(at)?, is_here(&servers[at])) else { continue };
         let file = servers[at].info.text("config_file");
         let can_read = is_here(&servers[at]) && told.file.unreadable.is_empty();
-        let unsaved = unsaved(&told, |item| servers[at].shares(item)).join(", ");
+        let is_kept = |item: &str| servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item);
+        let unsaved = unsaved(&told, is_kept).join(", ");
         if unsaved.is_empty() {
             continue;
         }
@@ -63,11 +64,29 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
     Ok(text)
 }
 
+/// Whether a directive, or `users`, may have been changed on this server alone since its start.
+fn may_have_changed(server: &Server, item: &str) -> bool {
+    let Some(directive) = directives::find(item.as_bytes()) else {
+        return !server.info.is("acl_unsaved", "0") || !server.shares_config() && has_run_config_set(server);
+    };
+    match directive.flags.shared && server.shares_config() {
+        true => server.info.text("shared_config_local").split(',').any(|name| name == item),
+        false => !directive.flags.immutable && has_run_config_set(server),
+    }
+}
+
+fn has_run_config_set(server: &Server) -> bool {
+    ["set", "setlocal", "resetstat"].iter().any(|name| server.info.get(&format!("cmdstat_config|{name}")).is_some())
+}
+
 /// The files that the failovers rewrite.
 fn rewritten(servers: &[Server], members: &Members, steps: &[Step]) -> BTreeSet<String> {
     let mut files = BTreeSet::new();
     for step in steps {
         let Step::HandOver { from, to } = *step else { continue };
+        if servers[from].is_member() {
+            continue;
+        }
         let way = &members.0[from].way;
         for (at, (server, member)) in servers.iter().zip(&members.0).enumerate() {
             let file = match way {
@@ -171,5 +190,20 @@ mod tests {
         };
         assert_eq!(unsaved(&told, |_| false), ["appendonly", "user app"]);
         assert_eq!(unsaved(&told, |item| item == "users"), ["appendonly"]);
+    }
+
+    #[test]
+    fn without_its_files_only_what_may_have_changed_on_a_server_is_named() {
+        let changed = |info: &str| {
+            let info = discovery::Fields::of_lines(&info.replace(' ', "\n"));
+            let server = Server { info, ..Server::new(client::Address::tcp("h", 1), String::new()) };
+            let items = ["users", "databases", "maxmemory", "timeout", "tls-cert-file"].into_iter();
+            Vec::from_iter(items.filter(|item| may_have_changed(&server, item))).join(" ")
+        };
+        assert_eq!(changed("acl_unsaved:0"), "");
+        assert_eq!(changed("acl_unsaved:1"), "users");
+        assert_eq!(changed("acl_unsaved:0 cmdstat_config|set:calls=1"), "users maxmemory timeout tls-cert-file");
+        let sharing = "acl_unsaved:0 cmdstat_config|set:calls=1 shared_config_version:3 shared_config_local:timeout";
+        assert_eq!(changed(sharing), "timeout tls-cert-file");
     }
 }

@@ -26,6 +26,8 @@ pub enum Error {
     DataLoss(DataLoss),
     #[error("{server} has renamed or disabled {command}, which the failover needs; nothing was changed")]
     MissingCommand { server: String, command: String },
+    #[error("the failover of a group needs --user _member, with its member-password; nothing was changed")]
+    NotMemberUser,
 
     #[error("{0} has no valid host name and TCP port for the command given to --restart")]
     BadAddress(String),

@@ -93,6 +93,10 @@ impl Fleet {
         }
     }
 
+    pub fn is_member_user(&self, at: usize) -> bool {
+        self.seats[at].access.server.user.as_deref() == Some(b"_member")
+    }
+
     /// A connection for the checks that are shared with `adopt`.
     pub fn connect(&self, at: usize) -> Result<Link> {
         Ok(Link::open(&self.seats[at].access, self.seats[at].probe.address())?)
@@ -108,7 +112,8 @@ impl Fleet {
 }
 
 fn access(node: &Node, files: &Files) -> Result<Access> {
-    let mut server = arguments::Server { port: node.port, password: files.password(), ..arguments::Server::default() };
+    let (user, password) = files.login();
+    let mut server = arguments::Server { port: node.port, user, password, ..arguments::Server::default() };
     if let Some(flags) = files.tls() {
         server.tls = flags;
         server.require_tls();

@@ -26,8 +26,9 @@ impl Upgrade {
         if let Some(took) = self.request(recipient, &failover, from, to)? {
             self.screen.tell(&format!("the failover from {} took {} ms", members.0[from].name, took.as_millis()));
         }
-        // A restarted server reads its role from its configuration file.
-        let has_file = |at: &usize| members.0[*at].way != Way::Cluster && members.0[*at].remembers;
+        // A restarted server reads its role from its configuration file, unless a state file has it.
+        let has_state = members.0[from].way == Way::Cluster || self.read(from)?.is_member();
+        let has_file = |at: &usize| !has_state && members.0[*at].remembers;
         [from, to].into_iter().filter(has_file).try_for_each(|at| self.send(at, &["CONFIG", "REWRITE"]))
     }
 
@@ -64,7 +65,9 @@ impl Upgrade {
                 }
                 Next::Request => match fleet.ask(recipient, &words) {
                     Ok(_) => requests.accepted(begun.elapsed()),
-                    Err(refusal @ Common::Refused { .. }) if recipient == from => return Err(refusal.into()),
+                    Err(refusal @ Common::Refused { .. }) if matches!(failover, Failover::Direct { .. }) => {
+                        return Err(refusal.into());
+                    }
                     // It may not know yet that a replica is back, or be busy with the previous failover.
                     Err(error) => return Ok(Seen::NotYet(error.to_string())),
                 },
@@ -90,7 +93,8 @@ impl Upgrade {
         let primary = self.read(from)?.info;
         let run_id = replica.map(|at| self.read(at)).transpose()?.map(|it| it.info.text("run_id").to_owned());
         self.wait("waiting for a Sentinel", |fleet| {
-            let through = |(at, sentinel): (usize, &Server)| {
+            let through = |(at, server): (usize, &Server)| {
+                let sentinel = server.sentinel.as_deref().unwrap_or(server);
                 let mut known = sentinel.instances.iter().filter(|(name, _)| name == group).map(|(_, it)| it);
                 let found = known.find(|it| run_id.as_ref().is_none_or(|id| it.fields.is("runid", id)))?;
                 let address = run_id.is_some().then(|| found.address.clone());

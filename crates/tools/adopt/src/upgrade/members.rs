@@ -3,8 +3,9 @@
 use cluster_admin::Node;
 use cluster_admin::order::{Keeps, Member, Members, Part, Way};
 use discovery::Unready;
-use inspect::durability;
 use inspect::picture::{Picture, Server};
+use inspect::text::shown;
+use inspect::{durability, group};
 
 use super::release::Release;
 use crate::cluster::members::{open_slots, uncovered};
@@ -25,7 +26,7 @@ pub fn read(names: &[String], picture: &Picture, ours: &Release) -> Result<Membe
             },
             way: Way::Alone,
             may_lead: primary.is_none_or(|primary| may_lead(server, primary)),
-            remembers: server.is_in_cluster() || !server.info.text("config_file").is_empty(),
+            remembers: server.is_in_cluster() || server.is_member() || !server.info.text("config_file").is_empty(),
             keeps: match (server.info.text("aof_enabled"), server.config.get("save")) {
                 ("1", _) => Keeps::All,
                 (_, Some("")) => Keeps::Nothing,
@@ -46,6 +47,7 @@ pub fn read(names: &[String], picture: &Picture, ours: &Release) -> Result<Membe
         let primary = &picture.servers[members.leader(at)];
         members.0[at].way = match picture.monitors(primary).next() {
             _ if primary.is_in_cluster() => Way::Cluster,
+            _ if primary.is_member() => Way::Sentinels(primary.info.text("group_name").to_owned()),
             Some((_, group)) => Way::Sentinels(group.text("name").to_owned()),
             None => Way::Alone,
         };
@@ -65,6 +67,11 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
         _ if server.failure().is_some() => format!("is unreachable: {}", server.silence()),
         _ if program != "Rubellite" => format!("is {program} {version}: `rubellite adopt` replaces it"),
         _ if server.is_sentinel() => return group_problem(picture, server),
+        _ if server.is_member() && !(info.is("group_state", "member") && info.is("group_reason", "none")) => {
+            let fields = ["group_state", "group_reason", "group_waiting_for"].map(|name| info.text(name));
+            let words: Vec<&str> = fields.into_iter().filter(|it| !["", "none"].contains(it)).collect();
+            format!("reports in INFO group: {}", shown(&words.join(", ")))
+        }
         Err(why @ (Unready::Loading { .. } | Unready::LinkDown { .. })) => why.to_string(),
         Err(why @ Unready::Reported(_)) if !is_excused => why.to_string(),
         _ if server.is_replica() && primary.is_none() => "replicates from a server outside this deployment".to_owned(),
@@ -87,8 +94,21 @@ fn problem(picture: &Picture, server: &Server, primary: Option<&Server>, is_old:
         {
             "has a password but no `masterauth`, so it could not replicate from the new primary".to_owned()
         }
-        _ => return None,
+        _ => return sentinel_problem(server),
     })
+}
+
+/// Why a member's own Sentinel could not take part in a failover.
+fn sentinel_problem(member: &Server) -> Option<String> {
+    let sentinel = member.sentinel.as_deref()?;
+    let is_current = |entry: &&discovery::Fields| entry.address("ip", "port") == group::primary(&member.info);
+    let what = match sentinel.watched.iter().find(is_current) {
+        _ if sentinel.failure().is_some() => format!("is unreachable: {}", sentinel.silence()),
+        Some(entry) if !entry.is("usable", "yes") => format!("cannot fail over: {}", entry.text("usable")),
+        Some(entry) if entry.is("flags", "master") => return None,
+        _ => "does not see the current primary".to_owned(),
+    };
+    Some(format!("has a Sentinel port that {what}"))
 }
 
 /// Why a Sentinel could not fail over one of its groups.
@@ -120,6 +140,7 @@ fn can_join(replica: &Server, primary: &Server) -> bool {
     let config = &replica.config;
     let evicts = config.is("replica-ignore-maxmemory", "no") && !config.is("maxmemory", "0");
     durability::is_primary(&primary.info)
+        && (replica.is_member() || !primary.is_member())
         && replica.info.is("durability_mode", "replicated")
         && !config.is("replica-read-only", "no")
         && !evicts
@@ -202,6 +223,21 @@ mod tests {
         assert_eq!(group(2, "no", 1).unwrap_err(), ["b is not ready: indexes"]);
         assert_eq!(group(2, "yes", 0).unwrap_err(), ["b is not in the in-sync set yet"]);
         assert!(group(2, "yes", 1).is_ok());
+    }
+
+    #[test]
+    fn a_member_is_awaited_until_it_has_its_copy_and_its_seat_and_a_standby_is_not() {
+        let group = |state: &str| {
+            let leads = "durability_state:leading durability_reason:none durability_replica0:copy=c,member=1";
+            let primary = server(1, &format!("{PRIMARY} {leads} group_name:shop group_state:member group_reason:none"));
+            let replica = format!("{REPLICA} durability_mode:replicated rubellite_version:2");
+            let member = server(2, &format!("{replica} durability_copy:c group_state:{state} group_reason:none"));
+            members(&[primary, member, server(3, &format!("{replica} group_state:unlisted"))])
+        };
+        assert_eq!(group("joining").unwrap_err(), ["b reports in INFO group: joining"]);
+        let all = group("member").unwrap();
+        assert_eq!((&all[0].way, all[0].remembers), (&Way::Sentinels("shop".to_owned()), true));
+        assert_eq!([all[1].may_lead, all[2].may_lead], [true, false]);
     }
 
     #[test]

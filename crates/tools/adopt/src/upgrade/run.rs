@@ -45,6 +45,10 @@ pub fn run(request: &Request, ours: Release) -> Result<()> {
     screen::print(&effects::describe(&fleet, &picture.servers, &members, &steps)?)?;
     let mut blockers: Vec<Error> = members.dangers(&steps).into_iter().map(Error::DataLoss).collect();
     blockers.extend(effects::missing_commands(&fleet, &members, &steps)?);
+    let has_failover = steps.iter().any(|step| matches!(step, Step::HandOver { .. }));
+    let mut servers = picture.servers.iter().enumerate();
+    let lacks_login = servers.any(|(at, it)| it.is_member() && it.has_member_password() && !fleet.is_member_user(at));
+    blockers.extend((has_failover && lacks_login).then_some(Error::NotMemberUser));
     if !blockers.is_empty() {
         return Err(Error::Blocked(blockers));
     }
@@ -162,7 +166,7 @@ impl Upgrade {
                 let (found, expected) = (Box::new(Release::of(&server)), Box::new(ours.clone()));
                 return Err(Error::WrongRelease { server: name.clone(), found, expected });
             }
-            if before.is_replica() && !server.is_replica() && !server.is_in_cluster() {
+            if before.is_replica() && !server.is_replica() && !server.is_in_cluster() && !before.is_member() {
                 if let Err(why @ Unready::Loading { .. }) = server.readiness() {
                     return Ok(Seen::NotYet(format!("{name} {why}")));
                 }
