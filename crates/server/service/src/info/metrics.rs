@@ -36,9 +36,11 @@ enum Is {
     Up,
     /// This word is 1, anything else 0.
     Word(&'static str),
+    /// The number of items between commas.
+    Count,
 }
 
-use Is::{Millis, Ok, Same, Up, Word};
+use Is::{Count, Millis, Ok, Same, Up, Word};
 
 /// The field of INFO, the name of the metric, and what it tells.
 const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
@@ -122,6 +124,11 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("durability_min_copies", "durability_min_copies", Gauge, Same, "Copies that a commit needs."),
     ("durability_witnesses", "durability_witnesses", Gauge, Same, "Witnesses of the roster."),
     ("durability_witnesses_up", "durability_witnesses_up", Gauge, Same, "Witnesses that have answered lately."),
+    ("group_members", "group_members", Gauge, Count, "Members in the list of the group."),
+    ("group_state", "group_member", Gauge, Word("member"), "Whether this member has its copy and its vote."),
+    ("group_state", "group_waiting", Gauge, Word("waiting"), "Whether this member knows no primary."),
+    ("group_reason", "group_reason_none", Gauge, Word("none"), "Whether this member sees no fault in its group."),
+    ("group_weakened", "group_weakened_settings", Gauge, Count, "Settings that are weaker than a group's defaults."),
     ("durability_committed_offset", "durability_committed_offset", Gauge, Same, "Offset that all in-sync copies have."),
     ("durability_held_clients", "durability_held_clients", Gauge, Same, "Clients whose replies are being held."),
     ("durability_drops", "durability_drops_total", Counter, Same, "Members removed from the roster."),
@@ -365,6 +372,7 @@ fn render(info: &str, open: bool) -> String {
             Millis => page.line(name, "", &(value.parse().unwrap_or(0.0) / 1000.0_f64).to_string()),
             Ok => page.line(name, "", if *value == "ok" { "1" } else { "0" }),
             Up => page.line(name, "", if *value == "up" { "1" } else { "0" }),
+            Count => page.line(name, "", &value.split_terminator(',').count().to_string()),
             Word(word) => page.line(name, "", if value == word { "1" } else { "0" }),
         }
     }
@@ -487,6 +495,14 @@ mod tests {
         }
         assert!(!page.contains("\"client\"") && !page.contains("missed"), "{page}");
         assert!(page.contains("# TYPE redis_keyspace_hits_total counter\n") && !page.contains("# EOF"));
+    }
+
+    #[test]
+    fn the_lists_of_a_group_are_counted() {
+        let page = render("group_members:a:1,[::1]:2,c:3\r\ngroup_weakened:\r\ngroup_state:waiting\r\n", false);
+        for line in ["members 3", "weakened_settings 0", "waiting 1", "member 0"] {
+            assert!(page.contains(&format!("\nredis_group_{line}\n")), "{line} is missing in\n{page}");
+        }
     }
 
     #[test]

@@ -1,0 +1,57 @@
+# For `promtool test rules`. Each test is a group of three, and lists the alerts that fire after ten minutes.
+rule_files: [../../../../../../utils/monitoring/alerts.yml]
+tests:
+  - name: a healthy group with a standby
+    interval: 1m
+    input_series:
+      - { series: 'redis_group_members{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_group_waiting{job="rubellite", group="g", instance="a"}', values: 0+0x10 }
+      - { series: 'redis_group_weakened_settings{job="rubellite", group="g", instance="a"}', values: 0+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_durability_copies{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_durability_witnesses_up{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_group_members{job="rubellite", group="g", instance="standby"}', values: 3+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="standby"}', values: 0+0x10 }
+      - { series: 'redis_durability_copies{job="rubellite", group="g", instance="standby"}', values: 0+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="no group", instance="x"}', values: 0+0x10 }
+    promql_expr_test:
+      - { expr: &firing 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [] }
+
+  - name: a member is out of sync, and a setting is weakened
+    interval: 1m
+    input_series:
+      - { series: 'redis_group_members{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_group_weakened_settings{job="rubellite", group="g", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_durability_copies{job="rubellite", group="g", instance="a"}', values: 2+0x10 }
+      - { series: 'redis_durability_witnesses_up{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="RubelliteGroupMemberMissing"}', value: 1 }
+          - { labels: '{alertname="RubelliteGroupWeakened"}', value: 1 }
+
+  - name: a member has no vote
+    interval: 1m
+    input_series:
+      - { series: 'redis_group_members{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_durability_copies{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_durability_witnesses_up{job="rubellite", group="g", instance="a"}', values: 2+0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="RubelliteGroupMemberMissing"}', value: 1 }]
+
+  - name: two members wait for the third, which is one alert
+    interval: 1m
+    input_series:
+      - { series: 'redis_group_members{job="rubellite", group="g", instance="a"}', values: 3+0x10 }
+      - { series: 'redis_group_members{job="rubellite", group="g", instance="b"}', values: 3+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="a"}', values: 0+0x10 }
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="b"}', values: 0+0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="RubelliteGroupDown"}', value: 1 }]
