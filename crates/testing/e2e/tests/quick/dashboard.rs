@@ -20,8 +20,8 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     if !Program::ours().is_rubellite() {
         return absent("metrics are ours");
     }
-    let pages = [(); 7].map(|()| ports::claim());
-    let [first, second, third, fourth, fifth, sixth, seventh] = pages.map(|port| port.to_string());
+    let pages = [(); 8].map(|()| ports::claim());
+    let [first, second, third, fourth, fifth, sixth, seventh, eighth] = pages.map(|port| port.to_string());
     let (primary, _) = crate::support::tls::server(&["--metrics-port", &first, "--appendonly", "yes"]);
     let port = primary.port().to_string();
     let archive = crate::support::archive::Archive::in_directory();
@@ -32,6 +32,9 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     let _site = Server::start(&["--metrics-port", &sixth, "--site-name", "eu", "--site-peers", &peer]);
     let _sentinel = Builder::ours().sentinel_config(&format!("metrics-port {fourth}")).sentinel_of(&primary, 1);
     let _proxy = Server::proxy(&[primary.address()], &["--metrics-port", &seventh]);
+    let mut group = Builder::ours().plan_members(3);
+    group.servers[0].add_arguments(&["--metrics-port", &eighth]);
+    group.servers[0].boot();
     node.connect().expect("CLUSTER ADDSLOTSRANGE 0 99", "OK");
     primary.connect().expect("SET k v", "OK");
     assert!(primary.run("INCR k").is_error());

@@ -41,7 +41,8 @@ impl Topology {
 
     /// Starts a deployment of this many processes with a program's `up`, and returns what that printed. The words are separated by spaces.
     pub fn start(&mut self, program: &Program, processes: u16, words: &str) -> String {
-        self.base_port = ports::claim_row(processes);
+        let claim = if words.starts_with("group") { ports::claim_member_row } else { ports::claim_row };
+        self.base_port = claim(processes);
         let mut command = program.by_own_name();
         command.args(format!("up {words} --base-port {} --dir", self.base_port).split(' ')).arg(self.path());
         Output::of(command).success()

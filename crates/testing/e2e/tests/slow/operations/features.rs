@@ -14,8 +14,11 @@ pub enum Topology {
     Sentinel,
     /// Three shards with one replica each.
     Cluster,
+    /// Three members, with shared users. It runs with the default settings only.
+    Group,
 }
 
+/// The topologies whose runs cover every pair of features.
 pub const ANY: &[Topology] = &[Standalone, Replication, Sentinel, Cluster];
 pub const WITH_REPLICAS: &[Topology] = &[Replication, Sentinel, Cluster];
 pub const WITH_FAILOVER: &[Topology] = &[Sentinel, Cluster];
@@ -42,6 +45,9 @@ pub enum Scope {
     Servers,
     /// The servers of the site under test.
     LocalServers,
+    /// The servers of both sites, unless they are the members of a group.
+    NonMembers,
+    Members,
     Sentinels,
     Proxies,
 }
@@ -89,8 +95,9 @@ pub const FEATURES: &[Definition] = &[
         Acl,
         ANY,
         &[
-            (Scope::Servers, "requirepass $PASSWORD; primaryauth $PASSWORD; site-auth $PASSWORD"),
-            (Scope::Servers, "user app on >$APP_PASSWORD ~* &* +@all -@dangerous +role +client|unblock"),
+            (Scope::Members, "requirepass $PASSWORD; member-password $PASSWORD"),
+            (Scope::NonMembers, "requirepass $PASSWORD; primaryauth $PASSWORD; site-auth $PASSWORD"),
+            (Scope::NonMembers, "user app on >$APP_PASSWORD $APP_RULES"),
             (Scope::Sentinels, "sentinel auth-pass myprimary $PASSWORD"),
             (Scope::Proxies, "upstream-password $PASSWORD"),
         ],
@@ -126,13 +133,15 @@ impl Setup {
     pub fn failure_timeout(&self) -> Duration {
         Duration::from_secs(match self.topology {
             _ if !self.has_defaults => 4,
+            Group => 5,
             Cluster => 15,
             _ => 30,
         })
     }
 
+    /// A group needs no directive for durability and the AOF.
     pub fn has(&self, feature: Feature) -> bool {
-        self.features.contains(&feature)
+        self.features.contains(&feature) || self.topology == Group && [Durability, Aof].contains(&feature)
     }
 
     /// Whether it has one of these topologies and all of these features.
@@ -141,6 +150,6 @@ impl Setup {
     }
 
     pub fn has_failover(&self) -> bool {
-        WITH_FAILOVER.contains(&self.topology)
+        WITH_FAILOVER.contains(&self.topology) || self.topology == Group
     }
 }

@@ -24,4 +24,4 @@ macro_rules! runs {
     };
 }
 
-runs!(run_00 run_01 run_02 run_03 run_04 run_05 run_06 run_07 run_08 run_09 run_10 run_11 run_12 run_13 run_14 run_15 run_16 run_17 run_18 run_19 run_20 run_21);
+runs!(run_00 run_01 run_02 run_03 run_04 run_05 run_06 run_07 run_08 run_09 run_10 run_11 run_12 run_13 run_14 run_15 run_16 run_17 run_18 run_19 run_20 run_21 run_22 run_23);

@@ -7,18 +7,20 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
 use super::features::{ANY, FEATURES, Feature, Setup, Topology};
-use super::steps::{FAILURES, OPERATIONS, Step};
+use super::steps::{FAILURES, GROUP, OPERATIONS, Step};
 
 /// The runs that combine the features, with short timeouts.
 const TUNED_RUNS: usize = 16;
 /// The runs after them have the settings that a user starts with.
-const DEFAULT_RUNS: [(Topology, &[Feature]); 6] = [
+const DEFAULT_RUNS: [(Topology, &[Feature]); 8] = [
     (Topology::Standalone, &[]),
     (Topology::Replication, &[]),
     (Topology::Sentinel, &[]),
     (Topology::Cluster, &[]),
     (Topology::Sentinel, &[Feature::Durability, Feature::Aof]),
     (Topology::Cluster, &[Feature::Durability, Feature::Aof]),
+    (Topology::Group, &[Feature::Acl]),
+    (Topology::Group, &[Feature::Acl, Feature::Tls, Feature::Archive, Feature::Proxy]),
 ];
 pub const RUNS: usize = TUNED_RUNS + DEFAULT_RUNS.len();
 const OPERATIONS_PER_RUN: usize = 5;
@@ -43,7 +45,8 @@ fn plans(setups: Vec<Setup>, random: &mut SmallRng) -> Vec<Plan> {
     let failures = deal(FAILURES, 1, &setups, random);
     let runs = setups.into_iter().zip(operations).zip(failures);
     runs.map(|((setup, operations), failure)| {
-        let steps = [operations, failure, vec![Step::last(&setup)]].concat();
+        let own = GROUP.iter().filter(|step| step.applies_to(&setup)).collect();
+        let steps = [operations, own, failure, vec![Step::last(&setup)]].concat();
         Plan { setup, steps, random: SmallRng::from_rng(random) }
     })
     .collect()
@@ -144,7 +147,8 @@ fn every_campaign_has_every_step() {
     for seed in 0..100 {
         let plans = campaign(seed);
         for plan in &plans {
-            assert_eq!(plan.steps.len(), OPERATIONS_PER_RUN + 2, "seed {seed}");
+            let own = GROUP.iter().filter(|step| step.applies_to(&plan.setup)).count();
+            assert_eq!(plan.steps.len(), OPERATIONS_PER_RUN + own + 2, "seed {seed}");
             assert!(plan.steps.iter().all(|step| step.applies_to(&plan.setup)), "seed {seed}");
         }
         let names: BTreeSet<_> =

@@ -3,10 +3,12 @@
 mod adopt;
 mod adopt_cluster;
 mod adopt_grow;
+mod alerts;
 mod benchmark;
 mod check;
 mod cli_formats;
 mod cli_modes;
 mod doctor;
+mod group;
 mod topology;
 mod upgrade;

@@ -73,6 +73,19 @@ fn a_primary_and_its_replica_change_places_and_back() {
 }
 
 #[test]
+fn each_member_of_a_group_is_restarted_once_and_the_primary_last() {
+    let Some(mut programs) = Programs::find() else { return };
+    let port = programs.up(3, "group");
+    for line in ["CONFIG SET maxmemory 1gb", "ACL SETUSER app on >secret +get"] {
+        programs.topology.connect(1).expect(line, "OK");
+    }
+    let (said, _) = programs.upgrade(Endpoint::ports(Discovery::Servers, port + 10_000..port + 10_003));
+    let plan = "1. restart server-2\n  2. restart server-3\n  3. fail over from server-1 to";
+    assert!(said.contains(plan) && said.contains("4. restart server-1\n\n"), "{said}");
+    assert!(!said.contains("Warning") && !said.contains("rewritten"), "{said}");
+}
+
+#[test]
 fn sentinels_and_their_servers_are_upgraded_under_load() {
     upgrade_sentinel_group("sentinel --replicas 1");
 }

@@ -13,6 +13,10 @@ pub fn is_healthy(deployment: &Deployment) -> Checked {
     } else {
         ensure!(Health, primaries.len() == 1, "there are {} primaries", primaries.len());
     }
+    if deployment.is_group() {
+        let state = format!("group_state:member group_reason:none group_members:{}", members(deployment));
+        deployment.all(Kind::Server).try_for_each(|member| member.shows("group", &state))?;
+    }
     let mut attached = 0;
     for id in primaries {
         let (primary, replicas) = (&deployment[id], deployment.replicas_of(id));
@@ -40,6 +44,10 @@ pub fn is_healthy(deployment: &Deployment) -> Checked {
     );
     deployment.all(Kind::Remote).try_for_each(peer_has_everything)?;
     deployment.members().try_for_each(Node::readyz)
+}
+
+fn members(deployment: &Deployment) -> String {
+    Vec::from_iter(deployment.all(Kind::Server).map(Node::address)).join(",")
 }
 
 pub fn peer_has_everything(primary: &Node) -> Checked {
@@ -92,9 +100,11 @@ pub fn cluster_agrees(deployment: &Deployment) -> Checked {
 /// The role, durability state and warnings of each running server, to explain a finding.
 pub fn summary(deployment: &Deployment) -> String {
     let describe = |node: &Node| {
-        let info = node.info("replication durability").map_or_else(
+        let info = node.info("replication durability group").map_or_else(
             |finding| finding.detail,
-            |info| ["role", "durability_state", "durability_reason"].map(|field| info.get(field)).join(" "),
+            |info| {
+                ["role", "durability_state", "durability_reason", "group_reason"].map(|field| info.get(field)).join(" ")
+            },
         );
         format!("\n        {node}: {}; {}", info.trim_end(), node.warnings())
     };

@@ -24,7 +24,8 @@ pub fn readiness_is_true(node: &Node) -> Checked {
 /// The tools find nothing critical in a healthy deployment, and reach all its servers.
 pub fn tools_report_health(deployment: &Deployment) -> Checked {
     let report = doctor(deployment)?;
-    if let Some(finding) = items(&report["findings"]).find(|finding| finding["gravity"] == "danger") {
+    let is_about_group = |finding: &Value| finding["check"].as_str().is_some_and(|name| name.starts_with("group-"));
+    if let Some(finding) = items(&report["findings"]).find(|it| it["gravity"] == "danger" || is_about_group(it)) {
         return Err(Check::Status
             .failed(format!("doctor reports {} in a healthy deployment: {}", finding["check"], finding["cases"])));
     }
@@ -39,13 +40,13 @@ pub fn tools_report_health(deployment: &Deployment) -> Checked {
     Ok(())
 }
 
-/// `doctor` reports each server that is down. Only Sentinels and cluster nodes remember such a server.
+/// `doctor` reports each server that is down. Only members, Sentinels and cluster nodes remember such a server.
 pub fn tools_report_outage(deployment: &Deployment) -> Checked {
     if !deployment.setup.has_failover() {
         return Ok(());
     }
     let report = doctor(deployment)?;
-    let outages = ["out-of-reach", "nodes-failed", "watched-down"];
+    let outages = ["out-of-reach", "nodes-failed", "watched-down", "group-member-down"];
     let findings = || items(&report["findings"]).filter(|finding| outages.iter().any(|name| finding["check"] == *name));
     for node in deployment.all(Kind::Server).filter(|node| !node.is_running()) {
         let is_named = findings().any(|finding| finding["cases"].to_string().contains(&node.address()));

@@ -20,6 +20,8 @@ const TUNING: &[(Scope, &str)] = &[
     (Scope::Proxies, "threads 2"),
 ];
 
+pub const APP_RULES: &str = "~* &* +@all -@dangerous +role +client|unblock";
+
 /// The current values of what operations rotate.
 pub struct Secrets {
     pub password: String,
@@ -28,11 +30,13 @@ pub struct Secrets {
     pub certificate: &'static str,
 }
 
-fn is_in_scope(kind: Kind, scope: Scope) -> bool {
+fn is_in_scope(kind: Kind, is_group: bool, scope: Scope) -> bool {
     match scope {
         Scope::All => true,
         Scope::Servers => matches!(kind, Kind::Server | Kind::Remote),
         Scope::LocalServers => kind == Kind::Server,
+        Scope::NonMembers => !is_group && is_in_scope(kind, is_group, Scope::Servers),
+        Scope::Members => is_group && kind == Kind::Server,
         Scope::Sentinels => kind == Kind::Sentinel,
         Scope::Proxies => kind == Kind::Proxy,
     }
@@ -42,16 +46,18 @@ impl Deployment {
     /// Writes a node's file from scratch. Outside a cluster, the node follows or monitors `primary`.
     pub fn configure(&mut self, id: NodeId, primary: NodeId) {
         let kind = self[id].kind;
-        let features = FEATURES.iter().filter(|definition| self.setup.has(definition.feature));
+        let features = FEATURES.iter().filter(|definition| self.setup.features.contains(&definition.feature));
         let tuning = if self.setup.has_defaults { &[] } else { TUNING };
         let all = ADDRESSES.iter().chain(tuning).chain(features.flat_map(|definition| definition.directives));
-        let mut lines: Vec<&str> = all.filter(|(scope, _)| is_in_scope(kind, *scope)).map(|(_, line)| *line).collect();
+        let mut lines: Vec<&str> =
+            all.filter(|(scope, _)| is_in_scope(kind, self.is_group(), *scope)).map(|(_, line)| *line).collect();
         if self[id].host != LOCAL {
             // The clients of the test begin with 127.0.0.1.
             lines.push("bind $HOST 127.0.0.1; bind-source-addr $HOST; availability-zone $ZONE");
         }
         match (kind, self.setup.topology) {
             (Kind::Server, Topology::Cluster) => lines.push("cluster-enabled yes"),
+            (Kind::Server, Topology::Group) => lines.push("group $LIST"),
             (Kind::Server, _) if id != primary => lines.push("replicaof $PRIMARY"),
             _ => (),
         }
@@ -64,7 +70,9 @@ impl Deployment {
             ("$PRIMARY", format!("{} {}", self[primary].host.address, self[primary].port())),
             ("$HOST", self[id].host.address.to_owned()),
             ("$ZONE", self[id].host.zone.to_owned()),
-            ("$SEEDS", self.addresses(self.seed_kind()).join(" ")),
+            ("$SEEDS", self.upstream().join(" ")),
+            ("$LIST", self.list()),
+            ("$APP_RULES", APP_RULES.to_owned()),
             ("$ARCHIVE", self.archive.url.clone()),
             ("$SITE", if kind == Kind::Remote { "remote" } else { "local" }.to_owned()),
             ("$PEERS", self.site_peers(kind)),
@@ -81,6 +89,18 @@ impl Deployment {
         self[id].access = self.operator_access(kind);
     }
 
+    /// The value of `group`.
+    pub fn list(&self) -> String {
+        format!("myprimary {}", self.addresses(Kind::Server).join(" "))
+    }
+
+    fn upstream(&self) -> Vec<String> {
+        match self.is_group() {
+            true => self.all(Kind::Server).map(|it| format!("{}:{}", it.host.address, it.sentinel_port())).collect(),
+            false => self.addresses(self.seed_kind()),
+        }
+    }
+
     /// The value of `site-peers` on a server of this kind.
     pub fn site_peers(&self, kind: Kind) -> String {
         let (name, other) = if kind == Kind::Remote { ("local", Kind::Server) } else { ("remote", Kind::Remote) };
@@ -89,10 +109,8 @@ impl Deployment {
 
     pub fn operator_access(&self, kind: Kind) -> Access {
         let needs_login = self.setup.has(Feature::Acl) && kind != Kind::Sentinel;
-        Access {
-            tls: self.setup.has(Feature::Tls),
-            login: needs_login.then(|| ("default", self.secrets.password.clone())),
-        }
+        let user = if self.is_group() && kind == Kind::Server { "_member" } else { "default" };
+        Access { tls: self.setup.has(Feature::Tls), login: needs_login.then(|| (user, self.secrets.password.clone())) }
     }
 
     pub fn app_access(&self) -> Access {

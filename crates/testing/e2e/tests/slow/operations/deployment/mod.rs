@@ -12,7 +12,7 @@ use e2e::{Output, Program, tls};
 use super::features::{Feature, Setup, Topology};
 use super::finding::{Check, Checked, ensure, eventually};
 use crate::support::archive::Archive;
-use config::Secrets;
+use config::{APP_RULES, Secrets};
 pub use hosts::{Domain, Level};
 pub use node::{Info, Kind, Node};
 
@@ -41,12 +41,13 @@ impl Deployment {
             Topology::Replication => (1 + replicas, 0),
             Topology::Sentinel => (1 + replicas, 3),
             Topology::Cluster => (6, 0),
+            Topology::Group => (3, 0),
         };
         let [remotes, proxies] = [Feature::Sites, Feature::Proxy].map(|feature| usize::from(self.setup.has(feature)));
         let counts =
             [(Kind::Server, servers), (Kind::Remote, remotes), (Kind::Sentinel, sentinels), (Kind::Proxy, proxies)];
         for kind in counts.into_iter().flat_map(|(kind, count)| vec![kind; count]) {
-            self.nodes.push(Node::new(kind, self.host_for(kind, &[])));
+            self.nodes.push(Node::new(kind, self.host_for(kind, &[]), self.is_group()));
         }
         for id in self.select(|_| true) {
             self.configure(id, NodeId(0));
@@ -58,13 +59,19 @@ impl Deployment {
                 self.addresses(Kind::Server).join(" ")
             ))?;
         }
+        if self.is_group() && self.setup.has(Feature::Acl) {
+            // The application's user is in no file.
+            let line = format!("ACL SETUSER app on >{} {APP_RULES}", self.secrets.app_password);
+            eventually(|| self[NodeId(1)].shows("group", "group_state:member"))?;
+            self[NodeId(1)].run(&line)?;
+        }
         Ok(())
     }
 
     /// Adds a configured node without starting it.
     pub fn add(&mut self, kind: Kind, primary: NodeId) -> NodeId {
         let shard = if kind == Kind::Server { [vec![primary], self.replicas_of(primary)].concat() } else { Vec::new() };
-        self.nodes.push(Node::new(kind, self.host_for(kind, &shard)));
+        self.nodes.push(Node::new(kind, self.host_for(kind, &shard), self.is_group()));
         let id = NodeId(self.nodes.len() - 1);
         self.configure(id, primary);
         id
@@ -72,6 +79,10 @@ impl Deployment {
 
     pub fn is_cluster(&self) -> bool {
         self.setup.topology == Topology::Cluster
+    }
+
+    pub fn is_group(&self) -> bool {
+        self.setup.topology == Topology::Group
     }
 
     /// The kind of node from which clients learn the topology.
@@ -142,6 +153,9 @@ impl Deployment {
     pub fn tool(&self, mut command: Command, arguments: &str) -> Output {
         if self.setup.has(Feature::Tls) {
             command.args(tls::client_flags());
+        }
+        if self.is_group() && self.setup.has(Feature::Acl) {
+            command.args(["--user", "_member"]);
         }
         command.args(arguments.split(' ')).env_remove("REDISCLI_AUTH").env_remove("VALKEYCLI_AUTH");
         if self.setup.has(Feature::Acl) {

@@ -62,8 +62,9 @@ impl Info {
 
 impl Node {
     /// A stopped node with its own ports and an empty directory.
-    pub fn new(kind: Kind, host: Host) -> Node {
+    pub fn new(kind: Kind, host: Host, is_in_group: bool) -> Node {
         let process = match kind {
+            Kind::Server if is_in_group => Server::prepare_member_file("server.conf", ""),
             Kind::Server | Kind::Remote => Server::prepare_file(&Program::ours(), "server.conf", ""),
             Kind::Sentinel => Server::prepare_sentinel(&Program::ours(), ""),
             Kind::Proxy => Server::prepare_proxy_file(""),
@@ -83,7 +84,7 @@ impl Node {
 
     /// Starts a server outside the deployment on a copy of a directory.
     pub fn standalone(directory: &Path, directives: &str) -> Node {
-        let mut node = Node::new(Kind::Server, LOCAL);
+        let mut node = Node::new(Kind::Server, LOCAL, false);
         node.copy_from(directory);
         node.write_config(&format!("bind 127.0.0.1\nport {}\nthreads 1\nsave \"\"\n{directives}", node.port()));
         node.start();
@@ -92,6 +93,15 @@ impl Node {
 
     pub fn port(&self) -> u16 {
         self.process.port()
+    }
+
+    /// Of a group's member.
+    pub fn group_port(&self) -> u16 {
+        self.port() + 10_000
+    }
+
+    pub fn sentinel_port(&self) -> u16 {
+        self.port() + 20_000
     }
 
     pub fn address(&self) -> String {

@@ -93,13 +93,23 @@ fn join(scene: &mut Scene, replica: NodeId, primary: NodeId) -> Checked {
         let (seed, id) = (primary.address(), primary.cluster_id()?);
         scene.nodes.cli(&format!("--cluster add-node {new} {seed} --cluster-slave --cluster-master-id {id}"))?;
     }
+    announce(scene)
+}
+
+/// Gives the current addresses to the clients. A group gets them with one command, and its files are regenerated.
+pub fn announce(scene: &mut Scene) -> Checked {
+    if scene.nodes.is_group() {
+        let primary = scene.primary()?;
+        scene.nodes[primary].run(&format!("CONFIG SET group \"{}\"", scene.nodes.list()))?;
+        scene.nodes.ids(Kind::Server).into_iter().for_each(|id| scene.nodes.configure(id, primary));
+    }
     scene.announce()
 }
 
 /// Removes a Sentinel, or a server without slots.
 pub fn remove(scene: &mut Scene, id: NodeId) -> Checked {
     scene.nodes[id].is_member = false;
-    scene.announce()?;
+    announce(scene)?;
     if scene.nodes.is_cluster() {
         let seed = scene.primary()?;
         scene.nodes.cli(&format!(

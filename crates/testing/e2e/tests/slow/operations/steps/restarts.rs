@@ -65,10 +65,16 @@ pub fn demote(scene: &mut Scene, primary: NodeId) -> Checked {
     let replicas = scene.nodes.replicas_of(primary);
     let successor = scene.pick(&replicas)?;
     let address = format!("127.0.0.1 {}", scene.nodes[successor].port());
+    if scene.nodes.is_group() {
+        let port = scene.nodes[successor].sentinel_port();
+        eventually(|| scene.nodes.cli(&format!("-e -p {port} SENTINEL FAILOVER myprimary COORDINATED")))?;
+        eventually(|| scene.nodes[primary].shows("replication", "role:slave master_failover_state:no-failover"))?;
+        return scene.wait_for_health();
+    }
     let (target, command) = match scene.nodes.setup.topology {
         Topology::Cluster => (successor, "CLUSTER FAILOVER".to_owned()),
         Topology::Sentinel => (scene.any(Kind::Sentinel)?, "SENTINEL FAILOVER myprimary".to_owned()),
-        Topology::Standalone | Topology::Replication => (primary, format!("FAILOVER TO {address}")),
+        _ => (primary, format!("FAILOVER TO {address}")),
     };
     let nodes = &scene.nodes;
     eventually(|| nodes[target].run(&command))?;

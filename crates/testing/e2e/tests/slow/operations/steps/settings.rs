@@ -11,7 +11,11 @@ pub fn rotate_app_password(scene: &mut Scene) -> Checked {
     let old = scene.nodes.secrets.app_password.clone();
     scene.nodes.secrets.app_password.push('2');
     for rule in [format!(">{}", scene.nodes.secrets.app_password), format!("<{old}")] {
-        for node in scene.nodes.data_nodes() {
+        if scene.nodes.is_group() {
+            let any = scene.any(Kind::Server)?;
+            scene.nodes[any].run(&format!("ACL SETUSER app {rule}"))?;
+        }
+        for node in scene.nodes.data_nodes().filter(|_| !scene.nodes.is_group()) {
             node.run(&format!("ACL SETUSER app {rule}"))?;
             node.run("CONFIG REWRITE")?;
         }
@@ -23,8 +27,17 @@ pub fn rotate_app_password(scene: &mut Scene) -> Checked {
 /// Changes the password with which operators, replicas, Sentinels, sites and the proxy log in.
 pub fn rotate_password(scene: &mut Scene) -> Checked {
     let nodes = &mut scene.nodes;
+    let old = nodes.secrets.password.clone();
     nodes.secrets.password.push('2');
     let new = nodes.secrets.password.clone();
+    if nodes.is_group() {
+        let members = nodes.ids(Kind::Server);
+        members.iter().try_for_each(|id| nodes[*id].set(&format!("member-password \"{new} {old}\"")))?;
+        members.iter().for_each(|id| nodes[*id].access = nodes.operator_access(Kind::Server));
+        members.iter().try_for_each(|id| nodes[*id].set(&format!("member-password {new}")))?;
+        nodes[members[0]].run(&format!("CONFIG SET requirepass {new}"))?;
+        return restarts::each(scene, Kind::Proxy);
+    }
     nodes
         .all(Kind::Sentinel)
         .try_for_each(|sentinel| sentinel.run(&format!("SENTINEL SET myprimary auth-pass {new}")))?;

@@ -101,6 +101,7 @@ fn endpoint(deployment: &Deployment, site: Kind) -> Endpoint {
         Kind::Sentinel => (Discovery::Sentinels, Kind::Sentinel),
         kind => (Discovery::Servers, kind),
     };
-    let ports = deployment.all(kind).map(Node::port);
+    let port = if deployment.is_group() && kind == Kind::Server { Node::group_port } else { Node::port };
+    let ports = deployment.all(kind).map(port);
     Endpoint { access: deployment.app_access(), timeout: TIMEOUT, ..Endpoint::ports(discovery, ports) }
 }
