@@ -42,6 +42,16 @@ pub fn claim_row(length: u16) -> u16 {
     first
 }
 
+/// The first of `length` ports in a row for members of a group, whose other ports lie between and above those of `RANGE`.
+pub fn claim_member_row(length: u16) -> u16 {
+    static NEXT_MEMBER: Mutex<u16> = Mutex::new(12_000);
+    let mut next = NEXT_MEMBER.lock().expect("the range was not used up");
+    let is_usable = |port: u16| reserve(port) && [port, port + 10_000, port + 20_000].into_iter().all(is_free);
+    let first = (*next..12_750 - length).find(|first| (*first..first + length).all(is_usable)).expect("free ports");
+    *next = first + length;
+    first
+}
+
 /// Whether no one listens on a port.
 pub fn is_free(port: u16) -> bool {
     TcpListener::bind(("127.0.0.1", port)).map(release).is_ok()

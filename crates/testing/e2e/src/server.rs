@@ -119,6 +119,14 @@ impl Server {
         server
     }
 
+    /// The same for a member of a group, which needs three ports.
+    pub fn prepare_member_file(file: &str, text: &str) -> Server {
+        let port = ports::claim_member_row(1);
+        let mut server = Server::prepare_file(&Program::ours(), file, &text.replace("PORT", &port.to_string()));
+        server.port = port;
+        server
+    }
+
     /// Starts a Sentinel from the text of its file, as `redis-server sentinel.conf --sentinel` would; `PORT` in the text
     /// stands for the port that it gets.
     pub fn sentinel(program: &Program, text: &str) -> Server {

@@ -32,9 +32,11 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     let _site = Server::start(&["--metrics-port", &sixth, "--site-name", "eu", "--site-peers", &peer]);
     let _sentinel = Builder::ours().sentinel_config(&format!("metrics-port {fourth}")).sentinel_of(&primary, 1);
     let _proxy = Server::proxy(&[primary.address()], &["--metrics-port", &seventh]);
-    let mut group = Builder::ours().plan_members(3);
-    group.servers[0].add_arguments(&["--metrics-port", &eighth]);
-    group.servers[0].boot();
+    let others = ports::claim_member_row(2);
+    let list = format!("127.0.0.1:PORT 127.0.0.1:{others} 127.0.0.1:{}", others + 1);
+    let text = format!("port PORT\nbind 127.0.0.1\nmetrics-port {eighth}\ngroup shop {list}\n");
+    let mut member = Server::prepare_member_file("server.conf", &text);
+    member.boot();
     node.connect().expect("CLUSTER ADDSLOTSRANGE 0 99", "OK");
     primary.connect().expect("SET k v", "OK");
     assert!(primary.run("INCR k").is_error());

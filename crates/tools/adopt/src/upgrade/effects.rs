@@ -42,7 +42,11 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         let Ok(told) = settings::ask(&mut fleet.connect(at)?, is_here(&servers[at])) else { continue };
         let file = servers[at].info.text("config_file");
         let can_read = is_here(&servers[at]) && told.file.unreadable.is_empty();
-        let is_kept = |item: &str| servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item);
+        let is_kept = |item: &str| match item {
+            // A member does not start without its line.
+            "group" if can_read && servers[at].is_member() => told.file.arguments("group").next().is_some(),
+            _ => servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item),
+        };
         let unsaved = unsaved(&told, is_kept).join(", ");
         if unsaved.is_empty() {
             continue;
@@ -139,10 +143,14 @@ impl Surroundings for Expanded {
 fn unsaved(told: &Told, is_shared: impl Fn(&str) -> bool) -> Vec<String> {
     let line = |words: &Vec<Vec<u8>>| words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ") + "\n";
     let text: String = told.file.lines.iter().map(line).collect();
-    let stored = match config::load(text.as_bytes(), Mode::Server, &mut Expanded) {
+    let mut stored = match config::load(text.as_bytes(), Mode::Server, &mut Expanded) {
         Ok(loaded) => loaded.config,
         Err(_) => return vec!["all of them (this version refuses the file)".to_owned()],
     };
+    if stored.group.list.is_some() {
+        stored.apply_group_defaults(&[]);
+        stored.replication.durability = directives::replication::Durability::Replicated;
+    }
     let differs = |(name, value): &(String, Vec<u8>)| {
         let directive = directives::find(name.as_bytes()).filter(|directive| !DERIVED.contains(&directive.name))?;
         let item = if directive.effect == Effect::Password { "users" } else { directive.name };

@@ -1,6 +1,7 @@
 //! Whether every listed member of a group takes part. A member that is down or waits is reported as the one cause.
 
 use client::Address;
+use config::directives::group::GROUP_DEFAULTS;
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Finding, Look};
@@ -216,13 +217,7 @@ fn port_fails(picture: &Picture, server: &Server) -> Option<Case> {
 
 fn weakened(server: &Server) -> Option<Case> {
     let names = server.info.get("group_weakened").filter(|names| !names.is_empty() && server.is_member())?;
-    let defaults = [
-        ("appendonly", "yes"),
-        ("appendfsync", "always"),
-        ("durability-min-copies", "2"),
-        ("shutdown-on-sigterm", "failover"),
-    ];
-    let weak = defaults.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
+    let weak = GROUP_DEFAULTS.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
     let case = Case::new(shown(&names.replace(',', ", ")));
     Some(weak.fold(case, |case, (name, value)| case.tell(server, &format!("CONFIG SET {name} {value}"))))
 }
