@@ -23,6 +23,7 @@ use config::directives::replication::{Durability as Mode, DurabilityRecovery};
 use journal::{Journal, ReplId, ReplOffset};
 use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
+use roster::weaken::{Rule, is_weak};
 use roster::{
     Ack, Claim, Contents, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status,
     Stored, Upstream,
@@ -134,7 +135,7 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
     let recovers = it.durability_recovery == DurabilityRecovery::Automatic;
     let is_electable =
         if config.cluster.enabled { !config.cluster.replica_no_failover } else { it.replica_priority != 0 };
-    let listed = config.group.list.as_ref().filter(|_| config.membership.is_some());
+    let listed = config.group.list.as_ref().filter(|_| config.membership.is_some() && !is_weak(Rule::Found));
     Settings {
         founding_witnesses: listed.map_or(1, |list| list.members.len()),
         is_replicated: it.durability == Mode::Replicated,
@@ -143,6 +144,7 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
         may_found,
         recovers,
         is_electable,
+        is_group: config.group.list.is_some(),
     }
 }
 
@@ -577,7 +579,7 @@ impl State {
         self.member.add_sentinel(at.now, name, electorate);
         self.member.hear(at, name, record);
         // A Sentinel has one call in flight, so it has read this record after the reply to its last one.
-        if let Some((_, called_at)) = last_call {
+        if let Some((_, called_at)) = last_call.filter(|_| self.member.trusts(record)) {
             self.polled(name, called_at, record);
         }
     }

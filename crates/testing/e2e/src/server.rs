@@ -12,7 +12,7 @@ use tempfile::TempDir;
 /// A running server, or one that has ended and may be started again with the same folder, port and arguments.
 pub struct Server {
     program: Program,
-    port: u16,
+    pub(crate) port: u16,
     arguments: Vec<String>,
     pub(crate) access: Access,
     /// Signals that the process ignores from its first moment.
