@@ -368,6 +368,20 @@ pub mod tests {
         }
     }
 
+    #[test]
+    fn a_member_is_one_node_at_its_listed_address() {
+        let member =
+            "role:master run_id:a group_state:member group_name:shop group_members:h:1,h:2,h:3 group_address:h:1";
+        let mut board = Board::default();
+        let sentinel = reading(20_001, "redis_mode:sentinel run_id:s group_server_run_id:a group_address:h:1");
+        assert_eq!(board.add(0, sentinel), News { found: vec![Address::tcp("h", 1)], is_over: true });
+        for server in [gone(20_003), reading(10_002, member), reading(1, member)] {
+            board.add(0, server);
+        }
+        assert_eq!(Vec::from_iter(board.nodes.keys()), ["h:1", "h:2", "h:3"]);
+        assert!(board.nodes.values().all(|node| board.group_of(node) == Some("shop")));
+    }
+
     fn gone(port: u16) -> Server {
         Server { away: Some(Failure::NotListening), ..reading(port, "") }
     }

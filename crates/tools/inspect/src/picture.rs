@@ -366,7 +366,11 @@ impl Server {
     }
 
     pub fn role(&self) -> &'static str {
-        if self.info.is_empty() { "away" } else { self.kind().unwrap_or(Kind::Primary).name() }
+        match self.kind().unwrap_or(Kind::Primary) {
+            _ if self.info.is_empty() => "away",
+            Kind::Primary if self.info.is("serving_reason", "group-waiting") => "waiting",
+            kind => kind.name(),
+        }
     }
 }
 

@@ -87,7 +87,7 @@ impl Value {
 
     /// The items for which a node's `own` files or flags say something else.
     pub fn overrides(&self, own: &Stored) -> Vec<&'static str> {
-        let (users, mut items) = (table(&own.users), self.items());
+        let (users, unstated, mut items) = (table(&own.users), table(&Users::default()), self.items());
         items.retain(|item| match (self.settings.get(item), directives::find(item.as_bytes())) {
             (Some(shared), Some(it)) => {
                 let is_implied = GROUP_DEFAULTS.iter().any(|(name, _)| name == item);
@@ -95,7 +95,8 @@ impl Value {
                     own.config.sources.names(item) || !is_implied && !it.same(&own.config, &Config::default());
                 is_stated && it.show(&own.config) != *shared
             }
-            _ => *item == USERS && users != self.users && users != table(&Users::default()),
+            // A user that the files do not have overrides none of their lines.
+            _ => *item == USERS && users.iter().any(|it| !self.users.contains(it) && !unstated.contains(it)),
         });
         items
     }

@@ -115,7 +115,7 @@ the plan. It stops at the first error; rerun the command to resume.
 const END: &str = "
   rubellite upgrade db1:6379 --restart 'ssh \"$RUBELLITE_HOST\" sudo systemctl restart \"rubellite@$RUBELLITE_PORT\"'
 
-The command must restart that one process. This one suits units that are named after their port, as /etc/redis/6379.conf is.
+The command must restart that one process. This one suits units that are named after their port.
 
 An older version loads the files of this one unless they hold data types that it lacks; see docs/guide/upgrade.md.
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.

@@ -142,7 +142,8 @@ function shards(state) {
   const cards = ordered.map(([name, nodes]) => {
     const head = byPlace.get(name)
     const has = head?.slots ?? 0
-    const title = nodes.some(one => one.group === name) ? `Group ${name}` : !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
+    const title = nodes.some(one => one.group === name) ? `Group ${name}`
+      : !state.cluster ? (nodes.length > 1 ? 'Replication group' : nodes[0].site ? 'Single server' : 'Standalone server') : has > 0 ? `${several(has, 'slot')}, ${percent(has / SLOTS)}` : 'No slots'
     return h('section', { class: 'shard', 'data-id': name, 'aria-label': `${title}: ${name}` },
       h('h3', {}, has > 0 ? swatch(name) : null, ' ', title),
       h('ul', {}, nodes.sort((one, other) => rank(one) - rank(other) || one.place.localeCompare(other.place)).map(one => server(one, state))))

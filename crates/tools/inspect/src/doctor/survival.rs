@@ -186,15 +186,18 @@ impl<'g> Group<'g> {
     fn is_implied(&'g self, risk: &Risk<'g>, general: &[Risk<'g>]) -> bool {
         let has_few_voters = || general.iter().any(|risk| matches!(risk, Risk::FewVoters(_)));
         let holds_all = |domain| self.members().all(|member| member.is_in(domain));
-        let lacks_majority = |domain| self.without(domain).iter().any(|risk| matches!(risk, Risk::NoMajority(..)));
         match *risk {
             Risk::NoReplica(_) | Risk::Differs(..) => true,
             Risk::NoSuccessor(_, shard) => {
                 shard.primary.is_down || shard.replicas.iter().all(|replica| replica.obstacle.is_some())
             }
             Risk::NoMajority(domain, _) => has_few_voters() || holds_all(domain),
-            Risk::NoWitnessMajority(domain, ..) => has_few_voters() || lacks_majority(domain),
-            Risk::FewCopies(domain, ..) => self.has_members() && lacks_majority(domain),
+            Risk::NoWitnessMajority(domain, ..) => {
+                has_few_voters() || self.without(domain).iter().any(|risk| matches!(risk, Risk::NoMajority(..)))
+            }
+            Risk::FewCopies(domain, ..) => {
+                self.has_members() && self.without(domain).iter().any(|it| matches!(it, Risk::NoWitnessMajority(..)))
+            }
             Risk::OneMachine(_) | Risk::FewVoters(_) | Risk::Colocated(..) => false,
         }
     }

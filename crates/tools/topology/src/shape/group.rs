@@ -37,7 +37,7 @@ fn lacks(at: usize, _: &[Node], answers: &Answers) -> Option<String> {
     let members = info.text("group_members").split(',').count() as u64;
     match (state, trouble.trim_end()) {
         ("member", "none") => sentinel::unknown(info, members - 1, members),
-        ("member", trouble) => Some(format!("reports {trouble}")),
+        ("member", trouble) => Some(format!("serves, but reports: {trouble}")),
         (state, "none") => Some(format!("is {state}")),
         (state, trouble) => Some(format!("is {state}: {trouble}")),
     }

@@ -75,6 +75,7 @@ fn every_port_leads_to_one_row_per_member_and_a_lost_one_is_one_finding() {
     let mut members = plan("requirepass first\nmember-password between");
     start(&mut members);
     let listed = addresses(&members, 0);
+    members[2].connect().expect("ACL SETUSER app on >secret +get", "OK");
     for seed in [0, 10_000, 20_000].map(|offset| addresses(&members, offset).remove(1)) {
         let report = diagnose(&seed, &LOGIN, &[]);
         assert_eq!(

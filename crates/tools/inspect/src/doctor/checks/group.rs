@@ -76,9 +76,12 @@ const SYMPTOMS: [&str; 10] = [
 
 pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
     if findings.iter().any(|finding| CAUSES.contains(&finding.check.name)) {
-        let is_member = |case: &Case| members(picture).any(|member| member.address.to_string() == case.place);
-        for finding in findings.iter_mut().filter(|finding| SYMPTOMS.contains(&finding.check.name)) {
-            finding.cases.retain(|case| !is_member(case));
+        for Finding { check, cases } in findings.iter_mut() {
+            let is_symptom = |member: &Server| match check.name {
+                "shared-config-failed" => !member.info.is_linked() && !serves(member),
+                name => SYMPTOMS.contains(&name),
+            };
+            cases.retain(|case| !members(picture).any(|it| it.address.to_string() == case.place && is_symptom(it)));
         }
         findings.retain(|finding| !finding.cases.is_empty());
     }
@@ -93,7 +96,13 @@ fn members(picture: &Picture) -> impl Iterator<Item = &Server> {
 }
 
 fn is_serving(picture: &Picture) -> bool {
-    members(picture).any(|member| member.info.is("durability_state", "leading"))
+    members(picture).any(serves)
+}
+
+/// A server that was given a list at run time serves on its own until the group is founded.
+fn serves(member: &Server) -> bool {
+    let is_open = member.info.is("serving_state", "open") && durability::stall(&member.info).is_none();
+    member.info.is("durability_state", "leading") || is_open && !member.is_replica()
 }
 
 fn at(server: &Server, fact: String) -> Case {

@@ -90,11 +90,13 @@ pub const CHECKS: &[Check] = &[
         why: "Without it no failover can be authorized, and the service stops until it is back.",
         look: Look::Risk(|group, risk| match risk {
             Risk::NoMajority(domain, shortage) => Some(no_majority(group, domain, shortage)),
-            Risk::NoWitnessMajority(domain, shard, shortage) => {
-                let voters = if group.has_members() { "members" } else { "Sentinels or cluster nodes" };
-                let case = at(&shard.primary, too_few(group, domain, "its witnesses", shard.witnesses.len(), shortage));
-                Some(case.say(format!("Run the {voters} {}.", spread_over(domain))))
+            Risk::NoWitnessMajority(domain, _, shortage) if group.has_members() => {
+                Some(no_majority(group, domain, shortage))
             }
+            Risk::NoWitnessMajority(domain, shard, shortage) => Some(
+                at(&shard.primary, too_few(group, domain, "its witnesses", shard.witnesses.len(), shortage))
+                    .say(format!("Run the Sentinels or cluster nodes {}.", spread_over(domain))),
+            ),
             _ => None,
         }),
     },

@@ -235,9 +235,8 @@ impl<'p> Finder<'p> {
     /// Each listed member is a copy, a voter and a witness.
     fn listed_group(&self, primary: &'p Server) -> Group<'p> {
         let member = |address: Address| {
-            let id = self.picture.find(&address).map_or("", |server| server.info.text("group_sentinel_id"));
             let is_connected = primary.info.replicas().any(|link| link.address == address);
-            self.member(&address, id, self.is_silent(&address) && !is_connected)
+            self.member(&address, "", self.is_silent(&address) && !is_connected)
         };
         let own = primary.listed_address();
         let others = crate::group::list(&primary.info).filter(|address| Some(address) != own.as_ref());
@@ -250,7 +249,8 @@ impl<'p> Finder<'p> {
         let exclusion =
             |it: &Member<'_>| it.server.is_some_and(Server::has_priority_zero).then_some(Obstacle::PriorityZero);
         let replicas = members[1..].iter().map(|member| (member.clone(), exclusion(member)));
-        Group::new(failover, vec![shard(members[0].clone(), replicas, &members)], !self.zones.is_empty())
+        let shard = Shard { witnesses: members.clone(), ..shard(members[0].clone(), replicas, &[]) };
+        Group::new(failover, vec![shard], !self.zones.is_empty())
     }
 
     fn replication_group(&self, primary: &'p Server) -> Group<'p> {

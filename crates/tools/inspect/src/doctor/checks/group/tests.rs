@@ -33,7 +33,7 @@ fn report(picture: &Picture) -> (Vec<&'static str>, String) {
 pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
     let without_c =
         |why| picture([member("a", &format!("{DROPPED} {MISSES_C}")), member("b", MISSES_C), away("c", why)]);
-    let orphan = |host| member(host, "master_link_status:down group_reason:no-primary");
+    let orphan = |host| member(host, "master_link_status:down group_reason:no-primary shared_config_status:down");
     let stranger = member("c", &format!("{WAITS} group_reason:other-data group_waiting_for:a:1"));
     let mut firewalled = all("");
     firewalled.servers[1].front =
