@@ -42,6 +42,19 @@ pub fn shared_config(bytes: &[u8]) {
     assert!(again.changed.is_empty() && acl::lines(&same) == acl::lines(&users));
 }
 
+/// What a member of a group shows the others.
+pub fn group_report(bytes: &[u8]) {
+    let Some(report) = group::Report::parse(String::from_utf8_lossy(bytes).trim_end()) else { return };
+    assert_eq!(group::Report::parse(&report.to_string()), Some(report));
+}
+
+/// The body of `group.state`.
+pub fn group_state(bytes: &[u8]) {
+    let file = statefile::GROUP.envelope().seal(&format!("{}\n", String::from_utf8_lossy(bytes)));
+    let Ok(stored) = group::Stored::decode(file.as_bytes()) else { return };
+    assert_eq!(group::Stored::decode(stored.encode().as_bytes()).ok(), Some(stored));
+}
+
 /// A server's configuration, which includes nothing.
 pub fn config_file(bytes: &[u8]) {
     let Ok(loaded) = config::load(bytes, config::Mode::Server, &mut Alone) else { return };
@@ -79,10 +92,10 @@ impl Surroundings for Alone {
 pub fn roster(bytes: &[u8]) {
     use roster::{Found, Member, Moment, Settings, Stored, Witnesses};
     let _ = (Stored::from_file(bytes), Witnesses::load(bytes, 1));
-    let settings = Settings { recovers: true, ..Settings::default() };
+    let settings = Settings { recovers: true, is_group: true, ..Settings::default() };
     let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
     member.set_contents(roster::Contents::default());
-    let mut witness = Witnesses::new(1);
+    let mut witness = Witnesses::new(1).with_stamps();
     for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
         let at = Moment { now: 100 * n, end: 100 * n };
         member.add_sentinel(at.now, "a", 3);

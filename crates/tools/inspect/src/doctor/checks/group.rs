@@ -1,6 +1,7 @@
 //! Whether every listed member of a group takes part. A member that is down or waits is reported as the one cause.
 
 use client::Address;
+use config::directives::group::GROUP_DEFAULTS;
 
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Finding, Look};
@@ -75,9 +76,12 @@ const SYMPTOMS: [&str; 10] = [
 
 pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
     if findings.iter().any(|finding| CAUSES.contains(&finding.check.name)) {
-        let is_member = |case: &Case| members(picture).any(|member| member.address.to_string() == case.place);
-        for finding in findings.iter_mut().filter(|finding| SYMPTOMS.contains(&finding.check.name)) {
-            finding.cases.retain(|case| !is_member(case));
+        for Finding { check, cases } in findings.iter_mut() {
+            let is_symptom = |member: &Server| match check.name {
+                "shared-config-failed" => !member.info.is_linked() && !serves(member),
+                name => SYMPTOMS.contains(&name),
+            };
+            cases.retain(|case| !members(picture).any(|it| it.address.to_string() == case.place && is_symptom(it)));
         }
         findings.retain(|finding| !finding.cases.is_empty());
     }
@@ -92,7 +96,13 @@ fn members(picture: &Picture) -> impl Iterator<Item = &Server> {
 }
 
 fn is_serving(picture: &Picture) -> bool {
-    members(picture).any(|member| member.info.is("durability_state", "leading"))
+    members(picture).any(serves)
+}
+
+/// A server that was given a list at run time serves on its own until the group is founded.
+fn serves(member: &Server) -> bool {
+    let is_open = member.info.is("serving_state", "open") && durability::stall(&member.info).is_none();
+    member.info.is("durability_state", "leading") || is_open && !member.is_replica()
 }
 
 fn at(server: &Server, fact: String) -> Case {
@@ -216,13 +226,7 @@ fn port_fails(picture: &Picture, server: &Server) -> Option<Case> {
 
 fn weakened(server: &Server) -> Option<Case> {
     let names = server.info.get("group_weakened").filter(|names| !names.is_empty() && server.is_member())?;
-    let defaults = [
-        ("appendonly", "yes"),
-        ("appendfsync", "always"),
-        ("durability-min-copies", "2"),
-        ("shutdown-on-sigterm", "failover"),
-    ];
-    let weak = defaults.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
+    let weak = GROUP_DEFAULTS.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
     let case = Case::new(shown(&names.replace(',', ", ")));
     Some(weak.fold(case, |case, (name, value)| case.tell(server, &format!("CONFIG SET {name} {value}"))))
 }
