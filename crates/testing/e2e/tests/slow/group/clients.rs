@@ -60,7 +60,7 @@ struct Application {
 
 fn start(deployment: &Deployment, database: usize, (file, route, notices): (&str, Route, Notices)) -> Application {
     // Celery's environment has a current redis-py.
-    let interpreter = if file.ends_with(".py") { require::virtual_environment("celery") } else { require::ioredis() };
+    let interpreter = if file.ends_with(".py") { require::virtual_environment("celery") } else { require::tool("node") };
     let machine = deployment.machine(if route == Route::Haproxy { "balanced" } else { "direct" });
     let line = format!("cd {HERE}/applications && exec {} {file}", interpreter.get_program().display());
     let (mut command, name) = (machine.command(&line), format!("{file}-{route:?}-{notices:?}"));
@@ -79,6 +79,7 @@ fn work_after<'a>(event: &str, applications: impl Iterator<Item = &'a mut Applic
 
 #[test]
 fn libraries_lose_nothing_and_keep_working_through_the_loss_of_each_host() {
+    require::ioredis();
     let haproxy = require::tool("haproxy");
     let mut deployment = Deployment::start(Path::new(Program::ours().by_own_name().get_program()));
     let configuration = deployment.on_workstation("haproxy.cfg");

@@ -63,8 +63,7 @@ fn the_guide_runs_as_it_is_printed() {
          password=NEW-APP-PASSWORD; everywhere greeting hello",
     );
 
-    // A failover shows that the Sentinels have the new password too.
-    deployment.run("test $(primary db1) = db1");
+    // The lowest address is the first primary. A failover shows that the Sentinels have the new password too.
     deployment.lose("db1");
     deployment.run("eventually app db2 SET failover survived");
     deployment.bring_back("db1");

@@ -14,7 +14,8 @@ DONE = Path.home() / f"{NAME}.done"
 
 app = Celery("celery_app", broker=URL, backend=URL)
 if "SOCKET_TIMEOUT" in os.environ:
-    app.conf.broker_transport_options = {"socket_timeout": int(os.environ["SOCKET_TIMEOUT"])}
+    app.conf.redis_socket_timeout = int(os.environ["SOCKET_TIMEOUT"])
+    app.conf.broker_transport_options = {"socket_timeout": app.conf.redis_socket_timeout}
 
 
 @app.task(name="record")
