@@ -12,7 +12,7 @@ Usage: rubellite <program> [arguments]
   benchmark       benchmark a server:            rubellite benchmark [-t set,get] [-P 16] [command]
   check-rdb       check an RDB file:             rubellite check-rdb dump.rdb
   check-aof       check or repair an AOF:        rubellite check-aof [--fix] file.manifest
-  up              start a local topology:        rubellite up primary-replica|sentinel|cluster|active-active
+  up              start a local topology:        rubellite up group|primary-replica|sentinel|cluster|active-active
   status          show a local topology:         rubellite status [--dir directory]
   down            stop a local topology:         rubellite down [--dir directory]
   adopt           migrate from Redis or Valkey:  rubellite adopt host:port
@@ -20,6 +20,7 @@ Usage: rubellite <program> [arguments]
   restore         restore to a point in time:    rubellite restore url directory [--to-time time]
   archive         list or verify backups:        rubellite archive list|verify url
   reset-identity  renew a copied directory:      rubellite reset-identity directory
+  certificates    create TLS certificates:       rubellite certificates directory host...
   pod-init        prepare an operator's pod:     rubellite pod-init host settings directory
   console         serve the web console:         rubellite console [host:port]
   doctor          diagnose a deployment:         rubellite doctor [host:port]

@@ -8,8 +8,6 @@ use std::path::{Path, PathBuf};
 
 use resp::inline;
 
-use crate::certificates;
-
 /// What a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
@@ -29,6 +27,8 @@ pub struct Node {
     /// It speaks TLS, and nothing else.
     pub is_secure: bool,
     pub metrics_port: Option<u16>,
+    /// Of a group's member: its group port and its Sentinel port.
+    pub member_ports: Option<[u16; 2]>,
 }
 
 /// Where a node's files are.
@@ -40,6 +40,11 @@ pub struct Files {
     pub log: PathBuf,
 }
 
+/// The directory of a topology's CA, and of the certificate that all its nodes and clients present.
+pub(crate) fn tls_directory(topology: &Path) -> PathBuf {
+    topology.join("tls")
+}
+
 impl Node {
     pub fn new(name: &str, port: u16) -> Node {
         Node {
@@ -49,6 +54,7 @@ impl Node {
             directives: Vec::new(),
             is_secure: false,
             metrics_port: None,
+            member_ports: None,
         }
     }
 
@@ -59,6 +65,11 @@ impl Node {
     pub fn with(mut self, directive: &str) -> Node {
         self.directives.push(directive.to_owned());
         self
+    }
+
+    /// The ports at which it serves clients.
+    pub fn ports(&self) -> impl Iterator<Item = u16> + use<> {
+        [self.port].into_iter().chain(self.member_ports.into_iter().flatten())
     }
 
     /// Its files, given the absolute path of the topology's folder.
@@ -85,6 +96,21 @@ impl Node {
         fs::write(&files.config, self.config(files))
     }
 
+    /// The lines that make it accept only TLS.
+    fn tls_directives(&self, topology: &Path) -> [String; 8] {
+        let file = |name: &str| quoted(&tls_directory(topology).join(name));
+        [
+            "port 0".to_owned(),
+            format!("tls-port {}", self.port),
+            format!("tls-cert-file {}", file(certificates::CERTIFICATE)),
+            format!("tls-key-file {}", file(certificates::KEY)),
+            format!("tls-ca-cert-file {}", file(certificates::CA_CERTIFICATE)),
+            "tls-auth-clients optional".to_owned(),
+            "tls-replication yes".to_owned(),
+            "tls-cluster yes".to_owned(),
+        ]
+    }
+
     fn config(&self, files: &Files) -> String {
         let head = match self.program {
             Program::Server | Program::Proxy => "# Generated once by `rubellite up`. Your edits are kept.",
@@ -92,7 +118,7 @@ impl Node {
         };
         let mut lines = vec![head.to_owned()];
         match files.folder.parent().filter(|_| self.is_secure) {
-            Some(topology) => lines.extend(certificates::directives(topology, self.port, quoted)),
+            Some(topology) => lines.extend(self.tls_directives(topology)),
             None => lines.push(format!("port {}", self.port)),
         }
         lines.extend([
@@ -115,6 +141,14 @@ impl Files {
     /// The password that the configuration asks for.
     pub fn password(&self) -> Option<Vec<u8>> {
         self.directive("requirepass").filter(|password| !password.is_empty())
+    }
+
+    /// The user and the password for administration. A group's shared users may differ from those in its files.
+    pub fn login(&self) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
+        match self.directive("member-password").filter(|it| !it.is_empty() && self.directive("group").is_some()) {
+            Some(password) => (Some(b"_member".to_vec()), Some(password)),
+            None => (None, self.password()),
+        }
     }
 
     /// The port that the configuration says, if it says one.

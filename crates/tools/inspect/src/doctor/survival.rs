@@ -195,7 +195,10 @@ impl<'g> Group<'g> {
             Risk::NoWitnessMajority(domain, ..) => {
                 has_few_voters() || self.without(domain).iter().any(|risk| matches!(risk, Risk::NoMajority(..)))
             }
-            Risk::OneMachine(_) | Risk::FewVoters(_) | Risk::Colocated(..) | Risk::FewCopies(..) => false,
+            Risk::FewCopies(domain, ..) => {
+                self.has_members() && self.without(domain).iter().any(|it| matches!(it, Risk::NoWitnessMajority(..)))
+            }
+            Risk::OneMachine(_) | Risk::FewVoters(_) | Risk::Colocated(..) => false,
         }
     }
 }
