@@ -267,6 +267,15 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_about_scan_also_applies_to_clusterscan() {
+        for (rules, is_allowed) in
+            [("+scan", true), ("+@all -SCAN", false), ("+scan -clusterscan", false), ("-scan +clusterscan", true)]
+        {
+            assert_eq!(user(rules).tries("clusterscan 0").is_empty(), is_allowed, "{rules}");
+        }
+    }
+
+    #[test]
     fn keys_are_allowed_by_what_is_done_with_them() {
         let bob = user("+@all ~own:* %R~read:* %W~write:*");
         for (line, expect) in [

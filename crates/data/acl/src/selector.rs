@@ -9,7 +9,8 @@
 //! Order matters only among rules of commands, and only the newest rule about a command is kept: `+get -get` is shown as
 //! `-get`, and a rule about a container replaces those about its subcommands.
 //!
-//! Differs from the peers in nothing that can be seen: the texts are theirs.
+//! The texts are those of Valkey. Unlike there, a rule about `SCAN` also applies to `CLUSTERSCAN`, which the proxy
+//! sends in its place.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,6 +152,11 @@ impl Selector {
                 [sign @ (b'+' | b'-'), name @ ..] => {
                     let id = words.registry.by_fullname(name).ok_or(RuleError::Unknown)?;
                     self.set_command(id, *sign == b'+', words);
+                    if is(name, "scan")
+                        && let Some(in_cluster) = words.registry.by_fullname(b"clusterscan")
+                    {
+                        self.set_bit(in_cluster, *sign == b'+');
+                    }
                     self.note_rule(*sign == b'+', words.registry.row(id).fullname.as_bytes());
                 }
                 _ => return Err(RuleError::Syntax),
