@@ -2,10 +2,12 @@
 //!
 //! The version of a file stands at its beginning, so it must be known before the keys are walked. Each database therefore remembers
 //! what has ever come into it. Nothing is counted when a key goes: the answer may name too much, never too little.
+//! A blocking save, which reads every key anyway, makes it exact again.
 
 use std::any::TypeId;
 use std::ops::{BitOr, BitOrAssign};
 
+use structures::entry::Payload;
 use value::{Stream, Typed, Value, ValueType};
 
 use crate::Shard;
@@ -85,6 +87,24 @@ impl RdbFeatures {
 
     pub fn when(self, condition: bool) -> Self {
         if condition { self } else { Self::NONE }
+    }
+}
+
+impl Shard {
+    /// Forgets the features that no key has any more. O(keys) in the databases that have noted any.
+    pub fn recount_features(&mut self) {
+        for (_, db) in self.dbs.iter_mut() {
+            let mut present = RdbFeatures::NONE;
+            for found in db.iter() {
+                if db.features.without(present) == RdbFeatures::NONE {
+                    break;
+                }
+                if let Payload::Value(value) = found.payload() {
+                    present |= RdbFeatures::of(value);
+                }
+            }
+            db.features = present;
+        }
     }
 }
 

@@ -162,3 +162,21 @@ fn renamed_commands_are_known_by_their_new_names_and_logged_by_their_own() {
     server.boot();
     assert_eq!(server.run("KEYS *").to_string(), "1) \"b\"");
 }
+
+#[test]
+fn a_save_returns_to_the_old_version_when_the_keys_that_needed_a_newer_one_are_gone() {
+    if !crate::support::is_rubellite("arrays beside Valkey's format") {
+        return;
+    }
+    let server = Server::start(&[]);
+    let header = || {
+        server.connect().expect("SAVE", "OK");
+        std::fs::read(server.file("dump.rdb")).unwrap()[..9].to_vec()
+    };
+    server.run("EVAL \"for i = 1, 5000 do redis.call('SET', i, i) end\" 0");
+    let common = header();
+    server.run("ARSET array 0 a");
+    assert_ne!(header(), common);
+    server.run("DEL array");
+    assert_eq!(header(), common);
+}
