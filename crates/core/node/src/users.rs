@@ -80,18 +80,25 @@ pub fn at_start(
             platform.notice(log_text::acl::disabled(&text(&user.name)));
         }
     }
-    let password = security.requirepass.as_deref().filter(|password| !password.is_empty());
-    if password.is_some_and(|password| users.open() || users.authenticate(::acl::DEFAULT_USER, password).is_none()) {
-        platform.warning(
-            "requirepass has no effect, because a 'user default' line overrides it. Change or remove that line.",
-        );
-    }
     let path = &security.aclfile;
     let users = match path.is_empty() {
         true => Ok(users),
         false => read(&*platform.disk, path).and_then(|text| users.load(&text, path, words)),
     };
     let users = users.map_err(|errors| log_text::acl::aborting(&text(&errors)))?;
+    let password = security.requirepass.as_deref().filter(|password| !password.is_empty());
+    if password.is_some_and(|password| users.open() || users.authenticate(::acl::DEFAULT_USER, password).is_none()) {
+        platform.warning(match (path.is_empty(), users.open()) {
+            (true, _) => {
+                "requirepass has no effect, because a 'user default' line overrides it. Change or remove that line."
+            }
+            (false, false) => "requirepass has no effect, because the aclfile defines the default user.",
+            (false, true) => {
+                "requirepass has no effect with an aclfile, and the default user needs NO PASSWORD. Add a line such as \
+                 'user default on >password ~* &* +@all' to that file."
+            }
+        });
+    }
     if security.member_password.is_some() && users.knows(MEMBER_USER) {
         return Err("The user _member is defined by member-password, and cannot be declared as well".to_owned());
     }
