@@ -39,7 +39,13 @@ pub fn describe(board: &Board, place: &str, row: Option<&Row>, keys: &[&[u8]]) -
         format!("{others}This {} has {}.", node.role.name(), several(node.server.info.keys() as i64, "key"))
     }];
     let is_replica = |other: &Node| matches!(&other.role, Role::Replica(_));
-    if (writes || row.is_some_and(|row| row.has(Flags::ADMIN))) && board.nodes.values().any(is_replica) {
+    if row.is_some_and(|row| matches!(row.fullname, "acl|setuser" | "acl|deluser" | "acl|load" | "config|set")) {
+        let is_alone = is_proxy || board.nodes.len() == 1;
+        lines.extend((!is_alone).then(|| match node.server.shares_config() {
+            true => "Users and shared settings change on every server of the deployment.".to_owned(),
+            false => "Users and settings change on this server only, and do not reach its replicas.".to_owned(),
+        }));
+    } else if (writes || row.is_some_and(|row| row.has(Flags::ADMIN))) && board.nodes.values().any(is_replica) {
         lines.push("Changes to the data reach the replicas too.".to_owned());
     }
     if writes && board.nodes.values().any(|node| node.server.info.get("site_name").is_some()) {
@@ -82,6 +88,9 @@ mod tests {
             "ft.dropindex",
             "every shard of the cluster, including servers whose",
         );
+        let replica = "role:slave master_host:h master_port:1";
+        check(&["role:master", replica], "acl|setuser", "on this server only");
+        check(&["role:master shared_config_version:1", replica], "acl|setuser", "on every server");
         check(&[""], "flushall", "the whole deployment");
     }
 }
