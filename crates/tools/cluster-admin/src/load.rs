@@ -6,6 +6,9 @@
 //! A slot cannot be split. One that exceeds every share is *hot*: moving it would only move the problem. Its shard keeps it, and
 //! the other shards divide the rest.
 //!
+//! Slots without load, or with next to none, are *idle*. They are spread by count, because new keys fall into all slots
+//! alike.
+//!
 //! Invariants
 //! 1. A slot moves at most once.
 //! 2. A shard of weight 0 ends without slots, and no other shard loses its last slot.
@@ -17,6 +20,9 @@ use crate::{NodeId, Picture, Slot, SlotSet, Transfer, Weights};
 
 /// The default threshold, in percent of a share. Loads are estimates, so it is wider than that for slot counts.
 pub const THRESHOLD: f32 = 10.0;
+
+/// Shorter runs of idle slots are not moved for the sake of the counts, so that the slot map stays compact.
+const SHORTEST_RUN: usize = 8;
 
 /// A load for each slot, in any unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +39,17 @@ impl Loads {
 
     pub fn total(&self) -> u64 {
         self.sum(Slot::all())
+    }
+
+    /// The same with 0 for the lightest slots, which together have at most `budget`. Equal slots are treated alike.
+    fn without_lightest(&self, budget: f64) -> Loads {
+        let (mut sorted, mut sum) = (self.0.clone(), 0.0);
+        sorted.sort_unstable();
+        let least = sorted.into_iter().find(|load| {
+            sum += *load as f64;
+            sum > budget
+        });
+        Loads(self.0.iter().map(|load| if *load < least.unwrap_or(0) { 0 } else { *load }).collect())
     }
 }
 
@@ -71,14 +88,19 @@ impl Leveling {
         if total_weight <= 0.0 {
             return Leveling::default();
         }
+        let threshold = f64::from(weights.threshold) / 100.0;
+        let parts = involved.iter().map(|(_, weight)| f64::from(*weight) / total_weight);
+        let least_share = parts.filter(|part| *part > 0.0).fold(1.0, f64::min) * loads.total() as f64;
+        let loads = &loads.without_lightest(least_share * threshold.min(f64::from(THRESHOLD) / 100.0) / 5.0);
         let shard = |(node, weight): &(&crate::Node, f32)| {
-            let mut shard = Shard { part: f64::from(*weight) / total_weight, ..Shard::default() };
+            let part = f64::from(*weight) / total_weight;
+            let mut shard = Shard { part, initial: node.slots.clone(), ..Shard::default() };
             shard.set(node.slots.iter().collect(), loads);
             shard
         };
         let shards: Vec<Shard> = involved.iter().map(shard).collect();
         let total = shards.iter().map(|shard| shard.load).sum();
-        let mut model = Model { shards, loads, total, threshold: f64::from(weights.threshold) / 100.0 };
+        let mut model = Model { shards, loads, total, threshold };
         model.aim();
 
         let (before, excess) = (model.shards.clone(), model.excess());
@@ -116,6 +138,8 @@ impl Leveling {
 struct Shard {
     /// Its part of all weights.
     part: f64,
+    /// Its slots before the plan.
+    initial: SlotSet,
     /// Ascending.
     slots: Vec<Slot>,
     load: f64,
@@ -267,23 +291,31 @@ impl Model<'_> {
         movable.min_by(|a, b| miss(a).total_cmp(&miss(b))).map(|slot| vec![slot])
     }
 
-    /// Slots without load go by count: away from shards of weight 0, and to shards that would otherwise have none.
+    /// Idle slots leave shards of weight 0, and go to shards that have a tenth less than their part of the slots.
     fn place_idle_slots(&mut self) {
         let fair = |shard: &Shard| (shard.part * Slot::COUNT as f64).ceil() as usize;
         let shards = 0..self.shards.len();
         let empty: Vec<bool> = self.shards.iter().map(|shard| shard.slots.is_empty()).collect();
+        let short: Vec<bool> = self.shards.iter().map(|shard| shard.slots.len() * 10 < fair(shard) * 9).collect();
         let mut pairs: Vec<_> = shards.clone().flat_map(|from| shards.clone().map(move |to| (from, to))).collect();
-        pairs.retain(|(from, to)| from != to && (self.shards[*from].part == 0.0 || empty[*to]));
+        pairs.retain(|(from, to)| from != to && (self.shards[*from].part == 0.0 || short[*to]));
         pairs.sort_by_key(|(from, to)| (self.shards[*from].part > 0.0, !empty[*to]));
         for (from, to) in pairs {
             let (source, target) = (&self.shards[from], &self.shards[to]);
             let spare = source.slots.len().saturating_sub(fair(source));
             let count = spare.min(fair(target).saturating_sub(target.slots.len()));
-            let idle = source.slots.iter().copied().filter(|slot| self.loads.of(*slot) == 0);
-            let slots: Vec<Slot> = idle.take(count).collect();
-            if !slots.is_empty() {
-                self.shift(from, to, &slots);
+            if count == 0 {
+                continue;
             }
+            let is_idle = |slot: &Slot| self.loads.of(*slot) == 0;
+            let is_forced = source.part == 0.0 || empty[to];
+            let runs = source.slots.chunk_by(|a, b| a.index() + 1 == b.index() && is_idle(a) == is_idle(b));
+            let mut runs: Vec<_> =
+                runs.filter(|run| is_idle(&run[0]) && (is_forced || run.len() >= SHORTEST_RUN)).collect();
+            // A slot that returns to its owner need not move at all.
+            runs.sort_by_key(|run| (!target.initial.contains(run[0]), std::cmp::Reverse(run.len())));
+            let slots: Vec<Slot> = runs.into_iter().flatten().copied().take(count).collect();
+            self.shift(from, to, &slots);
         }
     }
 }
@@ -376,6 +408,25 @@ mod tests {
     }
 
     #[test]
+    fn a_few_large_keys_do_not_decide_where_the_other_slots_go() {
+        for (every, small) in [(16, 0), (16, 60), (16, 1000), (1, 5)] {
+            let loads = loads(|n| if n % 2300 == 2299 { 3_000_000 } else { u64::from(n % every == 0) * small });
+            let mut picture = cluster(1);
+            picture.nodes.extend(nodes(3).into_iter().skip(1));
+            level(&mut picture, &EQUAL, &loads);
+            let counts: Vec<usize> = picture.nodes.iter().map(|node| node.slots.len()).collect();
+            assert!(counts.iter().all(|count| (4800..6700).contains(count)), "{every}, {small}: {counts:?}");
+        }
+    }
+
+    #[test]
+    fn idle_slots_do_not_travel_with_busy_ones() {
+        let loads = loads(|n| if n < 5400 && n % 90 == 89 { 1000 } else { 0 });
+        let leveling = level(&mut cluster(3), &EQUAL, &loads);
+        assert!(leveling.is_even && leveling.transfers.iter().map(|it| it.slots.len()).sum::<usize>() < 200);
+    }
+
+    #[test]
     #[cfg_attr(not(long_tests), ignore = "long")]
     fn a_new_shard_among_many_gets_its_share() {
         for shards in [120, 330] {
@@ -405,9 +456,11 @@ mod tests {
             let mut loads = loads(|n| base[n / 2048]);
             loads.extend(peaks.iter().map(|(at, load)| (slot(*at), *load)));
             let mut picture = cluster(4);
-            let most = percents(&picture, &loads).into_iter().max();
+            // Idle slots may hold half a percent of the whole, and go to any shard.
+            let heaviest = |picture: &Picture| picture.nodes.iter().map(|node| loads.sum(node.slots.iter())).max();
+            let most = heaviest(&picture).map(|load| load + loads.total() / 200);
             let leveling = level(&mut picture, &EQUAL, &loads);
-            prop_assert!(percents(&picture, &loads).into_iter().max() <= most);
+            prop_assert!(heaviest(&picture) <= most);
             prop_assert!(leveling.is_even || !peaks.is_empty());
             picture.nodes.extend(nodes(5).pop());
             let named = shares.iter().enumerate().map(|(n, share)| (id(n), f32::from(*share))).collect();
