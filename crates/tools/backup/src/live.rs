@@ -116,20 +116,20 @@ impl<'a> Writer<'a> {
     fn write(&mut self, restore: &mut Restore<'_>) -> Result<(), Error> {
         let (options, mut batch, mut bytes) = (self.options, Vec::new(), 0);
         for key in restore.dump(&options.selection) {
-            let Dumped { db, name, expiry, fields_expiry, payload } = key.map_err(Error::Local)?;
+            let Dumped { db, name, expiry, fields_expiry, payload, memory } = key.map_err(Error::Local)?;
             // With `REPLACE` it would delete the current value.
             if expiry.into_iter().chain(fields_expiry).any(|at| at <= now()) {
                 self.expired += 1;
                 continue;
             }
-            bytes += payload.len();
+            bytes += payload.len().max(memory);
             let words = if options.is_dry_run {
                 vec!["EXISTS".into(), name]
             } else {
                 let words = ["RESTORE".into(), name, expiry.unwrap_or(0).to_string().into(), payload, "ABSTTL".into()];
                 words.into_iter().chain(options.replaces.then(|| "REPLACE".into())).collect()
             };
-            batch.push(Command { db, words });
+            batch.push(Command { db, words, memory: if options.is_dry_run { 0 } else { memory as u64 } });
             if batch.len() == BATCH_KEYS || bytes >= BATCH_BYTES {
                 self.send(&std::mem::take(&mut batch))?;
                 bytes = 0;
@@ -177,7 +177,7 @@ impl<'a> Writer<'a> {
 
     /// The shards of a cluster do not share their libraries. Returns whether every primary has one of this name.
     fn load_on_primaries(&mut self, what: &str, words: Vec<Vec<u8>>) -> bool {
-        let replies = match self.router.send_to_primaries(&Command { db: 0, words }) {
+        let replies = match self.router.send_to_primaries(&Command::without_key(words)) {
             Ok(replies) => replies,
             Err(failure) => return report(what, Some(failure.to_string())),
         };
@@ -220,7 +220,7 @@ impl<'a> Writer<'a> {
 
     fn call(&mut self, words: Vec<Vec<u8>>) -> Result<Value, Error> {
         let mut answer = Value::Null;
-        let sent = self.router.send(&[Command { db: 0, words }], |_, reply| answer = reply.clone());
+        let sent = self.router.send(&[Command::without_key(words)], |_, reply| answer = reply.clone());
         sent.map(|()| answer).map_err(|error| Error::Local(error.to_string()))
     }
 

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use arguments::{Login, Server};
 use client::{Address, Client, Value};
-use discovery::{Fields, Node, Refusal, Shard, SlotMap};
+use cluster_admin::capacity::{BRIM, Memory};
+use discovery::{Fields, Node, NodeId, Refusal, Shard, SlotMap};
 use newtypes::Slot;
 
 use super::output::count_keys;
@@ -23,9 +24,15 @@ const PROMPT_ROUNDS: u32 = 3;
 pub struct Command {
     pub db: u16,
     pub words: Vec<Vec<u8>>,
+    /// The bytes that it adds to the server.
+    pub memory: u64,
 }
 
 impl Command {
+    pub fn without_key(words: Vec<Vec<u8>>) -> Command {
+        Command { db: 0, words, memory: 0 }
+    }
+
     pub fn key(&self) -> &[u8] {
         &self.words[1]
     }
@@ -111,7 +118,7 @@ impl<'a> Router<'a> {
     /// A primary without slots counts, because it may get some, unless it has failed: a replaced one looks like that.
     fn primaries(&mut self) -> Result<Vec<Address>, Failure> {
         let asked = self.nodes[0].clone();
-        let mut ask = |what: &str| self.call(&asked, &Command { db: 0, words: vec!["CLUSTER".into(), what.into()] });
+        let mut ask = |what: &str| self.call(&asked, &Command::without_key(vec!["CLUSTER".into(), what.into()]));
         let (nodes, slots) = (ask("NODES")?, ask("SLOTS")?);
         let nodes = Node::parse_all(&nodes).map_err(|error| Failure::Refused(asked.clone(), error.to_string()))?;
         // Only `CLUSTER SLOTS` has the endpoints that redirections name, and that certificates are issued for.
@@ -136,7 +143,8 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Fails if a server has evicted keys since the first write to it. They may be the application's, or restored ones.
+    /// Fails if a server has evicted keys since the first write to it. Each batch had room, but other clients may have
+    /// taken that, and a proxy reports only the sum of its shards.
     pub fn check_evictions(&mut self) -> Result<(), Failure> {
         for (address, before) in &self.evictions {
             let Some((client, _)) = self.connections.get_mut(address) else { continue };
@@ -233,6 +241,9 @@ impl<'a> Router<'a> {
                 entry.insert((client, 0))
             }
         };
+        if self.evictions.contains_key(address) {
+            check_room(client, address, commands)?;
+        }
         // Not pipelined: after a refused `SELECT` the keys would go to another database.
         if *selected != db {
             let reply = client.call(&["SELECT", &db.to_string()]).map_err(unavailable(address))?;
@@ -274,6 +285,17 @@ fn connect(server: &Server, address: &Address) -> Result<Client, Failure> {
         }
         _ => Ok(client),
     }
+}
+
+/// Fails if a server with an eviction policy would have to evict keys for these commands.
+fn check_room(client: &mut Client, address: &Address, commands: &[&Command]) -> Result<(), Failure> {
+    let memory = Memory::of(&Fields::of_info(&client.call(&["INFO", "memory"]).map_err(unavailable(address))?));
+    // Redis and Valkey can need twice as much for a key.
+    let bytes = commands.iter().map(|command| command.memory * 2).sum();
+    memory.admit(&NodeId::new(""), bytes, BRIM).map_err(|_| {
+        let cause = "it would have to evict keys to make room; raise its maxmemory and run this again";
+        Failure::Refused(address.clone(), cause.to_owned())
+    })
 }
 
 /// `None` for a server that cannot evict keys, or does not say.

@@ -193,10 +193,11 @@ fn rdb_files_are_written_into_a_running_server() {
 }
 
 #[test]
-fn a_restore_stops_when_the_target_evicts_keys() {
+fn a_restore_stops_before_the_target_evicts_keys() {
     let (archive, _server) = archived(&[], &["EVAL \"for i = 1, 2000 do redis.call('SETRANGE', i, 4000, 'x') end\" 0"]);
     let target = Server::start(&["--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru"]);
-    says(into(&archive, &target, &[]), 1, "has evicted");
+    says(into(&archive, &target, &[]), 1, "would have to evict");
+    assert_eq!(target.info("evicted_keys"), "0");
 }
 
 #[test]

@@ -51,6 +51,8 @@ pub struct Dumped {
     pub fields_expiry: Option<i64>,
     /// Its value, as from `DUMP`.
     pub payload: Vec<u8>,
+    /// The bytes that it takes in memory. The payload may be compressed.
+    pub memory: usize,
 }
 
 impl Restore<'_> {
@@ -104,6 +106,8 @@ impl Restore<'_> {
                 expiry: view.expire().map(|at| at.0),
                 fields_expiry: fields_expiry(&view),
                 payload: dump(&view)?,
+                memory: view.allocation_size()
+                    + if let Payload::Value(value) = view.payload() { value.memory() } else { 0 },
             })
         })
     }
