@@ -87,6 +87,23 @@ pub enum Class {
     Client,
 }
 
+impl Class {
+    /// Whether the proxy composes this command itself, instead of passing on the client's words.
+    pub fn needs_own_name(self) -> bool {
+        use Class::*;
+        matches!(
+            self,
+            Auth | Hello | Select | Reset | Ping | Role | Multi | Exec | Scan | Subscribe(_) | Unsubscribe(_)
+        )
+    }
+
+    /// Whether one node of a cluster would give an incomplete result.
+    pub fn needs_all_shards(self) -> bool {
+        use Class::*;
+        matches!(self, Primaries(_) | Nodes(_) | Subscribers(_) | Users(_) | Scan)
+    }
+}
+
 /// The class of a row, and whether the command may change something.
 #[derive(Clone, Copy, Debug)]
 pub struct Handling {

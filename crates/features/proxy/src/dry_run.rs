@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use command::traits::Traits;
-use command::{Group, Lookup, Row};
+use command::{Group, Lookup, Mode, Registry, Row};
 use config::Config;
 use newtypes::LogLevel;
 use resp::error::{common, keys, proxy as errors};
@@ -68,21 +68,26 @@ impl Process for Silent {
 
 impl Default for DryRun {
     fn default() -> DryRun {
-        let lines = ["a a:1@2 master - 0 0 1 connected 0-8191", "b b:1@2 master - 0 0 2 connected 8192-16383"];
-        let nodes: Vec<_> = lines.into_iter().filter_map(discovery::Node::parse).collect();
-        let mut config = Config::default();
-        config.proxy.upstream.push(b"a:1".to_vec());
-        let proxies = [false, true].map(|splits| {
-            let settings = Settings { splits, ..Settings::new(&config).expect("it has an upstream") };
-            let shared = Shared::new(settings, 1, Box::new(Silent), 0);
-            shared.publish(Topology::of_cluster(&nodes, "a"));
-            Arc::new(shared)
-        });
-        DryRun { proxies, sessions: BTreeMap::new(), last: None }
+        DryRun::new(Registry::new(Mode::Server)).expect("nothing is renamed")
     }
 }
 
 impl DryRun {
+    /// For a server with these names of commands. The error says why the proxy cannot work with them.
+    pub fn new(registry: Registry) -> Result<DryRun, String> {
+        let lines = ["a a:1@2 master - 0 0 1 connected 0-8191", "b b:1@2 master - 0 0 2 connected 8192-16383"];
+        let nodes: Vec<_> = lines.into_iter().filter_map(discovery::Node::parse).collect();
+        let mut config = Config::default();
+        config.proxy.upstream.push(b"a:1".to_vec());
+        let settings = Settings::new(&config)?.with_renames(registry)?;
+        let proxies = [false, true].map(|splits| {
+            let shared = Shared::new(Settings { splits, ..settings.clone() }, 1, Box::new(Silent), 0);
+            shared.publish(Topology::of_cluster(&nodes, "a"));
+            Arc::new(shared)
+        });
+        Ok(DryRun { proxies, sessions: BTreeMap::new(), last: None })
+    }
+
     /// `None` if the request works as on a single server.
     pub fn request(&mut self, connection: &str, args: Args<'_>) -> Option<Affected> {
         let (router, row, class) = self.look_up(args)?;

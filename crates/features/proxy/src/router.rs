@@ -34,6 +34,8 @@ pub struct Foreign {
     pub writes: bool,
     pub blocks: bool,
     pub is_admin: bool,
+    /// It is another name for a command that goes to all shards.
+    pub needs_all_shards: bool,
 }
 
 pub struct Router {

@@ -1,8 +1,11 @@
 //! The directives that the routing core reads.
 
+use command::{Mode, Registry};
 use config::directives::proxy::{CrossSlot, ReadFrom, UnknownOutcome};
 use config::{Config, OutputBufferLimits};
 use discovery::{Address, HostPort};
+
+use crate::class::Handling;
 
 /// The proxy's configuration, validated.
 #[derive(Clone)]
@@ -11,6 +14,8 @@ pub struct Settings {
     /// What `INFO` shows for this process. The caller fills these in.
     pub run_id: String,
     pub config_file: String,
+    /// The commands, under the names that the servers give them.
+    pub(crate) registry: Registry,
     pub(crate) name: Option<String>,
     /// The arguments of `AUTH` for reading the topology; empty without a password.
     pub(crate) login: Vec<Vec<u8>>,
@@ -46,6 +51,7 @@ impl Settings {
             seeds: proxy.upstream.iter().map(|word| seed(word)).collect::<Result<_, _>>()?,
             run_id: String::new(),
             config_file: String::new(),
+            registry: Registry::new(Mode::Server),
             name: proxy.upstream_name.as_deref().map(|name| String::from_utf8_lossy(name).into_owned()),
             login: proxy.upstream_user.iter().chain(&proxy.upstream_password).cloned().collect(),
             timeout_ms: millis(proxy.upstream_timeout),
@@ -62,6 +68,17 @@ impl Settings {
             max_output: config.clients.client_output_buffer_limit,
             max_memory: config.clients.maxmemory_clients.of(config.memory.maxmemory).filter(|&bytes| bytes > 0),
         })
+    }
+
+    /// The same for servers with renamed commands. The error is a message for the operator.
+    pub fn with_renames(self, registry: Registry) -> Result<Settings, String> {
+        let is_renamed = |name: &str| registry.renames().any(|(own, _)| own == name.as_bytes());
+        let needed =
+            registry.iter().find(|(_, row)| Handling::of(row).class.needs_own_name() && is_renamed(row.fullname));
+        match needed.map(|(_, row)| row.fullname.to_uppercase()) {
+            Some(name) => Err(format!("{name} cannot be renamed: the proxy sends it by that name")),
+            None => Ok(Settings { registry, ..self }),
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use command::{Mode, Registry};
+use command::Registry;
 use newtypes::LogLevel;
 use parking_lot::Mutex;
 
@@ -99,11 +99,11 @@ impl Shared {
     pub fn new(settings: Settings, threads: usize, process: Box<dyn Process>, now: u64) -> Shared {
         Shared {
             needs_password: AtomicBool::new(!settings.login.is_empty()),
+            registry: settings.registry.clone(),
             settings,
             process,
             threads,
             started_at: now,
-            registry: Registry::new(Mode::Server),
             handling: command::table::rows().map(Handling::of).collect(),
             scripts: Mutex::default(),
             script_flushes: AtomicU64::new(0),

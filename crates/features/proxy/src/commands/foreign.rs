@@ -10,6 +10,7 @@ use crate::client::{Access, Client};
 use crate::frame;
 use crate::part::{Form, Part, Target};
 use crate::router::{Foreign, Router};
+use crate::shared::Shared;
 
 /// The cache is emptied when it has this many names.
 const MOST_NAMES: usize = 1024;
@@ -39,6 +40,11 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
     if command.is_admin {
         return reject(client, &errors::unsupported(&String::from_utf8_lossy(&name)));
     }
+    if command.needs_all_shards && router.topology.is_cluster() {
+        let text =
+            b"ERR This renamed command would see one shard only. Give the proxy the servers' rename-command lines";
+        return reject(client, &Error::foreign(text));
+    }
     // The server checks that the other keys are in the same slot.
     let key = args.get(command.first_key).filter(|_| command.first_key > 0);
     let place = key.map(|key| Place { slot: router.slot(key), key, has_several_keys: command.has_several_keys });
@@ -62,17 +68,21 @@ fn look_up(router: &mut Router, client: &mut Client, name: Vec<u8>) -> Option<Ta
         if router.foreign.len() >= MOST_NAMES {
             router.foreign.clear();
         }
-        router.foreign.insert(name, (parse(&frame::decode(part.reply())), router.now));
+        router.foreign.insert(name, (parse(&router.shared, &frame::decode(part.reply())), router.now));
         None
     })
 }
 
 /// Reads `[[name, arity, flags, first key, last key, ...]]`.
-fn parse(reply: &Value) -> Option<Foreign> {
-    let [_, _, flags, first, last, ..] = reply.as_array()?.first()?.as_array()? else { return None };
+fn parse(shared: &Shared, reply: &Value) -> Option<Foreign> {
+    let [name, _, flags, first, last, ..] = reply.as_array()?.first()?.as_array()? else { return None };
     let (Value::Array(flags) | Value::Set(flags)) = flags else { return None };
     let has = |name: &str| flags.iter().any(|flag| flag.as_str() == Some(name));
+    // A renamed command reports its original name.
+    let original = name.as_bytes().and_then(|name| shared.registry.by_fullname(name));
+    let mut rows = original.iter().flat_map(|id| std::iter::once(id).chain(shared.registry.all_subcommands(*id)));
     Some(Foreign {
+        needs_all_shards: rows.any(|id| shared.handling[id.index()].class.needs_all_shards()),
         first_key: first.as_int()?.try_into().ok()?,
         has_several_keys: first != last || has("movablekeys"),
         writes: !has("readonly"),

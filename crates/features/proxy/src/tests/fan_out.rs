@@ -80,3 +80,12 @@ fn a_keyless_script_runs_unless_it_could_succeed_on_part_of_the_data() {
         );
     }
 }
+
+#[test]
+fn a_command_for_all_shards_is_refused_under_a_name_that_the_proxy_was_not_given() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["LISTKEYS *"]);
+    rig.serve(1, &["COMMAND INFO listkeys"], "*1|*5|$4|keys|:2|*1|+readonly|:0|:0");
+    assert!(rig.replies(client).contains("rename-command"));
+}

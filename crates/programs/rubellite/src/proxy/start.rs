@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use command::Registry;
 use config::{CommandLine, Config, LineError, Mode};
 use newtypes::LogLevel;
 use proxy::{Process, Settings, Shared};
@@ -49,6 +50,7 @@ server. Any directive can be given in the file, or as --name value.
   --metrics-port <port>     Serve /metrics, /healthz and /readyz over HTTP.
 
 The server's bind, unixsocket, protected-mode, tls-*, maxclients, timeout, buffer limit and logging directives also apply.
+Repeat the servers' rename-command lines, so that the proxy can route those commands.
 
 Examples:
        rubellite proxy --port 6380 --upstream 127.0.0.1:7000 127.0.0.1:7001
@@ -68,14 +70,14 @@ pub fn main(args: &[OsString]) -> ExitCode {
     // Before `dir` changes the working directory.
     let file = line.file.as_deref().and_then(|file| std::path::absolute(OsStr::from_bytes(file)).ok());
     let file = file.map_or("-".to_owned(), |file| file.display().to_string());
-    let config = match load(&line) {
-        Ok(config) => config,
+    let (config, registry) = match load(&line) {
+        Ok(loaded) => loaded,
         Err(message) => {
             eprintln!("{message}");
             return ExitCode::FAILURE;
         }
     };
-    match run(Title { name, mode: "[proxy]", file }, config) {
+    match run(Title { name, mode: "[proxy]", file }, config, registry) {
         Ok(code) => code,
         Err(message) => {
             log::warning(message);
@@ -84,7 +86,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
     }
 }
 
-fn load(line: &CommandLine) -> Result<Config, String> {
+fn load(line: &CommandLine) -> Result<(Config, Registry), String> {
     let read = |path: &[u8]| {
         let path = Path::new(OsStr::from_bytes(path));
         source::read(path)
@@ -98,15 +100,13 @@ fn load(line: &CommandLine) -> Result<Config, String> {
     settings::check_log(&config).map_err(|why| LineError::whole(why).message(VERSION))?;
     // Ignoring these would leave open what the operator believes to be closed.
     let has_password = config.security.requirepass.as_ref().is_some_and(|password| !password.is_empty());
-    if has_password || !config.security.aclfile.is_empty() || !loaded.users.is_empty() || !loaded.renames.is_empty() {
-        return Err(
-            "The proxy has no users of its own: set requirepass, user, aclfile and rename-command on the servers"
-                .into(),
-        );
+    if has_password || !config.security.aclfile.is_empty() || !loaded.users.is_empty() {
+        return Err("The proxy has no users of its own: set requirepass, user and aclfile on the servers".into());
     }
-    Settings::new(&config)?;
+    let registry = settings::registry(&loaded.renames, command::Mode::Server).map_err(|e| e.message(VERSION))?;
+    Settings::new(&config)?.with_renames(registry.clone())?;
     config.tls.replication = config.proxy.upstream_tls && config.tls.cert_file.is_some();
-    Ok(config)
+    Ok((config, registry))
 }
 
 /// How the core reaches the other threads and the log.
@@ -139,7 +139,7 @@ impl Process for Threads {
     }
 }
 
-fn run(title: Title, mut config: Config) -> Result<ExitCode, String> {
+fn run(title: Title, mut config: Config, registry: Registry) -> Result<ExitCode, String> {
     log::set(settings::log_settings(&config));
     if config.process.disable_thp {
         alloc::disable_huge_pages();
@@ -156,7 +156,7 @@ fn run(title: Title, mut config: Config) -> Result<ExitCode, String> {
     // far, only those connections fail.
     let _ = rlimit::adjust(u64::from(config.clients.maxclients) * 4);
 
-    let mut settings = Settings::new(&config)?;
+    let mut settings = Settings::new(&config)?.with_renames(registry)?;
     settings.run_id = (0..5).map(|_| format!("{:08x}", entropy::seed() as u32)).collect();
     settings.config_file = Some(outside.title.file.clone()).filter(|file| file != "-").unwrap_or_default();
     let dialer = Dialer::new(&config, &settings.seeds)?;

@@ -38,6 +38,7 @@ fn a_wrong_configuration_is_explained() {
         ("proxy", "No upstream is configured"),
         ("proxy --upstream localhost", "'localhost' is not host:port"),
         ("proxy --upstream 127.0.0.1:1 --requirepass x", "no users of its own"),
+        ("proxy --upstream 127.0.0.1:1 --rename-command MULTI begin", "MULTI cannot be renamed"),
         ("proxy --upstream 127.0.0.1:1 --upstream-user u", "needs upstream-password"),
         ("proxy --upstream 127.0.0.1:1 --upstream-tls yes", "needs tls-ca-cert-file"),
         ("proxy --upstream 127.0.0.1:1 --cross-slot yes", "refuse, split"),
