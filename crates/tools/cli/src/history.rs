@@ -77,7 +77,7 @@ pub fn dotfile(vocabulary: &Vocabulary, variable: &str, name: &str) -> Option<Pa
 }
 
 /// Whether a command carries a password or names users.
-fn is_sensitive(words: &[Vec<u8>]) -> bool {
+pub fn is_sensitive(words: &[Vec<u8>]) -> bool {
     let is = |at: usize, names: &[&str]| {
         words.get(at).is_some_and(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
     };

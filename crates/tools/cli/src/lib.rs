@@ -54,7 +54,7 @@ mod vocabulary;
 use std::ffi::OsString;
 
 pub use crate::input::ask_password;
-pub use crate::manager::{BalanceError, slot_memory, spread_by_memory};
+pub use crate::manager::{BalanceError, check_spread, slot_memory, spread_by_memory};
 use crate::screen::complain;
 use failure::Failure;
 use flags::Parsed;

@@ -50,7 +50,7 @@ use serde_json::{Map, Value};
 
 pub use balance_error::BalanceError;
 pub use measure::slot_memory;
-pub use rebalance::{amount, spread_by_memory};
+pub use rebalance::{amount, check_spread, spread_by_memory};
 pub use request::{By, Request};
 
 use crate::failure::{Failure, fatal};

@@ -74,21 +74,8 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
 /// `progress` gets the number of slots that have moved and the number that will. Returns the hot slots: those with more data than a
 /// shard's share.
 pub fn spread_by_memory(server: &Server, progress: &mut dyn FnMut(usize, usize)) -> Result<Vec<Slot>, BalanceError> {
-    let vocabulary = Vocabulary::of("rubellite");
-    let manager = Manager {
-        options: Options { server: server.clone(), ..Options::new(false) },
-        request: Request { by: By::Memory, ..Request::default() },
-        vocabulary,
-        words: Words::of(&vocabulary),
-        has_colours: false,
-        is_silent: true,
-        without_password: Default::default(),
-    };
-    let unreachable = |_| BalanceError::Unreachable(vec![format!("{}:{}", server.host, server.port)]);
-    let mut cluster = Cluster::load(&manager, &server.host, server.port, true).map_err(unreachable)?;
-    cluster.prepare()?;
-    let weights = Weights { named: Vec::new(), use_empty: true, threshold: load::THRESHOLD };
-    let Planned { transfers, shards, sizes, .. } = cluster.plan_by_load(&weights)?;
+    let manager = silent_manager(server);
+    let (mut cluster, Planned { transfers, shards, sizes, .. }) = plan_spread(&manager)?;
     let (mut moved, total) = (0, transfers.iter().map(|transfer| transfer.slots.len()).sum());
     progress(moved, total);
     cluster.transfer_all(&transfers, &sizes, Voice::Quiet, &mut |event| {
@@ -99,6 +86,33 @@ pub fn spread_by_memory(server: &Server, progress: &mut dyn FnMut(usize, usize))
         Ok(())
     })?;
     Ok(shards.map(|shards| shards.hot_slots()).unwrap_or_default())
+}
+
+/// Fails if [`spread_by_memory`] could not begin: a node is unreachable, or a target lacks the memory for its share.
+pub fn check_spread(server: &Server) -> Result<(), BalanceError> {
+    plan_spread(&silent_manager(server)).map(drop)
+}
+
+fn silent_manager(server: &Server) -> Manager {
+    let vocabulary = Vocabulary::of("rubellite");
+    Manager {
+        options: Options { server: server.clone(), ..Options::new(false) },
+        request: Request { by: By::Memory, ..Request::default() },
+        vocabulary,
+        words: Words::of(&vocabulary),
+        has_colours: false,
+        is_silent: true,
+        without_password: Default::default(),
+    }
+}
+
+fn plan_spread(manager: &Manager) -> Result<(Cluster<'_>, Planned), BalanceError> {
+    let server = &manager.options.server;
+    let unreachable = |_| BalanceError::Unreachable(vec![format!("{}:{}", server.host, server.port)]);
+    let mut cluster = Cluster::load(manager, &server.host, server.port, true).map_err(unreachable)?;
+    cluster.prepare()?;
+    let planned = cluster.plan_by_load(&Weights { named: Vec::new(), use_empty: true, threshold: load::THRESHOLD })?;
+    Ok((cluster, planned))
 }
 
 /// Transfers for which the targets have room.
