@@ -95,6 +95,8 @@ pub enum Error {
     KeyDiffers(String),
     #[error("database {db} has {primary} keys on the primary and {replica} on the replica")]
     KeyCountsDiffer { db: String, primary: i64, replica: i64 },
+    #[error("the full syncs of the replica {0} keep failing; its log says why")]
+    CannotFollow(Address),
     #[error("the replication link of {0} is down")]
     LinkDown(Address),
     #[error("{0} cannot catch up; try again when the write load is lower")]
@@ -122,6 +124,20 @@ pub enum Error {
          old server take over with `rubellite adopt back --force`, which loses the writes that only Rubellite has"
     )]
     DataLost(String),
+    #[error("clients cannot read and write: {0}")]
+    NotServing(String),
+    #[error("no node serves the slots {0}")]
+    Uncovered(String),
+    #[error("after the switchover, {0}\nIt was rolled back, and the old servers have all writes")]
+    RolledBack(Box<Error>),
+    #[error("after the switchover, {cause}\nUndoing it has failed too: {rollback}")]
+    RollbackFailed { cause: Box<Error>, rollback: Box<Error> },
+    #[error("after the rollback, {0}\nRubellite has taken over again. Repair the old server, and rerun `back`")]
+    RollbackUndone(Box<Error>),
+    #[error("{name} is not renamed alike on {address} and the old server. Give both the same rename-command lines")]
+    RenamedDifferently { address: Address, name: String },
+    #[error("{address} refuses the rules of the user {name}: {refusal}. Change that user, and rerun the command")]
+    UserRefused { address: Address, name: String, refusal: String },
     #[error("{0} is still the old server")]
     NotSwitchedOver(Address),
 
@@ -151,10 +167,20 @@ pub enum Error {
          writes that only Rubellite has"
     )]
     NoWayBack(String),
-    #[error(
-        "the old server at {0} refuses this user or password, so it cannot be detached. Change them there too, or stop it"
-    )]
+    #[error("the old server at {0} refuses this user or password. Change them there too, and rerun the command")]
     OldPassword(Address),
+    #[error("the proxy cannot serve this application: {0}")]
+    ProxyRefuses(String),
+    #[error(
+        "the node {0} was lost with its slots. Start it with its files, or run CLUSTER FAILOVER FORCE on its replica"
+    )]
+    ShardLost(String),
+    #[error("{0}. The nodes must reach each other's bus ports; with TLS, each also needs a certificate for clients")]
+    NotJoined(cluster_admin::execute::Error),
+    #[error("{0}\nNo slot has moved. Rerun `rubellite adopt finish`, or roll back with `rubellite adopt back`")]
+    FinishNotBegun(Box<Error>),
+    #[error("new-node is for a cluster that `adopt --shards` has finished")]
+    NotGrown,
     #[error("{0} is a replica. Name its primary")]
     NotThePrimary(Address),
     #[error("{0} has keys, slots or other nodes. Use an empty node, or empty it with FLUSHALL and CLUSTER RESET")]

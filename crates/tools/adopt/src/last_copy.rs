@@ -47,6 +47,12 @@ fn find_ours(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Seated> {
     }
 }
 
+/// The old servers that run. Fails if one refuses the login.
+pub fn old_servers(work: &Work) -> Result<Vec<Seated>> {
+    let found = pairs(&work.record).into_iter().map(|(pair, doors)| seat::find(work, &pair, &doors, Who::Old));
+    found.filter_map(Result::transpose).collect()
+}
+
 /// Fails unless each new server that has taken over is running, with the data.
 pub fn check_ours(work: &mut Work) -> Result<()> {
     for (pair, doors) in pairs(&work.record) {

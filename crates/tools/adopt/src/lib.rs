@@ -19,6 +19,7 @@
 //! 4. Steps derive from the record, never from a new survey, so they do not depend on earlier progress.
 //! 5. An old server is stopped only when the user asks for it.
 //! 6. A server that has lost the data never replaces those of the other in its pair, and no command reports success.
+//! 7. A switchover in either direction is undone unless clients can read and write afterwards.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -29,6 +30,7 @@
 //! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
 //! | `work`, `ours`, `compare` | connections and waiting; the new servers; data comparison |
 //! | `guard`, `last_copy` | `repl-sync-guard` on the new servers; what happens when one side has lost the data |
+//! | `mirror`, `link_tls`, `serving` | users and settings at a switchover; TLS on the link; the probe of the address |
 //! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
 //! | `cluster/` | clusters: new nodes join as replicas and are promoted |
 //! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
@@ -48,6 +50,8 @@ mod finding;
 mod grow;
 mod guard;
 mod last_copy;
+mod link_tls;
+mod mirror;
 mod ours;
 mod place;
 mod recipe;
@@ -55,6 +59,7 @@ mod record;
 mod renames;
 mod run;
 mod screen;
+mod serving;
 mod settings;
 mod step;
 mod upgrade;

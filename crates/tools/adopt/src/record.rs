@@ -64,11 +64,7 @@ impl Record {
     /// One that is on no disk, to see which steps there would be.
     pub fn plan(kind: Kind, pairs: &[Pair]) -> Record {
         let (steps, notes) = (BTreeMap::new(), BTreeMap::new());
-        let line = |pair: &Pair| {
-            let host = pair.host.as_ref().map(|host| format!("host {host}\n")).unwrap_or_default();
-            format!("pair {} {}\n{host}", pair.old, pair.port)
-        };
-        let unwritten = format!("{HEAD}kind {}\n{}", kind.name(), pairs.iter().map(line).collect::<String>());
+        let unwritten = format!("{HEAD}kind {}\n{}", kind.name(), pairs.iter().map(lines).collect::<String>());
         Record { folder: PathBuf::new(), kind, pairs: pairs.to_vec(), steps, notes, file: None, unwritten }
     }
 
@@ -129,6 +125,13 @@ impl Record {
     pub fn remove(self) -> Result<()> {
         let path = self.folder.join(FILE);
         fs::remove_file(&path).map_err(Error::file(&path))
+    }
+
+    /// Adds a pair, whose number must be the next.
+    pub fn add_pair(&mut self, pair: &Pair) -> Result<()> {
+        self.write(&lines(pair))?;
+        self.pairs.push(pair.clone());
+        Ok(())
     }
 
     /// `None`: it was never begun.
@@ -206,6 +209,11 @@ impl Record {
         }
         Some(())
     }
+}
+
+fn lines(pair: &Pair) -> String {
+    let host = pair.host.as_ref().map(|host| format!("host {host}\n")).unwrap_or_default();
+    format!("pair {} {}\n{host}", pair.old, pair.port)
 }
 
 fn word(state: State) -> &'static str {

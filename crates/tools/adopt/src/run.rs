@@ -17,7 +17,19 @@ use crate::screen::{self, Screen};
 use crate::step::{self, Step};
 use crate::words::{Request, Verb};
 use crate::work::Work;
-use crate::{grow, last_copy, ours};
+use crate::{grow, last_copy, ours, serving};
+
+/// In the record: clients could read and write after the switchover. A later fault does not cause a rollback.
+const SERVED: &str = "served";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rollback {
+    /// Rubellite did not serve after the switchover.
+    Automatic,
+    Requested,
+    /// `--force`.
+    Forced,
+}
 
 pub fn run(request: &Request) -> Result<()> {
     let record = match (Record::open(&request.folder)?, request.verb) {
@@ -27,7 +39,9 @@ pub fn run(request: &Request) -> Result<()> {
     };
     let is_finished = record.state(FINISHED) == Some(State::Done);
     match request.verb {
-        Verb::Status => status(&record),
+        Verb::Status => status(&work(&request.access, record)?),
+        Verb::NewNode if is_finished && record.kind == Kind::Grow => new_node(request, record),
+        Verb::NewNode => Err(Error::NotGrown),
         Verb::Finish if is_finished && request.stops_old => {
             work(&request.access, record).and_then(|mut work| (work.record.kind.recipe().stop_old)(&mut work))
         }
@@ -69,7 +83,7 @@ fn begin(request: &Request) -> Result<()> {
     if plan.kind == Kind::Grow {
         let steps = (recipe.prepare)(&plan).into_iter().chain((recipe.farewell)(&plan)).collect();
         text.push_str(&format!(
-            "Later, with `rubellite adopt finish`, after which there is no way back:\n{}",
+            "Later, with `rubellite adopt finish`. Once it has detached the old server, there is no way back:\n{}",
             numbered(steps)
         ));
     }
@@ -123,15 +137,34 @@ fn go_on(request: &Request, record: Record) -> Result<()> {
     let steps = (record.kind.recipe().steps)(&record);
     let mut work = work(&request.access, record)?;
     let words = format!("{}{}", same_folder(&work.record), request.access.flags);
+    if !has_switched(&work.record, &steps) {
+        serving::note_before(&mut work)?;
+    }
     let result = (work.record.kind.recipe().revive)(&mut work)
         .and_then(|()| last_copy::before_apply(&mut work, request.force))
         .and_then(|()| last_copy::check_ours(&mut work))
         .and_then(|()| step::forward(&mut work, &steps))
-        .and_then(|()| last_copy::check_ours(&mut work));
-    result.map_err(|cause| match cause {
-        Error::SourceLost(_) | Error::DataLost(_) => cause,
-        cause => Error::Stopped { cause: cause.into(), flags: words.clone() },
-    })?;
+        .and_then(|()| last_copy::check_ours(&mut work))
+        .and_then(|()| serving::confirm(&mut work, None));
+    let may_roll_back = work.record.note(SERVED).or(work.record.note(last_copy::SOURCE_DEAD)).is_none();
+    // A switchover can also fail after the address has changed hands.
+    let result = result.map_err(|cause| match cause {
+        Error::TimedOut { .. } | Error::CannotFollow(_) if has_switched(&work.record, &steps) => {
+            serving::refusal(&work).unwrap_or(cause)
+        }
+        cause => cause,
+    });
+    match result {
+        Ok(()) => work.record.set_note(SERVED, "yes")?,
+        Err(cause @ Error::NotServing(_)) if may_roll_back => {
+            return Err(match roll_back(work, Rollback::Automatic) {
+                Ok(()) => Error::RolledBack(cause.into()),
+                Err(rollback) => Error::RollbackFailed { cause: cause.into(), rollback: rollback.into() },
+            });
+        }
+        Err(cause @ (Error::SourceLost(_) | Error::DataLost(_))) => return Err(cause),
+        Err(cause) => return Err(Error::Stopped { cause: cause.into(), flags: words }),
+    }
     let is_primary = |pair: &Pair| {
         let port = ours::server(&work.record, pair).files.port().unwrap_or(pair.port);
         work.info(&Address::tcp(pair.host(), port)).is_ok_and(|info| info.is("role", "master"))
@@ -163,23 +196,54 @@ fn go_back(request: &Request, record: Record) -> Result<()> {
     if record.state(FINISHED).is_some() {
         return Err(Error::FinishBegun);
     }
-    let mut steps = (record.kind.recipe().steps)(&record);
-    steps.extend((record.kind.recipe().prepare)(&record));
-    let mut work = work(&request.access, record)?;
-    if let Err(error) = (work.record.kind.recipe().revive)(&mut work) {
-        work.screen.tell(&error.to_string());
-    }
-    last_copy::before_back(&mut work, request.force)?;
-    if work.record.kind == Kind::Grow {
-        grow::before_back(&mut work, request.force)?;
-    }
-    step::back(&mut work, &steps)?;
     let text = format!(
         "\nRolled back: the old servers have their roles and addresses again. Rubellite's files are still in {}.\n",
-        place(&work.record)
+        place(&record)
     );
-    work.record.remove()?;
+    roll_back(work(&request.access, record)?, if request.force { Rollback::Forced } else { Rollback::Requested })?;
     screen::print(&text)
+}
+
+/// Whether a switchover was ever begun.
+fn has_switched(record: &Record, steps: &[Box<dyn Step>]) -> bool {
+    steps.iter().any(|step| step.is_switchover() && record.state(&step.name()).is_some())
+}
+
+/// Rubellite is stopped only when the old servers serve. Until then it is their replica, and can take over again.
+fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
+    let (recipe, force) = (work.record.kind.recipe(), kind == Rollback::Forced);
+    let steps = (recipe.steps)(&work.record);
+    if let Err(error) = (recipe.revive)(&mut work) {
+        work.screen.tell(&error.to_string());
+    }
+    last_copy::before_back(&mut work, force)?;
+    if work.record.kind == Kind::Grow {
+        grow::before_back(&mut work, force)?;
+    }
+    let is_complete = steps.iter().all(|step| work.record.state(&step.name()) == Some(State::Done));
+    let before = (is_complete && kind == Rollback::Requested).then(|| serving::probe(&work));
+    let was_full = matches!(&before, Some(Err(fault)) if serving::code(fault) == Some(serving::FULL));
+
+    let (setup, switchover) = steps.split_at(steps.iter().position(|step| step.is_switchover()).unwrap_or(0));
+    let prepare = (recipe.prepare)(&work.record);
+    step::back(&mut work, &prepare)?;
+    step::back(&mut work, switchover)?;
+    let serves = match has_switched(&work.record, switchover) {
+        true => serving::confirm(&mut work, was_full.then_some(serving::FULL)),
+        false => Ok(()),
+    };
+    match serves {
+        Err(cause @ Error::NotServing(_)) if matches!(before, Some(Ok(()))) => {
+            // What keeps the old server from serving may also keep it from replicating.
+            step::forward(&mut work, switchover).unwrap_or_else(|error| work.screen.tell(&error.to_string()));
+            Err(match serving::confirm(&mut work, None) {
+                Ok(()) => Error::RollbackUndone(cause.into()),
+                Err(rollback) => Error::RollbackFailed { cause: cause.into(), rollback: rollback.into() },
+            })
+        }
+        Err(cause) if !force => Err(cause),
+        serves => step::back(&mut work, setup).and_then(|()| work.record.remove()).and(serves),
+    }
 }
 
 fn finish(request: &Request, record: Record) -> Result<()> {
@@ -194,10 +258,18 @@ fn finish(request: &Request, record: Record) -> Result<()> {
         (recipe.revive)(&mut work)?;
     }
     last_copy::check_ours(&mut work)?;
-    step::forward(&mut work, &prepare)?;
+    // A full server is a reason to add shards.
+    let confirm = |work: &mut Work| serving::confirm(work, Some(serving::FULL));
+    let has_begun = work.record.state(FINISHED).is_some();
+    let prepared = last_copy::old_servers(&work).and_then(|_| step::forward(&mut work, &prepare));
+    prepared.and_then(|()| confirm(&mut work)).map_err(|cause| match has_begun {
+        true => Error::FinishStopped(cause.into()),
+        false => Error::FinishNotBegun(cause.into()),
+    })?;
     screen::print("From here on there is no way back to the old servers.\n")?;
     work.record.set_state(FINISHED, State::Begun)?;
-    step::forward(&mut work, &steps).map_err(|cause| Error::FinishStopped(cause.into()))?;
+    let finished = step::forward(&mut work, &steps).and_then(|()| confirm(&mut work));
+    finished.map_err(|cause| Error::FinishStopped(cause.into()))?;
     work.record.set_state(FINISHED, State::Done)?;
     let mut text = format!("\nFinished. The live data are in {}.\n", place(&work.record));
     if request.stops_old {
@@ -212,7 +284,19 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     screen::print(&(text + &boot_advice(&work.record)))
 }
 
-fn status(record: &Record) -> Result<()> {
+fn new_node(request: &Request, record: Record) -> Result<()> {
+    let mut work = work(&request.access, record)?;
+    let node = grow::new_node(&mut work, request.growth.nodes.first(), request.base_port)?;
+    let (first, flags) = (work.record.pairs[0].ours(), &request.access.flags);
+    let advice = if request.growth.nodes.is_empty() { boot_advice(&work.record) } else { String::new() };
+    screen::print(&format!(
+        "\n{node} is an empty node with the cluster's users and settings. To add it:\n  \
+         rubellite cli{flags} --cluster add-node {node} {first}\n{advice}"
+    ))
+}
+
+fn status(work: &Work) -> Result<()> {
+    let record = &work.record;
     let line = |step: &dyn Step| {
         let state = match record.state(&step.name()) {
             Some(State::Done) => "done   ",
@@ -236,5 +320,13 @@ fn status(record: &Record) -> Result<()> {
         text.push_str(&format!("{} {process}, with {}\n", it.node.name, it.files.config.display()));
     }
     text.extend(record.note("pause").map(|pause| format!("writes were paused for {pause} during the switchover\n")));
-    screen::print(&text)
+    if record.state(FINISHED).is_none() {
+        let old = last_copy::old_servers(work).unwrap_or_default();
+        for old in old.iter().filter(|old| !old.leads() && !old.info.is_linked()) {
+            let address = &old.link.address;
+            text += &format!("the old server at {address} is not in sync, so `back` has to wait; the logs say why\n");
+        }
+    }
+    screen::print(&text)?;
+    screen::print(&serving::status(work)?)
 }

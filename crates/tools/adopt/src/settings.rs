@@ -19,7 +19,7 @@ use inspect::renames::Hidden;
 use inspect::text::{shown, shown_bytes};
 use resp::inline;
 
-use crate::config_file::ConfigFile;
+use crate::config_file::{self, ConfigFile};
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::renames;
@@ -49,19 +49,22 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The values that a running server, with this reply to `CONFIG GET *`, has changed from the default to something
-    /// else.
-    pub fn conflicts<'a>(&'a self, own: &'a Fields) -> impl Iterator<Item = (&'static Directive, &'a [u8])> {
-        let default = Config::default();
-        let conflicts = move |(directive, wanted): &&(&Directive, Vec<u8>)| {
-            let mut config = default.clone();
-            let current = own.get(directive.name).filter(|it| it.as_bytes() != directive.show(&default));
-            let is_set = current.is_some_and(|current| directive.set_shown(&mut config, current.as_bytes()).is_ok());
-            let before = directive.show(&config);
-            is_set && directive.set_shown(&mut config, wanted).is_ok() && directive.show(&config) != before
-        };
-        let has_effect = |(directive, _): &&(&Directive, Vec<u8>)| !matches!(directive.effect, Effect::None(_));
-        self.values.iter().filter(has_effect).filter(conflicts).map(|(directive, value)| (*directive, value.as_slice()))
+    /// The value that is taken over for a directive.
+    pub fn value(&self, directive: &Directive) -> Option<&[u8]> {
+        self.values.iter().rfind(|(known, _)| known.name == directive.name).map(|(_, value)| value.as_slice())
+    }
+
+    /// The commands under the names that they get.
+    pub fn registry(&self) -> Registry {
+        let mut registry = Registry::new(CommandMode::Server);
+        let file = ConfigFile { lines: config_file::split(self.text.as_bytes()), ..ConfigFile::default() };
+        for words in file.arguments("rename-command") {
+            if let [from, to] = words {
+                // `translate` has kept only the lines that apply.
+                let _ = registry.rename(from, to);
+            }
+        }
+        registry
     }
 }
 
@@ -390,7 +393,7 @@ mod tests {
         Told {
             settings: settings.iter().map(pair).collect(),
             users: users.iter().map(|line| line.as_bytes().to_vec()).collect(),
-            file: ConfigFile { lines: crate::config_file::split(file.as_bytes()), ..ConfigFile::default() },
+            file: ConfigFile { lines: config_file::split(file.as_bytes()), ..ConfigFile::default() },
             hidden: Some(Hidden::default()),
             ..Told::default()
         }
@@ -435,16 +438,6 @@ mod tests {
                 "renamed or disabled commands are carried over: FLUSHALL"
             ]
         );
-    }
-
-    #[test]
-    fn a_default_of_the_old_server_conflicts_with_another_value_of_a_node() {
-        let old =
-            [("maxmemory-policy", "noeviction"), ("timeout", "9"), ("hz", "20"), ("maxclients", "7"), ("port", "1")];
-        let taken = translate(&told(&old, &[], ""));
-        let node = Fields::of_lines("maxmemory-policy:allkeys-lru\ntimeout:0\nhz:20\nmaxclients:8\nport:2");
-        let conflicts: Vec<_> = taken.conflicts(&node).map(|(directive, value)| (directive.name, value)).collect();
-        assert_eq!(conflicts, [("maxmemory-policy", &b"noeviction"[..]), ("maxclients", b"7")]);
     }
 
     #[test]

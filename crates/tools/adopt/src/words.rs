@@ -26,6 +26,7 @@ pub enum Verb {
     Status,
     Back,
     Finish,
+    NewNode,
 }
 
 #[derive(Debug)]
@@ -207,6 +208,7 @@ fn claim(draft: &mut Draft, words: &[OsString]) -> usize {
         Some(b"status") => Verb::Status,
         Some(b"back") => Verb::Back,
         Some(b"finish") => Verb::Finish,
+        Some(b"new-node") => Verb::NewNode,
         _ => return draft.claim(words),
     };
     if draft.names_place() {
@@ -219,7 +221,7 @@ fn claim(draft: &mut Draft, words: &[OsString]) -> usize {
 const BEGIN: &str = "\
 Usage: rubellite adopt HOST:PORT [--apply] [options]
        rubellite adopt HOST:PORT --shards <count> [--replicas <count>] [--apply] [options]
-       rubellite adopt status|back|finish [--dir <directory>] [options]
+       rubellite adopt status|back|finish|new-node [--dir <directory>] [options]
 
 Replaces a running Redis or Valkey deployment with Rubellite: one server, a primary with replicas, Sentinel, or a cluster. It checks the
 deployment and prints a plan. With --apply it starts a Rubellite replica beside each old server, syncs and compares the data, and switches
@@ -228,9 +230,11 @@ over; clients keep their settings. The old servers then replicate from Rubellite
 With --shards, one primary of Redis, Valkey or Rubellite becomes a cluster. --apply moves the data into one shard and puts a proxy at the
 old address; finish adds the other shards.
 
-  status   show the completed steps and the Rubellite servers
-  back     roll back to the old servers, keeping all writes
-  finish   detach the old servers; they keep their data and refuse writes
+  status    show the completed steps and the Rubellite servers; fails unless clients can read and write
+  back      roll back to the old servers, keeping all writes, users and settings
+  finish    detach the old servers; they keep their data and refuse writes
+  new-node  after --shards and finish: start an empty node with the cluster's users and settings,
+            or give them to the running node that --nodes names
 
 After an interruption, rerun the command to resume, or roll back.
 
@@ -273,11 +277,15 @@ pub fn parse(words: &[OsString]) -> Result<Parsed> {
         return Err(usage("--force belongs to `rubellite adopt back` or --apply"));
     }
     let Growth { shards, replicas, nodes, .. } = &draft.own.growth;
-    if *shards == 0 && draft.own.growth != Growth::default() {
+    if verb == Verb::NewNode {
+        if nodes.len() > 1 || draft.own.growth != (Growth { nodes: nodes.clone(), ..Growth::default() }) {
+            return Err(usage("new-node sets up one node, and takes none of the options of --shards but --nodes"));
+        }
+    } else if *shards == 0 && draft.own.growth != Growth::default() {
         return Err(usage("--replicas, --nodes, --sample-seconds, --cross-slot and --allow-failures need --shards"));
     }
     let needed = shards * (replicas + 1);
-    if !nodes.is_empty() && nodes.len() != needed {
+    if verb != Verb::NewNode && !nodes.is_empty() && nodes.len() != needed {
         return Err(usage(format!(
             "--shards {shards} with --replicas {replicas} needs {needed} nodes, and --nodes names {}",
             nodes.len()
@@ -329,6 +337,7 @@ mod tests {
             ("db --shards 2 --nodes a:1", "needs 2 nodes"),
             ("db --shards 1 --nodes a", "HOST:PORT"),
             ("db --shards 2 --cross-slot yes", "refuse or split"),
+            ("new-node --nodes a:1,b:1", "one node"),
             ("--help", "Usage: rubellite adopt"),
         ] {
             assert!(read(line).unwrap_err().to_string().contains(expect), "{line}");

@@ -80,7 +80,17 @@ impl Work {
     }
 
     /// Looks until it is there. Ends when nothing has changed for long, when somebody interrupts, and with the error of `look`.
-    pub fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&Work) -> Result<Seen<T>>) -> Result<T> {
+    pub fn wait<T>(&mut self, what: &str, look: impl FnMut(&Work) -> Result<Seen<T>>) -> Result<T> {
+        self.wait_at_most(PATIENCE, what, look)
+    }
+
+    /// The same, with another limit on the time without progress.
+    pub fn wait_at_most<T>(
+        &mut self,
+        limit: Duration,
+        what: &str,
+        mut look: impl FnMut(&Work) -> Result<Seen<T>>,
+    ) -> Result<T> {
         let (mut changed, mut last) = (Instant::now(), String::new());
         loop {
             self.check_interrupt()?;
@@ -90,8 +100,8 @@ impl Work {
                     self.screen.progress(&state);
                     (changed, last) = (Instant::now(), state);
                 }
-                Seen::NotYet(_) if changed.elapsed() > PATIENCE => {
-                    return Err(Error::TimedOut { what: what.to_owned(), seconds: PATIENCE.as_secs(), state: last });
+                Seen::NotYet(_) if changed.elapsed() > limit => {
+                    return Err(Error::TimedOut { what: what.to_owned(), seconds: limit.as_secs(), state: last });
                 }
                 Seen::NotYet(_) => {}
             }

@@ -10,6 +10,7 @@ use discovery::Fields;
 
 use super::members::{self, Member, Side, open_slots, uncovered};
 use crate::error::{Error, Result};
+use crate::mirror;
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
 
@@ -25,12 +26,38 @@ impl Step for HandOver {
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {
+        prepare(work, Side::Ours)?;
         lead(work, Side::Ours)
     }
 
+    fn is_switchover(&self) -> bool {
+        true
+    }
+
     fn undo(&self, work: &mut Work) -> Result<()> {
+        prepare(work, Side::Old)?;
         lead(work, Side::Old)
     }
+}
+
+/// Gives each node of this side the users and settings of the node beside it, and checks that it has room.
+fn prepare(work: &mut Work, side: Side) -> Result<()> {
+    let members = members::all(work);
+    let is_switched = members.iter().any(|member| member.side == Side::Ours && member.leads());
+    for pair in work.record.pairs.clone() {
+        let member = |side| members.iter().find(|member| (member.pair, member.side) == (pair.number, side));
+        let (Some(old), Some(ours)) = (member(Side::Old), member(Side::Ours)) else { continue };
+        match (side, is_switched) {
+            (Side::Ours, false) => mirror::to_rubellite(work, &pair, &old.address, &ours.address)?,
+            (Side::Old, true) => mirror::to_old(work, &pair, &ours.address, &old.address)?,
+            _ => {}
+        }
+        let (current, next) = if side == Side::Ours { (old, ours) } else { (ours, old) };
+        if current.leads() {
+            mirror::check_room(work, &pair, &current.address, &next.address)?;
+        }
+    }
+    Ok(())
 }
 
 /// Has this side lead everywhere, and the other follow.

@@ -7,12 +7,16 @@
 //!                                old    :7003 replica of node 1
 //! ```
 //!
-//! Until `finish` the first node is the whole cluster, so the replication stream applies in both directions. It keeps an append-only file,
-//! and comes back from a crash as a primary. If the old server is a primary too and still has the address, the node syncs from it again.
+//! Until `finish` the first node has all slots, so the replication stream applies in both directions. It keeps an
+//! append-only file, and comes back from a crash as a primary. If the old server is a primary too and still has the
+//! address, the node syncs from it again.
 //!
 //! The record has one pair per node: first the primaries, then their replicas in turn.
+//!
+//! `finish` starts, joins and checks the other nodes while `back` can still undo that, and again on each rerun.
 
 mod compare;
+mod join;
 mod nodes;
 mod plan;
 mod preflight;
@@ -26,7 +30,7 @@ use crate::recipe::Recipe;
 use crate::record::Record;
 use crate::step::Step;
 
-pub use nodes::is_blank;
+pub use nodes::{is_blank, new_node};
 pub use preflight::before_back;
 pub use switch::{NODE_LEADS, SWITCH, before_takeover, first_node, proxy_address};
 
@@ -49,7 +53,8 @@ pub const RECIPE: Recipe = Recipe {
     steps,
     prepare: |record| {
         let starts = record.pairs.iter().skip(1).map(|pair| Box::new(nodes::Start(pair.clone())) as Box<dyn Step>);
-        [Box::new(preflight::Refresh) as Box<dyn Step>].into_iter().chain(starts).collect()
+        let checks: [Box<dyn Step>; 2] = [Box::new(join::Join), Box::new(spread::Room)];
+        [Box::new(preflight::Refresh) as Box<dyn Step>].into_iter().chain(starts).chain(checks).collect()
     },
     farewell: finish,
     stop_old: |work| farewell::stop(work, &work.record.pairs[0].clone()),
@@ -68,13 +73,7 @@ fn steps(record: &Record) -> Vec<Box<dyn Step>> {
 
 fn finish(record: &Record) -> Vec<Box<dyn Step>> {
     let Some(first) = record.pairs.first() else { return Vec::new() };
-    // The old server stays a replica until the new replicas have the data.
-    vec![
-        Box::new(spread::Join),
-        Box::new(farewell::Release(first.clone())),
-        Box::new(spread::Spread(shards(record))),
-        Box::new(spread::Check),
-    ]
+    vec![Box::new(farewell::Release(first.clone())), Box::new(spread::Spread(shards(record))), Box::new(spread::Check)]
 }
 
 fn shards(record: &Record) -> usize {

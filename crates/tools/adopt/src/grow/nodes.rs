@@ -1,22 +1,22 @@
 //! The nodes get the old server's settings, and the first one its data.
 
 use client::Address;
-use cluster_admin::capacity::{BRIM, Memory};
-use cluster_admin::{NodeId, Slot};
-use config::Directive;
+use cluster_admin::Slot;
 use discovery::Fields;
+use inspect::picture::order;
 use inspect::text::shown_bytes;
 
+use super::switch::{DISCARD, NODE_LEADS};
 use super::{EXTERNAL, PROXY};
 use crate::cluster::members;
 use crate::cluster::start;
 use crate::error::{Error, Result};
-use crate::place::copy;
+use crate::place::{copy, doors};
 use crate::recipe::Pair;
 use crate::settings::{self, Settings};
-use crate::step::Step;
+use crate::step::{self, Step};
 use crate::work::{Link, Seen, Work};
-use crate::{config_file, guard, ours};
+use crate::{config_file, guard, mirror, ours};
 
 pub struct Start(pub Pair);
 
@@ -26,7 +26,9 @@ pub fn replicate<'a>(host: &'a str, port: &'a str) -> [&'a str; 5] {
 
 /// Whether a node has no slots and knows no other node.
 pub fn is_blank(link: &mut Link) -> Result<bool> {
-    Ok(matches!(&members::nodes(link)?[..], [only] if only.slots.is_empty()))
+    let mut known = members::nodes(link)?;
+    known.retain(|node| !node.has_flag("handshake"));
+    Ok(matches!(&known[..], [only] if only.slots.is_empty()))
 }
 
 pub fn check_empty(link: &mut Link) -> Result<()> {
@@ -38,6 +40,20 @@ impl Start {
     /// In the record: a node of `--nodes` was empty, so whatever it holds is from this adoption. The value is its `appendonly` then.
     fn claim(&self) -> String {
         format!("claimed-{}", self.0.number)
+    }
+
+    /// Claims a running node, which must be empty. The next run may find another node at its address.
+    fn claim_node(&self, work: &mut Work, link: &mut Link) -> Result<()> {
+        if work.record.note(&self.claim()).is_none() {
+            check_empty(link)?;
+            work.record.set_note(&self.claim(), link.setting("appendonly")?.as_deref().unwrap_or("no"))?;
+        } else if self.0.number > 1 {
+            let first = members::myself(&mut work.connect(&work.record.pairs[0].ours())?)?;
+            if members::nodes(link)?.iter().all(|node| node.id != first.id) {
+                check_empty(link)?;
+            }
+        }
+        Ok(())
     }
 
     /// Users and settings may have changed since the switchover, so later nodes get those of the first.
@@ -70,14 +86,15 @@ impl Step for Start {
 
     fn run(&self, work: &mut Work) -> Result<()> {
         let pair = &self.0;
-        if work.record.note(EXTERNAL).is_some() {
+        if work.record.note(EXTERNAL).or(work.record.note(&self.claim())).is_some() {
+            wait_until_loaded(work, &pair.ours())?;
             let mut link = work.connect(&pair.ours())?;
-            if work.record.note(&self.claim()).is_none() {
-                check_empty(&mut link)?;
-                work.record.set_note(&self.claim(), link.setting("appendonly")?.as_deref().unwrap_or("no"))?;
-            }
+            self.claim_node(work, &mut link)?;
             let settings = self.settings(work)?;
             configure(work, &mut link, &settings)?;
+            // The lines omit the defaults, which the node may have changed.
+            let source = if pair.number > 1 { work.record.pairs[0].ours() } else { pair.old.clone() };
+            mirror::copy(work, &source, &pair.ours())?;
             let Err(error) = link.ask(&["CONFIG", "REWRITE"]) else { return Ok(()) };
             // The plan has judged a node without a file. One with a read-only file would ignore its append-only file after a crash.
             if work.record.note(&self.claim()) != Some("yes") && !link.info()?.text("config_file").is_empty() {
@@ -99,9 +116,21 @@ impl Step for Start {
         })
     }
 
+    fn repeats(&self) -> bool {
+        self.0.number > 1
+    }
+
     fn undo(&self, work: &mut Work) -> Result<()> {
         if work.record.note(&self.claim()).is_none() {
-            return start::Start(self.0.clone()).undo(work);
+            start::Start(self.0.clone()).undo(work)?;
+            // The next adoption needs an empty node. A replica's copy matters only if the first node has lost the data.
+            let folder = ours::server(&work.record, &self.0).files.folder;
+            let cleared = match work.record.note(NODE_LEADS) {
+                _ if self.0.number == 1 || !folder.exists() => Ok(()),
+                Some(DISCARD) => std::fs::rename(&folder, folder.with_extension(std::process::id().to_string())),
+                _ => std::fs::remove_dir_all(&folder),
+            };
+            return cleared.map_err(Error::file(&folder));
         }
         let commands: [&[&str]; 4] =
             [&replicate("NO", "ONE"), &["FLUSHALL"], &["FUNCTION", "FLUSH"], &["CLUSTER", "RESET"]];
@@ -115,52 +144,39 @@ impl Step for Start {
     }
 }
 
-/// Whether a node of `--nodes` keeps its own value. Besides what may differ between hosts, that is what was chosen for
-/// the new cluster: its own settings, its archive, the size of a node, and how a node is protected.
-fn is_of_host(directive: &Directive) -> bool {
-    directive.flags.per_host
-        || matches!(directive.section(), "cluster" | "archive" | "tls")
-        || matches!(directive.name, "maxmemory" | "protected-mode")
-}
-
-/// A setting that a node of `--nodes` was given, and the old server does not have.
-pub struct Conflict {
-    name: &'static str,
-    wanted: Vec<u8>,
-    is_mutable: bool,
-    /// What happens to it, as a clause after the node's address.
-    pub effect: String,
-}
-
-pub fn conflicts(link: &mut Link, settings: &Settings) -> Result<Vec<Conflict>> {
-    let own = Fields::of_reply(&link.ask(&["CONFIG", "GET", "*"])?);
-    let is_carried = |directive: &Directive| directive.name != "appendonly" && !is_of_host(directive);
-    let conflict = |(directive, wanted): (&'static Directive, &[u8])| {
-        let (name, is_mutable) = (directive.name, !directive.flags.immutable);
-        let show =
-            |value: &[u8]| if directive.flags.sensitive { "(hidden)".to_owned() } else { settings::quoted(value) };
-        let (theirs, ours) = (show(wanted), show(own.text(name).as_bytes()));
-        let effect = match is_mutable {
-            true => format!("gets {name} {theirs} in place of its own {ours}"),
-            false => format!("keeps {name} {ours} in place of {theirs}, because only a restart can change it"),
-        };
-        Conflict { name, wanted: wanted.to_vec(), is_mutable, effect }
-    };
-    Ok(settings.conflicts(&own).filter(|(directive, _)| is_carried(directive)).map(conflict).collect())
-}
-
-/// Applies the lines of a configuration to a running node, and the defaults that they imply.
-fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()> {
-    for Conflict { name, wanted, is_mutable, effect } in conflicts(link, settings)? {
-        if is_mutable {
-            link.ask(&[&b"CONFIG"[..], b"SET", name.as_bytes(), &wanted])?;
+/// `adopt new-node`: one more empty node with the cluster's current users and settings. It is started on this host at
+/// the first free port from `base_port` on, unless it is `running`.
+pub fn new_node(work: &mut Work, running: Option<&Address>, base_port: u16) -> Result<Address> {
+    let (first, number) = (work.record.pairs[0].clone(), work.record.pairs.len() + 1);
+    let (host, port) = match running.map(order) {
+        Some((host, port)) => (Some(host), port),
+        None if work.record.note(EXTERNAL).is_some() => {
+            return Err(Error::Usage("this cluster's nodes run elsewhere: name an empty one with --nodes".to_owned()));
         }
-        work.screen.tell(&format!("{} {effect}", link.address));
+        None => {
+            let is_free = |port: &u16| doors::is_free(*port) && work.record.pairs.iter().all(|it| it.port != *port);
+            (first.host, (base_port..=u16::MAX).find(is_free).ok_or(Error::NoFreePort(base_port))?)
+        }
+    };
+    let start = Start(Pair { number, old: first.old, host, port });
+    let address = start.0.ours();
+    if running.is_some() {
+        let mut link = work.connect(&address)?;
+        start.claim_node(work, &mut link)?;
     }
+    work.record.add_pair(&start.0)?;
+    step::forward(work, &[Box::new(start) as Box<dyn Step>]).map(|()| address)
+}
+
+/// Applies the lines of a configuration to a running node.
+fn configure(work: &mut Work, link: &mut Link, settings: &Settings) -> Result<()> {
     let directive = |line: &str| config::directives::find(line.split(' ').next()?.as_bytes());
     // A line with a per-process directive is not from the old server: `adopt` has added it.
-    let is_kept = |it: &Directive| is_of_host(it) && !it.flags.per_process;
-    let carried = settings.text.lines().filter(|line| !directive(line).is_some_and(is_kept));
+    let is_kept = |line: &str| {
+        line.starts_with("rename-command ")
+            || directive(line).is_some_and(|it| mirror::is_of_new_node(it) && !it.flags.per_process)
+    };
+    let carried = settings.text.lines().filter(|line| !is_kept(line));
     let text = carried.map(|line| format!("{line}\n")).collect::<String>() + &required(work);
     for words in config_file::split(&[text.as_bytes(), settings.acl_file.as_deref().unwrap_or_default()].concat()) {
         let [name, first, rest @ ..] = &words[..] else { continue };
@@ -198,13 +214,6 @@ pub fn sync(work: &mut Work, pair: &Pair) -> Result<()> {
             _ => Seen::Is(()),
         })
     })
-}
-
-/// The same data can need more memory on the node. It must not begin to evict keys or refuse writes unless the old server does.
-pub fn check_room(work: &Work, pair: &Pair) -> Result<()> {
-    let is_full = |address| Ok::<_, Error>(Memory::of(&work.info(address)?).admit(&NodeId::new(""), 1, BRIM).is_err());
-    let node = pair.ours();
-    if is_full(&node)? && !is_full(&pair.old)? { Err(Error::NodeFull(node.clone())) } else { Ok(()) }
 }
 
 /// A node that was restarted refuses most commands at first.

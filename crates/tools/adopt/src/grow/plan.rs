@@ -7,10 +7,13 @@ use client::Address;
 use cluster_admin::NodeId;
 use cluster_admin::capacity::{FULL, Memory};
 use cluster_admin::create::Layout;
+use config::Config;
 use discovery::Fields;
 use inspect::access::Access;
+use inspect::compare::{Difference, Drift, differences};
 use inspect::picture::{Server, order};
-use inspect::text::bytes;
+use inspect::text::{bytes, shown_bytes};
+use proxy::dry_run::DryRun;
 
 use super::traffic::Sample;
 use super::{CROSS_SLOT, EXTERNAL, INHERITED, OLD_REPLICAS, PROXY, SHARDS, nodes, sizes, spread};
@@ -18,13 +21,13 @@ use crate::cluster::members::digits;
 use crate::deployment::{Deployment, Kind, is_here};
 use crate::error::{Error, Result};
 use crate::finding::{Finding, Weight};
-use crate::guard;
 use crate::place::members;
 use crate::recipe::{self, Pair};
 use crate::record::Record;
 use crate::settings::{self, Settings};
 use crate::words::{Growth, Request};
 use crate::work::Link;
+use crate::{guard, mirror, renames};
 
 /// Settings of one server that cannot be copied to the nodes of a cluster, each with the remedy.
 const NOT_CARRIED: [(&str, &str); 5] = [
@@ -53,7 +56,12 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     let (old, mut link) = (server.address.clone(), Link::open(access, &server.address)?);
     findings.extend(members::of_server(server));
     findings.extend(source(server, &mut link)?);
-    let sample = Sample::take(Link::open(access, &old)?, server, growth, findings)?;
+    // A server in another network namespace may be a visible process, but its address cannot be taken.
+    let is_elsewhere = !is_here(server) || TcpListener::bind((order(&old).0, 0)).is_err();
+    let settings = settings::translate(&settings::ask(&mut link, !is_elsewhere)?);
+    let dry_run = DryRun::new(settings.registry()).map_err(Error::ProxyRefuses)?;
+    let sample = Sample::take(link, dry_run, server, growth, findings)?;
+    let mut link = Link::open(access, &old)?;
     let mut databases = sample.databases;
     databases.extend(server.info.numbered("db").filter_map(|(number, _)| number.parse::<u32>().ok()));
     let others: Vec<String> = databases.range(1..).map(u32::to_string).collect();
@@ -65,19 +73,19 @@ pub fn plan(deployment: &Deployment, request: &Request, findings: &mut Vec<Findi
     // The address of this host, as the old server sees it.
     let own = Fields::of_words(link.ask(&["CLIENT", "INFO"])?.as_str().unwrap_or_default(), ' ');
     let own = own.text("addr").parse::<SocketAddr>().map_err(|_| link.bad_reply("CLIENT INFO"))?.ip().to_canonical();
-    // A server in another network namespace may be a visible process, but its address cannot be taken.
-    let is_elsewhere = !is_here(server) || TcpListener::bind((order(&old).0, 0)).is_err();
     let count = growth.shards * (growth.replicas + 1);
     let mut pairs =
         recipe::pair(vec![old.clone(); if growth.nodes.is_empty() { count + 1 } else { 1 }], request.base_port)?;
     let spare_port = pairs.pop().map_or(request.base_port, |pair| pair.port);
     if !growth.nodes.is_empty() {
-        let settings = settings::translate(&settings::ask(&mut link, !is_elsewhere)?);
         let needs = Needs { sizes, databases: databases.last().map_or(1, |last| last + 1), server, settings };
         let pair = |(number, (host, port))| Pair { number, old: old.clone(), host: Some(host), port };
         pairs = (1..).zip(external(access, growth, &needs, findings)?.iter().map(order)).map(pair).collect();
     } else if is_elsewhere {
         pairs.iter_mut().for_each(|pair| pair.host = Some(own.to_string()));
+    }
+    if growth.nodes.is_empty() {
+        findings.extend(open_ports(server, own, is_elsewhere));
     }
 
     let mut record = Record::plan(Kind::Grow, &pairs);
@@ -165,6 +173,56 @@ fn elsewhere(server: &Server, own: IpAddr, proxy: &Address, access: &Access) -> 
     )
 }
 
+/// The nodes on this host listen where the old server does.
+fn open_ports(server: &Server, own: IpAddr, is_elsewhere: bool) -> Option<Finding> {
+    let bind = if is_elsewhere { own.to_string() } else { server.config.text("bind").to_owned() };
+    let is_local = |word: &str| word.trim_start_matches('-').parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    let redirects =
+        format!("a client of a node is redirected to {own}; name the server by another address to change that");
+    (!bind.split(' ').all(is_local)).then(|| {
+        Finding::warning(
+            format!("each node opens a client port, and a cluster bus port 10000 higher, on these addresses: {bind}"),
+            "the bus has no password, so a host that reaches it can join the cluster; block both kinds in the firewall",
+            if own.is_loopback() { redirects } else { String::new() },
+        )
+    })
+}
+
+/// How a node of `--nodes` differs from the old server, other than by lacking what it will get.
+fn conflicts(link: &mut Link, node: &Server, needs: &Needs<'_>) -> Result<Vec<Finding>> {
+    let (found, address, default) = (differences(needs.server, node), &node.address, Config::default());
+    let effect = |difference: &Difference| match difference {
+        Difference::User { name, drift: Drift::Revoked, .. } => Some(format!("loses its user {name}")),
+        Difference::Setting { directive, actual, .. } => {
+            let is_own = actual.as_bytes() != directive.show(&default) && !mirror::is_of_new_node(directive);
+            let wanted = needs.settings.value(directive).filter(|_| is_own)?;
+            let show =
+                |value: &[u8]| if directive.flags.sensitive { "(hidden)".to_owned() } else { settings::quoted(value) };
+            let (name, theirs, own) = (directive.name, show(wanted), show(actual.as_bytes()));
+            Some(match directive.flags.immutable {
+                false => format!("gets {name} {theirs} in place of its own {own}"),
+                true => format!("keeps {name} {own} in place of {theirs}, because only a restart can change it"),
+            })
+        }
+        _ => None,
+    };
+    let why = "the application must find the old server's users, settings and commands on every node";
+    let warning = |effect| Finding::warning(format!("{address} {effect}"), why, "");
+    let mut findings: Vec<Finding> = found.iter().filter_map(effect).map(warning).collect();
+
+    let mut renamed: BTreeSet<String> = mirror::renamed_differently(&found).into_iter().collect();
+    for (original, name) in needs.settings.registry().renames() {
+        if !renames::missing(link, &[&String::from_utf8_lossy(&name)])?.is_empty() {
+            renamed.insert(shown_bytes(&original).to_uppercase());
+        }
+    }
+    findings.extend(renamed.into_iter().map(|name| {
+        let remedy = "restart it with the old server's rename-command lines";
+        Finding::blocker(format!("{address} does not rename or disable {name} as the old server does"), why, remedy)
+    }));
+    Ok(findings)
+}
+
 /// What the nodes must be able to hold.
 struct Needs<'a> {
     /// The bytes of each shard.
@@ -207,10 +265,7 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
                 remedy: "restart it with a configuration file, or with --appendonly yes".to_owned(),
             });
         }
-        for conflict in nodes::conflicts(&mut link, &needs.settings)? {
-            let why = "the application must find the old server's settings on every node";
-            findings.push(Finding::warning(format!("{address} {}", conflict.effect), why, ""));
-        }
+        findings.extend(conflicts(&mut link, &mirror::read(access, address)?, needs)?);
         if link.setting("durability")?.as_deref() == Some("replicated") {
             findings.push(Finding::blocker(
                 format!("{address} has durability replicated"),

@@ -1,32 +1,28 @@
 //! What may have changed since the switchover. `back` and `finish` check it before they change anything.
 
-use std::collections::BTreeSet;
-
-use client::Value;
-use inspect::access::Failure;
 use inspect::picture::order;
-use inspect::text::shown_bytes;
 
+use super::nodes;
 use super::spread::wait_until_ready;
 use super::switch::{DISCARD, NODE_LEADS};
-use super::{nodes, proxy_address};
 use crate::error::{Error, Result};
 use crate::place::doors::{self, Who};
 use crate::place::seat;
 use crate::step::Step;
-use crate::work::{Link, Seen, Work};
+use crate::work::{Seen, Work};
 
 /// Fails unless the old server can get every write. With `force` it becomes the primary with the data that it has.
 pub fn before_back(work: &mut Work, force: bool) -> Result<()> {
     let Some(pair) = work.record.pairs.first().cloned() else { return Ok(()) };
     let Some(doors) = doors::noted(&work.record, &pair) else { return Ok(()) };
     if force {
+        work.screen.tell("with --force, users and settings that were changed since the switchover are not copied back");
         return work.record.set_note(NODE_LEADS, DISCARD);
     } else if work.record.note(NODE_LEADS) != Some("yes") {
         return Ok(());
     }
     let mut old = seat::find(work, &pair, &doors, Who::Old)?.ok_or_else(|| Error::Unreachable(pair.old.clone()))?;
-    let mut node = work.connect(&pair.ours()).map_err(|error| Error::NoWayBack(format!("{error}. Start that node")))?;
+    work.connect(&pair.ours()).map_err(|error| Error::NoWayBack(format!("{error}. Start that node")))?;
     nodes::wait_until_loaded(work, &pair.ours())?;
     if old.leads() {
         let (info, (host, port)) = (old.link.info()?, order(&pair.ours()));
@@ -46,25 +42,14 @@ pub fn before_back(work: &mut Work, force: bool) -> Result<()> {
         });
         synced.map_err(|error| match error {
             Error::TimedOut { .. } => Error::NoWayBack(format!(
-                "the old server cannot sync from {}; their logs say why. If it lacks a data type, delete those keys, run \
-                 BGREWRITEAOF on that node and restart it",
+                "the old server cannot sync from {}; their logs say why. If it lacks a data type, delete those \
+                 keys, and run SAVE on that node",
                 pair.ours()
             )),
             other => other,
         })?;
     }
-    let (before, now) = (users(&mut old.link)?, users(&mut node)?);
-    for user in before.symmetric_difference(&now) {
-        work.screen.tell(&format!(
-            "the user {user} was created or deleted after the switchover; repeat that on the old server"
-        ));
-    }
     Ok(())
-}
-
-fn users(link: &mut Link) -> Result<BTreeSet<String>> {
-    let names = link.try_ask(&["ACL", "USERS"])?;
-    Ok(names.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes).map(shown_bytes).collect())
 }
 
 /// The first step of `finish`. The other nodes get their settings from the first.
@@ -76,18 +61,17 @@ impl Step for Refresh {
     }
 
     fn plan(&self) -> String {
-        "check the proxy, and save the users and settings of the first node".to_owned()
+        "save the users and settings of the first node".to_owned()
+    }
+
+    fn repeats(&self) -> bool {
+        true
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {
         let first = work.record.pairs[0].ours();
-        wait_until_ready(work, &[first.clone(), proxy_address(&work.record)])?;
+        wait_until_ready(work, std::slice::from_ref(&first))?;
         let mut link = work.connect(&first)?;
-        for replica in link.info()?.replicas() {
-            if let Err(Error::Connect { address, reason: Failure::Login(_) }) = work.connect(&replica.address) {
-                return Err(Error::OldPassword(address));
-            }
-        }
         // Replicas and slot migrations log in with these, which a change of passwords may have outdated.
         let user = link.setting("masteruser")?.filter(|user| !user.is_empty());
         let password = link.setting("masterauth")?.unwrap_or_default();

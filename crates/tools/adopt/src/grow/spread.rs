@@ -1,9 +1,8 @@
-//! `finish`: the other nodes join, and the slots are spread over the shards.
+//! `finish`: the slots are spread over the shards, and the result is checked.
 
 use std::io::Write;
 
 use client::Address;
-use cluster_admin::{Plan, Step as ClusterStep};
 use inspect::access::Access;
 use inspect::doctor::Verdict;
 use inspect::picture::order;
@@ -45,7 +44,7 @@ const FAULTS: [&str; 17] = [
 /// How often the shards are measured and leveled at most. Data that keep changing are never exactly even; `doctor` judges the result.
 const PASSES: usize = 3;
 
-pub struct Join;
+pub struct Room;
 /// The number of shards.
 pub struct Spread(pub usize);
 pub struct Check;
@@ -60,15 +59,17 @@ pub fn admin(access: &Access, nodes: &[Address]) -> Result<Admin> {
     Ok(admin)
 }
 
-fn nodes(work: &Work) -> Vec<Address> {
+pub fn nodes(work: &Work) -> Vec<Address> {
     work.record.pairs.iter().map(Pair::ours).collect()
 }
 
 /// While slots move, a primary that crashes comes back with its append-only file, instead of being replaced by a replica that may lack
 /// its last writes.
-fn forbid_failover(work: &Work, value: &str) -> Result<()> {
+pub fn forbid_failover(work: &Work, value: &str) -> Result<()> {
     let set = |replica: &Address| {
-        work.connect(replica)?.ask(&["CONFIG", "SET", "cluster-replica-no-failover", value]).map(drop)
+        let mut link = work.connect(replica)?;
+        link.ask(&["CONFIG", "SET", "cluster-replica-no-failover", value])?;
+        link.try_ask(&["CONFIG", "REWRITE"]).map(drop)
     };
     nodes(work).iter().skip(shards(&work.record)).try_for_each(set)
 }
@@ -88,35 +89,42 @@ pub fn wait_until_ready(work: &mut Work, servers: &[Address]) -> Result<()> {
     Ok(())
 }
 
-impl Step for Join {
+/// The first node, for the cluster manager.
+fn first_node(work: &Work) -> arguments::Server {
+    let (host, port) = order(&work.record.pairs[0].ours());
+    arguments::Server { host, port, ..work.access.server.clone() }
+}
+
+/// The proxy must find the cluster at its next start, whichever node is down then.
+fn add_seeds(work: &Work) -> Result<()> {
+    let file = ours::proxy(&work.record).files.config;
+    let text = std::fs::read_to_string(&file).map_err(Error::file(&file))?;
+    let seeds = nodes(work).into_iter().map(|node| format!("upstream {node}\n"));
+    let seeds: String = seeds.filter(|line| !text.contains(line)).collect();
+    let appended =
+        std::fs::OpenOptions::new().append(true).open(&file).and_then(|mut it| it.write_all(seeds.as_bytes()));
+    appended.map_err(Error::file(&file))
+}
+
+impl Step for Room {
     fn name(&self) -> String {
-        "join".to_owned()
+        "room".to_owned()
     }
 
     fn plan(&self) -> String {
-        "join the nodes into one cluster, and wait for the replicas".to_owned()
+        "check that each shard has the memory for its share".to_owned()
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {
-        let (nodes, shards) = (nodes(work), shards(&work.record));
-        wait_until_ready(work, &nodes[..1])?;
-        forbid_failover(work, "yes")?;
-        let mut admin = admin(&work.access, &nodes)?;
-        let members = admin.picture.nodes.clone();
-        let id = |at: usize| members[at].id.clone();
-        let meet = (1..nodes.len()).map(|at| ClusterStep::Meet { at: id(at), with: id(0) });
-        let replicas = (shards..nodes.len()).filter(|at| !members[*at].is_replica());
-        let replicate = replicas.map(|at| ClusterStep::Replicate { at: id(at), primary: id(at % shards) });
-        admin.run(&Plan::new("adopt", &admin.picture, meet.chain(replicate).collect()))?;
-        admin.wait_until_ready(PATIENCE)?;
-        wait_until_ready(work, &nodes)?;
+        Ok(cli::check_spread(&first_node(work))?)
+    }
 
-        // The proxy must find the cluster at its next start, whichever node is down then.
-        let file = ours::proxy(&work.record).files.config;
-        let seeds: String = nodes[1..].iter().map(|node| format!("upstream {node}\n")).collect();
-        let appended =
-            std::fs::OpenOptions::new().append(true).open(&file).and_then(|mut it| it.write_all(seeds.as_bytes()));
-        appended.map_err(Error::file(&file))
+    fn repeats(&self) -> bool {
+        true
+    }
+
+    fn undo(&self, _: &mut Work) -> Result<()> {
+        Ok(())
     }
 }
 
@@ -130,39 +138,26 @@ impl Step for Spread {
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {
-        let nodes = nodes(work);
-        forbid_failover(work, "yes")?;
-        wait_until_ready(work, &nodes)?;
-        let mut admin = admin(&work.access, &nodes)?;
-        // The first node may have crashed before it saved all the nodes that had joined.
-        let id = |at: usize| admin.picture.nodes[at].id.clone();
-        let meet = (1..nodes.len()).map(|at| ClusterStep::Meet { at: id(0), with: id(at) }).collect();
-        admin.run(&Plan::new("adopt", &admin.picture, meet))?;
-        admin.wait_until_ready(PATIENCE)?;
-        let functions = work.connect(&nodes[0])?.ask(&["FUNCTION", "DUMP"])?;
-        for (node, address) in admin.picture.nodes.iter().zip(&nodes) {
-            if node.slots.is_empty() && !node.is_replica() {
-                work.connect(address)?.ask(&[
-                    &b"FUNCTION"[..],
-                    b"RESTORE",
-                    functions.as_bytes().unwrap_or_default(),
-                    b"FLUSH",
-                ])?;
-            }
-        }
-        let (host, port) = order(&nodes[0]);
-        let first = arguments::Server { host, port, ..work.access.server.clone() };
-        for _ in 0..PASSES {
-            let mut planned = 0;
-            let hot = cli::spread_by_memory(&first, &mut |moved, all| {
-                planned = all;
+        add_seeds(work)?;
+        let (first, mut passes) = (first_node(work), 0);
+        while passes < PASSES {
+            let (mut done, mut planned) = (0, 0);
+            let outcome = cli::spread_by_memory(&first, &mut |moved, all| {
+                (done, planned) = (moved, all);
                 if all > 0 {
                     work.screen.progress(&format!("{moved} of {all} slots"));
                 }
-            })?;
-            if planned == 0 {
-                hot.iter().for_each(|slot| work.screen.tell(&format!("slot {slot} holds more than a shard's share")));
-                return Ok(());
+            });
+            work.check_interrupt()?;
+            match outcome {
+                // A node's `timeout` closes a connection that was idle while other nodes moved slots.
+                Err(error) if done > 0 => work.screen.tell(&format!("{error}; trying again")),
+                Err(error) => return Err(error.into()),
+                Ok(hot) if planned == 0 => {
+                    hot.iter().for_each(|it| work.screen.tell(&format!("slot {it} holds more than a shard's share")));
+                    break;
+                }
+                Ok(_) => passes += 1,
             }
         }
         Ok(())
@@ -176,6 +171,10 @@ impl Step for Check {
 
     fn plan(&self) -> String {
         "turn on automatic failover, and check the cluster and the proxy with `rubellite doctor`".to_owned()
+    }
+
+    fn repeats(&self) -> bool {
+        true
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {

@@ -5,7 +5,6 @@ use inspect::picture::order;
 
 use super::{CROSS_SLOT, PROXY, nodes};
 use crate::error::{Error, Result};
-use crate::ours;
 use crate::place::doors::{self, Door, Who};
 use crate::place::seat::{self, Seated};
 use crate::recipe::Pair;
@@ -13,10 +12,11 @@ use crate::record::{Record, State};
 use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
 use crate::work::Work;
+use crate::{link_tls, ours};
 
 /// The proxy gets the old server's values of the directives that begin so.
-const OF_THE_PROXY: [&str; 8] =
-    ["bind", "protected-mode", "tls-", "tcp-", "timeout", "maxclients", "client-", "proto-max"];
+const OF_THE_PROXY: [&str; 9] =
+    ["bind", "protected-mode", "tls-", "tcp-", "timeout", "maxclients", "client-", "proto-max", "rename-command"];
 
 pub const SWITCH: &str = "switch";
 /// In the record: whether the first node has accepted writes that the old server gets only as its replica.
@@ -87,7 +87,7 @@ fn rehearse(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<()> {
     let taken = prepare_proxy(work, pair, doors)?;
     let address = configure(work, pair, &taken, doors, |door| door.aside)?;
     proxy.start()?;
-    let reply = work.connect(&address).and_then(|mut link| link.ask(&["EXISTS", "key"]));
+    let reply = work.connect(&address).and_then(|mut link| link.ask(&["TYPE", "key"]));
     proxy.stop()?;
     reply.and_then(|_| configure(work, pair, &taken, doors, |door| door.public)).map(drop)
 }
@@ -117,18 +117,19 @@ impl Step for Switch {
         let mut old = seat::find(work, pair, &doors, Who::Old)?.ok_or_else(|| Error::Unreachable(pair.old.clone()))?;
         if old.is_public && old.leads() && work.record.note(NODE_LEADS) != Some("yes") {
             nodes::sync(work, pair)?;
-            nodes::check_room(work, pair)?;
             rehearse(work, pair, &doors)?;
+            // Its `timeout` may have closed the connection meanwhile.
+            old.link = work.connect(&old.link.address)?;
         }
         // The node has one port, with or without TLS.
-        let tls = if work.access.server.is_secure() { "yes" } else { "no" };
-        if let Some(before) = old.link.setting("tls-replication")?.filter(|before| before != tls) {
-            work.record.set_note("tls-replication", &before)?;
-            old.link.ask(&["CONFIG", "SET", "tls-replication", tls])?;
-        }
+        link_tls::set(work, &mut old.link)?;
         let node = first_node(work, pair)?;
         seat::exchange(work, pair, node, old)?;
         work.record.set_note(NODE_LEADS, "yes")
+    }
+
+    fn is_switchover(&self) -> bool {
+        true
     }
 
     fn undo(&self, work: &mut Work) -> Result<()> {
@@ -156,12 +157,7 @@ impl Step for Switch {
             }
             Some(Err(error)) => return Err(error),
         }
-        if let Some(before) = work.record.note("tls-replication") {
-            let mut link = work.connect(&pair.old)?;
-            link.ask(&["CONFIG", "SET", "tls-replication", before])?;
-            link.try_ask(&["CONFIG", "REWRITE"])?;
-        }
-        Ok(())
+        link_tls::restore(work, &pair.old)
     }
 }
 

@@ -25,6 +25,8 @@ pub struct Sample {
     pub databases: BTreeSet<u32>,
     /// The client of the last request, to which a script's calls belong.
     client: String,
+    /// The clients that have sent a request.
+    active: BTreeSet<String>,
     /// How often it was seen, and examples.
     affected: BTreeMap<(Effect, &'static str), (i64, Vec<Example>)>,
 }
@@ -34,8 +36,14 @@ type Example = (String, String);
 
 impl Sample {
     /// Watches the server, and adds the findings.
-    pub fn take(link: Link, server: &Server, growth: &Growth, findings: &mut Vec<Finding>) -> Result<Sample> {
-        let mut sample = Sample::default();
+    pub fn take(
+        link: Link,
+        dry_run: DryRun,
+        server: &Server,
+        growth: &Growth,
+        findings: &mut Vec<Finding>,
+    ) -> Result<Sample> {
+        let mut sample = Sample { dry_run, ..Sample::default() };
         let watched = if growth.sample.is_zero() { Ok(()) } else { sample.watch(link, Instant::now() + growth.sample) };
         match watched {
             Err(error @ Error::Refused { .. }) => findings.push(Finding::blocker(
@@ -73,6 +81,7 @@ impl Sample {
             self.dry_run.script_call(args.as_args())
         } else {
             client.clone_into(&mut self.client);
+            self.active.insert(client.to_owned());
             self.dry_run.request(client, args.as_args())
         };
         if let Some(Affected { effect, command, detail }) = affected {
@@ -98,6 +107,19 @@ impl Sample {
             "a sample cannot prove that nothing crosses slots: it misses rare jobs, and MONITOR hides administrative commands",
             "watch longer with --sample-seconds, and exercise the whole application before `finish`, while you can roll back",
         )];
+        let blocked = server.clients.iter().filter(|it| it.text("flags").contains('b') && !it.is("cmd", "wait"));
+        let unseen: Vec<_> = blocked.filter(|it| !self.active.contains(it.text("addr"))).collect();
+        findings.extend(unseen.first().map(|first| {
+            let (command, client) = (first.text("cmd").to_uppercase(), first.text("addr"));
+            Finding::warning(
+                format!(
+                    "not watched: {} blocked, such as {client} in {command}",
+                    several(unseen.len() as i64, "client")
+                ),
+                "their keys are unknown, and a blocking command with keys in several slots gets CROSSSLOT",
+                "run the plan again, and restart such a worker while it watches",
+            )
+        }));
         let weight = if growth.allows_failures { Weight::Warning } else { Weight::Blocker };
         let failure =
             |what: String, why: String, remedy: &str| Finding { weight, what, why, remedy: remedy.to_owned() };
@@ -136,6 +158,15 @@ impl Sample {
 mod tests {
     use super::*;
     use crate::finding::blocking;
+
+    #[test]
+    fn a_client_that_stays_blocked_is_named() {
+        let (mut sample, mut server) = (Sample::default(), Server::new(client::Address::tcp("h", 1), String::new()));
+        server.clients.push(discovery::Fields::of_words("addr=a:1 flags=b cmd=brpop", ' '));
+        assert!(sample.findings(&server, &Growth::default())[1].what.contains("a:1 in BRPOP"));
+        sample.add(r#"1.5 [0 a:1] "BRPOP" "a" "0""#).unwrap();
+        assert_eq!(sample.findings(&server, &Growth::default()).len(), 1);
+    }
 
     #[test]
     fn transactions_of_interleaved_clients_are_kept_apart() {

@@ -6,12 +6,13 @@ use discovery::Fields;
 use inspect::text;
 
 use super::doors::{self, Door};
+use crate::deployment::Kind;
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
 use crate::work::{Seen, Work};
-use crate::{compare, guard, ours};
+use crate::{compare, guard, link_tls, ours};
 
 /// How long the same refusal may come back before it counts.
 const REFUSED: Duration = Duration::from_secs(8);
@@ -54,14 +55,19 @@ impl Step for Start {
         // The next adoption may find other settings. What was copied stays.
         let files = ours::server(&work.record, &self.0).files;
         let _ = std::fs::remove_file(&files.config);
+        link_tls::restore(work, &self.0.old).unwrap_or_else(|error| work.screen.tell(&error.to_string()));
         Ok(())
     }
 }
 
 /// The old server's settings, at our ports, and nobody learns of it.
 fn configuration(work: &mut Work, pair: &Pair, doors: &[Door]) -> Result<Settings> {
-    let mut settings = settings::take(work, &pair.old, true)?;
     let mut link = work.connect(&pair.old)?;
+    // With replicas or Sentinels, the plan requires that the deployment replicates over TLS already.
+    if work.record.kind == Kind::One && work.access.server.is_secure() {
+        link_tls::set(work, &mut link)?;
+    }
+    let mut settings = settings::take(work, &pair.old, true)?;
     for (name, _) in ANNOUNCED {
         // Without a value it is at its default, and so is ours.
         if let Some(value) = link.setting(name)?.filter(|value| !value.is_empty()) {

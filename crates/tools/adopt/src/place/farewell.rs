@@ -8,11 +8,11 @@ use super::doors::{self, Who};
 use super::seat;
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::guard;
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::step::Step;
 use crate::work::{Seen, Work};
+use crate::{guard, link_tls};
 
 pub struct Release(pub Pair);
 
@@ -70,7 +70,7 @@ impl Step for Release {
         self.detach(work)?;
         let ours = if work.record.kind == Kind::Grow { self.0.ours() } else { self.0.old.clone() };
         guard::lift(work, &ours);
-        Ok(())
+        if work.record.kind == Kind::One { link_tls::restore(work, &ours) } else { Ok(()) }
     }
 }
 

@@ -4,7 +4,7 @@ use client::Address;
 use inspect::picture::{Server, order};
 use inspect::text::shown;
 
-use crate::deployment::{Deployment, is_here};
+use crate::deployment::{Deployment, Kind, is_here};
 use crate::error::{Error, Result};
 use crate::finding::Finding;
 use crate::record::Record;
@@ -82,6 +82,18 @@ pub fn findings(deployment: &Deployment) -> Vec<Finding> {
     findings
 }
 
+/// With `--tls`. Rubellite would join the deployment's replication, whose ports the replicas and Sentinels have chosen.
+pub fn plain_links(deployment: &Deployment) -> impl Iterator<Item = Finding> {
+    let joined = deployment.replaced().filter(|server| deployment.kind != Kind::One && is_here(server));
+    joined.filter(|server| server.config.is("tls-replication", "no")).map(|server| {
+        Finding::blocker(
+            format!("{} replicates without TLS", server.address),
+            "Rubellite would send it the replication password, and receive the data, in plain text",
+            "switch the deployment to tls-replication yes, or accept plain text by naming the plain port without --tls",
+        )
+    })
+}
+
 /// What a switchover needs of an old server.
 pub fn of_server(server: &Server) -> Vec<Finding> {
     let (mut findings, at) = (Vec::new(), &server.address);
@@ -146,7 +158,6 @@ fn is_at_least(version: &str, (major, minor): (u32, u32)) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::deployment::Kind;
     use discovery::Fields;
     use inspect::picture::Picture;
 
@@ -173,6 +184,16 @@ mod tests {
         let findings = findings(&deployment);
         assert_eq!(findings.len(), 1, "{findings:?}");
         assert!(findings[0].what.contains("10.0.0.2:6379 runs on another host"));
+    }
+
+    #[test]
+    fn plain_replication_blocks_an_adoption_over_tls_unless_the_server_is_alone() {
+        for (kind, tls, count) in [(Kind::One, "no", 0), (Kind::Sentinels, "no", 1), (Kind::Replicas, "yes", 0)] {
+            let mut server = server("h", 1, "role:master", true);
+            server.config.set("tls-replication", tls);
+            let picture = Picture { servers: vec![server], ..Picture::default() };
+            assert_eq!(plain_links(&Deployment { picture, kind, grows: false }).count(), count);
+        }
     }
 
     #[test]

@@ -33,6 +33,9 @@ use crate::step::Step;
 pub const RECIPE: Recipe = Recipe {
     plan: |deployment, request, findings| {
         findings.extend(members::findings(deployment));
+        if request.access.server.is_secure() {
+            findings.extend(members::plain_links(deployment));
+        }
         let mut record =
             Record::plan(deployment.kind, &recipe::pair(members::members(deployment)?, request.base_port)?);
         members::note_sentinels(&mut record, deployment).map(|()| record)

@@ -129,11 +129,16 @@ impl Succession<'_> {
         }
     }
 
-    /// Whether the heir's link stands, and how many bytes it is behind.
+    /// Whether the heir's offset is one of the leader's history, and how many bytes it is behind.
     fn behind(&mut self) -> Result<(bool, i64)> {
-        let led = replication(&mut self.leader.link)?.int("master_repl_offset").unwrap_or(0);
-        let heir = replication(&mut self.heir.link)?;
-        Ok((heir.is_linked(), led - heir.int("slave_repl_offset").unwrap_or(0)))
+        let leader = replication(&mut self.leader.link)?;
+        let (led, heir) = (leader.int("master_repl_offset").unwrap_or(0), replication(&mut self.heir.link)?);
+        // A leader that answers MISCONF admits no replica. If it has written nothing since it took over from the heir,
+        // the heir needs no link.
+        let is_unchanged = leader.int("second_repl_offset") == Some(led + 1)
+            && heir.get("master_replid").is_some_and(|id| leader.is("master_replid2", id))
+            && heir.int("slave_repl_offset") == Some(led);
+        Ok((heir.is_linked() || is_unchanged, led - heir.int("slave_repl_offset").unwrap_or(0)))
     }
 
     fn catch_up(&mut self, begun: Instant) -> Result<()> {

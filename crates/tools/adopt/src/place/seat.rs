@@ -10,6 +10,7 @@
 
 use client::Address;
 use discovery::{Fields, HostPort};
+use inspect::access::Failure;
 use inspect::picture::order;
 
 use super::copy::{ANNOUNCED, link_door};
@@ -21,6 +22,7 @@ use crate::ours::{self, Process};
 use crate::recipe::Pair;
 use crate::step::Step;
 use crate::work::{Link, Seen, Work};
+use crate::{link_tls, mirror};
 
 /// As whom a replica comes in.
 const LOGIN: [&str; 2] = ["masteruser", "masterauth"];
@@ -30,6 +32,8 @@ pub const SEND_AWAY: [&str; 3] = ["normal", "pubsub", "replica"];
 
 /// The old one has everything, so that Sentinels may promote it; but after all others, whose addresses clients know.
 const LAST: &str = "1000";
+
+const MOST_FAILED_SYNCS: usize = 4;
 
 pub struct Exchange(pub Pair);
 
@@ -48,7 +52,17 @@ impl Step for Exchange {
 
     fn run(&self, work: &mut Work) -> Result<()> {
         let doors = doors::give(work, &self.0)?;
+        // The old server may have been restarted.
+        if link_tls::was_set(&work.record)
+            && let Some(mut old) = find(work, &self.0, &doors, Who::Old)?
+        {
+            link_tls::set(work, &mut old.link)?;
+        }
         seat(work, &self.0, &doors, Who::Ours)
+    }
+
+    fn is_switchover(&self) -> bool {
+        true
     }
 
     fn undo(&self, work: &mut Work) -> Result<()> {
@@ -83,6 +97,13 @@ impl Seated {
 
     pub fn leads(&self) -> bool {
         self.info.is("role", "master")
+    }
+
+    /// Where it listens now, which may not be where it was found.
+    fn address(&self, pair: &Pair) -> Address {
+        let door = self.doors.iter().find(|door| door.public == pair.old_port());
+        let port = door.map(|door| if self.is_public { door.public } else { door.private(self.who) });
+        port.map_or_else(|| self.link.address.clone(), |port| Address::tcp(pair.host(), port))
     }
 
     /// Takes the public ports.
@@ -120,7 +141,15 @@ pub fn find(work: &Work, pair: &Pair, doors: &[Door], who: Who) -> Result<Option
     let files = ours::server(&work.record, pair).files;
     let private = doors.iter().find(|door| door.public == pair.old_port()).map(|door| door.private(who));
     for port in private.into_iter().chain([pair.old_port()]) {
-        let Ok(mut link) = work.connect(&Address::tcp(pair.host(), port)) else { continue };
+        let mut link = match work.connect(&Address::tcp(pair.host(), port)) {
+            Ok(link) => link,
+            Err(Error::Connect { address, reason: Failure::Login(_) })
+                if who == Who::Old && private.is_none_or(|private| private == port) =>
+            {
+                return Err(Error::OldPassword(address));
+            }
+            Err(_) => continue,
+        };
         let info = link.info()?;
         let config = info.text("config_file");
         let is_it = match who {
@@ -176,8 +205,14 @@ pub fn exchange(work: &mut Work, pair: &Pair, mut heir: Seated, mut other: Seate
     if !heir.is_public {
         if other.is_public {
             check_free(&other.doors, other.who)?;
+            let (current, next) = (other.address(pair), heir.address(pair));
+            match heir.who {
+                Who::Ours => mirror::to_rubellite(work, pair, &current, &next)?,
+                Who::Old => mirror::to_old(work, pair, &current, &next)?,
+            }
         }
         if other.leads() {
+            mirror::check_room(work, pair, &other.address(pair), &heir.address(pair))?;
             know_password(work, pair, &mut heir.link, &mut other.link)?;
             let busy =
                 if heir.who == Who::Ours { work.busy.remove(&pair.number).unwrap_or_default() } else { Vec::new() };
@@ -325,10 +360,17 @@ pub fn rewrite(work: &mut Work, server: &mut Seated) {
 /// Until the one that has left has everything that is written from now on.
 fn follows(work: &mut Work, other: &mut Seated) -> Result<()> {
     let address = other.link.address.clone();
+    let (mut was_syncing, mut failures) = (false, 0);
     work.wait("waiting for the replica to sync", |_| {
         let info = replication(&mut other.link)?;
-        if info.is_linked() && !info.is("master_sync_in_progress", "1") {
+        let is_syncing = info.is("master_sync_in_progress", "1");
+        if info.is_linked() && !is_syncing {
             return Ok(Seen::Is(()));
+        }
+        // Each new attempt would count as progress.
+        failures += usize::from(std::mem::replace(&mut was_syncing, is_syncing) && !is_syncing);
+        if failures == MOST_FAILED_SYNCS {
+            return Err(Error::CannotFollow(address.clone()));
         }
         Ok(Seen::NotYet(match info.get("master_sync_read_bytes") {
             Some(read) => format!("{address} is in a full sync, {read} bytes so far"),

@@ -399,20 +399,133 @@ fn a_follower_keeps_the_data_of_a_lost_source_and_takes_over_when_forced() {
 }
 
 #[test]
-fn finish_fails_while_a_replica_could_not_take_over() {
+fn finish_carries_late_users_to_its_nodes_and_names_the_findings_that_remain() {
     let (old, folder) = (old_server(&Program::valkey(), "slowlog-log-slower-than -1\n"), Folder::new());
     let ((words, base), finish) = (apply(&old, "--shards 1 --replicas 1"), ["finish".to_owned()]);
     succeeds(&folder.path(), &words);
     let seen = ["begun refresh", "begun start-2"].map(str::to_owned);
     interrupt(&folder, &finish, &seen, Victim::OnlyTheTool).unwrap();
     Connection::open(base).unwrap().expect("ACL SETUSER late on >word ~* +@all", "OK");
-    let output = Folder::command(&folder.path(), &finish).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(1) && said.contains("A replica would not serve"), "{output:?}");
-    old.connect().expect("ACL SETUSER late on >word ~* +@all", "OK");
     let said = succeeds(&folder.path(), &finish);
     assert!(said.contains("slow log is disabled (as on the old server)"), "{said}");
     assert!(said.contains("on one host (from the hosts"), "{said}");
+    let port = ports::claim();
+    succeeds(&folder.path(), &["new-node", "--base-port", &port.to_string()]);
+    for port in [base + 1, port] {
+        Connection::open(port).unwrap().expect("AUTH late word", "OK");
+    }
+}
+
+#[test]
+fn back_is_possible_after_finish_has_joined_the_nodes_and_found_no_room() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let nodes = [(); 2].map(|()| cluster_node(&[]));
+    let (words, _) = apply(&old, &format!("--shards 2 --nodes {}", listed(&nodes)));
+    succeeds(&folder.path(), &words);
+    let other = nodes.iter().find(|node| node.run("DBSIZE").to_string() == "(integer) 0").unwrap();
+    other.connect().expect("CONFIG SET maxmemory 100kb", "OK");
+    fails(&folder, &["finish"], "No slot has moved");
+    assert_eq!(other.run("CLUSTER NODES").text().lines().count(), 2);
+    succeeds(&folder.path(), &["back"]);
+    has_all_items(&mut old.connect());
+    other.connect().expect("CONFIG SET maxmemory 0", "OK");
+    succeeds(&folder.path(), &words);
+    succeeds(&folder.path(), &["finish"]);
+    has_all_items(&mut old.connect());
+}
+
+#[test]
+fn the_application_sees_the_same_users_settings_and_commands_in_both_directions() {
+    let users = "user shop on >leaked ~* +@all\nuser gone on >word ~* +@all\nuser scanner on >word ~* +scan\n";
+    for more in ["", "--shards 2"] {
+        let old = old_server(&Program::valkey(), &format!("{users}rename-command KEYS LISTKEYS\n"));
+        let (folder, words) = (Folder::new(), apply_any(&old, more));
+        succeeds(&folder.path(), &words);
+        let port = if more.is_empty() { old.port() } else { words[5].parse().unwrap() };
+        let mut ours = Connection::open(port).unwrap();
+        ours.expect("ACL DELUSER gone", "(integer) 1");
+        for line in [
+            "ACL SETUSER shop resetpass >fresh",
+            "ACL SETUSER new on >word ~new:* +get +json.get",
+            "CONFIG SET maxmemory-policy volatile-ttl",
+        ] {
+            ours.expect(line, "OK");
+        }
+        succeeds(&folder.path(), &["back"]);
+        for (login, works) in [("shop leaked", false), ("shop fresh", true), ("gone word", false), ("new word", true)] {
+            assert_eq!(old.run(&format!("AUTH {login}")).to_string() == "OK", works, "{login}");
+        }
+        assert_eq!([old.info("maxmemory_policy"), old.info("aof_enabled")], ["volatile-ttl", "0"]);
+
+        succeeds(&folder.path(), &words);
+        succeeds(&folder.path(), &["finish"]);
+        let mut client = old.connect();
+        assert_eq!(client.run("LISTKEYS *").items().len(), ITEMS, "the probe leaves no key");
+        client.expect("AUTH scanner word", "OK");
+        assert_eq!(client.run("SCAN 0 COUNT 1").items().len(), 2);
+        succeeds(&folder.path(), &["status"]);
+        folder.kill_processes();
+        fails(&folder, &["status"], "clients cannot read and write");
+    }
+}
+
+/// Makes a server's saves fail, so that it refuses writes as a primary. No comparison of settings shows that.
+fn break_saves(server: &Server, direct: &mut Connection) {
+    let _ = std::fs::remove_file(server.file("dump.rdb"));
+    std::fs::create_dir_all(server.file("dump.rdb").join("in the way")).unwrap();
+    wait::until("a failed save", || {
+        direct.run("BGSAVE");
+        direct.run("INFO persistence").text().contains("rdb_last_bgsave_status:err")
+    });
+}
+
+#[test]
+fn a_switchover_after_which_writes_fail_is_rolled_back() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let ((words, base), old_id) = (apply(&old, "--shards 2"), old.info("run_id"));
+    succeeds(&folder.path(), &words);
+    // As if the tool had been killed just before its probe.
+    let record = folder.path().join("adoption");
+    std::fs::write(&record, std::fs::read_to_string(&record).unwrap().replace("note served yes\n", "")).unwrap();
+    Connection::open(base).unwrap().expect("CONFIG SET maxmemory 1", "OK");
+    fails(&folder, &words, "It was rolled back");
+    has_all_items(&mut old.connect());
+    old.connect().expect("SET again 1", "OK");
+    assert_eq!(old.info("run_id"), old_id);
+}
+
+#[test]
+fn a_rollback_after_which_writes_fail_is_undone() {
+    let (old, folder) = (old_server(&Program::valkey(), "save 3600 1\n"), Folder::new());
+    let words = apply_any(&old, "");
+    succeeds(&folder.path(), &words);
+    let aside = words[3].parse::<u16>().unwrap() + 1;
+    break_saves(&old, &mut Connection::open(aside).unwrap());
+    fails(&folder, &["back"], "Rubellite has taken over again");
+    old.connect().expect("SET again 1", "OK");
+}
+
+#[test]
+fn with_tls_the_link_between_the_two_servers_uses_tls() {
+    let files = ["cert-file server.crt", "key-file server.key", "ca-cert-file authority.crt"].map(|line| {
+        let (directive, name) = line.split_once(' ').unwrap();
+        format!("tls-{directive} {:?}\n", e2e::tls::file(name))
+    });
+    let (port, base) = (ports::claim(), ports::claim_row(4));
+    let (old, folder) =
+        (old_server(&Program::valkey(), &format!("tls-port {port}\n{}", files.concat())), Folder::new());
+    let run = |line: &str| {
+        let words: Vec<String> = line.split(' ').map(str::to_owned).chain(e2e::tls::client_flags()).collect();
+        succeeds(&folder.path(), &words);
+    };
+    let apply = format!("127.0.0.1:{port} --apply --base-port {base}");
+    for end in ["back", "finish"] {
+        run(&apply);
+        let clients = old.run("CLIENT LIST TYPE replica").text();
+        assert!(clients.contains(&format!("laddr=127.0.0.1:{port} ")), "{clients}");
+        run(end);
+        old.connect().expect("CONFIG GET tls-replication", "1) \"tls-replication\"\n2) \"no\"");
+    }
 }
 
 #[test]

@@ -1,0 +1,32 @@
+//! With `--tls`, the replication link between an old server and its replacement uses TLS too.
+
+use client::Address;
+
+use crate::error::Result;
+use crate::record::Record;
+use crate::work::{Link, Work};
+
+/// The directive. In the record: its value before the adoption changed it.
+const DIRECTIVE: &str = "tls-replication";
+
+/// Makes the old primary replicate as `adopt` connects: with or without TLS.
+pub fn set(work: &mut Work, old: &mut Link) -> Result<()> {
+    let tls = if work.access.server.is_secure() { "yes" } else { "no" };
+    if let Some(before) = old.setting(DIRECTIVE)?.filter(|before| before != tls) {
+        work.record.set_note(DIRECTIVE, &before)?;
+        old.ask(&["CONFIG", "SET", DIRECTIVE, tls])?;
+    }
+    Ok(())
+}
+
+pub fn was_set(record: &Record) -> bool {
+    record.note(DIRECTIVE).is_some()
+}
+
+/// Gives the server that remains the original value.
+pub fn restore(work: &Work, server: &Address) -> Result<()> {
+    let Some(before) = work.record.note(DIRECTIVE) else { return Ok(()) };
+    let mut link = work.connect(server)?;
+    link.ask(&["CONFIG", "SET", DIRECTIVE, before])?;
+    link.try_ask(&["CONFIG", "REWRITE"]).map(drop)
+}

@@ -1,0 +1,206 @@
+//! Before a switchover, in either direction, the server that takes over gets the users and settings of the other.
+//!
+//! What differs is found by [`inspect::compare`], as for `doctor`. Some differences are intended, such as a default
+//! of Rubellite or the `appendonly` of a new node:
+//!
+//! | Direction | Copied |
+//! |---|---|
+//! | To Rubellite | The users, and the values that [`settings::translate`] takes over |
+//! | Back | Every difference that is new since the switchover |
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use client::{Address, Value};
+use cluster_admin::NodeId;
+use cluster_admin::capacity::{BRIM, Memory};
+use command::registry::{Mode, Registry};
+use config::Directive;
+use inspect::access::Access;
+use inspect::compare::{Difference, Drift, differences};
+use inspect::picture::Server;
+use inspect::probe::{Depth, Probe};
+use inspect::text::shown_bytes;
+
+use crate::deployment::{Kind, is_here};
+use crate::error::{Error, Result};
+use crate::recipe::Pair;
+use crate::settings;
+use crate::work::{Link, Work};
+
+/// Reads what [`differences`] compares.
+pub fn read(access: &Access, address: &Address) -> Result<Server> {
+    let server = Probe::new(access, address.clone()).read(Depth { settings: true, ..Depth::STATUS });
+    server.failure().map_or(Ok(server), |reason| Err(Error::Connect { address: address.clone(), reason }))
+}
+
+/// Whether a node of a new cluster keeps its own value: its cluster settings, its archive, its size, its AOF, and how
+/// it is protected.
+pub fn is_of_new_node(directive: &Directive) -> bool {
+    directive.flags.per_host
+        || matches!(directive.section(), "cluster" | "archive" | "tls")
+        || matches!(directive.name, "maxmemory" | "protected-mode" | "appendonly")
+}
+
+/// The commands that have their own name on only one of two servers. Only a restart can change that.
+pub fn renamed_differently(found: &[Difference]) -> Vec<String> {
+    let registry = Registry::new(Mode::Server);
+    let name = |difference: &Difference| match difference {
+        Difference::Command { name, .. } => registry.command(name.as_bytes()).map(|_| name.to_uppercase()),
+        _ => None,
+    };
+    found.iter().filter_map(name).collect()
+}
+
+/// Before the switchover of a pair, whose servers are at these addresses now.
+pub fn to_rubellite(work: &mut Work, pair: &Pair, old: &Address, ours: &Address) -> Result<()> {
+    copy(work, old, ours)?;
+    let intended = differences(&read(&work.access, ours)?, &read(&work.access, old)?);
+    work.record.set_note(&note(pair), &intended.iter().filter_map(fingerprint).collect::<Vec<_>>().join(" "))
+}
+
+/// Gives a Rubellite server the users and settings of another server.
+pub fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
+    let source = read(&work.access, from)?;
+    let mut found = differences(&source, &read(&work.access, to)?);
+    if let Some(name) = renamed_differently(&found).pop() {
+        return Err(Error::RenamedDifferently { address: to.clone(), name });
+    }
+    let mut source_link = work.connect(from)?;
+    let taken = settings::translate(&settings::ask(&mut source_link, is_here(&source))?);
+    let is_new_node = work.record.kind == Kind::Grow;
+    found.retain(|it| !matches!(it, Difference::Setting { directive, .. } if is_new_node && is_of_new_node(directive)));
+    apply(work, &found, &mut source_link, to, |_, directive| Ok(taken.value(directive).map(<[u8]>::to_vec))).map(drop)
+}
+
+/// Before the rollback of a pair. Without a record of the intended differences, only users are copied.
+pub fn to_old(work: &mut Work, pair: &Pair, ours: &Address, old: &Address) -> Result<()> {
+    let mut found = differences(&read(&work.access, ours)?, &read(&work.access, old)?);
+    let intended = work.record.note(&note(pair)).map(|note| note.split(' ').collect::<BTreeSet<_>>());
+    found.retain(|difference| match (&intended, difference) {
+        (_, Difference::Setting { directive, .. }) if directive.flags.per_host => false,
+        (None, _) => matches!(difference, Difference::User { .. }),
+        (Some(intended), _) => fingerprint(difference).is_none_or(|it| !intended.contains(it.as_str())),
+    });
+    let current = |link: &mut Link, directive: &Directive| Ok(link.setting(directive.name)?.map(String::into_bytes));
+    let mut source = work.connect(ours)?;
+    for change in apply(work, &found, &mut source, old, current)? {
+        work.screen.tell(&format!("copied {change} back to the old server"));
+    }
+    Ok(())
+}
+
+/// The same data can need more memory on another server, and a replica ignores its `maxmemory`. The next primary must
+/// not begin to evict keys or refuse writes, unless a primary of this pair has been full before, as that of a cache is.
+pub fn check_room(work: &mut Work, pair: &Pair, current: &Address, next: &Address) -> Result<()> {
+    let is_full = |info| Memory::of(&info).admit(&NodeId::new(""), 1, BRIM).is_err();
+    let was_full = format!("was-full-{}", pair.number);
+    if is_full(work.info(current)?) {
+        work.record.set_note(&was_full, "yes")
+    } else if work.record.note(&was_full).is_none() && is_full(work.info(next)?) {
+        Err(Error::NodeFull(next.clone()))
+    } else {
+        Ok(())
+    }
+}
+
+fn note(pair: &Pair) -> String {
+    format!("intended-differences-{}", pair.number)
+}
+
+/// Identifies a difference that may be intended. It contains no password.
+fn fingerprint(difference: &Difference) -> Option<String> {
+    let item = match difference {
+        Difference::Setting { directive, wanted, .. } => (directive.name, wanted),
+        Difference::User { name, drift: Drift::Permissions, rules } => (name.as_str(), rules),
+        _ => return None,
+    };
+    Some(format!("{:x}", BuildHasherDefault::<DefaultHasher>::default().hash_one(item)))
+}
+
+/// Repairs the users and settings among `found`, saves them, and returns their names. Libraries are replicated.
+fn apply(
+    work: &mut Work,
+    found: &[Difference],
+    source: &mut Link,
+    target: &Address,
+    value: impl Fn(&mut Link, &Directive) -> Result<Option<Vec<u8>>>,
+) -> Result<BTreeSet<String>> {
+    let (mut link, mut changed) = (work.connect(target)?, BTreeSet::new());
+    for difference in found {
+        match difference {
+            Difference::User { name, drift, .. } => {
+                copy_user(source, &mut link, name, matches!(drift, Drift::Missing | Drift::Permissions))?;
+                changed.insert(format!("the user {name}"));
+            }
+            Difference::Setting { directive, wanted, actual } if !directive.flags.immutable => {
+                // The limit was raised there to make room.
+                let limit = |text: &str| text.parse::<u64>().ok().filter(|bytes| *bytes > 0);
+                if directive.name == "maxmemory" && limit(wanted).zip(limit(actual)).is_some_and(|(a, b)| a < b) {
+                    continue;
+                }
+                let Some(value) = value(source, directive)? else { continue };
+                // An older server knows only the older of two names.
+                let mut reply = Ok(Value::Null);
+                for name in directive.names() {
+                    reply = link.ask(&[&b"CONFIG"[..], b"SET", name.as_bytes(), &value]);
+                    if reply.is_ok() {
+                        break;
+                    }
+                }
+                match reply {
+                    Ok(_) => _ = changed.insert(format!("the setting {}", directive.name)),
+                    Err(error) => work.screen.tell(&format!("{} is not carried over: {error}", directive.name)),
+                }
+            }
+            _ => {}
+        }
+    }
+    if found.iter().any(|it| matches!(it, Difference::User { .. })) && has_acl_file(&mut link)? {
+        link.ask(&["ACL", "SAVE"]).map(drop).unwrap_or_else(|error| {
+            work.screen.tell(&format!("{error}. A restart of this server would bring back its former users"));
+        });
+    }
+    if !changed.is_empty() {
+        // The plan has warned of a server without a file.
+        link.try_ask(&["CONFIG", "REWRITE"])?;
+    }
+    Ok(changed)
+}
+
+fn has_acl_file(link: &mut Link) -> Result<bool> {
+    Ok(link.setting("aclfile")?.is_some_and(|file| !file.is_empty()))
+}
+
+/// Copies a user's state and passwords, or with `is_whole` also its permissions. One that the source lacks is deleted.
+fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -> Result<()> {
+    let list = source.ask(&["ACL", "LIST"])?;
+    let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
+    let mut lines = lines.map(|line| line.split(|byte| *byte == b' ').skip(1).collect::<Vec<_>>());
+    let Some(words) = lines.find(|words| words.first().is_some_and(|it| String::from_utf8_lossy(it) == name)) else {
+        return target.ask(&["ACL", "DELUSER", name]).map(drop);
+    };
+    if name == "default"
+        && let Some(password) = source.setting("requirepass")?
+        && target.setting("requirepass")?.is_some_and(|own| own != password)
+    {
+        target.ask(&["CONFIG", "SET", "requirepass", &password])?;
+    }
+    let is_login = |rule: &[u8]| matches!(rule, b"on" | b"off" | b"nopass" | [b'#', ..]);
+    // `alldbs` is the default, and unknown to most servers.
+    let rules = words[1..].iter().copied().filter(|rule| *rule != b"alldbs" && (is_whole || is_login(rule)));
+    let mut rules: Vec<&[u8]> = rules.collect();
+    let head: [&[u8]; 4] = [b"ACL", b"SETUSER", words[0], if is_whole { b"reset" } else { b"resetpass" }];
+    loop {
+        let reply = target.try_ask(&[&head[..], &rules].concat())?;
+        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(()) };
+        // A command that the target does not have needs no rule.
+        let is_void = |rule: &&[u8]| {
+            matches!(rule, [b'+' | b'-', ..]) && refusal.contains(&format!("'{}': Unknown command", shown_bytes(rule)))
+        };
+        match rules.iter().position(is_void) {
+            Some(at) => _ = rules.remove(at),
+            None => return Err(Error::UserRefused { address: target.address.clone(), name: name.to_owned(), refusal }),
+        }
+    }
+}
