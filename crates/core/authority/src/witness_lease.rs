@@ -49,7 +49,7 @@ impl WitnessLease {
         let term = self.term.get_or_insert_with(|| Term {
             reign: roster.reign,
             // A group's very first roster has no predecessor.
-            admits_from: since + if roster.rank() == (1, 1) { 0 } else { u64::from(roster.timeout_ms) },
+            admits_from: since + if matches!(roster.rank(), (0 | 1, 1)) { 0 } else { u64::from(roster.timeout_ms) },
             timeout_ms,
             rank: roster.rank(),
             answers: BTreeMap::new(),

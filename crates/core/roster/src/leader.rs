@@ -251,7 +251,8 @@ impl Leader {
         self.leases.take_if(|it| at.now > it.last.map_or(0, |(_, acked)| acked).max(it.earlier) + terms.timeout());
         self.end = at.end;
         let had_expired = self.lease_until(terms) <= at.now;
-        let may_commit = self.is_established() && terms.roster.members.len() >= terms.min_copies;
+        let may_commit =
+            self.is_established() && terms.roster.members.len() >= terms.min_copies && !terms.roster.is_founding();
         let offsets = self.awaited(terms).map(|copy| self.offset_of(copy).unwrap_or(0));
         let least = offsets.skip(usize::from(is_weak(Rule::Commit))).min().unwrap_or(u64::MAX);
         if self.committed == u64::MAX && (least != u64::MAX || !may_commit) {

@@ -19,7 +19,7 @@
 //! | Rules 9, 10 and 13 to 18: rolled-back, cloned and wiped disks | `member/compare.rs` |
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
-//! | Rules 22 and 23: comparing with a majority, and rolled-back directories, in a group | `member/compare.rs`, `stamps.rs` |
+//! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `stamps.rs`, `member/recover.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
 

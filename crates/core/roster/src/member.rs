@@ -67,7 +67,7 @@ pub struct Settings {
     pub recovers: bool,
     /// As a replica it may be promoted without a command.
     pub is_electable: bool,
-    /// The server is a member of a `group`, where rules 22 and 23 apply.
+    /// The server is a member of a `group`, where rules 22 to 24 apply.
     pub is_group: bool,
 }
 

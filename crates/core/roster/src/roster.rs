@@ -31,6 +31,7 @@ pub struct Seat {
 pub struct Roster {
     pub group: GroupId,
     /// Raised by `DURABILITY FORCE`, and when the members replace lost witnesses. It outranks the version.
+    /// A group begins with 0 (rule 24).
     pub generation: u64,
     pub version: u64,
     pub reign: Reign,
@@ -49,6 +50,16 @@ impl Roster {
     /// Orders the rosters of one group.
     pub fn rank(&self) -> (u64, u64) {
         (self.generation, self.version)
+    }
+
+    /// Whether no version up to this one had enough copies to commit anything (rule 24).
+    pub(crate) fn is_founding(&self) -> bool {
+        self.generation == 0
+    }
+
+    /// The rank among the versions that are decided by the witnesses, one after the other. The founding ends in such a version.
+    pub(crate) fn position(&self) -> (u64, u64) {
+        (self.generation.max(1), self.version)
     }
 
     /// Whether it is a later roster of the same group, or `known` is none.

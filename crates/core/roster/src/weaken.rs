@@ -49,7 +49,7 @@ pub enum Rule {
     Majority,
     /// Rule 23: a rolled-back witness keeps its vote.
     Stamps,
-    /// A group is founded by a majority of its members instead of all.
+    /// Rule 24: a group is founded by a majority of its members instead of all.
     Found,
 }
 

@@ -1,7 +1,7 @@
-//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 and 23).
+//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 24).
 
 use roster::weaken::{self, Rule};
-use roster::{Reason, Record, Request, Standing, Witnesses};
+use roster::{Reason, Record, Request, Settings, Standing, Witnesses};
 
 use crate::maintenance::depends_on;
 use crate::model::{Image, Model, TIMEOUT, Verdict};
@@ -201,6 +201,31 @@ fn a_witness_that_has_forgotten_one_promise_takes_a_new_id() {
     // Other Sentinels keep the format of 0.5.0, and so does what a server of that release is shown.
     assert_eq!(answer(&mut Witnesses::new(1), "- stamp ").split(' ').count(), 5);
     assert_eq!(shown.parse::<Record>().unwrap().plain().to_string(), format!("{id} - 1.1 - -"));
+}
+
+#[test]
+fn a_founder_that_loses_its_copy_is_replaced_only_before_the_first_commit() -> Verdict {
+    for has_committed in [false, true] {
+        let mut model = Model::new_group(1, 3)?;
+        model.tick(0)?;
+        while model.deliver()? {}
+        assert_eq!((model.standing(0), copies(&model, 0)), (Standing::Leading, 1));
+        if has_committed {
+            let alone = Settings { min_copies: 1, ..model.servers[0].settings };
+            model.call(0, |member, at| member.configure(at, alone))?;
+        }
+        model.write(0)?;
+        while model.deliver()? {}
+        assert_eq!(model.acknowledged.len(), usize::from(has_committed));
+        model.wipe(0);
+        let leaders = |model: &Model| model.servers.iter().filter(|it| it.is_up && it.member.leads()).count();
+        model.run(10 * TIMEOUT)?;
+        assert_eq!(leaders(&model), 0);
+        model.restart(0)?;
+        model.run(10 * TIMEOUT)?;
+        assert_eq!(leaders(&model), usize::from(!has_committed));
+    }
+    Ok(())
 }
 
 /// What happens to the disk of one member.

@@ -132,14 +132,20 @@ impl Model {
 
     /// A group with its default of two copies.
     pub fn group(seed: u64, members: usize) -> Result<Model, String> {
+        let mut model = Model::new_group(seed, members)?;
+        model.run(3 * TIMEOUT)?;
+        Ok(model)
+    }
+
+    /// The same before its first roster.
+    pub fn new_group(seed: u64, members: usize) -> Result<Model, String> {
         let mut model = Model { is_group: true, exchanges_reports: true, ..Model::new(seed, members, members, 2) };
         for n in 0..members {
             model.witnesses[n] = Witnesses::new(model.draw()).with_stamps();
-            model.servers[n].settings.is_group = true;
-            let settings = model.servers[n].settings;
+            let settings = Settings { is_group: true, founding_witnesses: members, ..model.servers[n].settings };
+            model.servers[n].settings = settings;
             model.call(n, |member, at| member.configure(at, settings))?;
         }
-        model.run(3 * TIMEOUT)?;
         Ok(model)
     }
 

@@ -19,7 +19,7 @@ impl Member {
             let is_recovery = matches!(self.state, State::Candidate(it) if it.is_recovery);
             let mut added = next.members.difference(&roster.members);
             let mut dropped = roster.members.difference(&next.members);
-            debug_assert!(next.rank() == roster.next().rank(), "rule 1: a proposal is for the next version");
+            debug_assert!(next.position() == roster.next().position(), "rule 1: a proposal is for the next version");
             debug_assert!(self.leads() || is_recovery || added.next().is_none(), "rule 4: only a leader adds members");
             debug_assert!(
                 self.leads() || is_recovery || roster.members.contains(&next.primary),
@@ -61,7 +61,7 @@ impl Member {
             && terms.proposal.is_none()
             && let Some(members) = leader.wanted_members(at.now, terms)
         {
-            let next = Roster { members, ..terms.roster.next() };
+            let next = self.founded(Roster { members, ..terms.roster.next() });
             self.stored.marks.dropping = &terms.roster.members - &next.members;
             self.is_unsaved |= !self.stored.marks.dropping.is_empty();
             self.propose(at, next);
@@ -74,6 +74,12 @@ impl Member {
         if let Some(proposer) = &mut self.proposer {
             self.peers.ask_for_votes(at.now, proposer);
         }
+    }
+
+    /// A leader's proposal ends the founding once it has enough copies to commit (rule 24).
+    fn founded(&self, next: Roster) -> Roster {
+        let ends = next.is_founding() && next.members.len() >= self.settings.min_copies;
+        Roster { generation: if ends { 1 } else { next.generation }, ..next }
     }
 
     /// Takes a winner whose role has changed through the comparison to the lead.
@@ -145,6 +151,8 @@ impl Member {
         let mut first = self.first_roster(group, reign);
         if let Some(last) = &self.stored.roster {
             (first.group, first.generation, first.version) = (last.group, last.generation, last.version + 1);
+        } else if self.settings.is_group && self.settings.min_copies > 1 {
+            first.generation = 0;
         }
         first.witnesses = self.peers.choose(now, &first, now);
         (first.witnesses.len() >= self.settings.founding_witnesses).then_some(first)
@@ -155,7 +163,8 @@ impl Member {
         if let (State::Leading(leader), Some(roster), None) = (&self.state, self.roster(), &self.proposer)
             && self.has_witness_majority(at.now)
         {
-            let mut next = Roster { witnesses: self.peers.choose(at.now, roster, leader.since), ..roster.clone() };
+            let witnesses = self.peers.choose(at.now, roster, leader.since);
+            let mut next = self.founded(Roster { witnesses, ..roster.clone() });
             if leader.is_established() {
                 (next.timeout_ms, next.is_active) = (self.settings.timeout_ms, !self.wants_off);
             }

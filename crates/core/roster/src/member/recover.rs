@@ -8,7 +8,7 @@
 //! A recovery is an ordinary version of the roster, so at most one server wins it. Reports only choose who tries, and show that no
 //! member is left that could lead or hold a lease. Without witnesses, the roster's primary decides that version as it does all others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Candidacy, Member, Moment, State};
 use crate::greeting::Claim;
@@ -85,7 +85,7 @@ impl Member {
     }
 
     fn own_report(&self, at: Moment) -> Report {
-        let may_resume = self.settings.recovers && (self.is_primary || self.settings.is_electable);
+        let may_resume = self.recovers() && (self.is_primary || self.settings.is_electable);
         let former = self.stored.marks.former.filter(|copy| self.stored.marks.rejected != Some(*copy));
         Report { copy: self.stored.copy, former, may_resume, info: self.copy_info(at) }
     }
@@ -193,17 +193,28 @@ impl Member {
         }
     }
 
+    /// Whether the best copy may resume without an operator. Before the first commit, that loses nothing (rule 24).
+    fn recovers(&self) -> bool {
+        self.settings.recovers || self.roster().is_some_and(Roster::is_founding)
+    }
+
     /// Whether every member of the roster is running, and none can take over.
     fn may_recover(&self, at: Moment) -> bool {
         let is_idle = matches!(self.state, State::Idle) && self.proposer.is_none() && !self.is_member();
-        let Some(roster) = self.roster().filter(|_| self.settings.recovers && is_idle) else { return false };
+        let Some(roster) = self.roster().filter(|_| self.recovers() && is_idle) else { return false };
         let Some(own) = self.report(at) else { return false };
         let all = || self.reports(at.now).map(|(_, report)| report).chain([&own]);
         // A server that knows an older roster may be a member without knowing it.
         let answers_for = |report: &Report, copy: CopyId| {
             report.former == Some(copy) || report.copy == copy && report.info.roster == roster.rank()
         };
-        let are_back = roster.members.iter().all(|copy| all().any(|report| answers_for(report, *copy)));
+        let are_back = if roster.is_founding() {
+            // A founder that was wiped, or had yet to save its copy ID, cannot answer for it.
+            let others: BTreeSet<&str> = self.reports(at.now).map(|(address, _)| address).collect();
+            others.len() + 1 >= self.settings.founding_witnesses && all().all(|it| it.copy != roster.primary)
+        } else {
+            roster.members.iter().all(|copy| all().any(|report| answers_for(report, *copy)))
+        };
         let may_decide = match roster.witnesses.is_empty() {
             true => {
                 // After an interrupted recovery, the roster's primary may have restarted as a replica of this server.
@@ -258,8 +269,12 @@ impl Member {
 
     /// Proposes this copy as the only member.
     fn resume(&mut self, at: Moment, roster: &Roster) {
-        debug_assert!(self.settings.recovers && !self.is_member(), "rule 20: a member takes over without a recovery");
-        self.warn_of_loss(at);
+        debug_assert!(self.recovers() && !self.is_member(), "rule 20: a member takes over without a recovery");
+        if roster.is_founding() {
+            self.warn("the founder has lost its copy before the first commit. This copy is the best, so it goes on");
+        } else {
+            self.warn_of_loss(at);
+        }
         if self.is_unverified() {
             // The ranking replaces the comparison.
             self.discard_copy(at.now);

@@ -50,7 +50,7 @@ impl Member {
             members.filter(|it| *it != self.stored.copy && !leader.has_resigned(*it)).collect();
         if others.is_empty() || is_weak(Rule::Reseat) {
             let members = leader.complete_successors().chain([self.stored.copy]).collect();
-            let generation = terms.roster.generation + 1;
+            let generation = terms.roster.generation.max(1) + 1;
             let next = Roster { generation, members, witnesses, ..terms.roster.next() };
             self.warn("a majority of the witnesses is lost, and all members have agreed to replace them");
             self.learn(at, &next);

@@ -72,6 +72,9 @@ impl World<'_> {
             return Some("no majority of the witnesses is left");
         }
 
+        if roster.generation == 0 && self.leader().is_none() {
+            return (!group.absent.is_empty()).then_some("founding needs every member");
+        }
         let listed = |pid: Pid| self.copy_id(pid).filter(|copy| roster.members.contains(copy));
         let has_lost_copy = roster.members.iter().any(|copy| group.lost_copies.contains(copy))
             || group.absent.iter().any(|pid| listed(*pid).is_some());
