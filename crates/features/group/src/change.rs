@@ -27,3 +27,15 @@ pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoin
         _ => Ok(()),
     }
 }
+
+/// Checks that the witnesses can still decide without the members that `new` omits. A seat may also belong to a Sentinel
+/// that was wiped a moment ago. `seats` has the address of each one's member, or `None` if it does not answer.
+pub fn check_seats(new: &GroupList, seats: &[Option<Endpoint>]) -> Result<(), String> {
+    let kept = seats.iter().flatten().filter(|address| new.has(address)).count();
+    match kept > seats.len() / 2 {
+        true => Ok(()),
+        false => {
+            Err(format!("only {kept} of the {} witnesses would stay. Wait until all members have joined", seats.len()))
+        }
+    }
+}

@@ -185,6 +185,10 @@ fn a_change_keeps_the_primary_and_both_majorities() {
     assert!(check("a b c", Some("a d e"), "a b c").contains("Add fewer"));
     assert!(check("a b c d e", Some("a b f"), "a b c d e").contains("Remove fewer"));
     assert!(check("a b c", None, "a b").contains("c:1 is not in sync"));
+
+    let seats = |lost| Vec::from_iter(list("a b c").members.into_iter().map(Some).chain(vec![None; lost]));
+    assert_eq!(crate::check_seats(&list("b c d"), &seats(0)), Ok(()));
+    assert!(crate::check_seats(&list("b c d"), &seats(1)).is_err_and(|why| why.contains("2 of the 4 witnesses")));
 }
 
 #[test]

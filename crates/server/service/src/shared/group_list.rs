@@ -36,14 +36,32 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
         return new.map_or(Ok(()), |_| check_entry(server, control, &control.config));
     };
     check_name(&old, new.as_ref())?;
-    // Before the first roster, any list may replace a wrong one.
-    let has_roster = server.durability.with(|state, _| state.member.roster().is_some()) == Some(true);
-    let Some(address) = control.config.member_address().filter(|_| has_roster) else { return Ok(()) };
+    let Some(member) = server.features.get::<Group>() else { return Ok(()) };
+    let status = server
+        .durability
+        .with(|state, at| state.status(at))
+        .filter(|it| it.roster.as_ref().is_some_and(|it| it.is_active));
+    let is_standalone = member.with(|it| it.membership().is_some_and(|stored| stored.is_standalone));
+    let (address, status) = match (control.config.member_address(), status) {
+        (Some(address), Some(status)) => (address, status),
+        // It has the data, so any list may replace a wrong one.
+        (_, None) if is_standalone || new.is_none() => return Ok(()),
+        // It may have been wiped, and a member that the list omits may have the only copy.
+        _ => {
+            return Err(refused(
+                "this member has not joined it. To correct a wrong list, use CONFIG SETLOCAL on each member",
+            ));
+        }
+    };
     let is_in_sync = |id| server.durability.with(|state, _| state.member_copy(id)).flatten().is_some();
     let replicas = server.replication.replicas().into_iter().filter(|replica| is_in_sync(replica.id()));
     let replicas = replicas.map(|it| Endpoint { host: it.ip().into_bytes(), port: it.announced().port });
     let in_sync = Vec::from_iter([address.clone()].into_iter().chain(replicas));
-    group::check_change(&old, new.as_ref(), &in_sync).map_err(|why| refused(&why))
+    group::check_change(&old, new.as_ref(), &in_sync).map_err(|why| refused(&why))?;
+    let (members, seats) = (member.last().0.members, status.witnesses.iter());
+    let owner = |name: &str| members.iter().find(|(_, id)| id.as_ref().is_some_and(|id| name.starts_with(id.as_str())));
+    let seats = seats.map(|(seat, is_up)| owner(&seat.name).filter(|_| *is_up).map(|(address, _)| address.clone()));
+    new.map_or(Ok(()), |new| group::check_seats(&new, &Vec::from_iter(seats))).map_err(|why| refused(&why))
 }
 
 /// `CONFIG SETLOCAL` may only give a member other addresses.

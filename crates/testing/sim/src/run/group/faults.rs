@@ -68,7 +68,11 @@ impl World<'_> {
                 && stays
                 && copy.zip(self.newest_roster()).is_some_and(|(copy, it)| it.members.contains(&copy))
         };
-        if !self.group.listed.contains(&pid) || self.group.id.is_some() && !self.group.listed.iter().any(is_complete) {
+        let is_last = match self.group.id {
+            Some(_) => !self.group.listed.iter().any(is_complete),
+            None => self.group.first_holder == Some(pid),
+        };
+        if is_last || !self.group.listed.contains(&pid) {
             return false;
         }
         let (copy, witness) = (self.copy_id(pid), self.witness_id(pid));

@@ -70,6 +70,8 @@ pub(super) struct Group {
     cut_off: BTreeMap<usize, Vec<Pid>>,
     /// When the operator may next ask a primary to stop, because it is to be removed.
     next_stop: Micros,
+    /// The host that had data before the group was founded.
+    first_holder: Option<Pid>,
     /// The first roster group that could commit.
     id: Option<GroupId>,
     requests: Rc<RefCell<Requests>>,
@@ -92,13 +94,16 @@ impl World<'_> {
     pub(super) fn live_as_group(&mut self) -> Result<(), String> {
         self.group.used = self.servers - self.scenario.spares;
         self.group.listed = (0..self.group.used).map(|n| Pid(n as u16)).collect();
+        self.begin_appending(self.servers);
+        if self.scenario.calm_ms == 0 && self.u.random.chance(500) {
+            self.fill_one_server()?;
+        }
         let spread = *self.u.random.pick(&SPREADS);
         for pid in self.group.listed.clone() {
             self.deploy(pid, &self.group.listed.clone());
             let delay = self.u.random.below(spread);
             self.u.later(delay, Event::Start { pid });
         }
-        self.begin_appending(self.servers);
         self.begin_group_clients();
         if self.scenario.calm_ms > 0 {
             self.await_group()?;
@@ -118,6 +123,20 @@ impl World<'_> {
         self.check_restored_member()?;
         self.complete_history()?;
         self.last_checks()
+    }
+
+    /// One host runs a single server for a while, so that the group is founded with its data.
+    fn fill_one_server(&mut self) -> Result<(), String> {
+        let pid = *self.u.random.pick(&self.group.listed);
+        let text = format!("{ACCESS}{}appendonly yes\nappendfsync always\n", self.scenario.server);
+        self.processes[pid.index()].disk.place(CONFIG, text.into_bytes());
+        self.start_server(pid, None);
+        while self.acknowledged() < 3 && self.u.now < READY {
+            self.step(self.u.now + SLICE)?;
+        }
+        self.processes[pid.index()].stop(true, &mut self.u);
+        self.group.first_holder = Some(pid);
+        Ok(())
     }
 
     /// Gives a host its configuration file.

@@ -3,6 +3,8 @@
 //! Only a fault can excuse it: the newest roster must name a witness or a copy that was wiped or restored, or whose host is still lost.
 //! Once all hosts are back, the operator forces the best copy of a group that is excused, and that copy must have every write.
 
+use roster::Roster;
+
 use super::has_seat;
 use crate::run::{SLICE, World};
 use crate::world::{Micros, Pid};
@@ -42,30 +44,30 @@ impl World<'_> {
         Ok(())
     }
 
-    fn acknowledged(&self) -> usize {
+    pub(super) fn acknowledged(&self) -> usize {
         self.durable.as_ref().map_or(0, |watch| watch.record.borrow().history.acknowledged)
-    }
-
-    /// The hosts that run, and are on both the present list and the one that is being set.
-    fn staying(&self) -> impl Iterator<Item = Pid> {
-        let group = &self.group;
-        let stays = |pid: &Pid| !group.absent.contains(pid) && group.next.as_ref().is_none_or(|it| it.contains(pid));
-        group.listed.iter().copied().filter(stays)
     }
 
     /// Why the faults leave the group unable to serve.
     fn excuse(&self) -> Option<&'static str> {
-        let group = &self.group;
-        let Some(roster) = self.newest_roster() else {
-            return (!group.absent.is_empty()).then_some("founding needs every member");
+        let Some(newest) = self.newest_roster() else {
+            return (!self.group.absent.is_empty()).then_some("founding needs every member");
         };
+        // A lost host may be the only one to know that the newest is decided. The others need the witnesses of the one before.
+        let running = self.processes[..self.servers].iter().filter_map(|process| process.server());
+        let known = running.filter_map(|it| it.server.durability.with(|state, _| state.member.roster().cloned())?);
+        self.excuse_under(&newest).or_else(|| self.excuse_under(&known.max_by_key(Roster::rank)?))
+    }
+
+    fn excuse_under(&self, roster: &Roster) -> Option<&'static str> {
+        let group = &self.group;
         let present: Vec<Pid> = group.listed.iter().copied().filter(|pid| !group.absent.contains(pid)).collect();
         let present = || {
             present.iter().copied().chain(group.next.iter().flatten().copied().filter(|it| !group.listed.contains(it)))
         };
 
-        let seated = |pid: Pid| group.witnesses.get(&pid).filter(|id| has_seat(&roster, id));
-        let has_lost_seat = group.lost_witnesses.iter().any(|id| has_seat(&roster, id))
+        let seated = |pid: Pid| group.witnesses.get(&pid).filter(|id| has_seat(roster, id));
+        let has_lost_seat = group.lost_witnesses.iter().any(|id| has_seat(roster, id))
             || group.absent.iter().any(|pid| seated(*pid).is_some());
         let votes = present().filter_map(seated).filter(|id| !group.lost_witnesses.contains(*id)).count();
         if has_lost_seat && votes <= roster.witnesses.len() / 2 {
@@ -89,7 +91,7 @@ impl World<'_> {
     }
 
     fn force_best_copy(&mut self) -> Result<(), String> {
-        let mut servers: Vec<Pid> = self.staying().collect();
+        let mut servers: Vec<Pid> = self.group.listed.clone();
         // Of equal copies the last is chosen, and a primary needs no failover.
         servers.sort_by_key(|pid| self.leader() == Some(*pid));
         let pid = self.choose_for_recovery(&servers)?.ok_or("the copies cannot be ranked")?;
