@@ -20,7 +20,7 @@ use runtime::{ConnInfo, Reactor, Waker, clock, log, signals};
 use sentinel::driver::SentinelHost;
 use service::drive::control::ServerCron;
 
-use super::member_sentinel::{Descriptors, Supervisor};
+use super::descriptors::Descriptors;
 use super::pulse::Pulse;
 use super::tls::keys;
 use crate::links::{Cause, Driver, LinkLoop, Route};
@@ -28,7 +28,7 @@ use crate::links::{Cause, Driver, LinkLoop, Route};
 /// What a control thread does for its process.
 pub enum Duty {
     /// It takes the signals, and runs the Sentinel of a group's member.
-    Process(Supervisor),
+    Process { descriptors: Arc<Descriptors>, on_tick: Box<dyn FnMut() + Send> },
     /// It belongs to that Sentinel, which shares the process's descriptors.
     Embedded(Arc<Descriptors>),
 }
@@ -84,7 +84,7 @@ pub fn run(
 
 impl ControlThread<'_> {
     fn woken(&mut self) {
-        if matches!(self.duty, Duty::Process(_))
+        if matches!(self.duty, Duty::Process { .. })
             && let Some(signal) = signals::take()
         {
             let process = &self.cron.executor.control().config.process;
@@ -101,8 +101,8 @@ impl ControlThread<'_> {
         if self.cron.is_due() {
             self.cron.tick();
             self.reserve_descriptors();
-            if let Duty::Process(supervisor) = &mut self.duty {
-                supervisor.tend();
+            if let Duty::Process { on_tick, .. } = &mut self.duty {
+                on_tick();
             }
             if let Some(node) = &self.server.cluster {
                 let limit = self.cron.executor.control().config.cluster.node_timeout as i64;
@@ -120,8 +120,10 @@ impl ControlThread<'_> {
         let monitored = self.server.features.get::<SentinelHost>().map_or(0, SentinelHost::link_count);
         let (links, is_member) = (2 * (nodes + monitored), self.cron.executor.present().config.membership.is_some());
         self.server.clients.set_descriptors(match &self.duty {
-            Duty::Process(it) if is_member => self.acceptor.reserve_descriptors(links + it.descriptors.of_sentinel()),
-            Duty::Process(_) => self.acceptor.reserve_descriptors(links),
+            Duty::Process { descriptors, .. } if is_member => {
+                self.acceptor.reserve_descriptors(links + descriptors.of_sentinel())
+            }
+            Duty::Process { .. } => self.acceptor.reserve_descriptors(links),
             Duty::Embedded(it) => self.acceptor.reserve_descriptors(links).min(it.for_clients_of(self.server)),
         });
         stats::add(&self.cron.executor.counters.rejected_connections, self.acceptor.take_refused());

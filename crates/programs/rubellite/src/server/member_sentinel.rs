@@ -5,7 +5,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{Builder, JoinHandle, Scope};
 use std::time::{Duration, Instant};
 
@@ -13,15 +12,15 @@ use ::sentinel::driver::SentinelHost;
 use command::registry::{Mode, Registry};
 use config::{Config, Reason};
 use log_text::Complaint;
-use node::run::admission::group_port::spare_descriptors;
 use node::server::Server;
 use platform::Platform;
 use runtime::accept::Acceptor;
 use runtime::listen::Listener;
-use runtime::{Reactor, crash, errno, log, rlimit, trace};
+use runtime::{Reactor, crash, errno, log, trace};
 use service::drive::{disk, member_sentinel};
 
 use super::control::{self, Duty};
+use super::descriptors::Descriptors;
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
 use super::{group_port, sentinel, thread};
@@ -29,49 +28,24 @@ use super::{group_port, sentinel, thread};
 /// The least time between two starts.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// A Sentinel's loops, and its links to and from six other members.
-const OWN_DESCRIPTORS: usize = 64;
-/// It has room for so many clients even if its server has used up the descriptors.
-const LEAST_CLIENTS: usize = 16;
-
-/// Divides the limit of open files between a member and its Sentinel. Each must see that it is full before the process
-/// is, or it has no reserve for the other members.
-pub struct Descriptors {
-    member: &'static Server,
-    sentinel_clients: AtomicUsize,
+/// The duty of a server's control thread, which runs its Sentinel for as long as it is a member.
+pub fn supervise(member: &'static Server) -> Duty {
+    let descriptors = Arc::new(Descriptors::new(member));
+    let mut supervisor = Supervisor { member, descriptors: descriptors.clone(), last: None, failure: Arc::default() };
+    Duty::Process { descriptors, on_tick: Box::new(move || supervisor.tend()) }
 }
 
-impl Descriptors {
-    /// How many the member has to leave.
-    pub fn of_sentinel(&self) -> usize {
-        OWN_DESCRIPTORS + self.sentinel_clients.load(Ordering::Relaxed)
-    }
-
-    /// How many the Sentinel's clients may have: at most half of all, because they need no login. Records their number.
-    pub fn for_clients_of(&self, sentinel: &Server) -> usize {
-        let (clients, half) = (sentinel.clients.connected.len(), rlimit::open_files() / 2);
-        self.sentinel_clients.store(clients, Ordering::Relaxed);
-        let available = clients.saturating_add(spare_descriptors(self.member));
-        available.min(usize::try_from(half).unwrap_or(usize::MAX)).max(LEAST_CLIENTS)
-    }
-}
-
-/// Runs the Sentinel of a server for as long as it is a member. Dropping it waits for the Sentinel's end.
-pub struct Supervisor {
+/// Dropping it waits for the Sentinel's end.
+struct Supervisor {
     member: &'static Server,
-    pub descriptors: Arc<Descriptors>,
+    descriptors: Arc<Descriptors>,
     last: Option<(JoinHandle<()>, Instant)>,
     failure: Arc<Complaint>,
 }
 
 impl Supervisor {
-    pub fn new(member: &'static Server) -> Self {
-        let descriptors = Arc::new(Descriptors { member, sentinel_clients: AtomicUsize::new(0) });
-        Supervisor { member, descriptors, last: None, failure: Arc::default() }
-    }
-
     /// Starts the Sentinel if it is wanted and not running.
-    pub fn tend(&mut self) {
+    fn tend(&mut self) {
         let is_running = |(thread, since): &(JoinHandle<()>, Instant)| !thread.is_finished() || since.elapsed() < RETRY;
         if self.last.as_ref().is_some_and(is_running) || !service::group::wants_sentinel(self.member) {
             return;
@@ -80,7 +54,7 @@ impl Supervisor {
         let run = move || {
             prepare_thread();
             let ended = run(member, Duty::Embedded(descriptors.clone()));
-            descriptors.sentinel_clients.store(0, Ordering::Relaxed);
+            descriptors.release();
             if let Err(why) = ended {
                 member.complain(&failure, &format!("Group: cannot run the Sentinel: {why}"));
             }

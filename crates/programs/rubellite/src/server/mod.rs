@@ -15,6 +15,7 @@ mod archive;
 mod archive_restore;
 mod console;
 mod control;
+mod descriptors;
 pub mod disk;
 mod group_port;
 mod host;

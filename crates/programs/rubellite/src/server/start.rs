@@ -26,12 +26,10 @@ use service::drive::assemble::{self, Parts};
 use service::drive::{disk, flush, snapshot};
 use service::info::report;
 
-use super::control::Duty;
 use super::disk::SystemDisk;
 use super::host::{ProcessHost, STACK, SystemClock};
-use super::member_sentinel::{self, Supervisor as SentinelSupervisor};
 use super::settings::{self, Outside, Title};
-use super::{console, control, group_port, page, replica, sentinel, site, thread, traces};
+use super::{console, control, group_port, member_sentinel, page, replica, sentinel, site, thread, traces};
 
 /// Our version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -399,7 +397,7 @@ fn serve(
     let pid_file = pid_path(config).and_then(|path| write_pid_file(&path));
     log::write_in_background();
     std::thread::scope(|scope| -> io::Result<()> {
-        let (pool, duty) = (&pool, Duty::Process(SentinelSupervisor::new(server)));
+        let (pool, duty) = (&pool, member_sentinel::supervise(server));
         for index in 0..pool.threads() {
             let name = format!("io-{index}");
             std::thread::Builder::new().name(name).stack_size(STACK).spawn_scoped(scope, move || {

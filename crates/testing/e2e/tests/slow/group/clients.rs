@@ -60,7 +60,8 @@ struct Application {
 
 fn start(deployment: &Deployment, database: usize, (file, route, notices): (&str, Route, Notices)) -> Application {
     // Celery's environment has a current redis-py.
-    let interpreter = if file.ends_with(".py") { require::virtual_environment("celery") } else { require::tool("node") };
+    let interpreter =
+        if file.ends_with(".py") { require::virtual_environment("celery") } else { require::tool("node") };
     let machine = deployment.machine(if route == Route::Haproxy { "balanced" } else { "direct" });
     let line = format!("cd {HERE}/applications && exec {} {file}", interpreter.get_program().display());
     let (mut command, name) = (machine.command(&line), format!("{file}-{route:?}-{notices:?}"));
