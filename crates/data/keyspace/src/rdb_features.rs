@@ -2,7 +2,7 @@
 //!
 //! The version of a file stands at its beginning, so it must be known before the keys are walked. Each database therefore remembers
 //! what has ever come into it. Nothing is counted when a key goes: the answer may name too much, never too little.
-//! A blocking save, which reads every key anyway, makes it exact again.
+//! `SAVE` makes it exact again.
 
 use std::any::TypeId;
 use std::ops::{BitOr, BitOrAssign};

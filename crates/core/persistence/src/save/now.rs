@@ -15,7 +15,6 @@ const WRITE: usize = 256 * 1024;
 impl Persistence {
     /// Writes the snapshot file and returns when it is on disk. It fails if the RDB version cannot store every key.
     pub fn save_now(&self, data: &mut Dataset<'_>) -> Result<(), SaveError> {
-        data.shards.iter_mut().for_each(|shard| shard.recount_features());
         let file = self.platform.disk.create(disk::path(&data.config.snapshot.dbfilename), Making::default());
         let mut file = file.map_err(SaveError::Write)?;
         self.encode_now(data, &mut |bytes| file.write(bytes))?;

@@ -21,6 +21,8 @@ pub(super) const TABLE: &[ControlBinding] = &[
 /// SAVE is a BGSAVE whose client waits; the others go on. Beside a rewrite of the append-only file, or a copy that replicas
 /// are being sent, its turn comes after that.
 fn save(call: &mut Call<'_, '_>) -> Done {
+    // The file gets the oldest version that holds the current keys. `BGSAVE` must not pause clients to find that out.
+    call.executor.dataset().shards.iter_mut().for_each(|shard| shard.recount_features());
     let persistence = &call.executor.server.persistence;
     let beside = persistence.running().is_some_and(|kind| kind != Kind::Dump);
     if !beside {
