@@ -12,6 +12,8 @@ pub const TRACKING_NEEDS_RESP3: Error =
     Error::fixed("ERR Client-side caching through the proxy needs RESP3 (HELLO 3), without REDIRECT");
 pub const SCAN_CURSOR_TOO_LARGE: Error =
     Error::fixed("ERR SCAN through the proxy needs permission to run CLUSTERSCAN on these servers");
+pub const RENAMED_FOR_ALL_SHARDS: Error =
+    Error::fixed("ERR This renamed command would see one shard only. Give the proxy the servers' rename-command lines");
 pub const UNEXPECTED_REPLY: Error = Error::fixed("ERR The proxy received an unexpected reply from a server");
 pub const WAIT_LOST: Error = Error::fixed(
     "ERR The proxy cannot confirm this client's earlier writes, because their connection or their primary is gone",

@@ -41,9 +41,7 @@ pub fn dispatch(router: &mut Router, client: &mut Client, args: Args<'_>) -> Flo
         return reject(client, &errors::unsupported(&String::from_utf8_lossy(&name)));
     }
     if command.needs_all_shards && router.topology.is_cluster() {
-        let text =
-            b"ERR This renamed command would see one shard only. Give the proxy the servers' rename-command lines";
-        return reject(client, &Error::foreign(text));
+        return reject(client, &errors::RENAMED_FOR_ALL_SHARDS);
     }
     // The server checks that the other keys are in the same slot.
     let key = args.get(command.first_key).filter(|_| command.first_key > 0);
