@@ -45,6 +45,15 @@ pub fn file_under(heading: &str) -> String {
     blocks().into_iter().find(|block| block.heading == heading && block.language != "sh").expect(heading).text
 }
 
+/// How a host goes away. Afterwards its processes are dead and its link is down.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// SIGKILL comes first, so the kernel closes the connections.
+    Crash,
+    /// The link goes first, so no peer learns that a connection has ended.
+    Silent,
+}
+
 /// The fields are dropped in this order.
 pub struct Deployment {
     shell: Shell,
@@ -111,10 +120,14 @@ impl Deployment {
         &self.machines[index(name)]
     }
 
-    /// The host vanishes: no peer learns that its connections have ended.
-    pub fn lose(&mut self, name: &str) {
-        self.hosts.cut(index(name));
+    pub fn lose(&mut self, name: &str, loss: Loss) {
+        if loss == Loss::Silent {
+            self.hosts.cut(index(name));
+        }
         self.machines[index(name)].power_off();
+        if loss == Loss::Crash {
+            self.hosts.cut(index(name));
+        }
     }
 
     /// Boots a lost host, and waits until it is a member again.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use e2e::{Output, Program, Server};
 
-use super::deployment::{Deployment, file_under};
+use super::deployment::{Deployment, Loss, file_under};
 use crate::support::archive::instant;
 
 /// `app HOST COMMAND...` sends a command to a host's group port. `verified` also checks the host's name, as libraries do.
@@ -64,11 +64,11 @@ fn the_guide_runs_as_it_is_printed() {
     );
 
     // The lowest address is the first primary. A failover shows that the Sentinels have the new password too.
-    deployment.lose("db1");
+    deployment.lose("db1", Loss::Silent);
     deployment.run("eventually app db2 SET failover survived");
     deployment.bring_back("db1");
 
-    deployment.lose("db3");
+    deployment.lose("db3", Loss::Silent);
     deployment.run("eventually app db1 SET before-replacement yes");
     deployment.follow("Replace a host");
     deployment.run("everywhere before-replacement yes; eventually verified db4 16379");
