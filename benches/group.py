@@ -5,7 +5,8 @@
   benches/group.py PEERS OURS [--etcd target/tools/etcd/bin/etcd] [--only etcd,valkey,relay,pause]
 
 The group and etcd have their default settings, and fsync each write. Valkey has two replicas and `appendfsync always`, and
-its clients send `WAITAOF 1 2 0` with each write or pipeline. All data are in TMPDIR, so point that at the disk to measure.
+its clients send `WAITAOF 1 2 0` with each write. That can wait a second for the replicas' next report, so the other rows send
+`WAIT 2 0`, which promises no fsync. All data are in TMPDIR, so point that at the disk to measure.
 
 Values have 64 bytes, and clients write to the primary. Beside etcd, both sides get their load from this script, whose own
 cost lowers the faster side's rate more. The relay rows compare a replica's group port with the primary's. The pause is the
@@ -183,14 +184,14 @@ def write_rate(options: Options, writers: list[Writer | etcd.Writer]) -> list[fl
         return [count / (time.perf_counter() - began)]
 
 
-def load(options: Options, server: Server, arguments: str, share: float = 1) -> Callable[[], list[float]]:
-    """A side that runs the load generator for about `--seconds`. Only that share of its commands counts."""
-    count = 1000
+def load(options: Options, server: Server, arguments: str, batch: int, share: float = 1) -> Callable[[], list[float]]:
+    """A side that sends whole batches for about `--seconds`, and at least one. Only that share of its commands counts."""
+    count = batch
 
     def run() -> list[float]:
         nonlocal count
-        rate = count / load_seconds(options, server, count, f"-r {KEYS} {arguments}")
-        count = max(100, int(rate * options.seconds))
+        rate = count / load_seconds(options, server, count, f"-r {options.scaled(KEYS)} {arguments}")
+        count = batch * max(1, round(rate * options.seconds / batch))
         return [rate * share]
 
     return run
@@ -238,13 +239,19 @@ def beside_etcd(options: Options, deployments: list[Deployment]) -> Table:
 
 def beside_valkey(options: Options, group: Group) -> Table:
     table, primary = Table("Beside Valkey", WRITES), group.primary()
-    rows = {"Valkey, 1 client": (1, 1), "Valkey, 50 clients": (50, 1), "Valkey, 50 clients, pipelines of 16": (50, 16)}
+    rows = {
+        "WAITAOF, 50 clients": ("WAITAOF 1 2 0", 50, 1),
+        "WAIT, 1 client": ("WAIT 2 0", 1, 1),
+        "WAIT, 50 clients": ("WAIT 2 0", 50, 1),
+        "WAIT, 50 clients, pipelines of 16": ("WAIT 2 0", 50, 16),
+    }
     with contextlib.ExitStack() as stack:
         peers = [valkey_with_replicas(options, stack) for _ in range(2)]
-        for name, (clients, pipeline) in rows.items():
-            ours = load(options, primary, f"-p {primary.client_port} -c {clients} -P {pipeline} {SET}")
-            sequence = " ; ".join([SET] * pipeline + ["WAITAOF 1 2 0"])
-            theirs = [load(options, peer, f"-c {clients} -- {sequence}", pipeline / (pipeline + 1)) for peer in peers]
+        for name, (wait, clients, pipeline) in rows.items():
+            ours = load(options, primary, f"-p {primary.client_port} -c {clients} -P {pipeline} {SET}", clients * pipeline)
+            sequence = " ; ".join([SET] * pipeline + [wait])
+            batch, share = clients * (pipeline + 1), pipeline / (pipeline + 1)
+            theirs = [load(options, peer, f"-c {clients} -- {sequence}", batch, share) for peer in peers]
             table.add(name, take_turns(options.rounds, [ours, *theirs]))
     return table
 
@@ -252,10 +259,10 @@ def beside_valkey(options: Options, group: Group) -> Table:
 def relay(options: Options, group: Group) -> Table:
     table, primary = Table("Relayed and direct", RATE), group.primary()
     replica = next(member for member in group.members if member is not primary)
-    generate(options, primary, KEYS, f"-P 100 -r {KEYS} --sequential {SET}")
+    generate(options, primary, options.scaled(KEYS), f"-P 100 -r {options.scaled(KEYS)} --sequential {SET}")
     rows = {"relayed GET": GET, "relayed GET, pipelines of 16": f"-P 16 {GET}", "relayed SET": SET}
     for name, command in rows.items():
-        sides = [load(options, it, f"-p {it.client_port} -c 50 {command}") for it in (replica, primary, primary)]
+        sides = [load(options, it, f"-p {it.client_port} -c 50 {command}", 50 * 16) for it in (replica, primary, primary)]
         table.add(name, take_turns(options.rounds, sides))
     return table
 
