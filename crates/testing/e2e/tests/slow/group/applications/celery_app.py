@@ -1,5 +1,6 @@
 """Runs jobs with Celery, whose worker is another process."""
 
+import json
 import os
 import subprocess
 import sys
@@ -26,7 +27,9 @@ def record(number):
 
 def check(numbers, lost_hosts):
     """A job is gone once BRPOP has returned it, so a connection that breaks can take one job with it, on any server."""
-    missing = numbers - set(map(int, DONE.read_text().split()))
+    # Jobs that the worker had prefetched wait here for the visibility timeout, which is an hour.
+    prefetched = [json.loads(job)[0]["headers"]["argsrepr"].strip("(,)") for job in app.backend.client.hvals("unacked")]
+    missing = numbers - set(map(int, DONE.read_text().split() + prefetched))
     return missing if len(missing) > lost_hosts or max(numbers) in missing else set()
 
 
