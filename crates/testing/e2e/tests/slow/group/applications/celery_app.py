@@ -29,8 +29,9 @@ def check(numbers, lost_hosts):
     """A job is gone once BRPOP has returned it, so a connection that breaks can take one job with it, on any server."""
     # Jobs that the worker had prefetched wait here for the visibility timeout, which is an hour.
     prefetched = [json.loads(job)[0]["headers"]["argsrepr"].strip("(,)") for job in app.backend.client.hvals("unacked")]
-    missing = numbers - set(map(int, DONE.read_text().split() + prefetched))
-    return missing if len(missing) > lost_hosts or max(numbers) in missing else set()
+    not_run = numbers - set(map(int, DONE.read_text().split()))
+    is_working = max(numbers) not in not_run
+    return set() if is_working and len(not_run - set(map(int, prefetched))) <= lost_hosts else not_run
 
 
 if __name__ == "__main__":
