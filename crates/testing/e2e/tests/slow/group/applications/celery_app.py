@@ -1,5 +1,6 @@
 """Runs jobs with Celery, whose worker is another process."""
 
+import json
 import os
 import subprocess
 import sys
@@ -26,8 +27,11 @@ def record(number):
 
 def check(numbers, lost_hosts):
     """A job is gone once BRPOP has returned it, so a connection that breaks can take one job with it, on any server."""
-    missing = numbers - set(map(int, DONE.read_text().split()))
-    return missing if len(missing) > lost_hosts or max(numbers) in missing else set()
+    # Jobs that the worker had prefetched wait here for the visibility timeout, which is an hour.
+    prefetched = [json.loads(job)[0]["headers"]["argsrepr"].strip("(,)") for job in app.backend.client.hvals("unacked")]
+    not_run = numbers - set(map(int, DONE.read_text().split()))
+    is_working = max(numbers) not in not_run
+    return set() if is_working and len(not_run - set(map(int, prefetched))) <= lost_hosts else not_run
 
 
 if __name__ == "__main__":
