@@ -70,6 +70,8 @@ pub struct State {
     is_primary: bool,
     /// The proof that the configuration aims at.
     aim: Proof,
+    /// At the last tick, the AOF could give that proof.
+    aof_is_sound: bool,
     /// The configuration lets this server's data differ from its primary's.
     may_diverge: bool,
     /// They may differ already, until the next full sync or until this server leads.
@@ -205,6 +207,7 @@ impl Durability {
             file: FileState { place: place_of(config), ..FileState::default() },
             is_primary,
             aim: Proof::None,
+            aof_is_sound: true,
             may_diverge: false,
             has_diverged,
             final_snapshot: None,
@@ -375,6 +378,7 @@ impl Durability {
                 state.file.is_dirty = true;
                 self.disk_thread.request();
             }
+            state.aof_is_sound = aof_is_sound;
             if !aof_is_sound || state.has_diverged {
                 state.member.limit_proof(&Proof::None);
             } else if state.member.stored().proof != state.aim && state.member.roster().is_some() && aof_is_complete() {
@@ -404,6 +408,7 @@ impl Durability {
         }
         let level = if aof_works { self.level(&state.aim) } else { u64::MAX };
         let ack = state.member.acknowledge(at.now, at.end.min(level));
+        let ack = ack.filter(|_| state.member.is_member() || !state.awaits_proof());
         self.publish(state, at);
         if state.is_saving() {
             parking_lot::MutexGuard::unlocked(&mut guard, || self.save());
@@ -505,6 +510,15 @@ impl State {
         self.final_snapshot.is_some() || self.is_retiring
     }
 
+    /// Whether this member of a group is about to get its proof. Until then it neither joins a roster nor adds a copy, so that a
+    /// power failure finds every member with one (rule 24).
+    fn awaits_proof(&self) -> bool {
+        self.settings.is_group
+            && self.aof_is_sound
+            && self.aim != Proof::None
+            && self.member.stored().proof == Proof::None
+    }
+
     /// Whether a replica's data are exactly what its stream gives.
     fn is_fit(&self) -> bool {
         !self.may_diverge && !self.has_diverged
@@ -588,10 +602,11 @@ impl State {
     pub fn acknowledged(&mut self, at: Moment, client: u64, ack: Option<Ack>) {
         self.repeat_roster(at.now, client, ack);
         let Some(ack) = ack else { return };
+        let admits_newcomers = self.witness_lease.admits_newcomers(at.now) && !self.awaits_proof();
         let connection = self.replicas.entry(client).or_default();
         (connection.copy, connection.ack) = (Some(ack.copy), Some(ack));
         let is_member = || self.member.roster().is_some_and(|roster| roster.members.contains(&ack.copy));
-        if self.witness_lease.admits_newcomers(at.now) || is_member() {
+        if admits_newcomers || is_member() {
             self.member.acknowledged(at, ack, connection.claim.is_some());
         }
     }

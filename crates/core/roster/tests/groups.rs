@@ -228,6 +228,19 @@ fn a_founder_that_loses_its_copy_is_replaced_only_before_the_first_commit() -> V
     Ok(())
 }
 
+#[test]
+fn a_founder_that_loses_its_file_and_keeps_its_data_goes_on() -> Verdict {
+    for packets in 0..30 {
+        let mut model = Model::new_group(1, 3)?;
+        model.write(0)?;
+        model.tick(0)?;
+        (0..packets).try_for_each(|_| model.deliver().map(drop))?;
+        model.start_from(0, Image(model.image(0).0, None))?;
+        assert!(commits(&mut model, 0, 6 * TIMEOUT)? || commits(&mut model, 0, TIMEOUT)?, "after {packets} packets");
+    }
+    Ok(())
+}
+
 /// What happens to the disk of one member.
 #[derive(Clone, Copy, PartialEq)]
 enum Damage {

@@ -260,7 +260,9 @@ impl Model {
     fn exchange_reports(&mut self) {
         for n in 0..self.servers.len() {
             let server = &mut self.servers[n];
-            server.member.set_contents(Contents { has_keys: !server.stream.is_empty(), ..Contents::default() });
+            // Before its first reign, a group's copies are ranked by their replication ID.
+            let id = if self.is_group { "a" } else { "" }.to_owned();
+            server.member.set_contents(Contents { has_keys: !server.stream.is_empty(), id, ..Contents::default() });
             let report = server.member.report(Moment { now: self.now, end: server.stream.len() as u64 });
             let report = report.map(|it| (n.to_string(), it.to_string().parse().expect("a report can be parsed")));
             for other in 0..self.servers.len() {

@@ -246,6 +246,9 @@ impl Member {
         let Some((address, best)) = best.map(|(address, it)| (address.to_owned(), it.clone())) else {
             return self.explain("the copies cannot be ranked, so the group waits for DURABILITY FORCE");
         };
+        // The founder's own data are complete: its replicas can only have more of what was never acknowledged.
+        let is_founder = roster.is_founding() && self.is_primary && own.info.contents.has_keys;
+        let best = if is_founder { own.clone() } else { best };
         let found = format!("all members are back, and {address} has the best copy");
         if !best.may_resume {
             self.explain(&format!("{found}. Its settings keep it from resuming, so run DURABILITY FORCE there"));
