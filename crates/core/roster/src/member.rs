@@ -408,6 +408,18 @@ impl Member {
         self.settings.is_replicated |= self.roster().is_some();
     }
 
+    /// Switches the mode off, unless a roster is in force. The driver then changes the directive. Witnesses may have accepted
+    /// a first roster, which lists only this copy. So the copy keeps its ID, and can complete that in a later attempt.
+    pub fn withdraw(&mut self, now: u64) -> bool {
+        if self.roster().is_some() {
+            return false;
+        }
+        self.settings.is_replicated = false;
+        self.enter(now, State::Idle);
+        self.peers.restart_requests();
+        true
+    }
+
     /// Applies changed directives. Returns true if the server has left the mode without a last version.
     pub fn configure(&mut self, at: Moment, settings: Settings) -> bool {
         let before = std::mem::replace(&mut self.settings, settings);

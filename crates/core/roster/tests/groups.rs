@@ -241,6 +241,27 @@ fn a_founder_that_loses_its_file_and_keeps_its_data_goes_on() -> Verdict {
     Ok(())
 }
 
+#[test]
+fn a_founder_that_has_withdrawn_founds_the_group_later_with_the_same_copy() -> Verdict {
+    let mut withdrawals = 0;
+    for packets in 0..20 {
+        let mut model = Model::new_group(1, 3)?;
+        let (settings, copy) = (model.servers[0].settings, model.servers[0].member.stored().copy);
+        model.tick(0)?;
+        (0..packets).try_for_each(|_| model.deliver().map(drop))?;
+        if model.call(0, |member, at| member.withdraw(at.now))? {
+            withdrawals += 1;
+            while model.deliver()? {}
+            assert_eq!((model.standing(0), model.servers[0].member.committed()), (Standing::Off, u64::MAX));
+            model.call(0, |member, at| member.configure(at, settings))?;
+        }
+        assert!(commits(&mut model, 0, 6 * TIMEOUT)? || commits(&mut model, 0, TIMEOUT)?, "after {packets} packets");
+        assert_eq!(model.servers[0].member.stored().copy, copy);
+    }
+    assert!(withdrawals > 6, "{withdrawals}");
+    Ok(())
+}
+
 /// What happens to the disk of one member.
 #[derive(Clone, Copy, PartialEq)]
 enum Damage {

@@ -64,6 +64,8 @@ pub enum Step {
     Detach,
     /// Set `durability`.
     SetReplicated(bool),
+    /// Serve alone again, unless the first roster has been decided meanwhile.
+    Withdraw,
     /// Stop being a member.
     Leave,
 }
@@ -99,6 +101,8 @@ pub struct Member {
     newer: Option<(u64, GroupList)>,
     /// Invariant 3.
     has_served: bool,
+    /// It has switched `durability` on to found the group, and so may switch it off again. An operator's setting stays.
+    is_attempting: bool,
     /// The server that it replicates, and since when.
     role: (Option<Endpoint>, u64),
     state: (State, u64),
@@ -373,9 +377,10 @@ impl Member {
         }
     }
 
-    /// Switches `durability` on when that delays no write for long. Ends the membership once the last roster is closed.
-    fn settle_durability(&self, own: &Own, it: &mut Decision) {
+    /// Has `durability` on only while that delays no write for long. Ends the membership once the last roster is closed.
+    fn settle_durability(&mut self, own: &Own, it: &mut Decision) {
         let is_standalone = self.membership().is_some_and(|stored| stored.is_standalone);
+        self.is_attempting = is_standalone && if own.is_replicated { self.is_attempting } else { it.may_found };
         if own.report.is_dissolving {
             it.status.state = State::Dissolving;
             let is_recorded = own.is_replicated || own.is_switched_off;
@@ -387,6 +392,8 @@ impl Member {
             }
         } else if !own.is_replicated && (!is_standalone || it.may_found || own.report.roster.is_some()) {
             it.step = Some(Step::SetReplicated(true));
+        } else if self.is_attempting && !it.may_found && own.report.roster.is_none() {
+            it.step.get_or_insert(Step::Withdraw);
         }
     }
 

@@ -72,8 +72,12 @@ fn started(address: Option<&str>) -> Member {
 
 /// Polls until newer lists are known too. Each report answers at the host of its run ID, and other hosts are down.
 fn decide(member: &mut Member, own: &Own, others: &[Report]) -> Decision {
+    decide_from(0, member, own, others)
+}
+
+fn decide_from(start: u64, member: &mut Member, own: &Own, others: &[Report]) -> Decision {
     let mut decision = Decision::default();
-    for now in [0, 1_000, 2_000] {
+    for now in [start, start + 1_000, start + 2_000] {
         for address in member.due(now, &own.report.list) {
             let report = others.iter().chain([&own.report]).find(|it| it.run_id.as_bytes().starts_with(&address.host));
             member.answered(&address, report.map_or(Answer::Unreachable, |it| Answer::Report(Box::new(it.clone()))));
@@ -198,6 +202,27 @@ fn a_lone_server_serves_on_and_becomes_durable_with_its_copies() {
     assert_eq!((it.waits, it.step), (false, None));
     let it = decide(&mut Member::new(member.stored), &alone, &[attached("a", "c"), attached("b", "c")]);
     assert_eq!((it.waits, it.step), (false, Some(Step::SetReplicated(true))));
+}
+
+#[test]
+fn a_lone_server_serves_on_if_a_member_fails_before_the_first_roster() {
+    let lone = || Member::new(Some(Stored { is_standalone: true, ..Stored::new(list("a b c")) }));
+    let report = Report { holds: Holds::Clients, ..attached("c", "c") };
+    let others = [attached("a", "c"), attached("b", "c")];
+    let (mut member, mut now) = (lone(), 0);
+    for (is_replicated, up, expected) in [
+        (false, 2, Some(Step::SetReplicated(true))),
+        (true, 2, None),
+        (true, 1, Some(Step::Withdraw)),
+        (false, 1, None),
+        (false, 2, Some(Step::SetReplicated(true))),
+    ] {
+        now += 10_000;
+        let own = Own { is_replicated, ..own(&report) };
+        assert_eq!(decide_from(now, &mut member, &own, &others[..up]).step, expected, "at {now}");
+    }
+    // An operator has asked for durability.
+    assert_eq!(decide(&mut lone(), &own(&report), &others[..1]).step, None);
 }
 
 #[test]

@@ -58,6 +58,12 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
         Some(Step::SetReplicated(is_replicated)) => configure(executor, |config| {
             config.replication.durability = if is_replicated { Durability::Replicated } else { Durability::Async };
         }),
+        Some(Step::Withdraw) => {
+            if server.durability.with(|state, at| state.member.withdraw(at.now)) != Some(false) {
+                configure(executor, |config| config.replication.durability = Durability::Async);
+                notice("Group: a member has failed before the first roster, so this server goes on serving alone");
+            }
+        }
         Some(Step::Leave) => {
             group.with(|member| member.leave());
             group.clear();
