@@ -14,6 +14,11 @@ pub fn refused(why: &str) -> Error {
     formatted(format_args!("{REFUSED}{why}"))
 }
 
+/// A `CONFIG SET` whose list is in effect, on a server that would not restart as a member.
+pub fn not_entered(why: &str) -> Error {
+    formatted(format_args!("ERR The list is set, but this server has not become a lasting member: {why}"))
+}
+
 /// Whether [`refused`] has made this error, perhaps on another server.
 pub fn is_refusal(error: &Error) -> bool {
     error.text().starts_with(REFUSED.as_bytes())

@@ -62,8 +62,8 @@ impl Inner {
 }
 
 impl Group {
-    /// Returns when the file is up to date.
-    pub(super) fn save(&self, disk: &dyn Disk) -> Result<(), String> {
+    /// Returns when the file is up to date. It waits for the disk.
+    pub fn save(&self, disk: &dyn Disk) -> Result<(), String> {
         let mut written = self.written.lock();
         let stored = self.inner.lock().member.stored.clone();
         let Some(stored) = stored.filter(|stored| written.as_ref() != Some(stored)) else { return Ok(()) };
@@ -72,6 +72,7 @@ impl Group {
         // A failure may leave either version.
         *written = None;
         file.commit()?;
+        self.inner.lock().is_saved = !stored.is_dissolved;
         *written = Some(stored);
         Ok(())
     }
@@ -83,6 +84,7 @@ impl Group {
         if dissolved.is_some() {
             remove_stored(disk);
             *written = None;
+            self.inner.lock().is_saved = false;
         }
     }
 

@@ -70,6 +70,8 @@ struct Inner {
     /// The state whose write was requested last, and when a write has failed.
     requested: Option<Stored>,
     failed_at: Option<u64>,
+    /// The file shows a membership.
+    is_saved: bool,
     /// Since when the status has been what it is, and the one that was logged last.
     status_since: u64,
     logged: Status,
@@ -108,6 +110,7 @@ impl Group {
     pub fn new(stored: Option<Stored>, written: Option<Stored>) -> Group {
         let mut inner = Inner { has_news: true, requested: written.clone(), ..Inner::default() };
         inner.member = Member::new(stored);
+        inner.is_saved = written.as_ref().is_some_and(|written| !written.is_dissolved);
         Group { inner: Mutex::new(inner), written: Mutex::new(written) }
     }
 
@@ -130,6 +133,17 @@ impl Group {
     pub fn last(&self) -> (Decision, Option<Report>) {
         let inner = self.inner.lock();
         (inner.decision.clone(), inner.report.clone())
+    }
+
+    /// Why a server that was given a list would not restart as a member.
+    pub fn check_entered(&self) -> Result<(), String> {
+        let inner = self.inner.lock();
+        match (inner.member.membership(), inner.decision.status.reason) {
+            (Some(_), _) if inner.is_saved => Ok(()),
+            (Some(_), _) => Err(format!("{} has not been written; see the log", statefile::GROUP.name)),
+            (None, Some(Reason::BadConfig)) => Err("its settings rule out a membership; see the log".to_owned()),
+            (None, _) => Err("no address of the list has led to it; see INFO group".to_owned()),
+        }
     }
 
     /// Whether this member may make the first roster.

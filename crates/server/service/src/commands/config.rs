@@ -137,6 +137,7 @@ fn set(call: &mut Call<'_, '_>) -> Done {
             let deadline = Some(UnixMillis(server.engine.now().0 + ms));
             call.client.suspend(node::replication::wait::until(deadline, crate::takeover::poll_switch_off));
         }
+        None if enters_group => call.reply_after(crate::group::save_entry),
         None => call.client.out.ok(),
     }
     Ok(())

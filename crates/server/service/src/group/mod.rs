@@ -32,6 +32,12 @@ pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
     server.features.get::<Embedded>().map_or(Ok(()), |_| Err(resp::error::group::MANAGED_SENTINEL))
 }
 
+/// Writes the `group.state` of a new member. It waits for the disk.
+pub(crate) fn save_entry(server: &Server) -> Result<(), Error> {
+    let saved = server.features.get::<Group>().map_or(Ok(()), |group| group.save(&*server.disk));
+    saved.map_err(|why| resp::error::group::not_entered(&format!("cannot write {}: {why}", statefile::GROUP.name)))
+}
+
 /// `CONFIG REWRITE` has written this configuration. It waits for the disk.
 pub(crate) fn config_rewritten(server: &Server, config: &Config) {
     if let Some(group) = server.features.get::<Group>().filter(|_| config.membership.is_none()) {

@@ -32,11 +32,13 @@ use super::edit::Edit;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
 use super::value::{self, MAX_BYTES, Value, Version, digest};
-use super::{guards, local};
+use super::{group_list, guards, local};
 
 /// After so long a change is reported as failed.
 const DEADLINE_MS: u64 = 10_000;
 const MAX_PAUSE_MS: u64 = 100;
+/// How long a server gets to find itself in a new `group` list, and to save that.
+const ENTRY_MS: u64 = 5_000;
 
 /// Whether a command changes the deployment instead of this node.
 pub(crate) fn applies(call: &Call<'_, '_>) -> bool {
@@ -49,9 +51,10 @@ pub(crate) fn change(call: &mut Call<'_, '_>, edit: Edit) -> Done {
         return Err(error::IN_MULTI);
     }
     let (row, args) = (call.row, call.args);
+    let is_entering = group_list::is_entering(&call.executor.control());
     call.run_task(|task| {
         let command = Arc::new(Command { edit, row, args: args.to_owned_args() });
-        Change { task, command, progress: Mutex::default() }.run()
+        Change { task, command, progress: Mutex::default() }.run(is_entering)
     })
 }
 
@@ -66,6 +69,10 @@ impl Command {
     fn names(&self) -> impl Iterator<Item = &[u8]> {
         let args = self.args.as_args();
         (2..args.len()).step_by(2).map(move |at| args.at(at))
+    }
+
+    fn sets_group(&self) -> bool {
+        matches!(self.edit, Edit::Set) && self.names().any(|it| it.eq_ignore_ascii_case(group_list::NAME.as_bytes()))
     }
 
     /// Adds the way out to the error of a `CONFIG SET` that the deployment cannot take now.
@@ -126,7 +133,7 @@ fn is_transient(error: &Error) -> bool {
 }
 
 impl Change {
-    async fn run(self) -> Result<Reply, Error> {
+    async fn run(self, is_entering: bool) -> Result<Reply, Error> {
         let deadline = self.task().millis() + DEADLINE_MS;
         let mut attempts = pin!(self.attempts());
         let in_time = poll_fn(|context| match self.task().millis() < deadline {
@@ -134,6 +141,9 @@ impl Change {
             false => Poll::Ready(Err(self.progress.lock().last_error.take().unwrap_or(error::CONTENDED))),
         });
         let result = in_time.await;
+        if result.is_ok() && is_entering && self.command.sets_group() {
+            self.await_entry().await?;
+        }
         let (progress, mut reply) = (self.progress.lock().clone(), self.task().reply());
         match result {
             Ok(Some(count)) => reply.integer(count),
@@ -144,6 +154,19 @@ impl Change {
             Err(why) => return Err(why),
         }
         Ok(reply)
+    }
+
+    /// A server that shares its configuration becomes a member only when an address of the list has led to it.
+    async fn await_entry(&self) -> Result<(), Error> {
+        let deadline = self.task().millis() + ENTRY_MS;
+        loop {
+            let check = self.task.step(|executor, _| group_list::check_entered(executor.server, &executor.control()));
+            let entered = check.await;
+            if entered.is_ok() || self.task().millis() >= deadline {
+                return entered;
+            }
+            self.task().sleep(MAX_PAUSE_MS).await;
+        }
     }
 
     async fn attempts(&self) -> Result<Option<i64>, Error> {

@@ -5,12 +5,12 @@ use group::driver::{self, Group};
 use node::control::Control;
 use node::server::Server;
 use resp::Error;
-use resp::error::group::refused;
+use resp::error::group::{not_entered, refused};
 
 use super::state::SharedConfig;
 use super::value::Value;
 
-const NAME: &str = "group";
+pub(super) const NAME: &str = "group";
 
 /// Fails if a server that is no member cannot become one under the configuration `next`.
 pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> Result<(), Error> {
@@ -62,6 +62,18 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
     let owner = |name: &str| members.iter().find(|(_, id)| id.as_ref().is_some_and(|id| name.starts_with(id.as_str())));
     let seats = seats.map(|(seat, is_up)| owner(&seat.name).filter(|_| *is_up).map(|(address, _)| address.clone()));
     new.map_or(Ok(()), |new| group::check_seats(&new, &Vec::from_iter(seats))).map_err(|why| refused(&why))
+}
+
+/// Whether a list is meant to make this server a member. An ordinary replica of a group only passes a change on.
+pub(super) fn is_entering(control: &Control) -> bool {
+    let config = &control.config;
+    config.membership.is_none() && (config.group.list.is_none() || !control.is_replica())
+}
+
+/// Fails while such a server has a list, and would not restart as a member.
+pub(super) fn check_entered(server: &Server, control: &Control) -> Result<(), Error> {
+    let group = server.features.get::<Group>().filter(|_| control.config.group.list.is_some());
+    group.map_or(Ok(()), Group::check_entered).map_err(|why| not_entered(&why))
 }
 
 /// `CONFIG SETLOCAL` may only give a member other addresses.

@@ -243,6 +243,33 @@ fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
 }
 
 #[test]
+fn setting_a_list_fails_if_the_membership_cannot_be_saved() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    group.servers[0].boot();
+    fs::create_dir_all(group.servers[0].file("group.state").join("obstacle")).unwrap();
+    let line = format!("CONFIG SET group '{}'", group.list());
+    assert_refused(&mut group.servers[0].connect(), &line, "cannot write group.state");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn setting_a_list_fails_on_a_sharing_server_that_it_omits() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let [mut server, a, b, c] = [0, 1, 2, 3].map(|index| Builder::ours().plan_member(index));
+    server.add_arguments(&["--shared-config", "yes"]);
+    server.boot();
+    let line = format!("CONFIG SET group '{}'", members::list(&[&a, &b, &c]));
+    assert_refused(&mut server.connect(), &line, "no address of the list");
+    set_list(&server, &members::list(&[&a, &b, &server]));
+    assert!(server.file("group.state").exists());
+}
+
+#[test]
 fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
     if !is_rubellite("groups") {
         return;
