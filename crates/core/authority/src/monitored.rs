@@ -90,6 +90,8 @@ pub struct Monitored {
     claims: Option<(i64, i64)>,
     /// The guard has been seen raised, so its absence means that a command has lifted it.
     is_holding: bool,
+    /// The name of the primary in the last hello.
+    last_name: Vec<u8>,
 }
 
 impl Monitored {
@@ -105,6 +107,11 @@ impl Monitored {
             put(&format!("sentinel_watcher{index}"), format!("id={}{route}", String::from_utf8_lossy(id)));
         }
         put("master_repl_origin", self.origin.name().to_owned());
+    }
+
+    /// The name that a Sentinel has last used for this server's primary; empty before the first hello.
+    pub fn last_name(&self) -> &[u8] {
+        &self.last_name
     }
 
     /// Whether Sentinels are known to monitor this server.
@@ -165,6 +172,7 @@ impl Monitored {
 
     /// A Sentinel has published a hello over this route.
     pub fn sentinel_seen(&mut self, now: i64, hello: &Hello<'_>, route: Option<(IpAddr, SocketAddr)>) {
+        hello.group.clone_into(&mut self.last_name);
         let last = self.memory.last_heard().unwrap_or(now);
         self.trust.note_hello(now - last);
         self.memory.note_watcher(hello.runid, Watcher { heard: now, route });

@@ -1,6 +1,7 @@
 //! Which changes of the list a leader accepts.
 
 use config::{Endpoint, GroupList};
+use roster::GroupId;
 
 /// Checks the step from the list `old` to `new`, where `None` dissolves the group. `in_sync` are the addresses of the
 /// in-sync copies, with the primary's first. The error says what to do.
@@ -37,5 +38,17 @@ pub fn check_seats(new: &GroupList, seats: &[Option<Endpoint>]) -> Result<(), St
         false => {
             Err(format!("only {kept} of the {} witnesses would stay. Wait until all members have joined", seats.len()))
         }
+    }
+}
+
+/// Checks that a list has the name under which the witnesses know the deployment that it takes over. The name of each of
+/// their `seats` ends with the start of its hash. `heard` is the name in the last hello of a Sentinel.
+pub fn check_sentinel_name(new: &GroupList, seats: &[String], heard: &[u8]) -> Result<(), String> {
+    let hashes = Vec::from_iter(seats.iter().filter_map(|seat| Some(seat.rsplit_once('-')?.1)));
+    let is_used = |name: &[u8]| hashes.iter().any(|hash| GroupId::named(name).to_string().starts_with(*hash));
+    match () {
+        () if hashes.is_empty() || is_used(new.name.as_bytes()) => Ok(()),
+        () if is_used(heard) => Err(format!("it needs the name that the Sentinels use, {}", heard.escape_ascii())),
+        () => Err("it needs the name that the Sentinels use; see SENTINEL MASTERS".to_owned()),
     }
 }

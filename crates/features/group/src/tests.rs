@@ -251,6 +251,17 @@ fn a_change_keeps_the_primary_and_both_majorities() {
 }
 
 #[test]
+fn a_list_keeps_the_name_that_the_witnesses_use() {
+    let check = |used: &[&str], heard: &str| {
+        let seat = |name: &&str| format!("{}-{}", "a".repeat(40), &GroupId::named(name.as_bytes()).to_string()[..8]);
+        check_sentinel_name(&list("a b c"), &Vec::from_iter(used.iter().map(seat)), heard.as_bytes())
+    };
+    assert_eq!((check(&[], "other"), check(&["other", "shop"], "other")), (Ok(()), Ok(())));
+    assert!(check(&["other"], "other").is_err_and(|why| why.ends_with("use, other")));
+    assert!(check(&["other"], "").is_err_and(|why| why.ends_with("SENTINEL MASTERS")));
+}
+
+#[test]
 fn reports_and_files_are_read_as_written() {
     for report in [blank("a"), serving("b", "a", 3)] {
         assert_eq!(Report::parse(&format!("{report},future=1")), Some(report));

@@ -23,7 +23,16 @@ pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> 
             "this server ignores a shared.state. Restart it with shared-config yes, or without that file",
         ));
     }
+    next.group.list.as_ref().map_or(Ok(()), |list| check_sentinel_name(server, list))?;
     server.host.check_group_ports(next).map_err(|why| refused(why.as_str()))
+}
+
+/// The Sentinels of the members would neither meet those that are left, nor answer their clients.
+fn check_sentinel_name(server: &Server, list: &GroupList) -> Result<(), Error> {
+    let roster = server.durability.with(|state, _| state.member.roster().cloned()).flatten();
+    let seats = Vec::from_iter(roster.into_iter().flat_map(|it| it.witnesses).map(|seat| seat.name));
+    let heard = server.watched.with(|it| it.last_name().to_vec());
+    group::check_sentinel_name(list, &seats, &heard).map_err(|why| refused(&why))
 }
 
 /// Fails if the primary must not replace its `own` value by an `offered` one with another list.
@@ -33,7 +42,10 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
     };
     let new = GroupList::parse(&String::from_utf8_lossy(text));
     let Some(old) = list_of_member(server) else {
-        return new.map_or(Ok(()), |_| check_entry(server, control, &control.config));
+        let Some(new) = new else { return Ok(()) };
+        let mut next = Config::clone(&control.config);
+        next.group.list = Some(new);
+        return check_entry(server, control, &next);
     };
     check_name(&old, new.as_ref())?;
     let Some(member) = server.features.get::<Group>() else { return Ok(()) };

@@ -184,6 +184,9 @@ fn a_sentinel_deployment_becomes_a_group_host_by_host() {
         write(primary, "key");
         if !primary.info("durability_state").is_empty() && primary.info("durability_state") != "off" {
             primary.wait_for_info("durability_witnesses_up", "3");
+            primary.wait_for_info("durability_witnesses", "3");
+            let renamed = format!("CONFIG SET group 'other-{}'", group.list());
+            assert_refused(&mut primary.connect(), &renamed, "the name that the Sentinels use");
         }
         for (sentinel, member) in sentinels.into_iter().zip(&group.servers) {
             drop(sentinel);
