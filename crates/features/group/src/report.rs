@@ -21,7 +21,7 @@ pub enum Holds {
     Settings,
     /// No data yet, but clients that may write some at any time.
     Clients,
-    /// Keys or functions.
+    /// Keys, functions or search indexes.
     Data,
 }
 

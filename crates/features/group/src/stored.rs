@@ -24,6 +24,8 @@ pub struct Stored {
     pub password: Option<Vec<u8>>,
     /// It has served on its own, and does so until the first roster.
     pub is_standalone: bool,
+    /// The membership has turned the AOF on, and that has no base yet. An AOF in the directory is from earlier.
+    pub is_aof_pending: bool,
     /// `shared.state` has been written.
     pub has_shared_state: bool,
     /// The group was dissolved. The file keeps the role and the defaults until the configuration has them.
@@ -43,6 +45,7 @@ impl Stored {
             is_commanded: false,
             password: None,
             is_standalone: false,
+            is_aof_pending: false,
             has_shared_state: false,
             is_dissolved: false,
             sentinel: Vec::new(),
@@ -65,6 +68,7 @@ impl Stored {
             ("commanded", flag(self.is_commanded)),
             ("password", self.password.as_ref().map(quoted)),
             ("standalone", flag(self.is_standalone)),
+            ("aof-pending", flag(self.is_aof_pending)),
             ("shared", flag(self.has_shared_state)),
             ("dissolved", flag(self.is_dissolved)),
         ];
@@ -89,6 +93,7 @@ impl Stored {
             is_commanded: is_set("commanded"),
             password: optional(item("password"), |text| inline::split_owned(text.as_bytes()).ok()?.pop())?,
             is_standalone: is_set("standalone"),
+            is_aof_pending: is_set("aof-pending"),
             has_shared_state: is_set("shared"),
             is_dissolved: is_set("dissolved"),
             sentinel: lines().filter(|line| line.starts_with("sentinel ")).map(str::to_owned).collect(),

@@ -269,6 +269,7 @@ fn reports_and_files_are_read_as_written() {
     let stored = Stored {
         upstream: Endpoint::parse("[::1]:6379"),
         password: Some(b"a \"b\"\n\xff".to_vec()),
+        is_aof_pending: true,
         sentinel: vec!["sentinel current-epoch 1".to_owned()],
         ..Stored::new(list("a b c"))
     };

@@ -53,8 +53,11 @@ impl Opening {
         if has_list || written.is_some() {
             Arc::make_mut(config).apply_group_defaults(&[]);
         }
-        let begins_aof = has_list && written.is_none() && !config.sources.names("appendonly");
-        if begins_aof && !driver::was_member(&*platform.disk) && peek::hides_later_snapshot(&*platform.disk, config) {
+        let begins_aof = match &written {
+            Some(stored) => stored.is_aof_pending,
+            None => has_list && !driver::was_member(&*platform.disk),
+        };
+        if begins_aof && !config.sources.names("appendonly") && peek::hides_later_snapshot(&*platform.disk, config) {
             return refuse(
                 "the directory has an AOF and a later snapshot. A member has appendonly yes by default, and would \
                  ignore the snapshot. If the AOF is current, add appendonly yes. Otherwise move the AOF away",

@@ -13,9 +13,11 @@ use crate::shared::SharedConfig;
 pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Option<Own> {
     let config = &control.config;
     let shared = SharedConfig::of(server);
+    let has_aof = server.persistence.aof.is_on() && !server.persistence.aof.is_incomplete();
     let (last_list, is_standalone, lineage) = group.with(|member| {
         if let Some(stored) = &mut member.stored {
             stored.has_shared_state = shared.is_some_and(SharedConfig::has_file);
+            stored.is_aof_pending &= !has_aof;
         }
         match member.membership() {
             Some(stored) => (Some(stored.list.clone()), stored.is_standalone, stored.lineage),
@@ -43,7 +45,9 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         .iter()
         .flat_map(|status| &status.witnesses)
         .any(|(seat, is_up)| *is_up && sentinel.as_ref().is_some_and(|sentinel| seat.name.starts_with(&sentinel.id)));
-    let has_data = server.engine.counts().values().any(|count| count.keys > 0) || !server.functions.codes().is_empty();
+    let has_data = server.engine.counts().values().any(|count| count.keys > 0)
+        || !server.functions.codes().is_empty()
+        || server.features.catalog.as_ref().is_some_and(|catalog| !catalog.save().records.is_empty());
     let version = shared.map_or(0, |shared| shared.value().version.number);
     let history = server.journal.history();
     let report = Report {

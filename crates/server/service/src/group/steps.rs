@@ -107,7 +107,8 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     own.apply_group_defaults(&[]);
     own.group.list = Some(list.clone()).filter(|_| is_commanded).or(own.group.list.take());
     drop(files);
-    let (upstream, stored) = (upstream(&control), Stored::new(list.clone()));
+    let stored = Stored { is_aof_pending: !control.config.aof.appendonly, ..Stored::new(list.clone()) };
+    let upstream = upstream(&control);
     group.with(|member| member.enter(Stored { upstream, lineage, is_commanded, password, is_standalone, ..stored }));
     SharedConfig::turn_on(server);
     configure(executor, |config| {

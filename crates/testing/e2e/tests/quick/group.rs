@@ -293,6 +293,39 @@ fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
 }
 
 #[test]
+fn a_server_that_crashes_as_it_grows_does_not_prefer_an_old_aof_to_its_snapshot() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    let list = group.list();
+    let server = &mut group.servers[0];
+    server.boot();
+    let aof = fs::File::create(server.file("appendonly.aof")).unwrap();
+    aof.set_modified(SystemTime::now() - Duration::from_secs(3600)).unwrap();
+    write(server, "saved");
+    server.connect().expect("SAVE", "OK");
+    server.connect().expect("CONFIG SET rdb-key-save-delay 100000000", "OK");
+    set_list(server, &list);
+    server.kill();
+    server.spawn();
+    assert_eq!(server.wait_for_end().code(), Some(1));
+    assert!(server.log().contains("a later snapshot"), "{}", server.log());
+}
+
+#[test]
+fn a_server_with_only_an_index_has_data() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    group.servers[0].boot();
+    group.servers[0].connect().expect("FT.CREATE index SCHEMA name TAG", "OK");
+    set_list(&group.servers[0], &group.list());
+    wait::until("its report", || group.servers[0].info("group_report").contains("holds=data"));
+}
+
+#[test]
 fn a_directory_that_was_used_alone_forgets_its_former_group() {
     if !is_rubellite("groups") {
         return;
