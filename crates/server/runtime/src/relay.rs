@@ -13,6 +13,7 @@
 //! 2. In one turn a connection moves at most one chunk per direction, so a large transfer delays no other.
 //! 3. A client is not read before its connection to the server is established. Until then it can be given back.
 //! 4. The end of a client's input is passed on, and its replies still arrive. The end of the server's closes both.
+//! 5. Once the server has closed, a client that takes no byte for [`LINGER`] is closed without the rest.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::{IpAddr, Shutdown, SocketAddr};
@@ -27,6 +28,7 @@ use crate::{accept, dial};
 
 const CHUNK: usize = 64 * 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const LINGER: Duration = Duration::from_secs(10);
 const WAKER: Token = Token(usize::MAX);
 const BOTH: Interest = Interest::READABLE.add(Interest::WRITABLE);
 
@@ -117,10 +119,16 @@ struct Pipe {
     info: ConnInfo,
     /// The deadline, until the connection is established.
     connects_until: Option<Instant>,
+    /// Invariant 5.
+    lingers_until: Option<Instant>,
     is_due: bool,
 }
 
 impl Pipe {
+    fn deadline(&self) -> Option<Instant> {
+        self.connects_until.or(self.lingers_until)
+    }
+
     fn into_client(self) -> Incoming {
         Incoming { stream: self.client.stream, info: self.info }
     }
@@ -166,9 +174,9 @@ impl Relay {
             self.pipes.push(None);
         }
         let connects_until = Some(Instant::now() + CONNECT_TIMEOUT);
-        self.check_at = self.check_at.or(connects_until);
+        self.check_at = self.check_at.into_iter().chain(connects_until).min();
         let (info, client, server) = (client.info, End::new(client.stream), End::new(server));
-        self.pipes[index] = Some(Pipe { client, server, info, connects_until, is_due: false });
+        self.pipes[index] = Some(Pipe { client, server, info, connects_until, lingers_until: None, is_due: false });
         None
     }
 
@@ -235,11 +243,16 @@ impl Relay {
                 let _ = SockRef::from(&server.stream).shutdown(Shutdown::Write);
             }
         }
+        let unsent = server.unsent.len();
         server.forward(&mut client.stream, &mut self.buffer);
         if server.has_ended {
             report.server_has_closed |= server.is_closing && !client.is_closing;
             self.remove(index);
             return false;
+        }
+        if server.is_closing && (pipe.lingers_until.is_none() || server.unsent.len() != unsent) {
+            pipe.lingers_until = Some(Instant::now() + LINGER);
+            self.check_at = self.check_at.into_iter().chain(pipe.lingers_until).min();
         }
         pipe.is_due = client.can_read() || server.can_read();
         pipe.is_due
@@ -248,11 +261,12 @@ impl Relay {
     fn expire(&mut self, report: &mut Report) {
         let now = Instant::now();
         for index in 0..self.pipes.len() {
-            if self.pipes[index].as_ref().and_then(|pipe| pipe.connects_until).is_some_and(|until| until <= now) {
-                report.unconnected.extend(self.remove(index).map(Pipe::into_client));
+            if self.pipes[index].as_ref().and_then(Pipe::deadline).is_some_and(|until| until <= now) {
+                let unconnected = self.remove(index).filter(|pipe| pipe.connects_until.is_some());
+                report.unconnected.extend(unconnected.map(Pipe::into_client));
             }
         }
-        self.check_at = self.pipes.iter().flatten().filter_map(|pipe| pipe.connects_until).min();
+        self.check_at = self.pipes.iter().flatten().filter_map(Pipe::deadline).min();
     }
 
     fn remove(&mut self, index: usize) -> Option<Pipe> {
@@ -338,6 +352,28 @@ mod tests {
         let received = read_to_end(&mut relay, &mut slow).0;
         assert_eq!(received.len(), sent);
         assert!(received.chunks(block.len()).all(|chunk| block.starts_with(chunk)));
+    }
+
+    #[test]
+    fn a_client_that_never_reads_is_closed_after_its_server() {
+        let mut relay = Relay::new().unwrap().0;
+        let (_client, mut server) = connect(&mut relay);
+        while server.write(&[0; 4096]).is_ok() || relay.pipes[0].as_ref().unwrap().server.unsent.is_empty() {
+            relay.turn(Some(Duration::ZERO)).unwrap();
+        }
+        // An orderly close would wait behind the data.
+        SockRef::from(&server).set_linger(Some(Duration::ZERO)).unwrap();
+        drop(server);
+        while let Some(pipe) = &mut relay.pipes[0] {
+            assert_eq!(pipe.lingers_until.is_some(), pipe.server.is_closing);
+            if let Some(until) = &mut pipe.lingers_until {
+                assert!(relay.check_at.is_some_and(|at| at <= *until));
+                *until = Instant::now();
+                relay.check_at = Some(*until);
+            }
+            assert!(relay.turn(TURN).unwrap().unconnected.is_empty());
+        }
+        assert_eq!(relay.clients(), 0);
     }
 
     #[test]
