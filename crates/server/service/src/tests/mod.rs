@@ -33,6 +33,7 @@ mod pipeline;
 mod primary;
 mod release;
 mod reserve;
+mod restarted_aof;
 mod role;
 mod route;
 mod saving;
