@@ -408,8 +408,8 @@ impl Member {
         self.settings.is_replicated |= self.roster().is_some();
     }
 
-    /// Switches the mode off, unless a roster is in force. The driver then changes the directive. Witnesses may have accepted
-    /// a first roster, which lists only this copy. So the copy keeps its ID, and can complete that in a later attempt.
+    /// Switches the mode off, unless a roster is in force. The driver then changes the directive. Witnesses may have
+    /// accepted a first roster, which lists only this copy. It keeps its ID, so a later attempt can complete that.
     pub fn withdraw(&mut self, now: u64) -> bool {
         if self.roster().is_some() {
             return false;

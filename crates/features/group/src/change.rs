@@ -41,8 +41,8 @@ pub fn check_seats(new: &GroupList, seats: &[Option<Endpoint>]) -> Result<(), St
     }
 }
 
-/// Checks that a list has the name under which the witnesses know the deployment that it takes over. The name of each of
-/// their `seats` ends with the start of its hash. `heard` is the name in the last hello of a Sentinel.
+/// Checks that a list has the name under which the witnesses know the deployment that it takes over. The name of each
+/// of their `seats` ends with the start of its hash. `heard` is the name in the last hello of a Sentinel.
 pub fn check_sentinel_name(new: &GroupList, seats: &[String], heard: &[u8]) -> Result<(), String> {
     let hashes = Vec::from_iter(seats.iter().filter_map(|seat| Some(seat.rsplit_once('-')?.1)));
     let is_used = |name: &[u8]| hashes.iter().any(|hash| GroupId::named(name).to_string().starts_with(*hash));

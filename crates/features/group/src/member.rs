@@ -377,7 +377,7 @@ impl Member {
         }
     }
 
-    /// Has `durability` on only while that delays no write for long. Ends the membership once the last roster is closed.
+    /// Has `durability` on only while that delays no write for long. Leaves once the last roster is closed.
     fn settle_durability(&mut self, own: &Own, it: &mut Decision) {
         let is_standalone = self.membership().is_some_and(|stored| stored.is_standalone);
         self.is_attempting = is_standalone && if own.is_replicated { self.is_attempting } else { it.may_found };
