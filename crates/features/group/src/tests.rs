@@ -72,8 +72,12 @@ fn started(address: Option<&str>) -> Member {
 
 /// Polls until newer lists are known too. Each report answers at the host of its run ID, and other hosts are down.
 fn decide(member: &mut Member, own: &Own, others: &[Report]) -> Decision {
+    decide_from(0, member, own, others)
+}
+
+fn decide_from(start: u64, member: &mut Member, own: &Own, others: &[Report]) -> Decision {
     let mut decision = Decision::default();
-    for now in [0, 1_000, 2_000] {
+    for now in [start, start + 1_000, start + 2_000] {
         for address in member.due(now, &own.report.list) {
             let report = others.iter().chain([&own.report]).find(|it| it.run_id.as_bytes().starts_with(&address.host));
             member.answered(&address, report.map_or(Answer::Unreachable, |it| Answer::Report(Box::new(it.clone()))));
@@ -201,6 +205,27 @@ fn a_lone_server_serves_on_and_becomes_durable_with_its_copies() {
 }
 
 #[test]
+fn a_lone_server_serves_on_if_a_member_fails_before_the_first_roster() {
+    let lone = || Member::new(Some(Stored { is_standalone: true, ..Stored::new(list("a b c")) }));
+    let report = Report { holds: Holds::Clients, ..attached("c", "c") };
+    let others = [attached("a", "c"), attached("b", "c")];
+    let (mut member, mut now) = (lone(), 0);
+    for (is_replicated, up, expected) in [
+        (false, 2, Some(Step::SetReplicated(true))),
+        (true, 2, None),
+        (true, 1, Some(Step::Withdraw)),
+        (false, 1, None),
+        (false, 2, Some(Step::SetReplicated(true))),
+    ] {
+        now += 10_000;
+        let own = Own { is_replicated, ..own(&report) };
+        assert_eq!(decide_from(now, &mut member, &own, &others[..up]).step, expected, "at {now}");
+    }
+    // An operator has asked for durability.
+    assert_eq!(decide(&mut lone(), &own(&report), &others[..1]).step, None);
+}
+
+#[test]
 fn the_roster_is_closed_once_all_are_dissolving() {
     let dissolving = |host| Report { is_dissolving: true, ..serving(host, "a", 3) };
     assert_eq!(first(&[dissolving("a"), dissolving("b"), serving("c", "a", 3)]).step, None);
@@ -226,6 +251,17 @@ fn a_change_keeps_the_primary_and_both_majorities() {
 }
 
 #[test]
+fn a_list_keeps_the_name_that_the_witnesses_use() {
+    let check = |used: &[&str], heard: &str| {
+        let seat = |name: &&str| format!("{}-{}", "a".repeat(40), &GroupId::named(name.as_bytes()).to_string()[..8]);
+        check_sentinel_name(&list("a b c"), &Vec::from_iter(used.iter().map(seat)), heard.as_bytes())
+    };
+    assert_eq!((check(&[], "other"), check(&["other", "shop"], "other")), (Ok(()), Ok(())));
+    assert!(check(&["other"], "other").is_err_and(|why| why.ends_with("use, other")));
+    assert!(check(&["other"], "").is_err_and(|why| why.ends_with("SENTINEL MASTERS")));
+}
+
+#[test]
 fn reports_and_files_are_read_as_written() {
     for report in [blank("a"), serving("b", "a", 3)] {
         assert_eq!(Report::parse(&format!("{report},future=1")), Some(report));
@@ -233,6 +269,7 @@ fn reports_and_files_are_read_as_written() {
     let stored = Stored {
         upstream: Endpoint::parse("[::1]:6379"),
         password: Some(b"a \"b\"\n\xff".to_vec()),
+        is_aof_pending: true,
         sentinel: vec!["sentinel current-epoch 1".to_owned()],
         ..Stored::new(list("a b c"))
     };

@@ -58,6 +58,12 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
         Some(Step::SetReplicated(is_replicated)) => configure(executor, |config| {
             config.replication.durability = if is_replicated { Durability::Replicated } else { Durability::Async };
         }),
+        Some(Step::Withdraw) => {
+            if server.durability.with(|state, at| state.member.withdraw(at.now)) != Some(false) {
+                configure(executor, |config| config.replication.durability = Durability::Async);
+                notice("Group: a member has failed before the first roster, so this server goes on serving alone");
+            }
+        }
         Some(Step::Leave) => {
             group.with(|member| member.leave());
             group.clear();
@@ -101,7 +107,8 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     own.apply_group_defaults(&[]);
     own.group.list = Some(list.clone()).filter(|_| is_commanded).or(own.group.list.take());
     drop(files);
-    let (upstream, stored) = (upstream(&control), Stored::new(list.clone()));
+    let stored = Stored { is_aof_pending: !control.config.aof.appendonly, ..Stored::new(list.clone()) };
+    let upstream = upstream(&control);
     group.with(|member| member.enter(Stored { upstream, lineage, is_commanded, password, is_standalone, ..stored }));
     SharedConfig::turn_on(server);
     configure(executor, |config| {

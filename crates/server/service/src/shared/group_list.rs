@@ -5,12 +5,12 @@ use group::driver::{self, Group};
 use node::control::Control;
 use node::server::Server;
 use resp::Error;
-use resp::error::group::refused;
+use resp::error::group::{not_entered, refused};
 
 use super::state::SharedConfig;
 use super::value::Value;
 
-const NAME: &str = "group";
+pub(super) const NAME: &str = "group";
 
 /// Fails if a server that is no member cannot become one under the configuration `next`.
 pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> Result<(), Error> {
@@ -23,7 +23,16 @@ pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> 
             "this server ignores a shared.state. Restart it with shared-config yes, or without that file",
         ));
     }
+    next.group.list.as_ref().map_or(Ok(()), |list| check_sentinel_name(server, list))?;
     server.host.check_group_ports(next).map_err(|why| refused(why.as_str()))
+}
+
+/// The Sentinels of the members would neither meet those that are left, nor answer their clients.
+fn check_sentinel_name(server: &Server, list: &GroupList) -> Result<(), Error> {
+    let roster = server.durability.with(|state, _| state.member.roster().cloned()).flatten();
+    let seats = Vec::from_iter(roster.into_iter().flat_map(|it| it.witnesses).map(|seat| seat.name));
+    let heard = server.watched.with(|it| it.last_name().to_vec());
+    group::check_sentinel_name(list, &seats, &heard).map_err(|why| refused(&why))
 }
 
 /// Fails if the primary must not replace its `own` value by an `offered` one with another list.
@@ -33,7 +42,10 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
     };
     let new = GroupList::parse(&String::from_utf8_lossy(text));
     let Some(old) = list_of_member(server) else {
-        return new.map_or(Ok(()), |_| check_entry(server, control, &control.config));
+        let Some(new) = new else { return Ok(()) };
+        let mut next = Config::clone(&control.config);
+        next.group.list = Some(new);
+        return check_entry(server, control, &next);
     };
     check_name(&old, new.as_ref())?;
     let Some(member) = server.features.get::<Group>() else { return Ok(()) };
@@ -62,6 +74,18 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
     let owner = |name: &str| members.iter().find(|(_, id)| id.as_ref().is_some_and(|id| name.starts_with(id.as_str())));
     let seats = seats.map(|(seat, is_up)| owner(&seat.name).filter(|_| *is_up).map(|(address, _)| address.clone()));
     new.map_or(Ok(()), |new| group::check_seats(&new, &Vec::from_iter(seats))).map_err(|why| refused(&why))
+}
+
+/// Whether a list is meant to make this server a member. An ordinary replica of a group only passes a change on.
+pub(super) fn is_entering(control: &Control) -> bool {
+    let config = &control.config;
+    config.membership.is_none() && (config.group.list.is_none() || !control.is_replica())
+}
+
+/// Fails while such a server has a list, and would not restart as a member.
+pub(super) fn check_entered(server: &Server, control: &Control) -> Result<(), Error> {
+    let group = server.features.get::<Group>().filter(|_| control.config.group.list.is_some());
+    group.map_or(Ok(()), Group::check_entered).map_err(|why| not_entered(&why))
 }
 
 /// `CONFIG SETLOCAL` may only give a member other addresses.

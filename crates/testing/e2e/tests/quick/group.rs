@@ -184,6 +184,9 @@ fn a_sentinel_deployment_becomes_a_group_host_by_host() {
         write(primary, "key");
         if !primary.info("durability_state").is_empty() && primary.info("durability_state") != "off" {
             primary.wait_for_info("durability_witnesses_up", "3");
+            primary.wait_for_info("durability_witnesses", "3");
+            let renamed = format!("CONFIG SET group 'other-{}'", group.list());
+            assert_refused(&mut primary.connect(), &renamed, "the name that the Sentinels use");
         }
         for (sentinel, member) in sentinels.into_iter().zip(&group.servers) {
             drop(sentinel);
@@ -243,6 +246,33 @@ fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
 }
 
 #[test]
+fn setting_a_list_fails_if_the_membership_cannot_be_saved() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    group.servers[0].boot();
+    fs::create_dir_all(group.servers[0].file("group.state").join("obstacle")).unwrap();
+    let line = format!("CONFIG SET group '{}'", group.list());
+    assert_refused(&mut group.servers[0].connect(), &line, "cannot write group.state");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn setting_a_list_fails_on_a_sharing_server_that_it_omits() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let [mut server, a, b, c] = [0, 1, 2, 3].map(|index| Builder::ours().plan_member(index));
+    server.add_arguments(&["--shared-config", "yes"]);
+    server.boot();
+    let line = format!("CONFIG SET group '{}'", members::list(&[&a, &b, &c]));
+    assert_refused(&mut server.connect(), &line, "no address of the list");
+    set_list(&server, &members::list(&[&a, &b, &server]));
+    assert!(server.file("group.state").exists());
+}
+
+#[test]
 fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
     if !is_rubellite("groups") {
         return;
@@ -260,6 +290,39 @@ fn a_new_member_does_not_prefer_an_old_aof_to_its_snapshot() {
     fs::remove_file(member.file("appendonly.aof")).unwrap();
     member.boot();
     wait::until("the snapshot's key", || member.info("db0").starts_with("keys=1,"));
+}
+
+#[test]
+fn a_server_that_crashes_as_it_grows_does_not_prefer_an_old_aof_to_its_snapshot() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    let list = group.list();
+    let server = &mut group.servers[0];
+    server.boot();
+    let aof = fs::File::create(server.file("appendonly.aof")).unwrap();
+    aof.set_modified(SystemTime::now() - Duration::from_secs(3600)).unwrap();
+    write(server, "saved");
+    server.connect().expect("SAVE", "OK");
+    server.connect().expect("CONFIG SET rdb-key-save-delay 100000000", "OK");
+    set_list(server, &list);
+    server.kill();
+    server.spawn();
+    assert_eq!(server.wait_for_end().code(), Some(1));
+    assert!(server.log().contains("a later snapshot"), "{}", server.log());
+}
+
+#[test]
+fn a_server_with_only_an_index_has_data() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    group.servers[0].boot();
+    group.servers[0].connect().expect("FT.CREATE index SCHEMA name TAG", "OK");
+    set_list(&group.servers[0], &group.list());
+    wait::until("its report", || group.servers[0].info("group_report").contains("holds=data"));
 }
 
 #[test]
