@@ -16,7 +16,7 @@ use node::server::Server;
 use platform::Platform;
 use runtime::accept::Acceptor;
 use runtime::listen::Listener;
-use runtime::{Reactor, crash, errno, log, trace};
+use runtime::{Reactor, crash, errno, log, resolve, trace};
 use service::drive::{disk, member_sentinel};
 
 use super::control::{self, Duty};
@@ -32,7 +32,17 @@ const RETRY: Duration = Duration::from_secs(1);
 pub fn supervise(member: &'static Server) -> Duty {
     let descriptors = Arc::new(Descriptors::new(member));
     let mut supervisor = Supervisor { member, descriptors: descriptors.clone(), last: None, failure: Arc::default() };
-    Duty::Process { descriptors, on_tick: Box::new(move || supervisor.tend()) }
+    let on_tick = move || {
+        pin_names(&member.control.load().config);
+        supervisor.tend();
+    };
+    Duty::Process { descriptors, on_tick: Box::new(on_tick) }
+}
+
+/// A failover needs new connections, also during a DNS outage. The roster rejects a stranger at an old address.
+fn pin_names(config: &Config) {
+    let members = config.group.list.iter().flat_map(|list| &list.members);
+    resolve::pin(members.map(|member| member.host.clone()).collect());
 }
 
 /// Dropping it waits for the Sentinel's end.
