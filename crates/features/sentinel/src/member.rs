@@ -7,6 +7,7 @@
 //! | Failovers and orders | None before the first roster |
 //! | Identity | A server with this group's name belongs to it unless it has another roster. Histories are not compared |
 //! | A primary with keys outside the roster | Gets no orders: its own state machine decides whether it may lose them |
+//! | A listed server without a roster | Gets no orders unless it answers as a member: it may be founding another group |
 //! | Unlisted servers and Sentinels | Are forgotten when they are down, and a server also once it is promoted |
 //! | Timers | Shorter, because the roster makes a needless failover harmless |
 
@@ -165,10 +166,15 @@ impl Sentinel {
 
     /// Whether a member's Sentinel must not change this server's role.
     pub(crate) fn is_left_alone(&self, server: &Instance) -> bool {
+        let Some(Member { given, .. }) = &self.member else { return false };
+        let has_answered = |address: &Endpoint| given.members.iter().any(|(member, _)| member.is(address));
+        if !server.calls.part.has_roster && self.listed(server).is_some_and(|address| !has_answered(address)) {
+            return true;
+        }
         let is_outside = server.role_reported == Role::Primary && !server.calls.part.is_member;
         // During a move from Sentinel, a former primary that is no member yet still depends on its Sentinels.
         let decides = || self.is_of_group(server).is_some() || !server.calls.part.has_roster;
-        self.member.is_some() && is_outside && (self.listed(server).is_none() || server.data.keys > 0 && decides())
+        is_outside && (self.listed(server).is_none() || server.data.keys > 0 && decides())
     }
 
     /// Whether a Sentinel runs in the process of the primary. `None` stands for this one.

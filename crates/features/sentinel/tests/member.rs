@@ -60,3 +60,21 @@ fn only_an_unlisted_server_is_forgotten_when_it_is_down() {
     let is_known = [2, 3].map(|number| universe.replica_field(0, "shop", &at(number).to_string(), "flags").is_some());
     assert_eq!(is_known, [true, false], "{}", universe.story());
 }
+
+#[test]
+fn an_empty_server_at_a_listed_address_gets_orders_only_as_a_member() {
+    let mut universe = started();
+    universe.server(1).extra_info =
+        "durability_state:leading\r\ndurability_version:3\r\ndurability_member:1\r\n".to_owned();
+    // Its own list omits this member.
+    let mut without = membership(&[1, 2, 3], 1);
+    without.members.pop();
+    universe.set_membership(0, &without);
+    universe.stop(3);
+    universe.server(3).restart_empty();
+    universe.server(3).extra_info = "group_name:shop\r\n".to_owned();
+    universe.run(60_000);
+    assert!(universe.servers[&server_at(3)].orders.is_empty(), "{}", universe.story());
+    universe.set_membership(0, &membership(&[1, 2, 3], 1));
+    universe.run_until(60_000, |it| it.server(3).primary == Some(server_at(1)));
+}
