@@ -33,6 +33,8 @@ const POLL_EAGER_MS: u64 = 100;
 const POLL_WAITING_MS: u64 = 500;
 const POLL_SETTLED_MS: u64 = 1_000;
 const EAGER_FOR_MS: u64 = 10_000;
+/// How long the Sentinel of a member that has returned may take to be reached.
+const RECONNECT_MS: u64 = 5_000;
 
 /// What a server knows about itself.
 #[derive(Clone, Debug)]
@@ -97,6 +99,8 @@ pub struct Member {
     address: Option<Endpoint>,
     /// The list of a member with a later shared configuration, and the version of that.
     newer: Option<(u64, GroupList)>,
+    /// The members whose running Sentinel this one's cannot reach, and since when.
+    unreached: Vec<(Endpoint, u64)>,
     /// Invariant 3.
     has_served: bool,
     /// The server that it replicates, and since when.
@@ -141,6 +145,12 @@ impl Member {
 
     pub fn answered(&mut self, address: &Endpoint, answer: Answer) {
         self.polls.answered(address, answer);
+    }
+
+    /// Its Sentinel cannot reach those of these members, although they run. A failover needs their votes.
+    pub fn set_unreached(&mut self, now: u64, addresses: &[Endpoint]) {
+        let since = |address: &Endpoint| self.unreached.iter().find(|it| it.0.is(address)).map_or(now, |it| it.1);
+        self.unreached = addresses.iter().map(|address| (address.clone(), since(address))).collect();
     }
 
     /// Decides. Calling it again with the same input gives the same result.
@@ -268,11 +278,12 @@ impl Member {
             }
         }
         for (address, report) in &peers {
+            let is_unreached = self.unreached.iter().any(|(it, since)| it.is(address) && now >= since + RECONNECT_MS);
             let troubles = [
                 // A change of the list reaches the members one after another.
                 (Reason::ListsDiffer, !report.list.is(list) && report.version >= me.1.version && !address.is(me.0)),
                 (Reason::Loading, report.is_loading),
-                (Reason::NoSentinel, report.sentinel.is_none()),
+                (Reason::NoSentinel, report.sentinel.is_none() || is_unreached),
             ];
             for (reason, _) in troubles.into_iter().filter(|(_, applies)| *applies) {
                 status.note(reason, [Endpoint::clone(address)]);

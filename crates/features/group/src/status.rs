@@ -94,7 +94,7 @@ impl Reason {
             Reason::ListsDiffer => ("lists-differ", "That server has another group directive, or none"),
             Reason::Unreachable => ("unreachable", "That server does not answer"),
             Reason::Loading => ("loading", "That server is loading its data"),
-            Reason::NoSentinel => ("no-sentinel", "The Sentinel of that server is not running"),
+            Reason::NoSentinel => ("no-sentinel", "The Sentinel of that server is not running, or cannot be reached"),
             Reason::NoPrimary => ("no-primary", "No member leads the roster; see INFO durability"),
         }
     }

@@ -176,6 +176,18 @@ fn running_servers_without_data_found_or_join_a_group() {
 }
 
 #[test]
+fn a_sentinel_that_stays_out_of_reach_is_reported() {
+    let (mut member, own) = (started(Some("a")), own(&serving("a", "a", 3)));
+    member.set_unreached(0, &[at("b")]);
+    assert_eq!(decide(&mut member, &own, &[serving("b", "a", 3), serving("c", "a", 3)]).status.reason, None);
+    member.set_unreached(4_000, &[at("b"), at("c")]);
+    let it = member.decide(5_000, &own).status;
+    assert_eq!((it.state, it.reason, it.concerned), (State::Member, Some(Reason::NoSentinel), vec![at("b")]));
+    member.set_unreached(6_000, &[]);
+    assert_eq!(member.decide(6_000, &own).status.reason, None);
+}
+
+#[test]
 fn a_copied_directory_takes_no_part() {
     let it = decide(&mut started(Some("b")), &own(&serving("c", "a", 3)), &[serving("a", "a", 3)]);
     assert_eq!((it.status.reason, it.address, it.step), (Some(Reason::CopiedDirectory), None, Some(Step::Detach)));

@@ -65,6 +65,8 @@ pub struct Status {
     pub is_watching: bool,
     /// The roster that it knows as a witness.
     pub roster: Option<Roster>,
+    /// The members that report a running Sentinel, which does not answer this one.
+    pub unreached: Vec<Endpoint>,
 }
 
 #[derive(Debug)]
@@ -121,7 +123,16 @@ impl Sentinel {
             view: self.member_group().map(view),
             is_watching: self.member_group().is_some_and(is_watching),
             roster: self.record_of(name.as_bytes()).and_then(Record::roster).cloned(),
+            unreached: self.unreached(),
         })
+    }
+
+    fn unreached(&self) -> Vec<Endpoint> {
+        let Some((member, id)) = self.member.as_ref().zip(self.member_group()) else { return Vec::new() };
+        let others = &self.group(id).sentinels;
+        let is_down = |runid: &str| others.get(runid.as_bytes()).is_some_and(|other| self.instance(*other).s_down);
+        let down = member.given.members.iter().filter(|(_, runid)| runid.as_deref().is_some_and(is_down));
+        down.map(|(address, _)| address.clone()).collect()
     }
 
     fn member_group(&self) -> Option<GroupId> {

@@ -52,6 +52,17 @@ fn before_the_first_roster_only_its_server_changes_the_primary() {
 }
 
 #[test]
+fn a_running_sentinel_that_does_not_answer_is_named() {
+    let (mut universe, mut given) = (started(), membership(&[1, 2, 3], 1));
+    let unreached = |it: &Universe| it.nodes[0].machine.as_ref().unwrap().member_status().unwrap().unreached;
+    given.members[1].1 = Some("b".repeat(40));
+    universe.set_membership(0, &given);
+    universe.run_until(10_000, |it| unreached(it) == [at(2)]);
+    universe.set_membership(0, &membership(&[1, 2, 3], 1));
+    assert!(unreached(&universe).is_empty());
+}
+
+#[test]
 fn only_an_unlisted_server_is_forgotten_when_it_is_down() {
     let mut universe = started();
     [2, 3].into_iter().for_each(|number| universe.kill(number));

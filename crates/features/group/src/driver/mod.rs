@@ -159,6 +159,8 @@ impl Group {
     pub fn decide(&self, server: &Handle<'_>, control: &Control, own: Own, obstacle: Option<String>) -> Decision {
         let (now, config) = (server.monotonic_ms(), &control.config);
         let inner = &mut *self.inner.lock();
+        let unreached = inner.sentinel.as_ref().map(|sentinel| sentinel.unreached.as_slice());
+        inner.member.set_unreached(now, unreached.unwrap_or_default());
         let mut decision = inner.member.decide(now, &own);
         let obstacle = obstacle.filter(|_| decision.step == Some(Step::Enter));
         if obstacle.is_some() {

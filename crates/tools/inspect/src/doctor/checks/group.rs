@@ -195,7 +195,10 @@ fn remedy(reason: &str) -> &'static str {
              reset-identity on it."
         }
         "no-primary" => "A failover takes a few seconds, so run doctor again.",
-        "no-sentinel" => "Free its Sentinel port, which is its own port plus 20000. Its log has the error.",
+        "no-sentinel" => {
+            "Its Sentinel port, which is its own port plus 20000, must be free and open to the other members. See its \
+             log."
+        }
         _ => "See the member's log.",
     }
 }
