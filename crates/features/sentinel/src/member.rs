@@ -7,7 +7,7 @@
 //! | Failovers and orders | None before the first roster |
 //! | Identity | A server with this group's name belongs to it unless it has another roster. Histories are not compared |
 //! | A primary with keys outside the roster | Gets no orders: its own state machine decides whether it may lose them |
-//! | A listed server without a roster | Gets no orders unless it answers as a member: it may be founding another group |
+//! | A listed server without a roster | Gets no orders unless it answers as a member: it may be another group's |
 //! | Unlisted servers and Sentinels | Are forgotten when they are down, and a server also once it is promoted |
 //! | Timers | Shorter, because the roster makes a needless failover harmless |
 
