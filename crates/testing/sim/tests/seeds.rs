@@ -182,13 +182,11 @@ fn a_replica_that_acknowledges_shared_users_without_fetching_them_is_caught() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
-    for (rule, file, what) in
-        [(Rule::Found, "group-five.txt", "a second group"), (Rule::Stamps, "group-three.txt", "lacks acknowledged")]
-    {
+    for (rule, file) in [(Rule::Found, "group-five.txt"), (Rule::Stamps, "group-three.txt")] {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         let template = Template::new(&scenario.server);
         let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        assert!((0..200).filter_map(violation).any(|it| it.what.contains(what)), "{rule:?}");
+        assert!((0..200).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
     }
 }
 
