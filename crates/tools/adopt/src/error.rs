@@ -124,6 +124,12 @@ pub enum Error {
          old server take over with `rubellite adopt back --force`, which loses the writes that only Rubellite has"
     )]
     DataLost(String),
+    #[error(
+        "{0} has restarted without the data, and `finish` has begun, so there is no way back. Start it with its files. \
+         With --shards you can instead run CLUSTER FAILOVER TAKEOVER on its replica, and add it as a replica of that \
+         with `--cluster add-node`. Then rerun `rubellite adopt finish`"
+    )]
+    DataLostInFinish(String),
     #[error("clients cannot read and write: {0}")]
     NotServing(String),
     #[error("no node serves the slots {0}")]
@@ -172,7 +178,7 @@ pub enum Error {
     #[error("the proxy cannot serve this application: {0}")]
     ProxyRefuses(String),
     #[error(
-        "the node {0} was lost with its slots. Start it with its files, or run CLUSTER FAILOVER FORCE on its replica"
+        "the node {0} was lost with its slots. Start it with its files, or run CLUSTER FAILOVER TAKEOVER on its replica"
     )]
     ShardLost(String),
     #[error("{0}. The nodes must reach each other's bus ports; with TLS, each also needs a certificate for clients")]

@@ -6,7 +6,7 @@
 //! | Direction | Copied |
 //! |---|---|
 //! | To Rubellite | The users, and the values that [`settings::translate`] takes over |
-//! | Back | Every difference that is new since the switchover |
+//! | Back | Every difference that is new since the switchover. An automatic rollback copies only the users |
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -16,6 +16,7 @@ use cluster_admin::NodeId;
 use cluster_admin::capacity::{BRIM, Memory};
 use command::registry::{Mode, Registry};
 use config::Directive;
+use discovery::Fields;
 use inspect::access::Access;
 use inspect::compare::{Difference, Drift, differences};
 use inspect::picture::Server;
@@ -25,8 +26,12 @@ use inspect::text::shown_bytes;
 use crate::deployment::{Kind, is_here};
 use crate::error::{Error, Result};
 use crate::recipe::Pair;
+use crate::record::Record;
 use crate::settings;
 use crate::work::{Link, Work};
+
+/// In the record: the `run_id` of the first node, if it could not save the users and settings that it was given.
+const UNSAVED: &str = "unsaved-by";
 
 /// Reads what [`differences`] compares.
 pub fn read(access: &Access, address: &Address) -> Result<Server> {
@@ -55,8 +60,21 @@ pub fn renamed_differently(found: &[Difference]) -> Vec<String> {
 /// Before the switchover of a pair, whose servers are at these addresses now.
 pub fn to_rubellite(work: &mut Work, pair: &Pair, old: &Address, ours: &Address) -> Result<()> {
     copy(work, old, ours)?;
+    // Only a node of `--nodes` can lack writable files.
+    if work.record.kind == Kind::Grow {
+        let mut link = work.connect(ours)?;
+        let has_file = link.try_ask(&["CONFIG", "REWRITE"])?.as_error().is_none();
+        let info = link.info()?;
+        let is_saved = has_file && !info.is("acl_unsaved", "1");
+        work.record.set_note(UNSAVED, if is_saved { "" } else { info.text("run_id") })?;
+    }
     let intended = differences(&read(&work.access, ours)?, &read(&work.access, old)?);
     work.record.set_note(&note(pair), &intended.iter().filter_map(fingerprint).collect::<Vec<_>>().join(" "))
+}
+
+/// Whether the first node, which has this `INFO`, has lost the users and settings that it was given in a restart.
+pub fn has_lost_settings(record: &Record, info: &Fields) -> bool {
+    record.note(UNSAVED).is_some_and(|id| !id.is_empty() && !info.is("run_id", id))
 }
 
 /// Gives a Rubellite server the users and settings of another server.
@@ -75,10 +93,15 @@ pub fn copy(work: &mut Work, from: &Address, to: &Address) -> Result<()> {
 
 /// Before the rollback of a pair. Without a record of the intended differences, only users are copied.
 pub fn to_old(work: &mut Work, pair: &Pair, ours: &Address, old: &Address) -> Result<()> {
-    let mut found = differences(&read(&work.access, ours)?, &read(&work.access, old)?);
+    let server = read(&work.access, ours)?;
+    if has_lost_settings(&work.record, &server.info) {
+        work.screen.tell(&format!("{ours} has lost its users and settings, so the old server keeps its own"));
+        return Ok(());
+    }
+    let mut found = differences(&server, &read(&work.access, old)?);
     let intended = work.record.note(&note(pair)).map(|note| note.split(' ').collect::<BTreeSet<_>>());
     found.retain(|difference| match (&intended, difference) {
-        (_, Difference::Setting { directive, .. }) if directive.flags.per_host => false,
+        (_, Difference::Setting { directive, .. }) if directive.flags.per_host || work.keeps_old_settings => false,
         (None, _) => matches!(difference, Difference::User { .. }),
         (Some(intended), _) => fingerprint(difference).is_none_or(|it| !intended.contains(it.as_str())),
     });
@@ -130,7 +153,9 @@ fn apply(
     for difference in found {
         match difference {
             Difference::User { name, drift, .. } => {
-                copy_user(source, &mut link, name, matches!(drift, Drift::Missing | Drift::Permissions))?;
+                for rule in copy_user(source, &mut link, name, matches!(drift, Drift::Missing | Drift::Permissions))? {
+                    work.screen.tell(&format!("{target} does not know the rule {rule}, so the user {name} lacks it"));
+                }
                 changed.insert(format!("the user {name}"));
             }
             Difference::Setting { directive, wanted, actual } if !directive.flags.immutable => {
@@ -173,12 +198,13 @@ fn has_acl_file(link: &mut Link) -> Result<bool> {
 }
 
 /// Copies a user's state and passwords, or with `is_whole` also its permissions. One that the source lacks is deleted.
-fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -> Result<()> {
+/// Returns the rules that were left out.
+fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -> Result<Vec<String>> {
     let list = source.ask(&["ACL", "LIST"])?;
     let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
     let mut lines = lines.map(|line| line.split(|byte| *byte == b' ').skip(1).collect::<Vec<_>>());
     let Some(words) = lines.find(|words| words.first().is_some_and(|it| String::from_utf8_lossy(it) == name)) else {
-        return target.ask(&["ACL", "DELUSER", name]).map(drop);
+        return target.ask(&["ACL", "DELUSER", name]).map(|_| Vec::new());
     };
     if name == "default"
         && let Some(password) = source.setting("requirepass")?
@@ -191,15 +217,16 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
     let rules = words[1..].iter().copied().filter(|rule| *rule != b"alldbs" && (is_whole || is_login(rule)));
     let mut rules: Vec<&[u8]> = rules.collect();
     let head: [&[u8]; 4] = [b"ACL", b"SETUSER", words[0], if is_whole { b"reset" } else { b"resetpass" }];
+    let mut left_out = Vec::new();
     loop {
         let reply = target.try_ask(&[&head[..], &rules].concat())?;
-        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(()) };
+        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(left_out) };
         // A command that the target does not have needs no rule.
         let is_void = |rule: &&[u8]| {
             matches!(rule, [b'+' | b'-', ..]) && refusal.contains(&format!("'{}': Unknown command", shown_bytes(rule)))
         };
         match rules.iter().position(is_void) {
-            Some(at) => _ = rules.remove(at),
+            Some(at) => left_out.push(shown_bytes(rules.remove(at))),
             None => return Err(Error::UserRefused { address: target.address.clone(), name: name.to_owned(), refusal }),
         }
     }

@@ -39,7 +39,7 @@ pub fn run(request: &Request) -> Result<()> {
     };
     let is_finished = record.state(FINISHED) == Some(State::Done);
     match request.verb {
-        Verb::Status => status(&work(&request.access, record)?),
+        Verb::Status => status(&mut work(&request.access, record)?),
         Verb::NewNode if is_finished && record.kind == Kind::Grow => new_node(request, record),
         Verb::NewNode => Err(Error::NotGrown),
         Verb::Finish if is_finished && request.stops_old => {
@@ -125,7 +125,7 @@ fn boot_advice(record: &Record) -> String {
 
 fn work(access: &Access, record: Record) -> Result<Work> {
     let (screen, interrupt) = (Screen::default(), Interrupt::listen().map_err(Error::process)?);
-    Ok(Work { access: access.clone(), record, screen, interrupt, busy: BTreeMap::new() })
+    Ok(Work { access: access.clone(), record, screen, interrupt, busy: BTreeMap::new(), keeps_old_settings: false })
 }
 
 /// The end of a line that was given, for the next one.
@@ -213,6 +213,7 @@ fn has_switched(record: &Record, steps: &[Box<dyn Step>]) -> bool {
 fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
     let (recipe, force) = (work.record.kind.recipe(), kind == Rollback::Forced);
     let steps = (recipe.steps)(&work.record);
+    work.keeps_old_settings = kind == Rollback::Automatic;
     if let Err(error) = (recipe.revive)(&mut work) {
         work.screen.tell(&error.to_string());
     }
@@ -257,10 +258,13 @@ fn finish(request: &Request, record: Record) -> Result<()> {
     if work.record.kind == Kind::Grow {
         (recipe.revive)(&mut work)?;
     }
-    last_copy::check_ours(&mut work)?;
+    let has_begun = work.record.state(FINISHED).is_some();
+    last_copy::check_ours(&mut work).map_err(|cause| match cause {
+        Error::DataLost(name) if has_begun => Error::DataLostInFinish(name),
+        cause => cause,
+    })?;
     // A full server is a reason to add shards.
     let confirm = |work: &mut Work| serving::confirm(work, Some(serving::FULL));
-    let has_begun = work.record.state(FINISHED).is_some();
     let prepared = last_copy::old_servers(&work).and_then(|_| step::forward(&mut work, &prepare));
     prepared.and_then(|()| confirm(&mut work)).map_err(|cause| match has_begun {
         true => Error::FinishStopped(cause.into()),
@@ -295,7 +299,7 @@ fn new_node(request: &Request, record: Record) -> Result<()> {
     ))
 }
 
-fn status(work: &Work) -> Result<()> {
+fn status(work: &mut Work) -> Result<()> {
     let record = &work.record;
     let line = |step: &dyn Step| {
         let state = match record.state(&step.name()) {
@@ -328,5 +332,12 @@ fn status(work: &Work) -> Result<()> {
         }
     }
     screen::print(&text)?;
-    screen::print(&serving::status(work)?)
+    let serves = serving::status(work)?;
+    // A server that has restarted empty also serves. Other errors, such as a missing password, prove no loss.
+    if work.record.state(FINISHED).is_none()
+        && let Err(lost @ Error::DataLost(_)) = last_copy::check_ours(work)
+    {
+        return Err(lost);
+    }
+    screen::print(&serves)
 }

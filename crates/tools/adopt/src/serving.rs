@@ -136,8 +136,8 @@ pub fn confirm(work: &mut Work, accepted: Option<&str>) -> Result<()> {
 pub fn status(work: &Work) -> Result<String> {
     let lacks_tls = work.record.note(NEEDS_TLS).is_some() && !work.access.server.is_secure();
     let lacks_login = |error: &Error| match error {
-        Error::Connect { reason: Failure::NotListening, .. } => false,
-        Error::Connect { reason: Failure::Login(_), .. } => true,
+        // A password that was given must work.
+        Error::Connect { reason: Failure::NotListening | Failure::Login(_), .. } => false,
         other => lacks_tls || code(other) == Some("NOAUTH"),
     };
     let record = &work.record;
@@ -147,9 +147,10 @@ pub fn status(work: &Work) -> Result<String> {
         _ => vec![record.pairs[0].old.clone()],
     };
     let is_locked = |entry: &Address| work.info(entry).is_err_and(|error| lacks_login(&error));
+    let has_node = || !is_proxied(record) || record.pairs.iter().any(|pair| is_locked(&pair.ours()));
     match probe(work) {
         Ok(()) => Ok("reads and writes succeed at the clients' address\n".to_owned()),
-        Err(_) if entries.iter().any(is_locked) => {
+        Err(_) if entries.iter().any(is_locked) && has_node() => {
             Ok("a server listens, but reads and writes were not tried: pass its password and TLS flags\n".to_owned())
         }
         Err(fault) => Err(Error::NotServing(fault.to_string())),

@@ -29,6 +29,8 @@ pub struct Work {
     pub interrupt: Interrupt,
     /// Keys that have changed each time they were compared, by the number of their pair.
     pub busy: BTreeMap<usize, Vec<Key>>,
+    /// A rollback copies no settings to the old servers, because they may be why Rubellite does not serve.
+    pub keeps_old_settings: bool,
 }
 
 /// A connection whose errors say of whom they speak.

@@ -8,11 +8,11 @@ use crate::error::{Error, Result};
 use crate::place::doors::{self, Door, Who};
 use crate::place::seat::{self, Seated};
 use crate::recipe::Pair;
-use crate::record::{Record, State};
+use crate::record::{FINISHED, Record, State};
 use crate::settings::{self, Settings, quoted};
 use crate::step::Step;
 use crate::work::Work;
-use crate::{link_tls, ours};
+use crate::{link_tls, mirror, ours};
 
 /// The proxy gets the old server's values of the directives that begin so.
 const OF_THE_PROXY: [&str; 9] =
@@ -39,9 +39,27 @@ pub fn proxy_address(record: &Record) -> Address {
 pub fn revive(work: &mut Work) -> Result<()> {
     ours::revive(work)?;
     match work.record.state(SWITCH) {
-        Some(State::Done) => ours::proxy(&work.record).start(),
+        Some(State::Done) => ours::proxy(&work.record).start().and_then(|()| restore_settings(work)),
         _ => Ok(()),
     }
+}
+
+/// A node of `--nodes` without writable files restarts with its own users and settings. The old server has those of the
+/// switchover, until `finish` changes them to detach it.
+fn restore_settings(work: &mut Work) -> Result<()> {
+    let pair = work.record.pairs[0].clone();
+    let is_lost = work.info(&pair.ours()).is_ok_and(|info| mirror::has_lost_settings(&work.record, &info));
+    if !is_lost || work.record.state(FINISHED).is_some() {
+        return Ok(());
+    }
+    let doors = doors::noted(&work.record, &pair).unwrap_or_default();
+    let node = pair.ours();
+    work.screen.tell(&format!("{node} has restarted without the users and settings that it was given"));
+    let Some(old) = seat::find(work, &pair, &doors, Who::Old)? else { return Ok(()) };
+    nodes::wait_until_loaded(work, &node)?;
+    mirror::to_rubellite(work, &pair, &old.link.address, &node)?;
+    work.screen.tell("it has those of the old server again");
+    Ok(())
 }
 
 /// Writes the proxy's configuration from the old server's current settings, and returns those.

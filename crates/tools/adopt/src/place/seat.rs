@@ -176,6 +176,12 @@ fn seat(work: &mut Work, pair: &Pair, doors: &[Door], heir: Who) -> Result<()> {
     match (found, other) {
         (Some(heir), Some(other)) => exchange(work, pair, heir, other),
         (Some(old), None) if old.who == Who::Old => {
+            // Rubellite may be serving, and only refuse this login. The old server must then remain its replica.
+            match (!old.is_public).then(|| work.connect(&pair.old)) {
+                None | Some(Err(Error::Connect { reason: Failure::NotListening, .. })) => {}
+                Some(Ok(_)) => return Err(Error::PortInUse(pair.old_port())),
+                Some(Err(error)) => return Err(error),
+            }
             let is_public = |door: &Door| old.info.int("master_port") == Some(i64::from(door.public));
             let follows_ours = old.info.is("master_host", pair.host()) && doors.iter().any(is_public);
             alone(work, pair, old, follows_ours)

@@ -331,6 +331,7 @@ fn every_step_is_interrupted_with_a_wipe_and_the_old_server_keeps_the_data() {
             has_all_items(&mut old.connect());
         } else {
             assert!(is_applied && rerun.stderr.contains("has restarted without the data"), "{step}: {rerun:?}");
+            assert!(!rerun.stderr.contains("back --force"), "{step}: {rerun:?}");
             has_all_items(&mut direct);
         }
         seen.push(step);
@@ -350,6 +351,7 @@ fn a_server_that_returns_empty_after_the_switchover_does_not_erase_the_old_one()
             fails(&folder, command, "back --force");
         }
         wait::until("a refused sync", || old.log().contains("NOMASTERLINK"));
+        fails(&folder, &["status"], if more.is_empty() { "back --force" } else { "no node serves" });
         succeeds(&folder.path(), &["back", "--force"]);
         has_all_items(&mut old.connect());
         old.connect().expect("SET again 1", "OK");
@@ -417,6 +419,64 @@ fn finish_carries_late_users_to_its_nodes_and_names_the_findings_that_remain() {
 }
 
 #[test]
+fn finish_fails_while_a_replica_could_not_take_over() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let nodes = [(); 2].map(|()| cluster_node(&["--protected-mode", "no"]));
+    succeeds(&folder.path(), &apply(&old, &format!("--shards 1 --replicas 1 --nodes {}", listed(&nodes))).0);
+    let replica = nodes.iter().find(|node| node.run("DBSIZE").to_string() == "(integer) 0").unwrap();
+    // A node keeps its own value of this directive, so only `doctor` objects.
+    replica.connect().expect("CONFIG SET protected-mode yes", "OK");
+    fails(&folder, &["finish"], "A replica would not serve");
+    replica.connect().expect("CONFIG SET protected-mode no", "OK");
+    succeeds(&folder.path(), &["finish"]);
+}
+
+#[test]
+fn a_node_that_restarts_without_its_users_does_not_erase_those_of_the_old_server() {
+    for end in ["back", "finish"] {
+        let more = "user shop on >secret ~* +@all\nmaxmemory-policy volatile-lru\n";
+        let (old, folder) = (old_server(&Program::valkey(), more), Folder::new());
+        let mut nodes = [cluster_node(&["--appendonly", "yes"])];
+        succeeds(&folder.path(), &apply(&old, &format!("--shards 1 --nodes {}", listed(&nodes))).0);
+        nodes[0].kill_and_restart();
+        succeeds(&folder.path(), &[end]);
+        let mut shop = old.connect();
+        shop.expect("AUTH shop secret", "OK");
+        shop.expect("CONFIG GET maxmemory-policy", "1) \"maxmemory-policy\"\n2) \"volatile-lru\"");
+        has_all_items(&mut shop);
+    }
+}
+
+#[test]
+fn a_refused_password_fails_status_and_does_not_detach_the_old_server() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    old.connect().expect("CONFIG SET requirepass first", "OK");
+    let mut words = apply_any(&old, "");
+    words.extend(["--pass", "first"].map(str::to_owned));
+    succeeds(&folder.path(), &words);
+    let aside = words[3].parse::<u16>().unwrap() + 1;
+    let [mut ours, mut replica] = [old.port(), aside].map(|port| Connection::open(port).unwrap());
+    ["AUTH first", "CONFIG SET requirepass second"].iter().for_each(|line| ours.expect(line, "OK"));
+    for command in ["status", "back"] {
+        fails(&folder, &[command, "--pass", "first"], "WRONGPASS");
+    }
+    replica.expect("AUTH first", "OK");
+    assert!(replica.run("INFO replication").text().contains("role:slave"));
+    assert!(succeeds(&folder.path(), &["status"]).contains("were not tried"));
+}
+
+#[test]
+fn status_fails_while_only_the_proxy_runs() {
+    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    old.connect().expect("CONFIG SET requirepass word", "OK");
+    let mut nodes = [cluster_node(&[])];
+    succeeds(&folder.path(), &apply(&old, &format!("--shards 1 --nodes {} --pass word", listed(&nodes))).0);
+    nodes[0].kill();
+    fails(&folder, &["status"], "clients cannot read and write");
+    fails(&folder, &["status", "--pass", "word"], "clients cannot read and write");
+}
+
+#[test]
 fn back_is_possible_after_finish_has_joined_the_nodes_and_found_no_room() {
     let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
     let nodes = [(); 2].map(|()| cluster_node(&[]));
@@ -481,7 +541,7 @@ fn break_saves(server: &Server, direct: &mut Connection) {
 
 #[test]
 fn a_switchover_after_which_writes_fail_is_rolled_back() {
-    let (old, folder) = (old_server(&Program::valkey(), ""), Folder::new());
+    let (old, folder) = (old_server(&Program::valkey(), "maxmemory 0\n"), Folder::new());
     let ((words, base), old_id) = (apply(&old, "--shards 2"), old.info("run_id"));
     succeeds(&folder.path(), &words);
     // As if the tool had been killed just before its probe.
