@@ -510,8 +510,8 @@ impl State {
         self.final_snapshot.is_some() || self.is_retiring
     }
 
-    /// Whether this member of a group is about to get its proof. Until then it neither joins a roster nor adds a copy, so that a
-    /// power failure finds every member with one (rule 24).
+    /// Whether this member of a group is about to get its proof. Until then it neither joins a roster nor adds a copy,
+    /// so that a power failure finds every member with one (rule 24).
     fn awaits_proof(&self) -> bool {
         self.settings.is_group
             && self.aof_is_sound

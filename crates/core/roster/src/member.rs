@@ -449,7 +449,8 @@ impl Member {
         self.peers.disconnected(name);
     }
 
-    /// Whether a record may count as a vote or a confirmation: its witness is not known to have saved a later one (rule 23).
+    /// Whether a record may count as a vote or a confirmation: its witness is not known to have saved a later one (rule
+    /// 23).
     pub fn trusts(&self, record: &Record) -> bool {
         !self.peers.is_outdated(record) || is_weak(Rule::Stamps)
     }

@@ -57,7 +57,8 @@ impl Roster {
         self.generation == 0
     }
 
-    /// The rank among the versions that are decided by the witnesses, one after the other. The founding ends in such a version.
+    /// The rank among the versions that are decided by the witnesses, one after the other. The founding ends in such a
+    /// version.
     pub(crate) fn position(&self) -> (u64, u64) {
         (self.generation.max(1), self.version)
     }

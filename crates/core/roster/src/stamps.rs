@@ -5,9 +5,9 @@
 //!   any server ◄── every record, and so every vote, carries them ─────────┘
 //! ```
 //!
-//! A witness shows only what it has saved, and its stamp only grows. So a stamp that any record attributes to a witness ID is a lower
-//! bound for that witness's file. A server counts no record below the bound. Such a record may merely have been delayed, so the server
-//! sends the bound, and the witness compares it with its current stamp.
+//! A witness shows only what it has saved, and its stamp only grows. So a stamp that any record attributes to a witness
+//! ID is a lower bound for that witness's file. A server counts no record below the bound. Such a record may merely
+//! have been delayed, so the server sends the bound, and the witness compares it with its current stamp.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,8 +17,8 @@ use crate::id::WitnessId;
 use crate::roster::{LARGEST, MOST_WITNESSES, Roster};
 use crate::text::Malformed;
 
-/// What a request for a new stamp adds. Any other change of a record adds 1, so the votes that a restored witness casts for its own
-/// server do not make up for the time that it has lost.
+/// What a request for a new stamp adds. Any other change of a record adds 1, so the votes that a restored witness casts
+/// for its own server do not make up for the time that it has lost.
 pub(crate) const STEP: u64 = 1_000;
 
 /// The highest known stamp of each witness: `id=stamp,id=stamp`. Outside groups there are none.

@@ -32,7 +32,8 @@ pub(crate) enum Step {
     Learn,
     Prepare(Ballot),
     Accept(Ballot, Roster),
-    /// Asks for a new stamp, and lists those that the witnesses have shown (rule 23). Earlier releases ignore the request.
+    /// Asks for a new stamp, and lists those that the witnesses have shown (rule 23). Earlier releases ignore the
+    /// request.
     Stamp(Stamps),
 }
 
@@ -137,7 +138,8 @@ impl Witnesses {
         Witnesses { keeps_stamps: true, ..self }
     }
 
-    /// Whether a request has proved that the file was rolled back. The driver then calls [`crate::Member::rolled_back`].
+    /// Whether a request has proved that the file was rolled back. The driver then calls
+    /// [`crate::Member::rolled_back`].
     pub fn take_rollback(&mut self) -> bool {
         std::mem::take(&mut self.was_rolled_back)
     }

@@ -123,7 +123,8 @@ impl Sentinel {
         self.witness = Memory::new(witnesses);
     }
 
-    /// Whether the witness file has proved to be rolled back since the last call. So has the rest of a group member's directory.
+    /// Whether the witness file has proved to be rolled back since the last call. So has the rest of a group member's
+    /// directory.
     pub fn take_rollback(&mut self) -> bool {
         std::mem::take(&mut self.witness.was_rolled_back)
     }

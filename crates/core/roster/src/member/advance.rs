@@ -174,7 +174,8 @@ impl Member {
             }
         }
         let responsible = self.is_primary && (self.has_closed() || !matches!(self.state, State::Idle));
-        // A founder may have completed the roster of its previous process, and then be the only one to know it (rule 24).
+        // A founder may have completed the roster of its previous process, and then be the only one to know it (rule
+        // 24).
         let responsible = responsible || self.is_primary && self.roster().is_some_and(Roster::is_founding);
         self.peers.probe(at.now, self.stored.roster.as_ref(), responsible, self.settings.is_replicated);
     }

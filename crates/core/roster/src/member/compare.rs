@@ -196,7 +196,8 @@ impl Member {
         self.settings.is_group && self.roster().is_some_and(|roster| roster.members.len() > 2)
     }
 
-    /// A copy that has left the lead to a member is a candidate again when that member has gone silent (rule 22). It stays unverified.
+    /// A copy that has left the lead to a member is a candidate again when that member has gone silent (rule 22). It
+    /// stays unverified.
     pub(super) fn review_behind(&mut self, now: u64) {
         let Some(Unverified { ahead: Some(ahead), ahead_seen_at }) = self.unverified else { return };
         if self.reports(now).any(|(_, report)| report.copy == ahead) {

@@ -59,7 +59,8 @@ impl World<'_> {
         true
     }
 
-    /// Stops a server whose directory is about to be replaced. False if it has the last complete copy, or is not listed.
+    /// Stops a server whose directory is about to be replaced. False if it has the last complete copy, or is not
+    /// listed.
     fn destroy(&mut self, pid: Pid) -> bool {
         let is_complete = |other: &Pid| {
             let copy = self.copy_id(*other).filter(|copy| !self.group.lost_copies.contains(copy));
@@ -204,7 +205,8 @@ impl World<'_> {
         }
     }
 
-    /// A list must keep the primary, so the operator stops one that is to go. Half of the removed hosts are switched off.
+    /// A list must keep the primary, so the operator stops one that is to go. Half of the removed hosts are switched
+    /// off.
     pub(super) fn continue_change(&mut self) {
         let Some(next) = self.group.next.clone() else { return };
         let removed = self.group.listed.iter().copied().find(|pid| !next.contains(pid));

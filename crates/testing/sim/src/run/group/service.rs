@@ -1,7 +1,8 @@
 //! When a group must serve without an operator.
 //!
-//! Only a fault can excuse it: the newest roster must name a witness or a copy that was wiped or restored, or whose host is still lost.
-//! Once all hosts are back, the operator forces the best copy of a group that is excused, and that copy must have every write.
+//! Only a fault can excuse it: the newest roster must name a witness or a copy that was wiped or restored, or whose
+//! host is still lost. Once all hosts are back, the operator forces the best copy of a group that is excused, and that
+//! copy must have every write.
 
 use roster::Roster;
 
@@ -9,7 +10,8 @@ use super::has_seat;
 use crate::run::{SLICE, World};
 use crate::world::{Micros, Pid};
 
-/// How long an excused group is watched. It must not serve without a write either, and a failover and a comparison fit in this time.
+/// How long an excused group is watched. It must not serve without a write either, and a failover and a comparison fit
+/// in this time.
 const EXCUSED: Micros = 22_000_000;
 /// More acknowledgements than can have been on their way.
 const WRITES: usize = 10;
@@ -53,7 +55,8 @@ impl World<'_> {
         let Some(newest) = self.newest_roster() else {
             return (!self.group.absent.is_empty()).then_some("founding needs every member");
         };
-        // A lost host may be the only one to know that the newest is decided. The others need the witnesses of the one before.
+        // A lost host may be the only one to know that the newest is decided. The others need the witnesses of the one
+        // before.
         let running = self.processes[..self.servers].iter().filter_map(|process| process.server());
         let known = running.filter_map(|it| it.server.durability.with(|state, _| state.member.roster().cloned())?);
         self.excuse_under(&newest).or_else(|| self.excuse_under(&known.max_by_key(Roster::rank)?))
