@@ -59,7 +59,8 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
             config.replication.durability = if is_replicated { Durability::Replicated } else { Durability::Async };
         }),
         Some(Step::Withdraw) => {
-            if server.durability.with(|state, at| state.member.withdraw(at.now)) != Some(false) {
+            let is_withdrawn = server.durability.with(|state, at| state.member.withdraw(at.now)) != Some(false);
+            if is_withdrawn {
                 configure(executor, |config| config.replication.durability = Durability::Async);
                 notice("Group: a member has failed before the first roster, so this server goes on serving alone");
             }
