@@ -24,7 +24,8 @@ pub(crate) fn choose<'a>(list: &GroupList, all: &[Peer<'a>]) -> Result<Peer<'a>,
     }
     let rank = |(address, it): &Peer<'a>| {
         // A replica may have a write that is newer than the report of its primary.
-        let has_copies = it.holds == Holds::Clients && !with_data(&|other| is_copy(other, (*address, *it))).is_empty();
+        let has_copies = it.holds == Holds::Clients
+            && !with_data(&|other| is_copy(other, (*address, *it)) && !other.is_refusing).is_empty();
         let holds = if has_copies { Holds::Data } else { it.holds };
         let offset = if holds == Holds::Data { it.offset } else { 0 };
         (holds, it.upstream.is_none(), offset, Reverse((address.host.to_ascii_lowercase(), address.port)))

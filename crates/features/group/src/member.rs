@@ -86,6 +86,8 @@ pub struct Decision {
     /// It takes no part in the roster: it was removed, or may have another member's directory.
     pub is_excluded: bool,
     pub may_found: bool,
+    /// The founder's run ID. A full sync from that process is accepted whatever its replication IDs are.
+    pub founder: Option<String>,
     /// For its Sentinel: the primary to begin with, and the members that count.
     pub view: Option<View>,
     pub members: Vec<(Endpoint, Option<String>)>,
@@ -370,12 +372,14 @@ impl Member {
     /// All members have answered, and none knows a roster.
     fn found(list: &GroupList, peers: &[Peer<'_>], it: &mut Decision) {
         let (address, own) = peers[0];
-        let founder = match founder::choose(list, peers) {
-            Ok((founder, _)) => founder,
+        let (founder, theirs) = match founder::choose(list, peers) {
+            Ok(founder) => founder,
             Err((reason, concerned)) => return it.status.note(reason, concerned),
         };
         it.status.state = State::Founding;
         it.view = Some(View { primary: founder.clone(), epoch: 0 });
+        // Restarts can cost the founder its replication ID, and no Sentinel overrules a refusal before a roster.
+        it.founder = (theirs.holds == Holds::Data || own.holds != Holds::Data).then(|| theirs.run_id.clone());
         let is_ready = |(member, report): &Peer<'_>| {
             let is_watched = report.sentinel.as_ref().is_some_and(|sentinel| sentinel.is_watching)
                 && report.view().is_some_and(|view| view.primary.is(founder));

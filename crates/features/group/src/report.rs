@@ -68,6 +68,8 @@ pub struct Report {
     pub upstream: Option<Endpoint>,
     /// The link to that server is up.
     pub is_linked: bool,
+    /// It has refused a full sync from that server, which seems to have lost data.
+    pub is_refusing: bool,
     pub roster: Option<KnownRoster>,
     /// It is the primary of that roster, and leads it or is about to.
     pub leads: bool,
@@ -106,6 +108,7 @@ impl Report {
             history: item("history")?.split('/').take(2).map(id).collect::<Option<_>>()?,
             upstream: optional(item("upstream"), Endpoint::parse)?,
             is_linked: is_set("linked"),
+            is_refusing: is_set("refusing"),
             roster: optional(item("roster"), roster)?,
             leads: is_set("leads"),
             is_current: is_set("current"),
@@ -158,6 +161,7 @@ impl fmt::Display for Report {
             ("dissolving", self.is_dissolving),
             ("loading", self.is_loading),
             ("linked", self.is_linked),
+            ("refusing", self.is_refusing),
             ("leads", self.leads),
             ("current", self.is_current),
             ("watching", self.sentinel.as_ref().is_some_and(|sentinel| sentinel.is_watching)),

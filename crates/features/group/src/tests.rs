@@ -28,6 +28,7 @@ fn blank(host: &str) -> Report {
         history: vec![host.repeat(40)],
         upstream: None,
         is_linked: false,
+        is_refusing: false,
         roster: None,
         leads: false,
         is_current: false,
@@ -116,6 +117,23 @@ fn the_founder_has_the_data_or_else_the_lowest_address() {
     // The first founder has lost its disk.
     let copy = Report { holds: Holds::Data, ..attached("b", "a") };
     assert_eq!(first(&[copy, blank("a"), blank("c")]).step, Some(Step::Promote));
+}
+
+#[test]
+fn a_replica_accepts_a_founder_that_has_lost_its_replication_id_but_not_its_data() {
+    let history = vec!["e".repeat(40)];
+    let replica = Report { holds: Holds::Data, is_linked: false, is_refusing: true, history, ..attached("b", "a") };
+    let beside = |founder| first(&[replica.clone(), founder, blank("c")]);
+    let it = beside(with_data("a"));
+    assert_eq!((it.founder, it.step), (Some("a".repeat(40)), None));
+    assert_eq!(first(&[replica.clone(), with_data("a")]).founder, None, "the third member may have the data");
+    for holds in [Holds::Nothing, Holds::Clients] {
+        let it = beside(Report { holds, ..blank("a") });
+        assert_eq!((it.founder, it.step), (Some("b".repeat(40)), Some(Step::Promote)), "{holds:?}");
+    }
+    // The replica has yet to find that its primary has restarted empty.
+    let emptied = Report { holds: Holds::Clients, ..blank("a") };
+    assert_eq!(first(&[Report { is_refusing: false, ..replica }, emptied, blank("c")]).founder, None);
 }
 
 #[test]

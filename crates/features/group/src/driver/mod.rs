@@ -151,6 +151,11 @@ impl Group {
         self.inner.lock().decision.may_found
     }
 
+    /// Whether this process is the founder, whose data are to replace this member's.
+    pub fn is_founder(&self, run_id: &[u8]) -> bool {
+        self.inner.lock().decision.founder.as_ref().is_some_and(|founder| founder.as_bytes() == run_id)
+    }
+
     /// False while the directory may be a copy, or its member has been removed. Without witnesses it cannot lead.
     pub fn accepts_witnesses(&self) -> bool {
         let inner = self.inner.lock();

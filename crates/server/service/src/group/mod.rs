@@ -27,6 +27,11 @@ pub fn wants_sentinel(server: &Server) -> bool {
     server.features.get::<Group>().is_some_and(Group::wants_sentinel)
 }
 
+/// Whether the members have chosen the process with this run ID to found their group.
+pub(crate) fn is_founder(server: &Server, run_id: &[u8]) -> bool {
+    server.features.get::<Group>().is_some_and(|group| group.is_founder(run_id))
+}
+
 /// Fails on a member's Sentinel, which has no users or end of its own.
 pub(crate) fn check_not_embedded(server: &Server) -> Result<(), Error> {
     server.features.get::<Embedded>().map_or(Ok(()), |_| Err(resp::error::group::MANAGED_SENTINEL))

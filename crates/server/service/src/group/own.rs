@@ -67,6 +67,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         history: [history.id].into_iter().chain(history.second.map(|(id, _)| id)).map(|id| id.to_string()).collect(),
         upstream: upstream(control),
         is_linked,
+        is_refusing: server.watched.with(|monitored| monitored.distrusts_primary()),
         roster: newer.or(own_roster),
         leads,
         is_current: standing == Standing::Leading || is_linked && standing == Standing::Following,

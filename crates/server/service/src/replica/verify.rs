@@ -94,7 +94,8 @@ impl Check {
                 let (own, primary) = (own(server), Dataset::parse(info));
                 // Both judge, so that the guard also learns of a primary that the other rules refuse only for a time.
                 let guarded = if is_guarded { sync_guard::verify_primary(server, &primary) } else { Ok(()) };
-                if is_monitored {
+                let is_founder = primary.runid.as_ref().is_some_and(|runid| crate::group::is_founder(server, runid));
+                if is_monitored && !is_founder {
                     server.watched.with(|monitored| monitored.judge(now, own, &primary)).map_err(refused)?;
                 }
                 guarded.map_err(untrusted)?;
