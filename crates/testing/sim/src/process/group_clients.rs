@@ -22,6 +22,8 @@ pub struct Requests {
     pub floors: BTreeMap<Pid, (u32, usize)>,
     /// The value of `group` that is to be set, and the members to ask. It is taken when one has acknowledged it.
     pub change: Option<(String, Vec<Pid>)>,
+    /// The same for a running server that is to become a member. It comes first.
+    pub entry: Option<(String, Vec<Pid>)>,
     /// A member has served less than its floor.
     pub violation: Option<String>,
 }
@@ -50,13 +52,15 @@ pub async fn read_anywhere(hand: Hand, mut random: Random, key: String, requests
 pub async fn change_members(hand: Hand, mut random: Random, requests: Rc<RefCell<Requests>>) {
     loop {
         hand.sleep(random.between(1, 5 * PAUSE)).await;
-        let Some((list, members)) = requests.borrow().change.clone() else { continue };
+        let entry = requests.borrow().entry.clone();
+        let Some((list, members)) = entry.clone().or(requests.borrow().change.clone()) else { continue };
         let to = *random.pick(&members);
         let reply = hand.call(to, &["CONFIG", "SET", "group", &list], CHANGE_TIMEOUT).await;
         let text = reply.as_ref().map(|reply| reply.as_error().map(String::from_utf8_lossy));
         hand.note(format!("CONFIG SET group {list} on server {}: {text:?}", to.0));
         if reply.is_ok_and(|reply| reply.is_ok()) {
-            requests.borrow_mut().change = None;
+            let requests = &mut *requests.borrow_mut();
+            *(if entry.is_some() { &mut requests.entry } else { &mut requests.change }) = None;
         }
     }
 }

@@ -72,6 +72,8 @@ pub(super) struct Group {
     next_stop: Micros,
     /// The host that had data before the group was founded.
     first_holder: Option<Pid>,
+    /// The life in which it went on running, to become a member by `CONFIG SET group`.
+    grown_in: Option<u32>,
     /// The first roster group that could commit.
     id: Option<GroupId>,
     requests: Rc<RefCell<Requests>>,
@@ -125,7 +127,8 @@ impl World<'_> {
         self.last_checks()
     }
 
-    /// One host runs a single server for a while, so that the group is founded with its data.
+    /// One host runs a single server for a while, so that the group is founded with its data. Half of the time it keeps
+    /// running.
     fn fill_one_server(&mut self) -> Result<(), String> {
         let pid = *self.u.random.pick(&self.group.listed);
         let text = format!("{ACCESS}{}appendonly yes\nappendfsync always\n", self.scenario.server);
@@ -134,9 +137,20 @@ impl World<'_> {
         while self.acknowledged() < 3 && self.u.now < READY {
             self.step(self.u.now + SLICE)?;
         }
-        self.processes[pid.index()].stop(true, &mut self.u);
+        if self.u.random.chance(500) {
+            self.group.grown_in = Some(self.processes[pid.index()].life);
+            self.group.requests.borrow_mut().entry = Some((list_of(&self.group.listed), vec![pid]));
+        } else {
+            self.processes[pid.index()].stop(true, &mut self.u);
+        }
         self.group.first_holder = Some(pid);
         Ok(())
+    }
+
+    /// Whether the process that served before the group is still running.
+    fn is_growing(&self) -> bool {
+        let process = self.group.first_holder.map(|pid| &self.processes[pid.index()]);
+        process.is_some_and(|it| it.server().is_some() && Some(it.life) == self.group.grown_in)
     }
 
     /// Gives a host its configuration file.
@@ -225,6 +239,10 @@ impl World<'_> {
             if before.is_some_and(|before| !self.group.lost_witnesses.contains(&before) && is_seated(&before)) {
                 return Err(format!("an intact witness has given up its ID: server {}", pid.0));
             }
+        }
+        if !self.is_growing() {
+            // The next process has the list in its file.
+            self.group.requests.borrow_mut().entry = None;
         }
         self.continue_change();
         Ok(())

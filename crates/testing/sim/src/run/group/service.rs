@@ -53,7 +53,8 @@ impl World<'_> {
     /// Why the faults leave the group unable to serve.
     fn excuse(&self) -> Option<&'static str> {
         let Some(newest) = self.newest_roster() else {
-            return (!self.group.absent.is_empty()).then_some("founding needs every member");
+            // A single server goes on serving until the first roster.
+            return (!self.group.absent.is_empty() && !self.is_growing()).then_some("founding needs every member");
         };
         // A lost host may be the only one to know that the newest is decided. The others need the witnesses of the one
         // before.
