@@ -29,6 +29,14 @@ pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoin
     }
 }
 
+/// Checks a new list on a single server that is still waiting for its first roster. Only it has all the writes.
+pub fn check_growing(new: &GroupList, address: &Endpoint) -> Result<(), String> {
+    match new.has(address) {
+        true => Ok(()),
+        false => Err(format!("the list must contain this server, {address}. Use CONFIG SETLOCAL to correct that")),
+    }
+}
+
 /// Checks that the witnesses can still decide without the members that `new` omits. A seat may also belong to a Sentinel
 /// that was wiped a moment ago. `seats` has the address of each one's member, or `None` if it does not answer.
 pub fn check_seats(new: &GroupList, seats: &[Option<Endpoint>]) -> Result<(), String> {

@@ -20,7 +20,7 @@ mod report;
 mod status;
 mod stored;
 
-pub use change::{check_change, check_seats, check_sentinel_name};
+pub use change::{check_change, check_growing, check_seats, check_sentinel_name};
 pub use member::{Decision, Member, Own, Step};
 pub use polls::Answer;
 pub use report::{Holds, KnownRoster, Report, SentinelReport};

@@ -111,6 +111,9 @@ pub struct Member {
     is_attempting: bool,
     /// The server that it replicates, and since when.
     role: (Option<Endpoint>, u64),
+    /// The run ID that was last seen there; empty if that server has only been unreachable.
+    upstream_run: Option<String>,
+    has_dead_link: bool,
     state: (State, u64),
 }
 
@@ -162,8 +165,9 @@ impl Member {
     /// Decides. Calling it again with the same input gives the same result.
     pub fn decide(&mut self, now: u64, own: &Own) -> Decision {
         if self.role.0 != own.report.upstream {
-            self.role = (own.report.upstream.clone(), now);
+            (self.role, self.upstream_run) = ((own.report.upstream.clone(), now), None);
         }
+        self.watch_upstream(now, &own.report);
         self.note_newer_list(now, &own.report);
         let list = self.newer.as_ref().map_or(&own.report.list, |(_, list)| list).clone();
         let mut it = Decision::default();
@@ -186,6 +190,23 @@ impl Member {
             self.state = (it.status.state, now);
         }
         Decision { list: Some(list), ..it }
+    }
+
+    /// Whether the server that it syncs from has restarted since the last call. A replica sends nothing while it awaits
+    /// a snapshot, so after a power failure there it would wait for all of `repl-timeout`.
+    pub fn take_dead_link(&mut self) -> bool {
+        std::mem::take(&mut self.has_dead_link)
+    }
+
+    fn watch_upstream(&mut self, now: u64, own: &Report) {
+        match own.upstream.as_ref().and_then(|upstream| self.polls.answer(now, upstream)) {
+            Some(Answer::Report(theirs)) => {
+                let before = self.upstream_run.replace(theirs.run_id.clone());
+                self.has_dead_link |= !own.is_linked && before.is_some_and(|before| before != theirs.run_id);
+            }
+            Some(Answer::Unreachable) => _ = self.upstream_run.get_or_insert_default(),
+            _ => {}
+        }
     }
 
     fn reports<'a>(&'a self, now: u64, list: &'a GroupList) -> impl Iterator<Item = Peer<'a>> {

@@ -281,6 +281,31 @@ fn a_change_keeps_the_primary_and_both_majorities() {
 }
 
 #[test]
+fn a_growing_server_stays_in_its_list() {
+    assert_eq!(check_growing(&list("a d e"), &at("a")), Ok(()));
+    assert!(check_growing(&list("b c d"), &at("a")).is_err_and(|why| why.contains("this server, a:1")));
+}
+
+#[test]
+fn a_sync_from_a_process_that_has_ended_is_given_up() {
+    let syncing = Report { is_linked: false, ..attached("b", "a") };
+    let restarted = |n: u8| Report { run_id: format!("a{}", n.to_string().repeat(39)), ..blank("a") };
+    let (mut member, mut now) = (started(Some("b")), 0);
+    for (report, upstream, is_dead) in [
+        (&syncing, Some(restarted(1)), false),
+        (&syncing, None, false),
+        (&syncing, Some(restarted(1)), false),
+        (&syncing, Some(restarted(2)), true),
+        (&syncing, Some(restarted(2)), false),
+        (&attached("b", "a"), Some(restarted(3)), false),
+    ] {
+        now += 10_000;
+        decide_from(now, &mut member, &own(report), upstream.as_slice());
+        assert_eq!(member.take_dead_link(), is_dead, "at {now}");
+    }
+}
+
+#[test]
 fn a_list_keeps_the_name_that_the_witnesses_use() {
     let check = |used: &[&str], heard: &str| {
         let seat = |name: &&str| format!("{}-{}", "a".repeat(40), &GroupId::named(name.as_bytes()).to_string()[..8]);

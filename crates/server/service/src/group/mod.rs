@@ -115,6 +115,9 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     let is_member = control.config.membership.is_some();
     let obstacle = (!is_member).then(|| obstacle(server, &control, &control.config)).flatten();
     let decision = group.decide(&server.handle(), &control, own, obstacle);
+    if group.with(|member| member.take_dead_link()) {
+        server.replication.close_link();
+    }
     server.durability.with(|state, _| state.is_retiring = decision.is_excluded);
     group_port::set_listed(server, is_member && !decision.is_excluded);
     Some(decision)

@@ -56,8 +56,11 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
     let is_standalone = member.with(|it| it.membership().is_some_and(|stored| stored.is_standalone));
     let (address, status) = match (control.config.member_address(), status) {
         (Some(address), Some(status)) => (address, status),
-        // It has the data, so any list may replace a wrong one.
-        (_, None) if is_standalone || new.is_none() => return Ok(()),
+        // It has the data, so any list that keeps it may replace a wrong one.
+        (address, None) if is_standalone || new.is_none() => {
+            let checked = new.as_ref().zip(address).map_or(Ok(()), |(new, it)| group::check_growing(new, it));
+            return checked.map_err(|why| refused(&why));
+        }
         // It may have been wiped, and a member that the list omits may have the only copy.
         _ => {
             return Err(refused(
