@@ -205,6 +205,22 @@ impl World<'_> {
         }
     }
 
+    /// A growing server accepts a new list before there is a roster to carry it. The operator then gives it to the
+    /// others.
+    pub(super) fn correct_lists(&mut self) {
+        if self.group.former.is_empty() || self.newest_roster().is_some() {
+            return;
+        }
+        let wanted = list_of(&self.group.listed);
+        for pid in self.group.listed.clone() {
+            let server = self.processes[pid.index()].server();
+            let list = server.and_then(|it| it.server.control.load().config.group.list.clone());
+            if list.is_some_and(|list| list.to_string() != wanted) {
+                self.order(pid, &["CONFIG", "SETLOCAL", "group", &wanted]);
+            }
+        }
+    }
+
     /// A list must keep the primary, so the operator stops one that is to go. Half of the removed hosts are switched
     /// off.
     pub(super) fn continue_change(&mut self) {

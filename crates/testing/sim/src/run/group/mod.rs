@@ -245,6 +245,7 @@ impl World<'_> {
             self.group.requests.borrow_mut().entry = None;
         }
         self.continue_change();
+        self.correct_lists();
         Ok(())
     }
 
