@@ -132,6 +132,8 @@ pub enum Error {
     DataLostInFinish(String),
     #[error("clients cannot read and write: {0}")]
     NotServing(String),
+    #[error("the replica {0} is still in a full sync")]
+    Syncing(Address),
     #[error("no node serves the slots {0}")]
     Uncovered(String),
     #[error("after the switchover, {0}\nIt was rolled back, and the old servers have all writes")]

@@ -29,6 +29,7 @@
 //! | `config_file`, `renames` | an old server's files with their includes; its renamed commands |
 //! | `record`, `step`, `recipe` | the progress file; doing and undoing steps; the interface of a deployment kind |
 //! | `work`, `ours`, `compare` | connections and waiting; the new servers; data comparison |
+//! | `redial` | replacing a connection that was closed while it was idle |
 //! | `guard`, `last_copy` | `repl-sync-guard` on the new servers; what happens when one side has lost the data |
 //! | `mirror`, `link_tls`, `serving` | users and settings at a switchover; TLS on the link; the probe of the address |
 //! | `place/` | standalone, replicated and Sentinel deployments: the new server takes over the old address |
@@ -52,10 +53,13 @@ mod guard;
 mod last_copy;
 mod link_tls;
 mod mirror;
+#[cfg(test)]
+mod mock;
 mod ours;
 mod place;
 mod recipe;
 mod record;
+mod redial;
 mod renames;
 mod run;
 mod screen;

@@ -153,15 +153,20 @@ fn apply(
     for difference in found {
         match difference {
             Difference::User { name, drift, .. } => {
-                for rule in copy_user(source, &mut link, name, matches!(drift, Drift::Missing | Drift::Permissions))? {
-                    work.screen.tell(&format!("{target} does not know the rule {rule}, so the user {name} lacks it"));
+                for change in copy_user(source, &mut link, name, matches!(drift, Drift::Missing | Drift::Permissions))?
+                {
+                    work.screen.tell(&format!("the user {name} on {target}: {change}"));
                 }
                 changed.insert(format!("the user {name}"));
             }
             Difference::Setting { directive, wanted, actual } if !directive.flags.immutable => {
-                // The limit was raised there to make room.
+                // The limit may have been raised there to make room.
                 let limit = |text: &str| text.parse::<u64>().ok().filter(|bytes| *bytes > 0);
                 if directive.name == "maxmemory" && limit(wanted).zip(limit(actual)).is_some_and(|(a, b)| a < b) {
+                    work.screen.tell(&format!(
+                        "{target} keeps maxmemory {actual}, because it may need more memory for the same data. \
+                         To lower it, run CONFIG SET maxmemory {wanted}"
+                    ));
                     continue;
                 }
                 let Some(value) = value(source, directive)? else { continue };
@@ -198,7 +203,7 @@ fn has_acl_file(link: &mut Link) -> Result<bool> {
 }
 
 /// Copies a user's state and passwords, or with `is_whole` also its permissions. One that the source lacks is deleted.
-/// Returns the rules that were left out.
+/// Returns what became of the rules that the target does not know. The user gains no right by that.
 fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -> Result<Vec<String>> {
     let list = source.ask(&["ACL", "LIST"])?;
     let lines = list.as_array().unwrap_or_default().iter().filter_map(Value::as_bytes);
@@ -215,19 +220,88 @@ fn copy_user(source: &mut Link, target: &mut Link, name: &str, is_whole: bool) -
     let is_login = |rule: &[u8]| matches!(rule, b"on" | b"off" | b"nopass" | [b'#', ..]);
     // `alldbs` is the default, and unknown to most servers.
     let rules = words[1..].iter().copied().filter(|rule| *rule != b"alldbs" && (is_whole || is_login(rule)));
-    let mut rules: Vec<&[u8]> = rules.collect();
+    let mut rules: Vec<Vec<u8>> = rules.map(<[u8]>::to_vec).collect();
     let head: [&[u8]; 4] = [b"ACL", b"SETUSER", words[0], if is_whole { b"reset" } else { b"resetpass" }];
-    let mut left_out = Vec::new();
+    let mut changes = Vec::new();
     loop {
-        let reply = target.try_ask(&[&head[..], &rules].concat())?;
-        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(left_out) };
-        // A command that the target does not have needs no rule.
-        let is_void = |rule: &&[u8]| {
-            matches!(rule, [b'+' | b'-', ..]) && refusal.contains(&format!("'{}': Unknown command", shown_bytes(rule)))
-        };
-        match rules.iter().position(is_void) {
-            Some(at) => left_out.push(shown_bytes(rules.remove(at))),
-            None => return Err(Error::UserRefused { address: target.address.clone(), name: name.to_owned(), refusal }),
+        let command: Vec<&[u8]> = head.into_iter().chain(rules.iter().map(Vec::as_slice)).collect();
+        let reply = target.try_ask(&command)?;
+        let Some(refusal) = reply.as_error().map(shown_bytes) else { return Ok(changes) };
+        let unknown = rules.iter().position(|rule| {
+            matches!(rule.first(), Some(b'+' | b'-'))
+                && refusal.contains(&format!("'{}': Unknown command", shown_bytes(rule)))
+        });
+        let refused = Error::UserRefused { address: target.address.clone(), name: name.to_owned(), refusal };
+        let Some(at) = unknown else { return Err(refused) };
+        let rule = rules.remove(at);
+        let (text, bar) = (shown_bytes(&rule), rule.iter().position(|byte| *byte == b'|'));
+        if let Some(category) = rule.strip_prefix(b"-@") {
+            // The target may have the commands without their category, as with an older module.
+            let reply = source.ask(&[&b"ACL"[..], b"CAT", category])?;
+            let commands = reply.as_array().ok_or_else(|| source.bad_reply("ACL CAT"))?;
+            for command in commands.iter().filter_map(Value::as_bytes) {
+                rules.insert(at, [&b"-"[..], command].concat());
+            }
+            changes.push(format!("{text} is unknown there, so its commands are denied by name"));
+        } else if let Some(bar) = bar
+            && rule.starts_with(b"-")
+            && !can_deny_subcommands(target)?
+        {
+            // This program may need the command.
+            if target.try_ask(&["ACL", "WHOAMI"])?.as_str() == Some(name) {
+                return Err(refused);
+            }
+            changes.push(format!("{text} is unknown there, so the whole command is denied"));
+            rules.insert(at, rule[..bar].to_vec());
+        } else if words.contains(&rule.as_slice()) {
+            // It is a grant, or denies a command that the target does not have.
+            changes.push(format!("{text} is unknown there, and is left out"));
         }
+    }
+}
+
+/// Since Redis 7.0. Such a server refuses the rule only if it lacks the subcommand.
+fn can_deny_subcommands(link: &mut Link) -> Result<bool> {
+    let info = link.info()?;
+    Ok(info.text("redis_version").split('.').next().and_then(|major| major.parse::<u32>().ok()) >= Some(7))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+    use crate::mock;
+
+    /// The rules that a server of this version is given, if this program is logged in there as `login`.
+    fn copied(version: &'static str, login: &'static str) -> Result<String> {
+        let mut source = mock::link(|line| match line {
+            "ACL CAT json" => format!("*2\r\n{}{}", mock::bulk("json.set"), mock::bulk("json.new")),
+            _ => format!("*1\r\n{}", mock::bulk("user u on +@all -config|set -@json +new +get")),
+        });
+        let (accepted, seen) = mpsc::channel();
+        let mut target = mock::link(move |line| {
+            let Some(rules) = line.strip_prefix("ACL SETUSER u reset ") else {
+                return if line == "ACL WHOAMI" {
+                    mock::bulk(login)
+                } else {
+                    mock::bulk(&format!("redis_version:{version}"))
+                };
+            };
+            if let Some(rule) = rules.split(' ').find(|it| ["-config|set", "-@json", "-json.new", "+new"].contains(it))
+            {
+                return format!("-ERR Error in ACL SETUSER modifier '{rule}': Unknown command or category name\r\n");
+            }
+            accepted.send(rules.to_owned()).unwrap();
+            "+OK\r\n".to_owned()
+        });
+        copy_user(&mut source, &mut target, "u", true).map(|_| seen.recv().unwrap())
+    }
+
+    #[test]
+    fn a_denial_that_the_target_does_not_know_still_holds() {
+        assert_eq!(copied("6.2.0", "default").unwrap(), "on +@all -config -json.set +get");
+        assert_eq!(copied("7.0.0", "default").unwrap(), "on +@all -json.set +get");
+        assert!(matches!(copied("6.2.0", "u"), Err(Error::UserRefused { .. })));
     }
 }

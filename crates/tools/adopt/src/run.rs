@@ -234,7 +234,7 @@ fn roll_back(mut work: Work, kind: Rollback) -> Result<()> {
         false => Ok(()),
     };
     match serves {
-        Err(cause @ Error::NotServing(_)) if matches!(before, Some(Ok(()))) => {
+        Err(cause @ Error::NotServing(_)) if matches!(before, Some(Ok(()) | Err(Error::Syncing(_)))) => {
             // What keeps the old server from serving may also keep it from replicating.
             step::forward(&mut work, switchover).unwrap_or_else(|error| work.screen.tell(&error.to_string()));
             Err(match serving::confirm(&mut work, None) {

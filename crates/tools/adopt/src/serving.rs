@@ -4,12 +4,15 @@
 //! (`READONLY`, `NOREPLICAS`, `MISCONF`, `OOM`, `CLUSTERDOWN`), but stores, replicates and notifies nothing.
 //!
 //! A refusal that the old server gave before the adoption is reported, but is not the fault of a switchover.
+//! Neither is a replica's full sync, which may take any time.
 
 use std::time::Duration;
 
 use client::Address;
 use cluster_admin::{Slot, SlotSet};
+use discovery::Fields;
 use inspect::access::Failure;
+use inspect::picture::order;
 
 use crate::cluster::members;
 use crate::deployment::Kind;
@@ -35,30 +38,55 @@ pub fn probe(work: &Work) -> Result<()> {
     let record = &work.record;
     match record.kind {
         Kind::Grow if is_proxied(record) => {
-            probe_shards(work, record.pairs.iter().map(Pair::ours))?;
-            read_and_write(&mut work.connect(&grow::proxy_address(record))?, &SlotSet::full())
+            let shards = probe_shards(work, record.pairs.iter().map(Pair::ours))?;
+            probe_proxy(&mut work.connect(&grow::proxy_address(record))?, &shards)
         }
         Kind::One | Kind::Grow => read_and_write(&mut work.connect(&record.pairs[0].old)?, &SlotSet::full()),
         Kind::Cluster => {
             let old = record.pairs.iter().map(|pair| pair.old.clone());
-            probe_shards(work, record.pairs.iter().map(Pair::ours).chain(old))
+            probe_shards(work, record.pairs.iter().map(Pair::ours).chain(old)).map(drop)
         }
-        Kind::Replicas | Kind::Sentinels => record.pairs.iter().try_for_each(|pair| {
-            let mut link = work.connect(&pair.old)?;
-            match link.info()?.is_linked() {
-                true => link.ask(&["TYPE", &unused_key(&SlotSet::full())]).map(drop),
-                false => read_and_write(&mut link, &SlotSet::full()),
-            }
-        }),
+        Kind::Replicas | Kind::Sentinels => probe_replicated(work),
     }
+}
+
+/// Fails with [`Error::Syncing`] only if there is no other fault.
+fn probe_replicated(work: &Work) -> Result<()> {
+    let mut outcome = Ok(());
+    for pair in &work.record.pairs {
+        let mut link = work.connect(&pair.old)?;
+        let info = link.info()?;
+        if info.is_linked() {
+            link.ask(&["TYPE", &unused_key(&SlotSet::full())])?;
+        } else if is_syncing(&info, pair.old_port(), || work.info(&info.primary()?).ok()) {
+            outcome = Err(Error::Syncing(pair.old.clone()));
+        } else {
+            read_and_write(&mut link, &SlotSet::full())?;
+        }
+    }
+    outcome
+}
+
+/// Whether the server at `port`, which has no link, is a replica in a full sync. While it waits for the snapshot, only
+/// the `INFO` of its primary shows that.
+fn is_syncing(info: &Fields, port: u16, primary: impl FnOnce() -> Option<Fields>) -> bool {
+    let is_own = |listed: u16| listed == port || info.int("tcp_port") == Some(i64::from(listed));
+    let is_waiting = |primary: Fields| primary.replicas().any(|it| !it.is_online && is_own(order(&it.address).1));
+    info.is("role", "slave")
+        && (info.is("master_sync_in_progress", "1") || info.is("loading", "1") || primary().is_some_and(is_waiting))
+}
+
+/// The proxy has its own connections and slot map, so it can fail on a shard that serves.
+fn probe_proxy(proxy: &mut Link, shards: &[SlotSet]) -> Result<()> {
+    shards.iter().try_for_each(|slots| read_and_write(proxy, slots))
 }
 
 fn is_proxied(record: &Record) -> bool {
     record.state(grow::SWITCH) == Some(State::Done)
 }
 
-/// Probes every primary that the first seed with a slot map lists.
-fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<()> {
+/// Probes every primary that the first seed with a slot map lists, and returns the slots of each.
+fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<Vec<SlotSet>> {
     let mut views = seeds.filter_map(|seed| Some((members::nodes(&mut work.connect(&seed).ok()?).ok()?, seed)));
     let view = views.find(|(nodes, _)| nodes.iter().any(|node| !node.slots.is_empty()));
     let (nodes, seed) = view.ok_or_else(|| Error::Uncovered(SlotSet::full().to_string()))?;
@@ -66,10 +94,13 @@ fn probe_shards(work: &Work, seeds: impl Iterator<Item = Address>) -> Result<()>
     if !gaps.is_empty() {
         return Err(Error::Uncovered(gaps.to_string()));
     }
-    nodes.iter().filter(|node| !node.is_replica() && !node.slots.is_empty()).try_for_each(|node| {
-        let address = if node.has_flag("myself") { seed.clone() } else { Address::tcp(&node.host, node.port) };
-        read_and_write(&mut work.connect(&address)?, &node.slots)
-    })
+    let primaries = nodes.iter().filter(|node| !node.is_replica() && !node.slots.is_empty());
+    primaries
+        .map(|node| {
+            let address = if node.has_flag("myself") { seed.clone() } else { Address::tcp(&node.host, node.port) };
+            read_and_write(&mut work.connect(&address)?, &node.slots).map(|()| node.slots.clone())
+        })
+        .collect()
 }
 
 fn read_and_write(link: &mut Link, slots: &SlotSet) -> Result<()> {
@@ -119,12 +150,14 @@ pub fn confirm(work: &mut Work, accepted: Option<&str>) -> Result<()> {
     let outcome = work.wait_at_most(TIMEOUT, "waiting for reads and writes", |work| {
         let is_known = |code: &str| [accepted, work.record.note(REFUSED_BEFORE)].contains(&Some(code));
         Ok(match probe(work) {
+            Err(syncing @ Error::Syncing(_)) => Seen::Is(Some(syncing)),
             Err(fault) if !code(&fault).is_some_and(is_known) => Seen::NotYet(fault.to_string()),
             other => Seen::Is(other.err()),
         })
     });
     match outcome {
         Ok(None) => work.screen.tell("reads and writes succeed at the clients' address"),
+        Ok(Some(syncing @ Error::Syncing(_))) => work.screen.tell(&format!("{syncing}; `status` shows when it serves")),
         Ok(Some(known)) => work.screen.tell(&format!("as before: {known}")),
         Err(Error::TimedOut { state, .. }) => return Err(Error::NotServing(state)),
         Err(other) => return Err(other),
@@ -154,5 +187,39 @@ pub fn status(work: &Work) -> Result<String> {
             Ok("a server listens, but reads and writes were not tried: pass its password and TLS flags\n".to_owned())
         }
         Err(fault) => Err(Error::NotServing(fault.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mock;
+
+    #[test]
+    fn a_full_sync_differs_from_a_link_that_is_down() {
+        for (own, primary, expected) in [
+            ("role:slave\nmaster_sync_in_progress:1", "", true),
+            ("role:slave\nloading:1", "", true),
+            ("role:slave", "slave0:ip=h,port=7,state=wait_bgsave", true),
+            ("role:slave", "slave0:ip=h,port=8,state=wait_bgsave", false),
+            ("role:slave", "", false),
+            ("role:master\nloading:1", "", false),
+        ] {
+            let found = is_syncing(&Fields::of_lines(own), 7, || Some(Fields::of_lines(primary)));
+            assert_eq!(found, expected, "{own} {primary}");
+        }
+    }
+
+    #[test]
+    fn a_proxy_that_fails_on_one_shard_is_noticed() {
+        let broken = Slot::of(b"key");
+        let mut proxy = mock::link(move |line| match line.split(' ').nth(1) {
+            Some(key) if Slot::of(key.as_bytes()) == broken => "-CLUSTERDOWN no link\r\n".to_owned(),
+            _ => "+none\r\n".to_owned(),
+        });
+        let shards: [SlotSet; 2] =
+            [Slot::all().filter(|slot| *slot != broken).collect(), std::iter::once(broken).collect()];
+        probe_proxy(&mut proxy, &shards[..1]).unwrap();
+        assert_eq!(code(&probe_proxy(&mut proxy, &shards).unwrap_err()), Some("CLUSTERDOWN"));
     }
 }

@@ -12,6 +12,7 @@ use topology::interrupt::Interrupt;
 use crate::compare::Key;
 use crate::error::{Error, Result};
 use crate::record::Record;
+use crate::redial::Redial;
 use crate::screen::Screen;
 
 /// How long nothing may change before waiting ends.
@@ -37,6 +38,8 @@ pub struct Work {
 pub struct Link {
     pub address: Address,
     client: Client,
+    /// `None` over a connection that the caller has made.
+    redial: Option<Box<Redial>>,
 }
 
 /// What was seen while waiting.
@@ -115,12 +118,14 @@ impl Work {
 impl Link {
     /// Over a connection that has logged in. `address` is for messages.
     pub fn over(address: Address, client: Client) -> Link {
-        Link { address, client }
+        Link { address, client, redial: None }
     }
 
     pub fn open(access: &Access, address: &Address) -> Result<Link> {
         match access.connect(address) {
-            Ok(client) => Ok(Link { address: address.clone(), client }),
+            Ok(client) => {
+                Ok(Link { address: address.clone(), client, redial: Some(Box::new(Redial::new(access, address))) })
+            }
             Err(reason) => Err(Error::Connect { address: address.clone(), reason }),
         }
     }
@@ -136,7 +141,19 @@ impl Link {
 
     /// The answer, which may be an error of the server.
     pub fn try_ask<S: AsRef<[u8]>>(&mut self, words: &[S]) -> Result<Value> {
-        self.client.call(words).map_err(|reason| self.lost(words, reason))
+        let reply = self.ready().and_then(|client| client.call(words)).map_err(|reason| self.lost(words, reason))?;
+        if let Some(redial) = &mut self.redial {
+            redial.observe(words, &reply);
+        }
+        Ok(reply)
+    }
+
+    /// The connection, or a new one if the server has closed it while it was idle.
+    fn ready(&mut self) -> Result<&mut Client, client::Error> {
+        if let Some(redial) = &mut self.redial {
+            redial.refresh(&mut self.client)?;
+        }
+        Ok(&mut self.client)
     }
 
     pub fn refused<S: AsRef<[u8]>>(&self, words: &[S], reply: &[u8]) -> Error {
@@ -153,7 +170,12 @@ impl Link {
 
     /// Many commands at once; answers may be errors of the server.
     pub fn pipeline<S: AsRef<[u8]>>(&mut self, commands: &[Vec<S>]) -> Result<Vec<Value>> {
-        self.client.pipeline(commands).map_err(|reason| self.lost(commands.first().map_or(&[], Vec::as_slice), reason))
+        let replies = self.ready().and_then(|client| client.pipeline(commands));
+        let replies = replies.map_err(|reason| self.lost(commands.first().map_or(&[], Vec::as_slice), reason))?;
+        if let Some(redial) = &mut self.redial {
+            commands.iter().zip(&replies).for_each(|(words, reply)| redial.observe(words.as_slice(), reply));
+        }
+        Ok(replies)
     }
 
     /// The next value that the server pushes, unless the deadline comes first.
@@ -169,7 +191,11 @@ impl Link {
     }
 
     pub fn info(&mut self) -> Result<Fields> {
-        Ok(Fields::of_info(&self.ask(&["INFO", "all"])?))
+        let info = Fields::of_info(&self.ask(&["INFO", "all"])?);
+        if let Some(redial) = &mut self.redial {
+            redial.identify(&info);
+        }
+        Ok(info)
     }
 
     /// A setting; `None` if the server does not know it or does not tell.

@@ -23,6 +23,7 @@ mod preflight;
 mod sizes;
 mod spread;
 mod switch;
+mod timeout;
 mod traffic;
 
 use crate::place::{self, farewell};

@@ -12,7 +12,7 @@ use inspect::survey::Surveyor;
 use inspect::text::several;
 use topology::admin::Admin;
 
-use super::{INHERITED, proxy_address, shards};
+use super::{INHERITED, proxy_address, shards, timeout};
 use crate::error::{Error, Result};
 use crate::ours;
 use crate::recipe::Pair;
@@ -116,14 +116,18 @@ impl Step for Room {
     }
 
     fn run(&self, work: &mut Work) -> Result<()> {
-        Ok(cli::check_spread(&first_node(work))?)
+        timeout::suspended(work, |work| Ok(cli::check_spread(&first_node(work))?))
     }
 
     fn repeats(&self) -> bool {
         true
     }
 
-    fn undo(&self, _: &mut Work) -> Result<()> {
+    /// A rollback does not depend on the other nodes.
+    fn undo(&self, work: &mut Work) -> Result<()> {
+        if let Err(error) = timeout::restore(work) {
+            work.screen.tell(&format!("{error}. The `timeout` of this node may still be 0"));
+        }
         Ok(())
     }
 }
@@ -139,29 +143,33 @@ impl Step for Spread {
 
     fn run(&self, work: &mut Work) -> Result<()> {
         add_seeds(work)?;
-        let (first, mut passes) = (first_node(work), 0);
-        while passes < PASSES {
-            let (mut done, mut planned) = (0, 0);
-            let outcome = cli::spread_by_memory(&first, &mut |moved, all| {
-                (done, planned) = (moved, all);
-                if all > 0 {
-                    work.screen.progress(&format!("{moved} of {all} slots"));
-                }
-            });
-            work.check_interrupt()?;
-            match outcome {
-                // A node's `timeout` closes a connection that was idle while other nodes moved slots.
-                Err(error) if done > 0 => work.screen.tell(&format!("{error}; trying again")),
-                Err(error) => return Err(error.into()),
-                Ok(hot) if planned == 0 => {
-                    hot.iter().for_each(|it| work.screen.tell(&format!("slot {it} holds more than a shard's share")));
-                    break;
-                }
-                Ok(_) => passes += 1,
-            }
-        }
-        Ok(())
+        timeout::suspended(work, spread)
     }
+}
+
+fn spread(work: &mut Work) -> Result<()> {
+    let (first, mut passes) = (first_node(work), 0);
+    while passes < PASSES {
+        let (mut done, mut planned) = (0, 0);
+        let outcome = cli::spread_by_memory(&first, &mut |moved, all| {
+            (done, planned) = (moved, all);
+            if all > 0 {
+                work.screen.progress(&format!("{moved} of {all} slots"));
+            }
+        });
+        work.check_interrupt()?;
+        match outcome {
+            // Slots have moved, so the fault may have passed.
+            Err(error) if done > 0 => work.screen.tell(&format!("{error}; trying again")),
+            Err(error) => return Err(error.into()),
+            Ok(hot) if planned == 0 => {
+                hot.iter().for_each(|it| work.screen.tell(&format!("slot {it} holds more than a shard's share")));
+                break;
+            }
+            Ok(_) => passes += 1,
+        }
+    }
+    Ok(())
 }
 
 impl Step for Check {

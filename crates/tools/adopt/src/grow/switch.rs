@@ -136,8 +136,6 @@ impl Step for Switch {
         if old.is_public && old.leads() && work.record.note(NODE_LEADS) != Some("yes") {
             nodes::sync(work, pair)?;
             rehearse(work, pair, &doors)?;
-            // Its `timeout` may have closed the connection meanwhile.
-            old.link = work.connect(&old.link.address)?;
         }
         // The node has one port, with or without TLS.
         link_tls::set(work, &mut old.link)?;

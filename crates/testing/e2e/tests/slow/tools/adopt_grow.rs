@@ -498,7 +498,7 @@ fn back_is_possible_after_finish_has_joined_the_nodes_and_found_no_room() {
 fn the_application_sees_the_same_users_settings_and_commands_in_both_directions() {
     let users = "user shop on >leaked ~* +@all\nuser gone on >word ~* +@all\nuser scanner on >word ~* +scan\n";
     for more in ["", "--shards 2"] {
-        let old = old_server(&Program::valkey(), &format!("{users}rename-command KEYS LISTKEYS\n"));
+        let old = old_server(&Program::valkey(), &format!("{users}rename-command KEYS LISTKEYS\ntimeout 777\n"));
         let (folder, words) = (Folder::new(), apply_any(&old, more));
         succeeds(&folder.path(), &words);
         let port = if more.is_empty() { old.port() } else { words[5].parse().unwrap() };
@@ -508,10 +508,12 @@ fn the_application_sees_the_same_users_settings_and_commands_in_both_directions(
             "ACL SETUSER shop resetpass >fresh",
             "ACL SETUSER new on >word ~new:* +get +json.get",
             "CONFIG SET maxmemory-policy volatile-ttl",
+            "CONFIG SET maxmemory 400mb",
         ] {
             ours.expect(line, "OK");
         }
-        succeeds(&folder.path(), &["back"]);
+        let said = succeeds(&folder.path(), &["back"]);
+        assert!(said.contains("keeps maxmemory 536870912") && said.contains("SET maxmemory 419430400"), "{said}");
         for (login, works) in [("shop leaked", false), ("shop fresh", true), ("gone word", false), ("new word", true)] {
             assert_eq!(old.run(&format!("AUTH {login}")).to_string() == "OK", works, "{login}");
         }
@@ -519,6 +521,7 @@ fn the_application_sees_the_same_users_settings_and_commands_in_both_directions(
 
         succeeds(&folder.path(), &words);
         succeeds(&folder.path(), &["finish"]);
+        Connection::open(port).unwrap().expect("CONFIG GET timeout", "1) \"timeout\"\n2) \"777\"");
         let mut client = old.connect();
         assert_eq!(client.run("LISTKEYS *").items().len(), ITEMS, "the probe leaves no key");
         client.expect("AUTH scanner word", "OK");
