@@ -4,6 +4,7 @@ use config::{Config, Endpoint, GroupList};
 use group::driver::{self, Group};
 use node::control::Control;
 use node::server::Server;
+use platform::event_loop::{self, Exemption};
 use resp::Error;
 use resp::error::group::{not_entered, refused};
 
@@ -24,7 +25,17 @@ pub(crate) fn check_entry(server: &Server, control: &Control, next: &Config) -> 
         ));
     }
     next.group.list.as_ref().map_or(Ok(()), |list| check_sentinel_name(server, list))?;
-    server.host.check_group_ports(next).map_err(|why| refused(why.as_str()))
+    server.host.check_group_ports(next).map_err(|why| refused(why.as_str()))?;
+    check_disk(server, next).map_err(|why| refused(&why))
+}
+
+/// A member has `appendfsync always`. If its AOF could not be written, the server would exit with its unsaved data.
+fn check_disk(server: &Server, next: &Config) -> Result<(), String> {
+    let _blocking = event_loop::exempt(Exemption::Atomic);
+    if server.disk.free_space() == Some(0) {
+        return Err("the disk of dir is full".to_owned());
+    }
+    server.persistence.aof.check_directory(next).map_err(|why| why.to_string())
 }
 
 /// The Sentinels of the members would neither meet those that are left, nor answer their clients.

@@ -246,6 +246,23 @@ fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
 }
 
 #[test]
+fn a_server_that_cannot_write_an_aof_refuses_a_list_and_keeps_serving() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    let list = group.list();
+    let server = &mut group.servers[0];
+    server.boot();
+    write(server, "unsaved");
+    fs::write(server.file("appendonlydir"), "not a directory").unwrap();
+    assert_refused(&mut server.connect(), &format!("CONFIG SET group '{list}'"), "Cannot change the group");
+    assert_eq!(server.info("group_state"), "");
+    write(server, "later");
+    assert_has(server, "unsaved");
+}
+
+#[test]
 fn setting_a_list_fails_if_the_membership_cannot_be_saved() {
     if !is_rubellite("groups") {
         return;
