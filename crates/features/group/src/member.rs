@@ -48,6 +48,8 @@ pub struct Own {
     pub is_in_sync: bool,
     /// Its Sentinel is a witness of that roster.
     pub has_seat: bool,
+    /// Its group port is closed, because it cannot connect to the leader's.
+    pub cannot_relay: bool,
     /// `durability replicated` is set.
     pub is_replicated: bool,
     /// That mode is off, also for the witnesses.
@@ -356,6 +358,8 @@ impl Member {
         if it.status.primary.is_none() || report.leads && !report.is_current {
             it.status.state = State::Waiting;
             it.status.note(Reason::NoPrimary, []);
+        } else if own.cannot_relay {
+            it.status.note(Reason::NoGroupPort, it.status.primary.clone());
         }
         // An answer from before the last change of role may name the primary that has just been replaced.
         let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);

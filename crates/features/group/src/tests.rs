@@ -62,6 +62,7 @@ fn own(report: &Report) -> Own {
         roster_group: report.roster.map(|roster| roster.group),
         is_in_sync: report.roster.is_some(),
         has_seat: report.roster.is_some(),
+        cannot_relay: false,
         is_replicated: true,
         is_switched_off: false,
     }
@@ -207,6 +208,13 @@ fn a_sentinel_that_stays_out_of_reach_is_reported() {
     assert_eq!((it.state, it.reason, it.concerned), (State::Member, Some(Reason::NoSentinel), vec![at("b")]));
     member.set_unreached(6_000, &[]);
     assert_eq!(member.decide(6_000, &own).status.reason, None);
+}
+
+#[test]
+fn a_leader_whose_group_port_is_out_of_reach_is_reported() {
+    let own = Own { cannot_relay: true, ..own(&serving("b", "a", 3)) };
+    let it = decide(&mut started(Some("b")), &own, &[serving("a", "a", 3), serving("c", "a", 3)]).status;
+    assert_eq!((it.reason, it.concerned), (Some(Reason::NoGroupPort), vec![at("a")]));
 }
 
 #[test]

@@ -296,6 +296,7 @@ impl GroupPortThread<'_> {
     }
 
     fn probe_failed(&mut self, (host, port): &Address, error: &io::Error) {
+        group_port::set_unreached(self.server, (host.clone(), *port));
         // It may have another group port by now.
         group_port::doubt_leader(self.server);
         self.failed_probes = self.failed_probes.saturating_add(1);

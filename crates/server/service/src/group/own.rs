@@ -81,6 +81,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         roster_group: own_roster.map(|roster| roster.group),
         is_in_sync,
         has_seat,
+        cannot_relay: crate::group_port::cannot_relay(server),
         is_replicated: config.replication.durability == Durability::Replicated,
         is_switched_off,
     })

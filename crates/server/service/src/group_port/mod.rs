@@ -32,6 +32,15 @@ struct State {
     is_unlisted: bool,
     /// Why the last question has failed.
     failure: Option<String>,
+    /// The group port at which the last probe has failed.
+    unreached: Option<Address>,
+}
+
+impl State {
+    fn cannot_relay(&self) -> bool {
+        let is_unreached = matches!(&self.route.leader, Leader::At(leader) if self.unreached.as_ref() == Some(leader));
+        self.route.action == Action::Closed && is_unreached
+    }
 }
 
 /// What a server knows about its group port.
@@ -61,6 +70,10 @@ impl Feature for GroupPort {
             self.notify();
         }
     }
+
+    fn unready(&self) -> Option<&'static str> {
+        self.state.lock().cannot_relay().then_some("this member cannot reach the group port of its primary")
+    }
 }
 
 /// `watcher` is called, on any thread, when the route has changed and when the server stops.
@@ -83,7 +96,19 @@ pub fn doubt_leader(server: &Server) {
 
 /// Reports the group port that this server is able to connect to.
 pub fn set_reached(server: &Server, group_port: Option<Address>) {
-    GroupPort::of(server).state.lock().router.set_reached(group_port);
+    let mut state = GroupPort::of(server).state.lock();
+    state.unreached = None;
+    state.router.set_reached(group_port);
+}
+
+/// Reports a group port that this server has failed to connect to.
+pub fn set_unreached(server: &Server, group_port: Address) {
+    GroupPort::of(server).state.lock().unreached = Some(group_port);
+}
+
+/// Whether the port is closed because the leader's cannot be reached.
+pub(crate) fn cannot_relay(server: &Server) -> bool {
+    GroupPort::of(server).state.lock().cannot_relay()
 }
 
 /// Reports how many connections are relayed, and how many wait for a leader.
@@ -192,6 +217,18 @@ fn read_answer(reply: PeerReply) -> Result<Answer, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_port_that_is_closed_for_the_present_leader_is_a_fault() {
+        let at = |host: &str| (host.to_owned(), 16379);
+        let cannot_relay = |action, leader: &str| {
+            let route = Route { action, leader: Leader::At(at(leader)) };
+            State { route, unreached: Some(at("a")), ..State::default() }.cannot_relay()
+        };
+        assert!(cannot_relay(Action::Closed, "a"));
+        assert!(!cannot_relay(Action::Wait, "a"));
+        assert!(!cannot_relay(Action::Closed, "b"));
+    }
 
     #[test]
     fn the_role_and_the_group_port_are_read_from_info() {

@@ -195,6 +195,7 @@ fn remedy(reason: &str) -> &'static str {
              reset-identity on it."
         }
         "no-primary" => "A failover takes a few seconds, so run doctor again.",
+        "no-group-port" => "Open the group port of every member to the other members.",
         "no-sentinel" => {
             "Its Sentinel port, which is its own port plus 20000, must be free and open to the other members. See its \
              log."
