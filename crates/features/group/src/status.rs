@@ -93,7 +93,7 @@ impl Reason {
                 ("login-refused", "Give all members the same member-password. Without one, protected-mode refuses them")
             }
             Reason::ListsDiffer => ("lists-differ", "That server has another group directive, or none"),
-            Reason::Unreachable => ("unreachable", "That server does not answer"),
+            Reason::Unreachable => ("unreachable", "That server cannot be reached"),
             Reason::Loading => ("loading", "That server is loading its data"),
             Reason::NoSentinel => ("no-sentinel", "The Sentinel of that server is not running, or cannot be reached"),
             Reason::NoPrimary => ("no-primary", "No member leads the roster; see INFO durability"),

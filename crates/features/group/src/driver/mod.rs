@@ -12,6 +12,7 @@ mod file;
 mod logins;
 mod sentinel;
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +66,8 @@ struct Inner {
     member: Member,
     decision: Decision,
     report: Option<Report>,
+    /// The error of each address whose last request has failed.
+    failures: Vec<(Endpoint, String)>,
     /// An answer or a new control value has come since the last decision.
     has_news: bool,
     /// The state whose write was requested last, and when a write has failed.
@@ -202,7 +205,7 @@ impl Group {
         let has_lasted = decision.status.reason.is_none() || now >= inner.status_since + LOG_AFTER_MS;
         if has_lasted && inner.logged != decision.status {
             inner.logged = decision.status.clone();
-            log(server.host, &decision.status, obstacle);
+            log(server.host, &decision.status, obstacle.or_else(|| failure(&inner.failures, &decision.status)));
         }
         inner.decision = decision.clone();
         inner.request_write(server);
@@ -225,9 +228,11 @@ impl Group {
             let mut request = PeerRequest { peer: peer(&address), command: Vec::new(), timeout: TIMEOUT };
             resp::encode::command(&mut request.command, &["INFO", "group"]);
             let (group, waker) = (Arc::downgrade(self), Arc::downgrade(host));
-            let done = move |reply| {
+            let done = move |reply: PeerReply| {
                 let Some((group, host)) = group.upgrade().zip(waker.upgrade()) else { return };
                 let mut inner = group.inner.lock();
+                inner.failures.retain(|(failed, _)| !failed.is(&address));
+                inner.failures.extend(reply.as_ref().err().map(|error| (address.clone(), error.to_string())));
                 inner.member.answered(&address, answer(reply));
                 inner.has_news = true;
                 drop(inner);
@@ -256,12 +261,20 @@ fn answer(reply: PeerReply) -> Answer {
     }
 }
 
-fn log(host: &dyn Host, status: &Status, obstacle: Option<String>) {
+/// Why a member cannot reach the addresses of its status, such as a certificate that is not trusted.
+fn failure(failures: &[(Endpoint, String)], status: &Status) -> Option<String> {
+    let applies = status.reason == Some(Reason::Unreachable) && status.state != State::Unlisted;
+    let concerned = failures.iter().filter(|(address, _)| applies && status.concerned.iter().any(|it| it.is(address)));
+    let texts = BTreeSet::from_iter(concerned.map(|(_, text)| text.as_str()));
+    (!texts.is_empty()).then(|| Vec::from_iter(texts).join("; "))
+}
+
+fn log(host: &dyn Host, status: &Status, cause: Option<String>) {
     let primary = status.primary.as_ref().map(|primary| format!(", and the primary is {primary}")).unwrap_or_default();
     let state = format!("Group: the state is {}{primary}", status.state.name());
     let Some(reason) = status.reason else { return host.log(LogLevel::Notice, &state) };
     let concerned: String = status.concerned.iter().map(|address| format!(" {address}")).collect();
-    let detail = obstacle.map(|why| format!(": {why}")).unwrap_or_default();
+    let detail = cause.map(|why| format!(": {why}")).unwrap_or_default();
     let level =
         if status.state == State::Unlisted && detail.is_empty() { LogLevel::Verbose } else { LogLevel::Warning };
     host.log(level, &format!("{state}. Reason: {}{concerned}. {}{detail}", reason.name(), reason.text()));

@@ -42,7 +42,7 @@ fn a_group_needs_all_to_begin_and_survives_crashes_and_stops() {
     group.servers[1..].iter_mut().for_each(Server::boot);
     let absent = group.servers[0].address().to_string();
     group.servers[1].wait_for_info("group_waiting_for", &absent);
-    group.servers[1].wait_for_log(&format!("unreachable {absent}"));
+    group.servers[1].wait_for_log(&format!("unreachable {absent}. That server cannot be reached: "));
     assert_refused(&mut group.servers[1].connect(), "GET key", "LOADING");
     group.servers[0].boot();
     for signal in ["KILL", "TERM"] {
