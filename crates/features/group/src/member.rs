@@ -147,7 +147,8 @@ impl Member {
             _ => POLL_WAITING_MS,
         };
         let newer = self.newer.iter().flat_map(|(_, newer)| &newer.members);
-        let wanted = Vec::from_iter(list.members.iter().chain(newer).cloned());
+        let upstream = self.role.0.iter().filter(|_| self.membership().is_none());
+        let wanted = Vec::from_iter(list.members.iter().chain(newer).chain(upstream).cloned());
         self.polls.due(now, &wanted, period_ms, self.role.1)
     }
 
@@ -173,7 +174,8 @@ impl Member {
         match it.address.clone() {
             _ if self.membership().is_none() => {
                 it.status.state = State::Unlisted;
-                it.step = it.address.take().map(|_| Step::Enter);
+                let leader = || self.standby_leader(now, &list, &own.report).map(Step::Follow);
+                it.step = it.address.take().map(|_| Step::Enter).or_else(leader);
             }
             Some(address) => self.take_part(now, &list, (&address, own), &mut it),
             None => {}
@@ -324,6 +326,19 @@ impl Member {
         if is_agreed && own.report.leads && own.report.is_current && own.is_replicated {
             it.step = Some(Step::SetReplicated(false));
         }
+    }
+
+    /// The leader that an unlisted replica without a link is to follow. The Sentinels forget one that is down.
+    fn standby_leader(&self, now: u64, list: &GroupList, own: &Report) -> Option<Endpoint> {
+        let upstream = own.upstream.as_ref().filter(|_| !own.is_linked)?;
+        // An operator may have given it another primary.
+        let is_stranded = list.has(upstream) || self.polls.answer(now, upstream) == Some(&Answer::Unreachable);
+        let leaders = self.reports(now, list).filter(|(_, it)| it.leads && it.is_current);
+        let (leader, theirs) = leaders.max_by_key(|(_, it)| it.roster.map(|roster| roster.rank))?;
+        // A group that was founded again must not replace what may be the last copy of the data.
+        let continues = own.history.first().is_some_and(|id| theirs.history.contains(id));
+        let is_fresh = [leader, upstream].iter().all(|address| self.polls.is_answered_since(address, self.role.1));
+        (is_stranded && continues && is_fresh && !leader.is(upstream)).then(|| leader.clone())
     }
 
     /// Some member knows a roster of this group.

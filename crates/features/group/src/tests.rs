@@ -218,6 +218,21 @@ fn a_leader_whose_group_port_is_out_of_reach_is_reported() {
 }
 
 #[test]
+fn a_standby_that_has_missed_a_failover_follows_the_leader_that_continues_its_history() {
+    let standby = |primary: &str| Report { upstream: Some(at(primary)), is_linked: false, ..attached("d", "a") };
+    let successor = Report { history: vec!["b".repeat(40), "a".repeat(40)], ..serving("b", "b", 4) };
+    let step = |report: Report, others: &[Report]| decide(&mut Member::new(None), &own(&report), others).step;
+    let running = [successor, blank("f")];
+    assert_eq!(step(standby("a"), &running), Some(Step::Follow(at("b"))));
+    assert_eq!(step(standby("e"), &running), Some(Step::Follow(at("b"))), "its primary has left the list");
+    assert_eq!(step(standby("f"), &running), None, "it syncs from another server");
+    assert_eq!(step(standby("b"), &running), None);
+    assert_eq!(step(Report { is_linked: true, ..standby("a") }, &running), None);
+    assert_eq!(step(Report { upstream: None, ..standby("a") }, &running), None, "it was promoted");
+    assert_eq!(step(standby("a"), &[serving("b", "b", 4)]), None, "the group was founded again");
+}
+
+#[test]
 fn a_copied_directory_takes_no_part() {
     let it = decide(&mut started(Some("b")), &own(&serving("c", "a", 3)), &[serving("a", "a", 3)]);
     assert_eq!((it.status.reason, it.address, it.step), (Some(Reason::CopiedDirectory), None, Some(Step::Detach)));
