@@ -48,6 +48,8 @@ pub struct Own {
     pub is_in_sync: bool,
     /// Its Sentinel is a witness of that roster.
     pub has_seat: bool,
+    /// Its group port is closed, because it cannot connect to the leader's.
+    pub cannot_relay: bool,
     /// `durability replicated` is set.
     pub is_replicated: bool,
     /// That mode is off, also for the witnesses.
@@ -148,7 +150,8 @@ impl Member {
             _ => POLL_WAITING_MS,
         };
         let newer = self.newer.iter().flat_map(|(_, newer)| &newer.members);
-        let wanted = Vec::from_iter(list.members.iter().chain(newer).cloned());
+        let upstream = self.role.0.iter().filter(|_| self.membership().is_none());
+        let wanted = Vec::from_iter(list.members.iter().chain(newer).chain(upstream).cloned());
         self.polls.due(now, &wanted, period_ms, self.role.1)
     }
 
@@ -175,7 +178,8 @@ impl Member {
         match it.address.clone() {
             _ if self.membership().is_none() => {
                 it.status.state = State::Unlisted;
-                it.step = it.address.take().map(|_| Step::Enter);
+                let leader = || self.standby_leader(now, &list, &own.report).map(Step::Follow);
+                it.step = it.address.take().map(|_| Step::Enter).or_else(leader);
             }
             Some(address) => self.take_part(now, &list, (&address, own), &mut it),
             None => {}
@@ -345,6 +349,19 @@ impl Member {
         }
     }
 
+    /// The leader that an unlisted replica without a link is to follow. The Sentinels forget one that is down.
+    fn standby_leader(&self, now: u64, list: &GroupList, own: &Report) -> Option<Endpoint> {
+        let upstream = own.upstream.as_ref().filter(|_| !own.is_linked)?;
+        // An operator may have given it another primary.
+        let is_stranded = list.has(upstream) || self.polls.answer(now, upstream) == Some(&Answer::Unreachable);
+        let leaders = self.reports(now, list).filter(|(_, it)| it.leads && it.is_current);
+        let (leader, theirs) = leaders.max_by_key(|(_, it)| it.roster.map(|roster| roster.rank))?;
+        // A group that was founded again must not replace what may be the last copy of the data.
+        let continues = own.history.first().is_some_and(|id| theirs.history.contains(id));
+        let is_fresh = [leader, upstream].iter().all(|address| self.polls.is_answered_since(address, self.role.1));
+        (is_stranded && continues && is_fresh && !leader.is(upstream)).then(|| leader.clone())
+    }
+
     /// Some member knows a roster of this group.
     fn follow(&self, group: GroupId, list: &GroupList, peers: &[Peer<'_>], own: &Own, it: &mut Decision) {
         let (address, report) = peers[0];
@@ -377,6 +394,8 @@ impl Member {
         if it.status.primary.is_none() || report.leads && !report.is_current {
             it.status.state = State::Waiting;
             it.status.note(Reason::NoPrimary, []);
+        } else if own.cannot_relay {
+            it.status.note(Reason::NoGroupPort, it.status.primary.clone());
         }
         // An answer from before the last change of role may name the primary that has just been replaced.
         let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);

@@ -34,6 +34,7 @@ pub enum Reason {
     Loading,
     NoSentinel,
     NoPrimary,
+    NoGroupPort,
 }
 
 /// A member's state, and what it waits for.
@@ -92,10 +93,13 @@ impl Reason {
                 ("login-refused", "Give all members the same member-password. Without one, protected-mode refuses them")
             }
             Reason::ListsDiffer => ("lists-differ", "That server has another group directive, or none"),
-            Reason::Unreachable => ("unreachable", "That server does not answer"),
+            Reason::Unreachable => ("unreachable", "That server cannot be reached"),
             Reason::Loading => ("loading", "That server is loading its data"),
             Reason::NoSentinel => ("no-sentinel", "The Sentinel of that server is not running, or cannot be reached"),
             Reason::NoPrimary => ("no-primary", "No member leads the roster; see INFO durability"),
+            Reason::NoGroupPort => {
+                ("no-group-port", "The group port of that server cannot be reached, so this member has closed its own")
+            }
         }
     }
 }

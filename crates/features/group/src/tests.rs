@@ -62,6 +62,7 @@ fn own(report: &Report) -> Own {
         roster_group: report.roster.map(|roster| roster.group),
         is_in_sync: report.roster.is_some(),
         has_seat: report.roster.is_some(),
+        cannot_relay: false,
         is_replicated: true,
         is_switched_off: false,
     }
@@ -207,6 +208,28 @@ fn a_sentinel_that_stays_out_of_reach_is_reported() {
     assert_eq!((it.state, it.reason, it.concerned), (State::Member, Some(Reason::NoSentinel), vec![at("b")]));
     member.set_unreached(6_000, &[]);
     assert_eq!(member.decide(6_000, &own).status.reason, None);
+}
+
+#[test]
+fn a_leader_whose_group_port_is_out_of_reach_is_reported() {
+    let own = Own { cannot_relay: true, ..own(&serving("b", "a", 3)) };
+    let it = decide(&mut started(Some("b")), &own, &[serving("a", "a", 3), serving("c", "a", 3)]).status;
+    assert_eq!((it.reason, it.concerned), (Some(Reason::NoGroupPort), vec![at("a")]));
+}
+
+#[test]
+fn a_standby_that_has_missed_a_failover_follows_the_leader_that_continues_its_history() {
+    let standby = |primary: &str| Report { upstream: Some(at(primary)), is_linked: false, ..attached("d", "a") };
+    let successor = Report { history: vec!["b".repeat(40), "a".repeat(40)], ..serving("b", "b", 4) };
+    let step = |report: Report, others: &[Report]| decide(&mut Member::new(None), &own(&report), others).step;
+    let running = [successor, blank("f")];
+    assert_eq!(step(standby("a"), &running), Some(Step::Follow(at("b"))));
+    assert_eq!(step(standby("e"), &running), Some(Step::Follow(at("b"))), "its primary has left the list");
+    assert_eq!(step(standby("f"), &running), None, "it syncs from another server");
+    assert_eq!(step(standby("b"), &running), None);
+    assert_eq!(step(Report { is_linked: true, ..standby("a") }, &running), None);
+    assert_eq!(step(Report { upstream: None, ..standby("a") }, &running), None, "it was promoted");
+    assert_eq!(step(standby("a"), &[serving("b", "b", 4)]), None, "the group was founded again");
 }
 
 #[test]

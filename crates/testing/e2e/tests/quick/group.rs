@@ -42,7 +42,7 @@ fn a_group_needs_all_to_begin_and_survives_crashes_and_stops() {
     group.servers[1..].iter_mut().for_each(Server::boot);
     let absent = group.servers[0].address().to_string();
     group.servers[1].wait_for_info("group_waiting_for", &absent);
-    group.servers[1].wait_for_log(&format!("unreachable {absent}"));
+    group.servers[1].wait_for_log(&format!("unreachable {absent}. That server cannot be reached: "));
     assert_refused(&mut group.servers[1].connect(), "GET key", "LOADING");
     group.servers[0].boot();
     for signal in ["KILL", "TERM"] {
@@ -243,6 +243,23 @@ fn empty_running_servers_become_a_group_and_forget_it_with_a_rewrite() {
     primary.boot();
     assert_eq!(primary.info("aof_enabled"), "0");
     assert_has(primary, "late");
+}
+
+#[test]
+fn a_server_that_cannot_write_an_aof_refuses_a_list_and_keeps_serving() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Members { servers: (0..3).map(|index| Builder::ours().plan_member(index)).collect() };
+    let list = group.list();
+    let server = &mut group.servers[0];
+    server.boot();
+    write(server, "unsaved");
+    fs::write(server.file("appendonlydir"), "not a directory").unwrap();
+    assert_refused(&mut server.connect(), &format!("CONFIG SET group '{list}'"), "Cannot change the group");
+    assert_eq!(server.info("group_state"), "");
+    write(server, "later");
+    assert_has(server, "unsaved");
 }
 
 #[test]
