@@ -10,6 +10,33 @@ groups:
           summary: "{{ $labels.instance }} is unreachable"
           description: Check its log. If it is running, check metrics-port and metrics-bind.
 
+      - alert: RubelliteGroupDown
+        expr: max by (group) (redis_durability_leading{job="rubellite"} and redis_group_members{job="rubellite"}) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "No member of the group {{ $labels.group }} accepts writes"
+          description: See group_reason in INFO group; rubellite doctor gives the remedy.
+
+      - alert: RubelliteGroupMemberMissing
+        expr: >-
+          (redis_durability_copies{job="rubellite"} < redis_group_members{job="rubellite"}
+          or redis_durability_witnesses_up{job="rubellite"} < redis_group_members{job="rubellite"})
+          and redis_durability_leading{job="rubellite"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Only {{ $value }} members of the group {{ $labels.group }} are in sync and can vote"
+          description: Another failure may stop the group. rubellite doctor names the member and the remedy.
+
+      - alert: RubelliteGroupWeakened
+        expr: max by (group) (redis_group_weakened_settings{job="rubellite"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The group {{ $labels.group }} runs with weaker settings than its defaults"
+          description: A failure can lose acknowledged writes. group_weakened in INFO group names the directives.
+
       - alert: RubelliteClusterDown
         expr: min by (group) (redis_cluster_state{job="rubellite"}) == 0
         for: 30s

@@ -534,6 +534,7 @@ mod tests {
             "cluster_",
             "sentinel_",
             "durability_",
+            "group_",
         ];
         for (field, ..) in TABLE.iter().filter(|(field, ..)| !rare.iter().any(|rare| field.starts_with(rare))) {
             assert!(info.lines().any(|line| line.split(':').next() == Some(field)), "{field}");
