@@ -48,7 +48,10 @@ impl Folder {
                 || std::fs::read_link(format!("/proc/{}/cwd", process_id.trim())).is_ok_and(|it| it == server.path());
             if is_running() {
                 let _ = Command::new("kill").args(["-9", process_id.trim()]).status();
-                wait::until("a killed process to exit", || !is_running());
+                // Its ports stay open until the last thread has ended.
+                let threads =
+                    || std::fs::read_dir(format!("/proc/{}/task", process_id.trim())).map_or(0, Iterator::count);
+                wait::until("a killed process to exit", || !is_running() && threads() <= 1);
             }
         }
     }
