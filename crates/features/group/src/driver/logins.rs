@@ -1,7 +1,7 @@
 //! The configuration and the users of a member's Sentinel, which follow those of its server.
 //!
 //! Every user keeps its name and passwords, and has only the rights of discovery. `_member` has all. Without a
-//! `member-password` anybody can administer the server, and so everybody has all rights here too.
+//! `member-password` any client can administer the server, so every user has all rights here too.
 
 use acl::{Declared, User, Users};
 use command::registry::Registry;
