@@ -1,5 +1,7 @@
 //! The directive reference.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use config::{Config, Directive, Effect};
 
 use super::{code_list, header, row, sections};
@@ -8,7 +10,8 @@ const INTRODUCTION: &str = "\
 # Configuration directives
 
 Each directive can be set in the configuration file, as a `--name value` flag, and with `CONFIG SET` unless it is marked
-*startup only*. Defaults are shown as `CONFIG GET` returns them, with sizes in bytes. The
+*startup only*. `CONFIG GET` returns a *hidden* one only by its name, not for a pattern.
+Defaults are shown as `CONFIG GET` returns them, with sizes in bytes. The
 [configuration guide](../guide/configuration.md) covers the file syntax and the file-only directives (`include`, `user`,
 `rename-command`); the [Sentinel reference](sentinel.md#directives) covers `sentinel.conf`.
 
@@ -29,10 +32,10 @@ names those that are set to a value other than the default.
 
 pub fn page() -> String {
     let mut parts: Vec<(String, String)> = Vec::new();
-    let mut ignored = Vec::new();
+    let mut ignored: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for directive in config::directives::all() {
         if let Effect::None(reason) = directive.effect {
-            ignored.push(row(&[&code_list(directive.names()), reason]));
+            ignored.entry(reason).or_default().extend(directive.names());
             continue;
         }
         let title = title(directive);
@@ -41,8 +44,9 @@ pub fn page() -> String {
         }
         parts.last_mut().expect("just pushed").1 += &line(directive);
     }
-    ignored.sort();
-    let table = header(&["Directive", "Reason"]) + &ignored.concat();
+    let mut rows: Vec<String> = ignored.into_iter().map(|(reason, names)| row(&[&code_list(names), reason])).collect();
+    rows.sort();
+    let table = header(&["Directives", "Reason"]) + &rows.concat();
     parts.push(("Directives without effect".to_owned(), IGNORED.to_owned() + &table));
     INTRODUCTION.to_owned() + &sections(&parts)
 }
@@ -71,7 +75,7 @@ fn line(directive: &Directive) -> String {
     for (applies, note) in [
         (flags.immutable, " *Startup only.*"),
         (flags.protected, " *`CONFIG SET` needs `enable-protected-configs`.*"),
-        (flags.hidden, " *Hidden from `CONFIG GET` patterns.*"),
+        (flags.hidden, " *Hidden.*"),
     ] {
         if applies {
             text += note;

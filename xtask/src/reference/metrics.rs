@@ -1,22 +1,32 @@
 //! The reference of Prometheus metrics.
 
-use super::{code_list, header, row};
+use super::{header, row, sections};
 
 const INTRODUCTION: &str = "\
 # Prometheus metrics
 
 With `metrics-port` set, the server exports these at `/metrics`. The names are those of redis_exporter, so Redis dashboards
 work. A metric is omitted when it does not apply, such as `redis_master_link_up` on a primary. Gauges described with
-\"whether\" are 1 or 0. See the [monitoring guide](../guide/monitoring.md#prometheus) for setup.
+\"whether\" are 1 or 0. Labels are in braces.
+See the [monitoring guide](../guide/monitoring.md#prometheus) for setup.
 
 ";
 
 pub fn page() -> String {
-    let mut text = INTRODUCTION.to_owned() + &header(&["Metric", "Type", "Labels", "Description"]);
+    let parts =
+        [("Gauges", false), ("Counters", true)].map(|(title, is_counter)| (title.to_owned(), table(is_counter)));
+    INTRODUCTION.to_owned() + &sections(&parts)
+}
+
+/// The table of all counters, or of all gauges.
+fn table(is_counter: bool) -> String {
+    let mut text = header(&["Metric", "Description"]);
     for metric in service::info::metrics::all() {
-        let kind = if metric.is_counter { "counter" } else { "gauge" };
-        let labels = code_list(metric.labels.iter().copied());
-        text += &row(&[&format!("`redis_{}`", metric.name), kind, &labels, metric.help]);
+        if metric.is_counter == is_counter {
+            let labels =
+                if metric.labels.is_empty() { String::new() } else { format!("{{{}}}", metric.labels.join(", ")) };
+            text += &row(&[&format!("`redis_{}{labels}`", metric.name), metric.help]);
+        }
     }
     text
 }
