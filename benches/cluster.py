@@ -17,7 +17,6 @@ import concurrent.futures
 import contextlib
 import functools
 import itertools
-import pathlib
 import random
 import subprocess
 import sys
@@ -91,9 +90,8 @@ class Client:
 
 def reshard(program: Program, client: Client, source: Server, target: Server, keys: list[bytes], slots: int) -> list[float]:
     """Returns the keys moved per second, and the client's median, 99th percentile and longest latency in ms."""
-    server = pathlib.Path(program.command[0])
     ids = [node.call("CLUSTER", "MYID").split()[1].decode() for node in (source, target)]
-    command = [str(server.with_name(server.name.replace("server", "cli"))), "--cluster", "reshard", f"127.0.0.1:{source.port}"]
+    command = [str(program.cli()), "--cluster", "reshard", f"127.0.0.1:{source.port}"]
     command += ["--cluster-from", ids[0], "--cluster-to", ids[1], "--cluster-slots", str(slots), "--cluster-yes"]
     until("the nodes agree", lambda: len({node.say("CLUSTER", "SLOTS") for node in client.nodes.values()}) == 1)
     before, began, latencies = int(target.call("DBSIZE")[1:]), time.perf_counter(), list[float]()

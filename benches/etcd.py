@@ -16,6 +16,13 @@ DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6
 END_STREAM = ACK = 1
 END_HEADERS = 4
 FRAME_HEAD = 9
+HOW_TO_INSTALL = "run `micromamba create -p target/tools/etcd -c conda-forge etcd`, or pass --etcd"
+
+
+def version(program: pathlib.Path) -> str:
+    """The first line of the output is `etcd Version: 3.4.16`."""
+    output = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
+    return output.partition("\n")[0].rpartition(" ")[2]
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:

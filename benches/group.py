@@ -15,6 +15,7 @@ longest time without an acknowledged write, for a client of another member. A ra
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import functools
 import itertools
@@ -33,7 +34,7 @@ from collections.abc import Callable
 import etcd
 from rounds import take_turns
 from server import ALWAYS, ROOT, Options, Program, Server, generate, keep, load_seconds, parser, until, wire
-from table import RATE, Measure, Table
+from table import AGAINST, RATE, Measure, Table
 
 KEYS = 100_000
 VALUE = b"v" * 64
@@ -47,6 +48,12 @@ ATTEMPT_SECONDS = 0.1
 
 class GroupOptions(Options):
     etcd: pathlib.Path
+
+
+def group_parser(about: str | None) -> argparse.ArgumentParser:
+    new = parser(about)
+    new.add_argument("--etcd", type=pathlib.Path, default=ROOT / "target/tools/etcd/bin/etcd", help="the etcd program")
+    return new
 
 
 class Writer:
@@ -223,8 +230,8 @@ def pause(deployment: Deployment, fault: signal.Signals) -> list[float]:
 
 
 def beside_etcd(options: Options, deployments: list[Deployment]) -> Table:
-    table = Table("Beside etcd", WRITES)
-    for name, clients in {"etcd, 1 client": 1, "etcd, 50 clients": 50}.items():
+    table = Table(f"{AGAINST} etcd", WRITES)
+    for name, clients in {"1 client": 1, "50 clients": 50}.items():
         with contextlib.ExitStack() as stack:
             sides = []
             for deployment in deployments:
@@ -238,7 +245,7 @@ def beside_etcd(options: Options, deployments: list[Deployment]) -> Table:
 
 
 def beside_valkey(options: Options, group: Group) -> Table:
-    table, primary = Table("Beside Valkey", WRITES), group.primary()
+    table, primary = Table(f"{AGAINST} Valkey", WRITES), group.primary()
     rows = {
         "WAITAOF, 50 clients": ("WAITAOF 1 2 0", 50, 1),
         "WAIT, 1 client": ("WAIT 2 0", 1, 1),
@@ -257,7 +264,7 @@ def beside_valkey(options: Options, group: Group) -> Table:
 
 
 def relay(options: Options, group: Group) -> Table:
-    table, primary = Table("Relayed and direct", RATE), group.primary()
+    table, primary = Table(f"{AGAINST} a direct connection", RATE), group.primary()
     replica = next(member for member in group.members if member is not primary)
     generate(options, primary, options.scaled(KEYS), f"-P 100 -r {options.scaled(KEYS)} --sequential {SET}")
     rows = {"relayed GET": GET, "relayed GET, pipelines of 16": f"-P 16 {GET}", "relayed SET": SET}
@@ -268,17 +275,18 @@ def relay(options: Options, group: Group) -> Table:
 
 
 def pauses(options: Options, deployments: list[Deployment]) -> Table:
-    table = Table("Beside etcd, the primary gets", Measure("Seconds without writes"))
-    for fault in (signal.SIGKILL, signal.SIGTERM):
+    table = Table(f"{AGAINST} etcd", Measure("Seconds without writes"))
+    faults = {"the primary is killed": signal.SIGKILL, "the primary shuts down": signal.SIGTERM}
+    for name, fault in faults.items():
         sides = [functools.partial(pause, deployment, fault) for deployment in deployments]
-        table.add(fault.name, take_turns(options.long_rounds, sides, warm_up=False))
+        table.add(name, take_turns(options.long_rounds, sides, warm_up=False))
     return table
 
 
 def measure(options: GroupOptions) -> list[Table]:
     needs_etcd = options.wants("etcd") or options.wants("pause")
     if needs_etcd and not shutil.which(options.etcd):
-        sys.exit(f"{options.etcd} is missing; see --help")
+        sys.exit(f"{options.etcd} is missing: {etcd.HOW_TO_INSTALL}")
     with contextlib.ExitStack() as stack:
         group = Group(options.our_program(), stack)
         deployments: list[Deployment] = [group, *(etcd.Cluster(options.etcd, stack) for _ in range(2 * needs_etcd))]
@@ -289,12 +297,11 @@ def measure(options: GroupOptions) -> list[Table]:
             "valkey": lambda: beside_valkey(options, group),
             "relay": lambda: relay(options, group),
         }
-        return [part() for name, part in parts.items() if options.wants(name)]
+        tables = {name: part() for name, part in parts.items() if options.wants(name)}
+    # The page has the pauses last.
+    return [tables[name] for name in sorted(tables, key=lambda name: name == "pause")]
 
 
 if __name__ == "__main__":
-    command_line = parser(__doc__)
-    command_line.add_argument("--etcd", type=pathlib.Path, default=ROOT / "target/tools/etcd/bin/etcd")
-    command_line.set_defaults(rounds=9)
-    arguments = command_line.parse_args(namespace=GroupOptions())
+    arguments = group_parser(__doc__).parse_args(namespace=GroupOptions())
     keep(arguments, {name: row for table in measure(arguments) for name, row in table.figures().items()})

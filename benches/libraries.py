@@ -48,11 +48,15 @@ def install() -> None:
     if stamp.exists() and stamp.read_text() == pins:
         return
     print(f"installing the libraries into {INSTALLED}", file=sys.stderr)
-    subprocess.run([sys.executable, "-m", "venv", INSTALLED], check=True)
     pip = [str(PYTHON), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    subprocess.run([*pip, "--requirement", str(requirements)], check=True)
-    shutil.copy(package, INSTALLED)
-    subprocess.run(["npm", "install", "--silent", "--no-audit", "--no-fund"], cwd=INSTALLED, check=True)
+    try:
+        subprocess.run([sys.executable, "-m", "venv", INSTALLED], check=True)
+        subprocess.run([*pip, "--requirement", str(requirements)], check=True)
+        shutil.copy(package, INSTALLED)
+        subprocess.run(["npm", "install", "--loglevel=error", "--no-audit", "--no-fund"], cwd=INSTALLED, check=True)
+    except subprocess.CalledProcessError as error:
+        command = " ".join(map(str, error.cmd))
+        sys.exit(f"cannot install the libraries: `{command}` ended with status {error.returncode}")
     stamp.write_text(pins)
 
 

@@ -1,47 +1,61 @@
 #!/usr/bin/env python3
-"""Measures everything on the performance page, and rewrites its tables and its chart.
+"""Measures everything on the performance page, and rewrites its tables, its chart and the README's figures.
 
   benches/report.py PEERS bin/redis-server
 
-Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 45
-minutes on two cores. It changes the page only at the end, so that all figures come from one run. Options that differ
-from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a quick test.
+Build the checked-out commit with `cargo build --release` first, and leave the machine idle. A run takes about 50
+minutes on two cores. It changes the page only at the end, so that all figures come from one run. If it is interrupted,
+the same command continues after the last finished table, provided that the commit and the binary are the same. Options
+that differ from the defaults are printed on the page; `--scale 0.01 --rounds 1 --long-rounds 1 --seconds 0.02` is a
+quick test.
 """
 
 from __future__ import annotations
 
+import hashlib
 import os
 import pathlib
+import pickle
 import platform
 import re
+import resource
 import shlex
+import shutil
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable
 
 import apps
 import chart
 import cluster
+import etcd
 import failover
+import group
 import growth
 import latency
 import libraries
 import memory
 import migration
+import readme
 import settings
 import sites
-from server import ROOT, Options, all_servers, parser
+from group import GroupOptions, group_parser
+from page import PAGE, replace_region
+from server import ROOT, Options, all_servers
 from table import Table
 
-PAGE = ROOT / "docs/reference/performance.md"
 CHART = PAGE.with_suffix(".svg")
+# The finished tables of runs that have not ended, in a directory for each run.
+UNFINISHED = libraries.INSTALLED.with_name("report")
 # The page has a region for each of these, and one named "conditions".
-BENCHMARKS: dict[str, Callable[[Options], Table]] = {
+BENCHMARKS: dict[str, Callable[[GroupOptions], Table | list[Table]]] = {
     "libraries": libraries.measure,
     "apps": apps.measure,
     "apps-unpipelined": lambda options: apps.measure(options, depth=1),
     "apps-per-core": lambda options: apps.measure(options, is_pinned=True),
+    "group": group.measure,
     "settings": settings.measure,
     "latency": latency.measure,
     "memory": memory.measure,
@@ -57,25 +71,46 @@ BENCHMARKS: dict[str, Callable[[Options], Table]] = {
 BASIC_ROWS = ["GET", "SET", "GET, no pipeline", "SET, no pipeline"]
 
 
-def replace_region(page: str, name: str, content: str) -> str:
-    region = re.compile(rf"(<!-- generated: {name} -->\n).*?(<!-- end -->)", re.S)
-    page, count = region.subn(lambda found: f"{found[1]}\n{content}\n\n{found[2]}", page)
-    return page if count == 1 else sys.exit(f"{PAGE} must have one region `generated: {name}`")
+def check_prerequisites(options: GroupOptions) -> None:
+    """Ends the run with a list of all that a benchmark would miss later, and installs the libraries."""
+    ours, *peers = options.all_programs()
+    of_peers = [options.newest("valkey"), *(file for it in peers for file in (it.command[0], it.cli()))]
+    remedies: dict[str | pathlib.Path, str] = {
+        **dict.fromkeys([ours.command[0], ours.cli()], "run `cargo build --release`, and pass bin/redis-server"),
+        **dict.fromkeys([*of_peers, options.load_generator()], f"run `.ci/peers {options.peers}`"),
+        options.etcd: etcd.HOW_TO_INSTALL,
+        **dict.fromkeys(["node", "npm"], "install Node.js 20 and npm"),
+        "pgrep": "install procps",
+    }
+    problems = [f"{program} is missing: {remedy}" for program, remedy in remedies.items() if not shutil.which(program)]
+    if len(os.sched_getaffinity(0)) < 2:
+        problems.append("the benchmarks need two CPUs")
+    files = max(row.idle_clients for row in settings.ROWS.values()) + 1000
+    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < files:
+        problems.append(f"the benchmarks need {files} open files: raise `ulimit -Hn`")
+    if problems:
+        sys.exit("\n".join(problems))
+    libraries.install()
+
+
+def output(*command: str | pathlib.Path) -> str:
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.strip()
 
 
 def commit() -> str:
-    def git(*words: str) -> str:
-        return subprocess.run(["git", "-C", ROOT, *words], capture_output=True, text=True, check=True).stdout.strip()
-
-    is_changed = git("status", "--porcelain", "--untracked-files=no", "--", ".", ":!docs", ":!*.md", ":!benches/*.json")
-    return f"`{git('rev-parse', '--short=8', 'HEAD')}`{' with uncommitted changes' if is_changed else ''}"
+    code = [".", ":!docs", ":!*.md", ":!benches/*.json"]
+    is_changed = output("git", "status", "--porcelain", "--untracked-files=no", "--", *code)
+    return f"`{output('git', 'rev-parse', '--short=8', 'HEAD')}`{' with uncommitted changes' if is_changed else ''}"
 
 
 def hardware() -> str:
     model = re.search(r"^model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.M)
     gigabytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     cores, kernel = len(os.sched_getaffinity(0)), ".".join(platform.release().split(".")[:2])
-    return f"{cores} cores ({model[1] if model else platform.machine()}), {gigabytes:.0f} GB, Linux {kernel}"
+    # An fsync costs nothing on tmpfs.
+    file_system = output("df", "--output=fstype", tempfile.gettempdir()).split()[-1]
+    cpu = model[1] if model else platform.machine()
+    return f"{cores} cores ({cpu}), {gigabytes:.0f} GB, Linux {kernel}, data on {file_system}"
 
 
 def versions(options: Options) -> tuple[str, str]:
@@ -86,8 +121,37 @@ def versions(options: Options) -> tuple[str, str]:
         )
 
 
-def draw(tables: dict[str, Table], peer: str) -> str:
-    jobs, mixes, others = tables["libraries"], tables["apps"], tables["settings"]
+def run_directory(options: Options, conditions: str) -> pathlib.Path:
+    """Two runs share it only if their conditions, their binary and their benchmarks' code are the same."""
+    text = conditions + output("git", "diff", "HEAD", "--", "benches")
+    return UNFINISHED / hashlib.sha256(text.encode() + options.ours.read_bytes()).hexdigest()[:16]
+
+
+def measure_all(options: GroupOptions, directory: pathlib.Path) -> dict[str, list[Table]]:
+    """Saves each benchmark's tables in the directory, and skips those that are already there."""
+    directory.mkdir(parents=True, exist_ok=True)
+    tables = {}
+    for name, measure in BENCHMARKS.items():
+        file, began = directory / name, time.monotonic()
+        if file.exists():
+            print(f"({name}: kept from the interrupted run; delete {file} to measure it again)", flush=True)
+        else:
+            result, partial = measure(options), file.with_suffix(".partial")
+            partial.write_bytes(pickle.dumps(result if isinstance(result, list) else [result]))
+            partial.rename(file)
+            print(f"({name}: {time.monotonic() - began:.0f} s)", flush=True)
+        tables[name] = pickle.loads(file.read_bytes())
+    return tables
+
+
+def filled(page: str, conditions: str, tables: dict[str, list[Table]]) -> str:
+    for name, of_region in tables.items():
+        page = replace_region(page, name, "\n\n".join("\n".join(table.lines) for table in of_region))
+    return replace_region(page, "conditions", conditions)
+
+
+def draw(tables: dict[str, list[Table]], peer: str) -> str:
+    [jobs], [mixes], [others] = tables["libraries"], tables["apps"], tables["settings"]
     rates = others.column(0)
     slowest = sorted(rates.keys() - BASIC_ROWS, key=lambda name: (rates[name].ratio, name))[: len(BASIC_ROWS)]
     panels = {
@@ -100,8 +164,8 @@ def draw(tables: dict[str, Table], peer: str) -> str:
 
 
 def main() -> None:
-    arguments = parser(__doc__)
-    options = arguments.parse_args(namespace=Options())
+    arguments = group_parser(__doc__)
+    options = arguments.parse_args(namespace=GroupOptions())
     if options.only or options.json:
         arguments.error("--only and --json apply to the single benchmarks")
     changed = [
@@ -109,27 +173,24 @@ def main() -> None:
         for name in ("peer", "ours_args", "peer_args", "rounds", "long_rounds", "seconds", "scale", "generator")
         if (value := getattr(options, name)) != arguments.get_default(name)
     ]
+    check_prerequisites(options)
     ours, peer = versions(options)
     command = f"`benches/report.py PEERS bin/redis-server{''.join(changed)}`"
     better = "" if options.peer else "; each cell has the better of the two"
-    conditions = f"- Rubellite {ours}, against {peer}{better}\n- {hardware()}\n- {command}"
+    servers = f"Rubellite {ours}, against {peer}{better}; etcd {etcd.version(options.etcd)} for groups"
+    conditions = f"- {servers}\n- {hardware()}\n- {command}"
     rounds = f"{options.rounds} shuffled rounds, or {options.long_rounds} where they are long"
     conditions += f"\n- {rounds} ([method](#method))"
     # A missing region must not cost a whole run.
-    for name in ("conditions", *BENCHMARKS):
-        replace_region(PAGE.read_text(), name, "")
+    readme.updated(readme.README.read_text(), filled(PAGE.read_text(), conditions, dict.fromkeys(BENCHMARKS, [])))
 
-    tables = {}
-    for name, measure in BENCHMARKS.items():
-        began = time.monotonic()
-        tables[name] = measure(options)
-        print(f"({name}: {time.monotonic() - began:.0f} s)", flush=True)
-
-    page = replace_region(PAGE.read_text(), "conditions", conditions)
-    for name, table in tables.items():
-        page = replace_region(page, name, "\n".join(table.lines))
+    directory = run_directory(options, conditions)
+    tables = measure_all(options, directory)
+    page = filled(PAGE.read_text(), conditions, tables)
     CHART.write_text(draw(tables, peer))
     PAGE.write_text(page)
+    readme.README.write_text(readme.updated(readme.README.read_text(), page))
+    shutil.rmtree(directory)
 
 
 if __name__ == "__main__":

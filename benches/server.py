@@ -233,6 +233,11 @@ class Program:
     command: Sequence[str | pathlib.Path]
     settings: str = ""
 
+    def cli(self) -> pathlib.Path:
+        """The command-line client beside the server."""
+        server = pathlib.Path(self.command[0])
+        return server.with_name(server.name.replace("server", "cli"))
+
     @contextlib.contextmanager
     def running(self, settings: str = "") -> Iterator[Server]:
         # The default port of the cluster bus, 10,000 higher, may not exist.
@@ -298,6 +303,10 @@ class Options(argparse.Namespace):
         peers = [Program(name.capitalize(), [self.newest(name)], self.peer_args) for name in names]
         return [self.our_program(), *peers, peers[0]]
 
+    def load_generator(self) -> pathlib.Path:
+        """It is the same for all servers."""
+        return self.generator or self.peers / "bin/valkey-benchmark"
+
     def our_program(self) -> Program:
         return Program("Rubellite", [self.ours.absolute()], self.ours_args)
 
@@ -354,9 +363,7 @@ def pinned_servers(options: Options, generator_cpus: int) -> Iterator[list[Serve
 
 
 def generator_command(options: Options, server: Server, count: int, arguments: str) -> list[str | pathlib.Path]:
-    """The load generator is the same for all servers."""
-    generator = options.generator or options.peers / "bin/valkey-benchmark"
-    return [generator, "-p", str(server.port), "-n", str(count), *shlex.split(arguments)]
+    return [options.load_generator(), "-p", str(server.port), "-n", str(count), *shlex.split(arguments)]
 
 
 @contextlib.contextmanager

@@ -19,11 +19,12 @@ from collections.abc import Iterator
 
 from rounds import percentile, take_turns
 from server import Options, Program, Server, generate, keep, load_seconds, parser, until, wire
-from table import CPU, RATE, Measure, Table
+from table import AGAINST, CPU, RATE, Measure, Table
 
 REQUESTS = 150_000
 KEYS = 200_000
 LAG_RATE = 50_000
+SUBJECT = f"{AGAINST} a Rubellite primary with a replica"
 
 
 @dataclasses.dataclass
@@ -107,7 +108,7 @@ def lag(options: Options, pair: Pair) -> list[float]:
 
 
 def measure(options: Options) -> Table:
-    table = Table("Workload", RATE, CPU)
+    table = Table(SUBJECT, RATE, CPU)
     with filled_pairs(options) as pairs:
         for command in filter(options.wants, ("SET", "GET")):
             sides = [functools.partial(throughput, options, pair, command) for pair in pairs]
@@ -116,7 +117,7 @@ def measure(options: Options) -> Table:
 
 
 def measure_lag(options: Options) -> Table:
-    table = Table("Load", Measure("Median lag, ms"), Measure("p99 lag, ms"))
+    table = Table(SUBJECT, Measure("Median lag, ms"), Measure("p99 lag, ms"))
     with filled_pairs(options) as pairs:
         sides = [functools.partial(lag, options, pair) for pair in pairs]
         table.add(f"SET, {LAG_RATE:,} per second", take_turns(options.rounds, sides))

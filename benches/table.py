@@ -11,6 +11,9 @@ from rounds import Comparison, compare
 
 # For each side, for each round, a figure for each measure. rounds.py has the order of the sides.
 Samples = Sequence[Sequence[Sequence[float]]]
+# The subject of a table starts with this word if its peer is not the better of Valkey and Redis. The README repeats it.
+AGAINST = "Against"
+MEDIAN = "*Median*"
 
 
 def rounded(value: float) -> str:
@@ -78,7 +81,7 @@ class Table:
         if len(self.rows) > 1:
             columns = ([it.ratio for it in column if it.ratio > 0] for column in zip(*self.rows.values(), strict=True))
             cells = (ratio_text(statistics.median(ratios) if ratios else math.nan) for ratios in columns)
-            self.emit("| *Median* | | " + " | | ".join(cells) + " |")
+            self.emit(f"| {MEDIAN} | | " + " | | ".join(cells) + " |")
 
     def figures(self) -> dict[str, dict[str, dict[str, float]]]:
         """For --json."""
