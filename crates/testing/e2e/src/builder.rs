@@ -9,7 +9,11 @@
 use std::net::SocketAddr;
 
 use crate::sentinels::NAME;
-use crate::{Access, Cluster, Group, Host, Hosts, Members, Program, Server, ports, tls, words};
+use crate::{Access, Cluster, Group, Host, Hosts, Members, Program, Server, ports, tls, wait, words};
+
+/// The timeouts of a group's members. With the defaults, a busy machine drops replicas from the in-sync set, closes the
+/// clients of the group port and causes failovers. A crash is still noticed at once.
+const MEMBER_TIMEOUTS: &str = "durability-timeout 5000; group-down-after 10000";
 
 /// The options of a deployment. Each method that starts something returns when that is ready for clients.
 #[derive(Clone)]
@@ -139,6 +143,15 @@ impl Builder {
         self.start_replica(0, primary)
     }
 
+    /// The same, once the primary lists it as online too. Until then, a change of the shared configuration does not
+    /// wait for it.
+    pub fn online_replica_of(&self, primary: &Server) -> Server {
+        let replica = self.replica_of(primary);
+        let entry = format!(",port={},state=online,", replica.port());
+        wait::until("the replica to be online", || primary.read("INFO replication").text().contains(&entry));
+        replica
+    }
+
     /// A server in cluster mode that knows no other.
     pub fn node(&self) -> Server {
         self.nodes(1).remove(0)
@@ -188,7 +201,8 @@ impl Builder {
 
     /// A server that has the ports of a member, but no `group` line and no process yet.
     pub fn plan_member(&self, index: usize) -> Server {
-        self.plan_server(index, &self.member_config, Some(ports::claim_member_row(1)))
+        let builder = Builder { config: lines(MEMBER_TIMEOUTS) + &self.config, ..self.clone() };
+        builder.plan_server(index, &self.member_config, Some(ports::claim_member_row(1)))
     }
 
     /// A cluster of this many shards, each with this many replicas.

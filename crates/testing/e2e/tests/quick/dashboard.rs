@@ -37,6 +37,7 @@ fn every_metric_that_is_drawn_or_judged_is_served() {
     let text = format!("port PORT\nbind 127.0.0.1\nmetrics-port {eighth}\ngroup shop {list}\n");
     let mut member = Server::prepare_member_file("server.conf", &text);
     member.boot();
+    member.wait_for_info("group_reason", "unreachable");
     node.connect().expect("CLUSTER ADDSLOTSRANGE 0 99", "OK");
     primary.connect().expect("SET k v", "OK");
     assert!(primary.run("INCR k").is_error());

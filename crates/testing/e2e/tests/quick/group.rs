@@ -17,9 +17,11 @@ fn write(member: &Server, key: &str) {
     wait::until("a write", attempt);
 }
 
+/// A new leader refuses reads if its first commit is late.
 #[track_caller]
 fn assert_has(member: &Server, key: &str) {
-    assert_eq!(member.read(&format!("GET {key}")).to_string(), "\"1\"");
+    let attempt = || Some(member.read(&format!("GET {key}"))).filter(|reply| !reply.is_error());
+    assert_eq!(wait::until_some("a read", attempt).to_string(), "\"1\"");
 }
 
 #[track_caller]
@@ -115,6 +117,8 @@ fn a_server_grows_into_a_group_which_is_dissolved_again() {
     write(&group.servers[primary], "late");
     // The arguments of the others still have the list.
     let replica = &mut group.servers[(primary + 1) % 2];
+    let is_saved = || fs::read_to_string(replica.file("group.state")).is_ok_and(|it| it.contains("dissolved yes"));
+    wait::until("the replica to save the dissolution", is_saved);
     replica.kill_and_restart();
     replica.wait_for_sync();
     wait::until("the write to arrive", || replica.read("EXISTS late").to_string() == "(integer) 1");
@@ -215,9 +219,12 @@ fn the_sentinel_port_is_for_discovery_and_follows_the_logins() {
 
     primary.connect().expect("CONFIG SET group-discovery-login yes", "OK");
     primary.connect().expect("ACL SETUSER app on >secret", "OK");
-    wait::until("a login to be required", || connect().run(&discover).is_error());
-    let mut client = connect();
-    wait::until("the new user", || !client.run("AUTH app secret").is_error());
+    // The change may close a connection.
+    wait::until("a login to be required", || connect().run_all(&[&discover]).is_ok_and(|it| it[0].is_error()));
+    let mut client = wait::until_some("the new user", || {
+        let mut client = connect();
+        client.call(&["AUTH", "app", "secret"]).is_ok_and(|reply| !reply.is_error()).then_some(client)
+    });
     assert!(!client.run(&discover).is_error());
 }
 

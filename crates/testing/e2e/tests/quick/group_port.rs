@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read};
 use std::net::{Shutdown, TcpStream};
 
-use e2e::members::{self, front};
+use e2e::members::front;
 use e2e::{Access, Builder, Connection, Server, wait};
 
 fn connect(member: &Server) -> Connection {
@@ -35,7 +35,9 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
         assert!(client.run("GET large").text() == large);
         assert!(client.run("SHUTDOWN").to_string().contains("not allowed on the group port"));
         let own_address = format!(" addr={} ", client.reader().get_ref().local_addr().unwrap());
-        assert_eq!(client.run("CLIENT INFO").text().contains(&own_address), member.info("role") == "master");
+        let is_leader = member.info("role") == "master";
+        assert!(!is_leader || client.run("CLIENT INFO").text().contains(&own_address));
+        member.wait_for_info("group_relayed_clients", if is_leader { "0" } else { "1" });
 
         let (mut blocked, mut subscribed, mut finished) = (connect(member), connect(member), connect(member));
         blocked.send(&["BLPOP", "jobs", "0"]).unwrap();
@@ -45,13 +47,9 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
         finished.reader().get_ref().shutdown(Shutdown::Write).unwrap();
         assert!(!finished.receive().unwrap().is_error());
     }
-    let former = group.primary();
-    group.servers[former].wait_for_info("blocked_clients", "3");
-    let mut sentinel = Connection::open_at(members::sentinel(&group.servers[former])).unwrap();
-    sentinel.expect("SENTINEL FAILOVER myprimary COORDINATED", "OK");
+    group.servers[group.primary()].wait_for_info("blocked_clients", "3");
+    group.fail_over();
     clients.iter_mut().for_each(assert_closed);
-    group.wait_for_successor(former);
-    group.settle();
     for (member, count) in group.servers.iter().zip(4..) {
         connect(member).expect("INCR count", &format!("(integer) {count}"));
     }
@@ -69,7 +67,7 @@ fn tls_passes_through_to_the_leader() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_member_limits_its_relayed_clients_and_closes_them_when_it_leaves_a_hung_leader() {
-    let group = Builder::ours().members(3);
+    let group = Builder::ours().failure_timeout_ms(5000).members(3);
     let (leader, member) = (&group.servers[group.primary()], &group.servers[(group.primary() + 1) % 3]);
     member.connect().expect("CONFIG SET maxclients 20", "OK");
     let mut clients = Vec::new();
