@@ -91,10 +91,8 @@ fn passwords_that_only_open_links_survive_are_reported_without_a_failed_login() 
     if rubellite(&[]).is_none() {
         return;
     }
-    let builder = Builder::ours().password("first").config_file();
-    let primary = builder.server();
-    let replica = builder.replica_of(&primary);
-    let sentinel = builder.sentinel_of(&primary, 1);
+    let group = Builder::ours().password("first").config_file().group(1, 1);
+    let (primary, replica, sentinel) = (&group.servers[0], &group.servers[1], &group.sentinels[0]);
     let mut admin = sentinel.connect();
     admin.expect("ACL SETUSER default off", "OK");
     admin.expect("ACL SETUSER watcher on >watch &* +@all", "OK");

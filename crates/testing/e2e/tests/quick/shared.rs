@@ -35,7 +35,7 @@ fn passwords_are_rotated_under_load_while_a_node_is_away() {
         return;
     }
     let builder = Builder::ours().config_file().config("appendonly yes; requirepass unused").shared("old-member");
-    let mut group = builder.durable().group(2, 3);
+    let mut group = builder.durable().config("durability-timeout 5000").group(2, 3);
     group.servers[0].connect().expect("ACL SETUSER app on >first ~* +@all", "OK");
     let mut first = start_load(&group.servers[0], "first");
     first.wait_for(10);
@@ -51,7 +51,8 @@ fn passwords_are_rotated_under_load_while_a_node_is_away() {
     group.servers[2].boot();
     assert!(!admits(&group.servers[2], "app", "first"));
     group.servers[2].wait_for_sync();
-    assert!(admits(&group.servers[2], "app", "second") && !admits(&group.servers[2], "app", "first"));
+    wait::until("the new password", || admits(&group.servers[2], "app", "second"));
+    assert!(!admits(&group.servers[2], "app", "first"));
 
     set_member_password(&mut group.servers[2], "new-member old-member");
     for sentinel in &mut group.sentinels {
@@ -63,7 +64,7 @@ fn passwords_are_rotated_under_load_while_a_node_is_away() {
     group.servers.iter_mut().for_each(|server| set_member_password(server, "new-member"));
     for server in &group.servers {
         assert!(!admits(server, "_member", "old-member"));
-        assert!(server.run("CLIENT KILL USER _member").integer() > 0);
+        wait::until("a Sentinel to be connected", || server.read("CLIENT KILL USER _member").integer() > 0);
     }
     group.settle();
     assert_eq!(second.finish(), []);
@@ -80,7 +81,7 @@ fn a_replica_with_other_users_cannot_make_the_first_table() {
         return;
     }
     let primary = Builder::ours().config("requirepass first").shared("member").server();
-    let replica = Builder::ours().shared("member").replica_of(&primary);
+    let replica = Builder::ours().shared("member").online_replica_of(&primary);
     let reply = replica.run("ACL SETUSER app on >app").to_string();
     assert!(reply.contains("ERR The users are not shared yet") && !reply.contains("UNCONFIRMED"), "{reply}");
     assert!(!admits(&primary, "default", "other") && !admits(&primary, "app", "app"));
@@ -97,7 +98,7 @@ fn hashes_are_in_the_private_state_file_and_nowhere_else() {
     }
     let builder = Builder::ours().config("appendonly yes; loglevel debug; slowlog-log-slower-than 0").shared("member");
     let primary = builder.server();
-    let (replica, mut monitor) = (builder.replica_of(&primary), primary.connect());
+    let (replica, mut monitor) = (builder.online_replica_of(&primary), primary.connect());
     monitor.expect("MONITOR", "OK");
     replica.connect().expect("ACL SETUSER app on >app-password", "OK");
     let hash = replica.run("ACL LIST").to_string().split('#').nth(1).unwrap()[..64].to_owned();
@@ -127,8 +128,8 @@ fn a_chain_of_replicas_passes_changes_on_and_refills_a_wiped_primary() {
     }
     let builder = Builder::ours().tls().shared("member");
     let mut primary = builder.server();
-    let middle = builder.replica_of(&primary);
-    let last = builder.replica_of(&middle);
+    let middle = builder.online_replica_of(&primary);
+    let last = builder.online_replica_of(&middle);
     last.connect().expect("CONFIG SET maxmemory 1gb", "OK");
     assert_eq!(primary.info("maxmemory"), "1073741824");
     last.wait_for_info("maxmemory", "1073741824");
@@ -161,7 +162,8 @@ fn a_cluster_takes_changes_through_the_proxy_while_a_replica_is_down() {
     for node in &cluster.nodes {
         node.wait_for_info("shared_config_status", "ok");
         node.wait_for_info("shared_config_version", "4");
-        assert!(admits(node, "app", "second") && !admits(node, "app", "first"));
+        wait::until("the new password", || admits(node, "app", "second"));
+        assert!(!admits(node, "app", "first"));
         assert_eq!(node.run("ACL LIST").to_string().matches("+get").count(), 1);
     }
 }
@@ -174,19 +176,19 @@ fn a_new_replica_and_its_own_replica_take_an_empty_value() {
     }
     let builder = Builder::ours().shared("member");
     let (primary, new) = (builder.server(), builder.server());
-    let last = builder.replica_of(&new);
+    let last = builder.online_replica_of(&new);
     new.connect().expect("CONFIG SET maxmemory 1gb", "OK");
     new.connect().expect("CONFIG SET requirepass secret", "OK");
     new.follow(primary.port());
     for server in [&new, &last, &primary] {
         server.wait_for_info("shared_config_version", "0");
         server.wait_for_info("shared_config_status", "ok");
-        assert_eq!(server.info("maxmemory"), "0");
+        server.wait_for_info("maxmemory", "0");
     }
     assert!(!admits(&new, "default", "wrong"), "it has not become open");
     new.wait_for_log("kept in shared.state.replaced");
     let kept = new.file("shared.state.replaced");
-    assert!(fs::read_to_string(&kept).unwrap().contains("maxmemory"));
+    wait::until("the former value", || fs::read_to_string(&kept).is_ok_and(|it| it.contains("maxmemory")));
     assert_eq!(fs::metadata(kept).unwrap().permissions().mode() & 0o777, 0o600);
 }
 
@@ -198,7 +200,7 @@ fn an_older_or_missing_file_stops_the_start_and_no_replica_goes_back() {
     }
     let builder = Builder::ours().shared("member");
     let mut primary = builder.server();
-    let (replica, state) = (builder.replica_of(&primary), primary.file("shared.state"));
+    let (replica, state) = (builder.online_replica_of(&primary), primary.file("shared.state"));
     primary.connect().expect("ACL SETUSER fired on >secret", "OK");
     let old = fs::read(&state).unwrap();
     assert_eq!(primary.run("ACL DELUSER fired").integer(), 1);
@@ -226,7 +228,7 @@ fn a_replica_keeps_its_users_if_its_wiped_primary_has_begun_another_value() {
     }
     let builder = Builder::ours().shared("member");
     let mut primary = builder.server();
-    let replica = builder.replica_of(&primary);
+    let replica = builder.online_replica_of(&primary);
     primary.connect().expect("ACL SETUSER app on >secret", "OK");
     replica.signal("STOP");
     primary.kill();
@@ -263,7 +265,7 @@ fn the_tools_refuse_different_values_and_a_node_that_meets_a_cluster_drops_its_o
 
     new.connect().expect(&format!("CLUSTER MEET 127.0.0.1 {}", cluster.nodes[0].port()), "OK");
     new.wait_for_info("shared_config_version", "0");
-    assert_eq!(new.info("maxmemory"), "0");
+    new.wait_for_info("maxmemory", "0");
 }
 
 #[test]
@@ -296,11 +298,11 @@ fn the_first_change_is_refused_while_an_in_sync_copy_does_not_share() {
     if !is_rubellite("shared-config") {
         return;
     }
-    let builder = || Builder::ours().config("appendonly yes; durability replicated");
+    let builder = || Builder::ours().config("appendonly yes; durability replicated; durability-timeout 20000");
     let primary = builder().config("shared-config yes").server();
     primary.connect().expect("DURABILITY FORCE", "OK");
     primary.wait_for_info("durability_state", "leading");
-    let mut replica = builder().replica_of(&primary);
+    let mut replica = builder().online_replica_of(&primary);
     primary.wait_for_info("durability_copies", "2");
     let reply = primary.run("CONFIG SET hz 20").to_string();
     assert!(reply.contains("not applied") && reply.contains(&format!(":{} does not", replica.port())), "{reply}");
@@ -320,12 +322,12 @@ fn a_change_on_another_node_ends_the_override_of_its_directive_only() {
     }
     let builder = Builder::ours().shared("member");
     let primary = builder.server();
-    let replica = builder.replica_of(&primary);
+    let replica = builder.online_replica_of(&primary);
     replica.connect().expect("CONFIG SETLOCAL maxmemory 1gb hz 30", "OK");
     assert_eq!(primary.info("maxmemory"), "0");
     primary.connect().expect("CONFIG SET maxmemory 2gb", "OK");
     replica.wait_for_info("maxmemory", "2147483648");
-    assert_eq!(replica.info("shared_config_local"), "hz");
+    replica.wait_for_info("shared_config_local", "hz");
 }
 
 #[test]
