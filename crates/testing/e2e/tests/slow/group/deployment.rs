@@ -12,13 +12,19 @@ const PAGE: &str = include_str!("../../../../../../docs/guide/production.md");
 /// `shop.example.com` is the load balancer on `balanced`, and the first three hosts everywhere else.
 const MACHINES: [&str; 9] = ["db1", "db2", "db3", "db4", "dr1", "store", "direct", "balanced", WORKSTATION];
 
+/// The parts of SeaweedFS talk through sockets in `/tmp` that are named after their ports, so the stores of two tests
+/// would mix. The program is opened first, because it may be under `/tmp` too.
 const START_STORE: &str = "\
-    cd /var/lib && exec weed server -dir=. -ip=127.0.0.1 -ip.bind=0.0.0.0 -master.telemetry=false \
+    exec 3<\"$(command -v weed)\" && mount -t tmpfs tmpfs /tmp && \
+    cd /var/lib && exec /proc/self/fd/3 server -dir=. -ip=127.0.0.1 -ip.bind=0.0.0.0 -master.telemetry=false \
     -master.volumeSizeLimitMB=64 -volume.max=50 -s3 -s3.port=8333 -s3.port.iceberg=0";
-/// 409: an attempt that failed while the store was starting has created the bucket.
-const CREATE_BUCKET: &str = "\
-    until curl -s -o /dev/null -w '%{http_code}' -XPUT --aws-sigv4 aws:amz:us-east-1:s3 \
-    -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY $AWS_ENDPOINT_URL/backups | grep -e 200 -e 409; do sleep 1; done";
+/// The store creates buckets before it has a volume for objects.
+const CREATE_BUCKET: &str = r#"
+s3() { curl -sf -m 10 --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY "$@"; }
+probe=$AWS_ENDPOINT_URL/backups/probe
+until s3 -XPUT $AWS_ENDPOINT_URL/backups; s3 -XPUT -H Content-Type:text/plain -d ready $probe &&
+  test "$(s3 $probe)" = ready; do sleep 1; done
+"#;
 
 /// A fenced block of the page.
 struct Block {
