@@ -114,6 +114,17 @@ impl Picture {
         server.is_replica() && !listed.is_empty() && !is_listed
     }
 
+    /// Whether a server is no member of the group, cannot be connected to, and no longer acknowledges. A primary lists
+    /// such a replica until `repl-timeout`.
+    pub fn has_vanished(&self, server: &Server) -> bool {
+        let listed = self.listed();
+        let is_silent = matches!(server.away, Some(Failure::NotListening | Failure::Connection(_) | Failure::TimedOut));
+        let links = self.data().flat_map(|it| it.info.replicas()).filter(|link| link.address == server.address);
+        // A replica acknowledges once a second.
+        let is_late = links.map(|link| link.lag_seconds).min().is_some_and(|lag| lag > 1);
+        !listed.is_empty() && !listed.contains(&server.address) && server.info.is_empty() && is_silent && is_late
+    }
+
     /// The `site-name` of the first server that has one.
     pub fn site_name(&self) -> Option<&str> {
         self.data().find_map(|server| server.info.get("site_name"))
@@ -396,6 +407,19 @@ mod tests {
         assert!(server.silence().contains("--askpass"));
         server.away = Some(Failure::NotListening);
         assert_eq!(server.silence(), "Connection refused");
+    }
+
+    #[test]
+    fn only_an_unlisted_replica_that_nobody_hears_has_vanished() {
+        let has_vanished = |host: &str, lag: u8, away: Failure| {
+            let primary = group::recorded::member("a", &format!("slave2:ip={host},port=1,state=online,lag={lag}"));
+            let replica = Server { away: Some(away), ..Server::new(Address::tcp(host, 1), String::new()) };
+            Picture { servers: vec![primary, replica.clone()], ..Picture::default() }.has_vanished(&replica)
+        };
+        assert!(has_vanished("d", 5, Failure::TimedOut));
+        assert!(!has_vanished("d", 1, Failure::TimedOut), "only this host cannot reach it");
+        assert!(!has_vanished("d", 5, Failure::Login("WRONGPASS".to_owned())));
+        assert!(!has_vanished("a", 5, Failure::TimedOut), "it is listed");
     }
 
     fn server(host: &str, info: &str) -> Server {

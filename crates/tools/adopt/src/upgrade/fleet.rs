@@ -27,6 +27,8 @@ const DEPTH: Depth = Depth { settings: true, ..Depth::STATUS };
 pub struct Fleet {
     /// Each server's name in a directory, or its address.
     pub names: Vec<String>,
+    /// The replicas that a group's primary still lists, although they are no members and are gone.
+    pub vanished: Vec<String>,
     seats: Vec<Seat>,
     starter: Starter,
 }
@@ -46,7 +48,7 @@ enum Starter {
 impl Fleet {
     pub fn open(target: &Target) -> Result<Fleet> {
         let seat = |access: Access, address, aliases| Seat { probe: Probe::new(&access, address), access, aliases };
-        let (mut names, mut seats) = (Vec::new(), Vec::new());
+        let (mut names, mut vanished, mut seats) = (Vec::new(), Vec::new(), Vec::new());
         let starter = match target {
             Target::Folder(path) => {
                 let group = Group::open(path).map_err(Common::process)?;
@@ -58,15 +60,21 @@ impl Fleet {
                 Starter::Folder(group)
             }
             Target::Servers(access, restart) => {
-                for server in survey(access).with_sentinels()?.allow_unreachable()?.servers {
+                let picture = survey(access).with_sentinels()?.allow_unreachable()?;
+                for server in &picture.servers {
+                    let name = shown(&server.address.to_string());
+                    if picture.has_vanished(server) {
+                        vanished.push(name);
+                        continue;
+                    }
                     let access = if server.is_unverified { access.anonymous() } else { (**access).clone() };
-                    names.push(shown(&server.address.to_string()));
-                    seats.push(seat(access, server.address, server.aliases));
+                    names.push(name);
+                    seats.push(seat(access, server.address.clone(), server.aliases.clone()));
                 }
                 Starter::Command(restart.clone())
             }
         };
-        Ok(Fleet { names, seats, starter })
+        Ok(Fleet { names, vanished, seats, starter })
     }
 
     /// Reads all servers. Those that fail to answer are in the result too.

@@ -32,6 +32,11 @@ pub fn run(request: &Request, ours: Release) -> Result<()> {
     let mut fleet = Fleet::open(&request.target)?;
     let picture = fleet.read_all();
     screen::print(&format!("This program is {ours}.\n\n{}\n", table(&fleet.names, &picture)))?;
+    for name in &fleet.vanished {
+        screen::print(&format!(
+            "{name} is left out: it is no member, is unreachable and has stopped replicating.\n\n"
+        ))?;
+    }
     let is_down = picture.servers.iter().any(|it| it.away.is_some()) && matches!(request.target, Target::Folder(_));
     let hint = if is_down { "\n`rubellite up` starts the servers that are down." } else { "" };
     let members =

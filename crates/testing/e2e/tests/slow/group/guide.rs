@@ -72,8 +72,6 @@ fn the_guide_runs_as_it_is_printed() {
     deployment.run("eventually app db1 SET before-replacement yes");
     deployment.follow("Replace a host");
     deployment.run("everywhere before-replacement yes; eventually verified db4 16379");
-    // The primary lists a replica that has vanished until `repl-timeout`, and `upgrade` refuses to start meanwhile.
-    deployment.run("eventually rubellite upgrade db1:6379 $login");
 
     let binary = Program::ours().by_own_name().get_program().display().to_string();
     deployment.run(&format!(
