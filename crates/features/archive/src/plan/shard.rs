@@ -147,11 +147,13 @@ impl<'a> ShardPlan<'a> {
         self.chain.replaced.iter().filter(is_doubtful).map(|(_, ended)| *ended).max()
     }
 
-    /// If the data come from a start of a server, and may differ from the history before it: the last time of that history.
+    /// If the data come from a start of a server, and lack archived bytes of a history before it: the last time of that
+    /// history. A replica that has restarted and was promoted later has a floor too, but usually lacks nothing.
     pub fn before_restart(&self, shard: &Shard) -> Option<i64> {
         let lineage = shard.lineage(self.chain.id);
         let began = lineage.first()?.0.origin.began.max(self.chain.floor);
-        let others = shard.chains().into_iter().filter(|chain| chain.id != self.chain.id);
+        let is_included = |chain: &Chain<'_>| lineage.iter().any(|(it, end)| it.id() == chain.id && chain.to <= *end);
+        let others = shard.chains().into_iter().filter(|chain| !is_included(chain));
         others.flat_map(|chain| chain.ranges()).map(|(_, last)| last).filter(|last| *last <= began).max()
     }
 }

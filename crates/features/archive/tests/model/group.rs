@@ -320,6 +320,39 @@ fn a_late_takeover_without_data_leaves_the_old_history() {
 }
 
 #[test]
+fn a_rolling_restart_is_not_taken_for_a_loss_of_data() {
+    let mut world = World::new();
+    for _ in 0..2 {
+        world.upload_writes(2);
+        world.nodes[1].archiver.loaded(world.now());
+        world.upload_writes(2);
+        world.fail_over(true);
+    }
+    world.upload_writes(2);
+    assert_eq!(world.restore(Point::Latest), Ok(10));
+    let catalog = Catalog::read(&world.store).expect("an archive");
+    let latest = plan(&world.store, &catalog, Point::Latest, None).expect("a plan");
+    assert_eq!(latest.shards[0].before_restart(&catalog.shards[ONLY_SHARD]), None);
+}
+
+#[test]
+fn a_restart_that_has_lost_archived_writes_is_reported() {
+    let mut world = World::new();
+    world.upload_writes(2);
+    let (id, stopped) = (world.nodes[0].journal.history().id, world.now());
+    world.nodes[1] = node(&world.clock, History::new(id), ReplOffset(world.writes[0].1));
+    world.pass(1000);
+    world.nodes[1].archiver.loaded(world.now());
+    world.writes.pop();
+    world.fail_over(false);
+    world.upload_writes(1);
+    assert_eq!(world.restore(Point::Latest), Ok(2));
+    let catalog = Catalog::read(&world.store).expect("an archive");
+    let latest = plan(&world.store, &catalog, Point::Latest, None).expect("a plan");
+    assert_eq!(latest.shards[0].before_restart(&catalog.shards[ONLY_SHARD]), Some(stopped));
+}
+
+#[test]
 fn an_emptied_store_is_noticed_and_filled_again() {
     let mut world = World::new();
     world.upload_writes(2);
