@@ -39,13 +39,19 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
         assert!(!is_leader || client.run("CLIENT INFO").text().contains(&own_address));
         member.wait_for_info("group_relayed_clients", if is_leader { "0" } else { "1" });
 
-        let (mut blocked, mut subscribed, mut finished) = (connect(member), connect(member), connect(member));
+        let (mut blocked, mut subscribed) = (connect(member), connect(member));
         blocked.send(&["BLPOP", "jobs", "0"]).unwrap();
         subscribed.run("SUBSCRIBE news");
         clients.extend([client, blocked, subscribed]);
-        finished.send(&["INCR", "count"]).unwrap();
-        finished.reader().get_ref().shutdown(Shutdown::Write).unwrap();
-        assert!(!finished.receive().unwrap().is_error());
+        // A leader that has stalled pauses writes, and drops a half-closed client without running its command. The
+        // final count shows that no command has run without its reply.
+        let reply = wait::until_some("a reply to a half-closed client", || {
+            let mut finished = connect(member);
+            finished.send(&["INCR", "count"]).unwrap();
+            finished.reader().get_ref().shutdown(Shutdown::Write).unwrap();
+            finished.receive().ok()
+        });
+        assert!(!reply.is_error(), "{reply}");
     }
     group.servers[group.primary()].wait_for_info("blocked_clients", "3");
     group.fail_over();

@@ -287,6 +287,9 @@ fn an_owner_keeps_its_users_against_a_higher_unrelated_value() {
     wait::until("the conflict", || nodes[0].info("shared_config_status").contains("unrelated"));
     assert!(admits(&nodes[0], "app", "secret"));
 
+    // A change goes only to the owners that its node knows.
+    let knows_owners = |node: &Server| node.run("CLUSTER INFO").text().contains("cluster_state:ok");
+    wait::until("the nodes to know both owners", || nodes.iter().all(knows_owners));
     nodes[0].connect().expect("ACL SETUSER default", "OK");
     nodes[0].wait_for_info("shared_config_status", "ok");
     assert!(admits(&nodes[1], "app", "secret"));
