@@ -20,7 +20,10 @@ const START_STORE: &str = "\
     -master.volumeSizeLimitMB=64 -volume.max=50 -s3 -s3.port=8333 -s3.port.iceberg=0";
 /// The store creates buckets before it has a volume for objects.
 const CREATE_BUCKET: &str = r#"
-s3() { curl -sf -m 10 --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY "$@"; }
+s3() {
+  curl -sf -m 10 -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --aws-sigv4 aws:amz:us-east-1:s3 \
+    -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY "$@"
+}
 probe=$AWS_ENDPOINT_URL/backups/probe
 until s3 -XPUT $AWS_ENDPOINT_URL/backups; s3 -XPUT -H Content-Type:text/plain -d ready $probe &&
   test "$(s3 $probe)" = ready; do sleep 1; done
