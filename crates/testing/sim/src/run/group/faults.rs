@@ -154,6 +154,15 @@ impl World<'_> {
         }
     }
 
+    /// A single server has begun to wait for its first roster. If a host is lost now, it must go back to serving alone.
+    pub(super) fn interrupt_growth(&mut self, founder: Pid) {
+        if std::mem::take(&mut self.group.is_growth_interrupted) && self.is_growing() && self.u.now < self.faults_end {
+            let others = Vec::from_iter(self.group.listed.iter().copied().filter(|pid| *pid != founder));
+            let lost = *self.u.random.pick(&others);
+            self.lose_host(lost);
+        }
+    }
+
     /// `SIGTERM`. The server is started again soon after it has ended.
     fn terminate(&mut self, pid: Pid) {
         let process = &mut self.processes[pid.index()];

@@ -74,6 +74,8 @@ pub(super) struct Group {
     first_holder: Option<Pid>,
     /// The life in which it went on running, to become a member by `CONFIG SET group`.
     grown_in: Option<u32>,
+    /// Another host is lost as soon as that process has switched `durability` on.
+    is_growth_interrupted: bool,
     /// The first roster group that could commit.
     id: Option<GroupId>,
     requests: Rc<RefCell<Requests>>,
@@ -139,6 +141,7 @@ impl World<'_> {
         }
         if self.u.random.chance(500) {
             self.group.grown_in = Some(self.processes[pid.index()].life);
+            self.group.is_growth_interrupted = self.u.random.chance(400);
             self.group.requests.borrow_mut().entry = Some((list_of(&self.group.listed), vec![pid]));
         } else {
             self.processes[pid.index()].stop(true, &mut self.u);
@@ -218,6 +221,9 @@ impl World<'_> {
                 Err(why) => return Err(format!("the Sentinel of a member cannot start: {}, {why}", pid.0)),
             }
             process.nudge(&mut self.u);
+        }
+        if server.durability.is_on() && self.group.first_holder == Some(pid) {
+            self.interrupt_growth(pid);
         }
         let id = server.durability.with(|state, _| {
             state.member.roster().filter(|roster| state.member.leads() && roster.members.len() > 1).map(|it| it.group)
