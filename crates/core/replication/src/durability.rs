@@ -535,6 +535,7 @@ impl State {
         if !std::mem::replace(&mut self.has_diverged, true) {
             self.member.discard_copy(at.now);
         }
+        self.member.note_divergence();
     }
 
     /// A snapshot of the primary has replaced the data, and the AOF has begun anew.

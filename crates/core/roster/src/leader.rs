@@ -111,6 +111,7 @@ pub(crate) struct Terms<'a> {
     pub roster: &'a Roster,
     pub proposal: Option<&'a Roster>,
     pub min_copies: usize,
+    pub is_group: bool,
 }
 
 impl Terms<'_> {
@@ -342,11 +343,15 @@ impl Leader {
 
     /// The members for the next version, if they differ.
     pub fn wanted_members(&self, now: u64, terms: Terms<'_>) -> Option<BTreeSet<CopyId>> {
+        let is_late = |copy: &&CopyId| self.is_late(now, **copy, terms.timeout());
         let is_ready = |newcomer: &Newcomer| {
-            is_weak(Rule::Add) || newcomer.target.is_some_and(|target| self.offset_of(newcomer.copy) > Some(target))
+            let has_passed = |copy: CopyId| newcomer.target.is_some_and(|target| self.offset_of(copy) > Some(target));
+            // A member that is silent may be the newcomer's former copy ID, which would count against a majority (rule 26).
+            let is_settled = |copy: &CopyId| *copy == terms.roster.primary || has_passed(*copy) || is_late(&copy);
+            is_weak(Rule::Add)
+                || has_passed(newcomer.copy) && (!terms.is_group || terms.roster.members.iter().all(is_settled))
         };
         let newcomer = self.newcomer.filter(is_ready).map(|newcomer| newcomer.copy);
-        let is_late = |copy: &&CopyId| self.is_late(now, **copy, terms.timeout());
         let spare = (terms.roster.members.len() + usize::from(newcomer.is_some())).saturating_sub(terms.min_copies);
         let late: Vec<&CopyId> = terms.roster.members.iter().filter(is_late).take(spare).collect();
         let kept = terms.roster.members.iter().filter(|copy| !late.contains(copy)).copied();

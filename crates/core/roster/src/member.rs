@@ -68,7 +68,7 @@ pub struct Settings {
     pub recovers: bool,
     /// As a replica it may be promoted without a command.
     pub is_electable: bool,
-    /// The server is a member of a `group`, where rules 22 to 24 apply.
+    /// The server is a member of a `group`, where rules 22 to 26 apply.
     pub is_group: bool,
 }
 
@@ -597,7 +597,10 @@ impl Member {
         // An ID that has acknowledged may have been added without knowing it.
         let is_likelier =
             |roster: &Roster, former: &CopyId| roster.members.contains(former) || self.link.acked.is_none();
-        let former = self.roster().map(|it| former.filter(|copy| is_likelier(it, copy)).unwrap_or(self.stored.copy));
+        let me = self.stored.copy;
+        let former = self
+            .roster()
+            .map(|it| former.filter(|copy| !it.members.contains(&me) && is_likelier(it, copy)).unwrap_or(me));
         self.stored.marks = Marks { former, rejected, inherited, proposed, ..Marks::default() };
         (self.stored.copy, self.stored.proof, self.next_proof) = (CopyId(self.random.draw()), Proof::None, None);
         self.is_unsaved |= self.stored.roster.is_some();
@@ -651,8 +654,8 @@ impl Member {
     // --- transitions
 
     fn set_proof(&mut self, proof: Proof) {
-        // The next process would not remember the comparison.
-        let proof = if self.is_behind() { Proof::None } else { proof };
+        // The next process would not remember the comparison. A group repeats it, and needs the copy ID (rule 25).
+        let proof = if self.is_behind() && !self.settings.is_group { Proof::None } else { proof };
         self.is_unsaved |= self.stored.proof != proof;
         self.stored.marks.floor.take_if(|_| !proof.is_aof());
         self.stored.proof = proof;
@@ -713,5 +716,10 @@ impl Member {
 /// A free function, so that the leader can be borrowed beside it.
 fn terms<'a>(stored: &'a Stored, proposer: &'a Option<Proposer>, settings: Settings) -> Option<Terms<'a>> {
     let proposal = proposer.as_ref().and_then(Proposer::own);
-    stored.roster.as_ref().map(|roster| Terms { roster, proposal, min_copies: settings.min_copies })
+    stored.roster.as_ref().map(|roster| Terms {
+        roster,
+        proposal,
+        min_copies: settings.min_copies,
+        is_group: settings.is_group,
+    })
 }

@@ -79,7 +79,7 @@ impl Proof {
 pub struct Marks {
     /// A copy ID that this server has given up, and for which a restarted primary may be waiting (rule 13).
     pub former: Option<CopyId>,
-    /// That ID, if a leader has rejected it. Another server may still have it, so reports leave it out (rule 20).
+    /// That ID, if another server may have it, or if these data may not be its stream. Reports leave it out (rule 20).
     pub rejected: Option<CopyId>,
     /// The members that this primary has proposed to drop (rule 14).
     pub dropping: BTreeSet<CopyId>,

@@ -1,4 +1,4 @@
-//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 24).
+//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 26).
 
 use roster::weaken::{self, Rule};
 use roster::{Reason, Record, Request, Settings, Standing, Witnesses};
@@ -129,6 +129,108 @@ fn an_uncommitted_surplus_that_cannot_take_over_does_not_stop_a_majority() -> Ve
     Ok(())
 }
 
+/// These replicas give up their copy IDs. The first of them gets a write that the primary then loses with its power.
+fn surplus_without_a_copy_id(model: &mut Model, replicas: &[usize], is_committed: bool) -> Verdict {
+    let image = model.image(0);
+    model.write(0)?;
+    if is_committed {
+        model.run(100)?;
+    }
+    model.replicate(replicas[0], usize::MAX)?;
+    replicas.iter().try_for_each(|n| model.call(*n, |member, at| member.discard_copy(at.now)))?;
+    power_failure(model, &[1, 2])?;
+    model.start_from(0, image)
+}
+
+/// The roster lists only servers 0 and 1.
+fn drop_third(model: &mut Model) -> Verdict {
+    model.crash(2);
+    model.run(3 * TIMEOUT)?;
+    assert_eq!(copies(model, 0), 2);
+    Ok(())
+}
+
+fn leader(model: &Model) -> Option<usize> {
+    model.servers.iter().position(|it| it.is_up && it.member.leads())
+}
+
+#[test]
+fn a_former_member_with_more_data_than_an_intact_one_resumes() -> Verdict {
+    for (replicas, is_committed) in [(&[1][..], false), (&[1], true), (&[1, 2], false), (&[1, 2], true)] {
+        let mut model = Model::group(1, 3)?;
+        if replicas.len() == 1 {
+            drop_third(&mut model)?;
+        }
+        surplus_without_a_copy_id(&mut model, replicas, is_committed)?;
+        model.run(TIMEOUT)?;
+        assert_eq!(model.standing(0), Standing::Outside(Reason::Behind));
+        power_failure(&mut model, &[0, 1, 2])?;
+        model.run(6 * TIMEOUT)?;
+        let leader = leader(&model).expect("a copy has resumed");
+        fail_over(&mut model, leader)?;
+        assert!(commits(&mut model, leader, 3 * TIMEOUT)?, "{replicas:?}");
+        assert_eq!(model.acknowledged.len(), 1 + usize::from(is_committed));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_was_taken_for_a_clone_of_itself_resumes_too() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    drop_third(&mut model)?;
+    // The connection of its previous process is still open.
+    let greeting = model.call(1, |member, at| member.introduction(at, 0))?;
+    let answer = model.call(0, |member, at| member.greeted(at, &greeting, true))?;
+    assert!(answer.rejects_claim() && model.call(1, |member, at| member.judge(at, Some(&answer), false))?.is_ok());
+    surplus_without_a_copy_id(&mut model, &[1], false)?;
+    model.run(6 * TIMEOUT)?;
+    assert_eq!(leader(&model), Some(1));
+    Ok(())
+}
+
+#[test]
+fn no_copy_resumes_unless_it_is_known_to_have_the_data_of_an_intact_member() -> Verdict {
+    for case in ["no intact member", "diverged", "rolled back", "member down"] {
+        let mut model = Model::group(1, 3)?;
+        surplus_without_a_copy_id(&mut model, &[1, 2], false)?;
+        match case {
+            "no intact member" => model.call(0, |member, at| member.discard_copy(at.now))?,
+            "diverged" => model.call(1, |member, _| member.note_divergence())?,
+            "rolled back" => model.call(1, |member, at| member.rolled_back(at.now))?,
+            _ => model.crash(2),
+        }
+        model.run(30 * TIMEOUT)?;
+        assert_eq!(leader(&model), None, "{case}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_roster_never_lists_a_replica_under_two_copy_ids() -> Verdict {
+    for steps in 0..15 {
+        let mut model = Model::group(1, 5)?;
+        (1..5).try_for_each(|n| model.call(n, |member, at| member.discard_copy(at.now)))?;
+        model.run(100 * steps)?;
+        assert!(copies(&model, 0) <= 5, "after {steps} steps");
+        power_failure(&mut model, &[0, 1, 2, 3, 4])?;
+        model.run(12 * TIMEOUT)?;
+        let leader = leader(&model).expect("a copy leads");
+        assert!(commits(&mut model, leader, 3 * TIMEOUT)?, "after {steps} steps");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_member_answers_for_its_former_copy_id_while_the_roster_lists_both() -> Verdict {
+    let mut model = settled(2, 3, 1)?;
+    model.call(1, |member, at| member.discard_copy(at.now))?;
+    model.run(500)?;
+    assert_eq!(copies(&model, 1), 3);
+    power_failure(&mut model, &[0, 1])?;
+    assert!(commits(&mut model, 0, 4 * TIMEOUT)?);
+    Ok(())
+}
+
 #[test]
 fn a_restored_member_rejoins_under_new_ids() -> Verdict {
     for restored in [0, 1] {
@@ -242,6 +344,20 @@ fn a_founder_that_loses_its_file_and_keeps_its_data_goes_on() -> Verdict {
 }
 
 #[test]
+fn a_founder_with_data_goes_on_although_the_copies_cannot_be_ranked() -> Verdict {
+    let mut model = Model::new_group(1, 3)?;
+    model.write(0)?;
+    (0..2).try_for_each(|_| (1..3).try_for_each(|n| model.replicate(n, usize::MAX)))?;
+    model.tick(0)?;
+    while model.deliver()? {}
+    model.servers[0].replication_id = "b";
+    model.start_from(0, Image(model.image(0).0, None))?;
+    model.run(3 * TIMEOUT)?;
+    assert!(commits(&mut model, 0, 3 * TIMEOUT)?);
+    Ok(())
+}
+
+#[test]
 fn a_founder_that_has_withdrawn_founds_the_group_later_with_the_same_copy() -> Verdict {
     let mut withdrawals = 0;
     for packets in 0..20 {
@@ -304,6 +420,15 @@ fn history(seed: u64, damage: Damage) -> Result<usize, String> {
                 model.restart(other)?;
                 fail_over(&mut model, if n == 0 { other } else { damaged })?;
                 model.run(11 * TIMEOUT)?;
+            }
+            37..40 if model.standing(other) == Standing::Leading && n != other && model.servers[n].is_up => {
+                // A replica takes a new copy ID just before a power failure, and has the last write.
+                model.write(other)?;
+                model.replicate(n, usize::MAX)?;
+                model.call(n, |member, at| member.discard_copy(at.now))?;
+                power_failure(&mut model, &Vec::from_iter(0..members))?;
+                fail_over(&mut model, damaged)?;
+                model.run(6 * TIMEOUT)?;
             }
             37..55 => model.restart(n)?,
             55..70 if model.standing(other) == Standing::Leading => model.follow(n, other)?,

@@ -33,6 +33,8 @@ pub struct Server {
     /// Set while its link is up.
     is_linked: bool,
     pub stream: Vec<Entry>,
+    /// What it reports as a member of a group.
+    pub replication_id: &'static str,
     file: Option<Vec<u8>>,
     /// Writes whose reply is held, with the offset that each needs.
     held: Vec<(u64, u64)>,
@@ -121,6 +123,7 @@ impl Model {
                 follows: (n > 0).then_some(0),
                 is_linked: false,
                 stream: Vec::new(),
+                replication_id: "a",
                 file: None,
                 held: Vec::new(),
                 acks: VecDeque::new(),
@@ -171,7 +174,8 @@ impl Model {
     fn start(&mut self, n: usize, file: Option<&[u8]>, settings: Settings, is_primary: bool) -> Member {
         let stored = file.map(|file| Stored::from_file(file).expect("the file is intact"));
         let end = self.servers.get(n).map_or(0, |server| server.stream.len() as u64);
-        let found = Found { boot: "boot", aof: true, end, ..Found::default() };
+        let id = if self.is_group { self.servers[n].replication_id } else { "" };
+        let found = Found { boot: "boot", aof: true, id, end, ..Found::default() };
         let mut member = Member::new(stored, &found, settings, is_primary, self.draw(), self.now);
         join_cluster(&mut member, self.now, n, &self.places);
         member
@@ -246,6 +250,9 @@ impl Model {
         };
         let has = |server: &Server, write: u64| server.stream.contains(&Entry::Write(write));
         let (kept, lost): (Vec<u64>, Vec<u64>) = self.acknowledged.iter().partition(|write| has(primary, **write));
+        if let Some(write) = lost.first().filter(|_| !primary.settings.recovers && before.generation > 0) {
+            return Err(format!("a copy resumes without write {write}, although no directive allows a loss"));
+        }
         for server in &self.servers {
             let stored = server.member.stored();
             let was_member = stored.marks.former.iter().chain([&stored.copy]).any(|it| before.members.contains(it));
@@ -261,7 +268,7 @@ impl Model {
         for n in 0..self.servers.len() {
             let server = &mut self.servers[n];
             // Before its first reign, a group's copies are ranked by their replication ID.
-            let id = if self.is_group { "a" } else { "" }.to_owned();
+            let id = if self.is_group { server.replication_id } else { "" }.to_owned();
             server.member.set_contents(Contents { has_keys: !server.stream.is_empty(), id, ..Contents::default() });
             let report = server.member.report(Moment { now: self.now, end: server.stream.len() as u64 });
             let report = report.map(|it| (n.to_string(), it.to_string().parse().expect("a report can be parsed")));

@@ -86,7 +86,8 @@ impl Member {
     fn begin_reign(&mut self, at: Moment) {
         if let (&State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
             let awaited = self.other_copies().filter(|_| self.is_unverified() && !is_weak(Rule::Compare)).collect();
-            let comparison = Comparison { reign, is_forced, failed, awaited, anonymous: [].into(), intact: 1 };
+            let comparison =
+                Comparison { reign, is_forced, failed, awaited, anonymous: [].into(), surplus: [].into(), intact: 1 };
             self.enter(at.now, State::Comparing(comparison));
             self.is_deposed = false;
         }

@@ -15,14 +15,13 @@
 //! No timer ends the comparison: a member that is silent may be the only complete copy. A group assumes that most
 //! members have kept their disks, so there a majority is enough after ten seconds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Member, Moment, State};
 use crate::greeting::{Claim, Detail, Greeting};
 use crate::id::{CopyId, Reign};
 use crate::rank::Report;
 use crate::roster::Roster;
-use crate::stored::Proof;
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Record;
 
@@ -32,10 +31,17 @@ const SILENCE_MS: u64 = 10_000;
 /// A copy that has kept its ID through a restart, and has not been compared since.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Unverified {
-    /// A member that has more.
-    ahead: Option<CopyId>,
-    /// When that member was last known to be running.
-    ahead_seen_at: u64,
+    ahead: Option<Ahead>,
+}
+
+/// A member that has more data.
+#[derive(Clone, Copy, Debug)]
+struct Ahead {
+    member: CopyId,
+    /// The copy ID that its server has now.
+    copy: CopyId,
+    /// When that server was last known to be running.
+    seen_at: u64,
 }
 
 /// A replica has caught up with a leader, which may have been replaced before this replica's disk was rolled back (rule 18).
@@ -57,6 +63,8 @@ pub(super) struct Comparison {
     pub awaited: BTreeSet<CopyId>,
     /// The addresses of replicas whose release cannot show it. Each stands for one of those copies.
     pub anonymous: BTreeSet<String>,
+    /// The awaited members that have lost their copy IDs and shown more data, each with its new ID and that offset.
+    pub surplus: BTreeMap<CopyId, (CopyId, u64)>,
     /// How many members have kept their copy IDs and shown no more data, this one included.
     pub intact: usize,
 }
@@ -78,7 +86,9 @@ impl Member {
 
     /// Whether this copy has left the lead to a member that has more. It keeps its ID, in case that member turns out to be dropped.
     pub fn is_behind(&self) -> bool {
-        self.unverified.and_then(|it| it.ahead).is_some_and(|ahead| self.other_copies().any(|copy| copy == ahead))
+        self.unverified
+            .and_then(|it| it.ahead)
+            .is_some_and(|ahead| self.other_copies().any(|copy| copy == ahead.member))
     }
 
     /// The copies that may hold committed writes which this one lacks.
@@ -165,30 +175,47 @@ impl Member {
         let mut names = [Some(claim.copy), claim.former].into_iter().flatten();
         let Some(copy) = names.find(|copy| comparison.awaited.contains(copy)) else { return };
         let is_intact = copy == claim.copy && roster.members.contains(&copy);
-        if has_more && !is_intact && can_spare_one {
-            // It could not take over. It stays awaited, and the majority shows whether its surplus was committed.
-            return;
+        if has_more && (is_intact || !can_spare_one) {
+            return self.step_down(at, copy, (claim.copy, claim.data_end));
         }
         if has_more {
-            self.warn(&format!(
-                "this server has restarted at offset {end}, and copy {} has data up to {}. It leaves the lead to that copy",
-                claim.copy, claim.data_end
-            ));
-            self.unverified = Some(Unverified { ahead: Some(copy), ahead_seen_at: at.now });
-            self.set_proof(Proof::None);
-            return self.enter(at.now, State::Idle);
+            // It could not take over. It stays awaited, and a majority shows whether its surplus was committed.
+            comparison.surplus.insert(copy, (claim.copy, claim.data_end));
+        } else {
+            let is_complete = claim.is_verified && is_intact;
+            comparison.intact += usize::from(is_intact);
+            comparison.awaited.retain(|it| !is_complete && *it != copy && Some(*it) != claim.former);
+            comparison.failed.take_if(|failed| *failed == claim.copy);
         }
-        let is_complete = claim.is_verified && is_intact;
-        comparison.intact += usize::from(is_intact);
-        comparison.awaited.retain(|it| !is_complete && *it != copy && Some(*it) != claim.former);
-        comparison.failed.take_if(|failed| *failed == claim.copy);
+        // All members have answered, and too few are intact for that. The best copy resumes instead (rule 25).
+        let open = comparison.awaited.intersection(&roster.members);
+        let surplus: Option<Vec<_>> = open.map(|member| Some((*member, *comparison.surplus.get(member)?))).collect();
+        if comparison.intact <= roster.members.len() / 2
+            && let Some((member, theirs)) = surplus.into_iter().flatten().max_by_key(|(_, (_, end))| *end)
+        {
+            self.step_down(at, member, theirs);
+        }
     }
 
-    /// Whether a comparison in a group has lasted long enough, and has covered most members of the roster (rule 22).
+    /// Ends the comparison, because the server that answers for `member` has more data.
+    fn step_down(&mut self, at: Moment, member: CopyId, (copy, data_end): (CopyId, u64)) {
+        self.warn(&format!(
+            "this server has restarted at offset {}, and copy {copy} has data up to {data_end}. It leaves the lead to that copy",
+            self.comparable_end(at)
+        ));
+        self.unverified = Some(Unverified { ahead: Some(Ahead { member, copy, seen_at: at.now }) });
+        self.set_proof(self.stored.proof.clone());
+        self.enter(at.now, State::Idle);
+    }
+
+    /// Whether a comparison in a group has lasted long enough, and has covered all members of the roster or an intact
+    /// majority (rule 22).
     pub(super) fn has_compared_majority(&self, now: u64, comparison: &Comparison) -> bool {
         let intact = comparison.intact + usize::from(is_weak(Rule::Majority));
-        let is_majority = self.roster().is_some_and(|roster| intact > roster.members.len() / 2);
-        self.settings.is_group && is_majority && now.saturating_sub(self.state_since) >= SILENCE_MS
+        let is_enough = |it: &Roster| intact > it.members.len() / 2 || comparison.awaited.is_disjoint(&it.members);
+        self.settings.is_group
+            && self.roster().is_some_and(is_enough)
+            && now.saturating_sub(self.state_since) >= SILENCE_MS
     }
 
     /// Whether rule 22 can end a comparison without one of the members.
@@ -199,11 +226,11 @@ impl Member {
     /// A copy that has left the lead to a member is a candidate again when that member has gone silent (rule 22). It
     /// stays unverified.
     pub(super) fn review_behind(&mut self, now: u64) {
-        let Some(Unverified { ahead: Some(ahead), ahead_seen_at }) = self.unverified else { return };
-        if self.reports(now).any(|(_, report)| report.copy == ahead) {
-            self.unverified = Some(Unverified { ahead: Some(ahead), ahead_seen_at: now });
-        } else if self.can_spare_a_member() && self.is_behind() && now.saturating_sub(ahead_seen_at) >= SILENCE_MS {
-            self.warn(&format!("copy {ahead} has not taken over and is gone, so this server is a candidate again"));
+        let Some(ahead @ Ahead { copy, seen_at, .. }) = self.unverified.and_then(|it| it.ahead) else { return };
+        if self.reports(now).any(|(_, report)| report.copy == copy) {
+            self.unverified = Some(Unverified { ahead: Some(Ahead { seen_at: now, ..ahead }) });
+        } else if self.can_spare_a_member() && self.is_behind() && now.saturating_sub(seen_at) >= SILENCE_MS {
+            self.warn(&format!("copy {copy} has not taken over and is gone, so this server is a candidate again"));
             self.unverified = Some(Unverified::default());
         }
     }
@@ -284,7 +311,9 @@ impl Member {
             marks.dropping.clear();
         }
         marks.former = marks.proposed.take().filter(|copy| roster.members.contains(copy)).or(marks.former);
-        marks.former.take_if(|_| roster.members.contains(&me));
+        marks
+            .former
+            .take_if(|former| *former == me || roster.members.contains(&me) && !roster.members.contains(former));
         marks.rejected.take_if(|copy| marks.former != Some(*copy));
         if roster.members.len() > 1 || roster.primary != me {
             marks.floor = None;

@@ -81,7 +81,10 @@ impl Member {
             if let Some(Detail::Answer { end, .. }) = greeting.map(|it| it.detail) { end } else { 0 };
         if verdict == Ok(Upstream::Leader) && greeting.is_some_and(Greeting::rejects_claim) {
             self.warn("this server's directory was cloned or rolled back, so it joins under a new copy ID");
-            self.stored.marks.rejected = Some(self.stored.copy);
+            // A group excludes a clone by its address, so there no other server has this ID.
+            if !self.settings.is_group {
+                self.stored.marks.rejected = Some(self.stored.copy);
+            }
             self.discard_copy(at.now);
         }
         verdict

@@ -7,10 +7,13 @@
 //!
 //! A recovery is an ordinary version of the roster, so at most one server wins it. Reports only choose who tries, and show that no
 //! member is left that could lead or hold a lease. Without witnesses, the roster's primary decides that version as it does all others.
+//!
+//! It needs `durability-recovery automatic`, except where a group loses nothing by it: before the first commit (rule 24),
+//! and if the best copy has all the data of an intact member (rule 25).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Candidacy, Member, Moment, State};
+use super::{Candidacy, Member, Moment, Settings, State};
 use crate::greeting::Claim;
 use crate::id::{CopyId, ProcessId, Reign};
 use crate::peers::UP_MS;
@@ -46,6 +49,28 @@ enum Predecessor {
     Copy(CopyId),
     /// It has connected, and is about to take a new copy ID.
     Process(ProcessId),
+}
+
+/// Why a recovery needs no operator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Grounds {
+    /// Nothing has been committed (rule 24).
+    Founding,
+    /// `durability-recovery automatic` accepts a loss (rule 20).
+    Directive,
+    /// A member has kept its copy ID, and has only stepped down for a copy with more data (rule 25).
+    IntactMember,
+}
+
+/// Whether a server has or had this copy ID. One that knows an older roster may be a member without knowing it.
+fn answers_for(report: &Report, copy: CopyId, roster: &Roster) -> bool {
+    report.former == Some(copy) || report.copy == copy && report.info.roster == roster.rank()
+}
+
+/// Whether a server answers for a member, with data whose reign is known. Only that ranks copies exactly (rule 19).
+fn stands_for_member(report: &Report, roster: &Roster) -> bool {
+    report.info.epoch.is_some_and(|epoch| epoch.group == roster.group)
+        && roster.members.iter().any(|copy| answers_for(report, *copy, roster))
 }
 
 impl Recovery {
@@ -85,9 +110,18 @@ impl Member {
     }
 
     fn own_report(&self, at: Moment) -> Report {
-        let may_resume = self.recovers() && (self.is_primary || self.settings.is_electable);
+        let may_resume =
+            (self.settings.recovers || self.settings.is_group) && (self.is_primary || self.settings.is_electable);
         let former = self.stored.marks.former.filter(|copy| self.stored.marks.rejected != Some(*copy));
         Report { copy: self.stored.copy, former, may_resume, info: self.copy_info(at) }
+    }
+
+    /// The data may differ from the stream, so in a group they no longer stand for the former copy ID (rule 25).
+    pub fn note_divergence(&mut self) {
+        let marks = &mut self.stored.marks;
+        if self.settings.is_group && marks.rejected != marks.former {
+            (marks.rejected, self.is_unsaved) = (marks.former, true);
+        }
     }
 
     /// Replaces the reports that a Sentinel or server has sent. Each comes with the address of its server.
@@ -193,33 +227,40 @@ impl Member {
         }
     }
 
-    /// Whether the best copy may resume without an operator. Before the first commit, that loses nothing (rule 24).
-    fn recovers(&self) -> bool {
-        self.settings.recovers || self.roster().is_some_and(Roster::is_founding)
+    /// Why the best copy may resume without an operator.
+    fn grounds(&self, at: Moment) -> Option<Grounds> {
+        let roster = self.roster()?;
+        // The primary alone may have committed more than the replica that it was dropping has (rule 14).
+        let has_intact_member = || {
+            let own = self.own_report(at);
+            let mut all = self.reports(at.now).map(|(_, report)| report).chain([&own]);
+            roster.members.len() > 1 && all.any(|it| roster.members.contains(&it.copy) && stands_for_member(it, roster))
+        };
+        match self.settings {
+            _ if roster.is_founding() => Some(Grounds::Founding),
+            Settings { recovers: true, .. } => Some(Grounds::Directive),
+            Settings { is_group, .. } => (is_group && has_intact_member()).then_some(Grounds::IntactMember),
+        }
     }
 
     /// Whether every member of the roster is running, and none can take over.
     fn may_recover(&self, at: Moment) -> bool {
         let is_idle = matches!(self.state, State::Idle) && self.proposer.is_none() && !self.is_member();
-        let Some(roster) = self.roster().filter(|_| self.recovers() && is_idle) else { return false };
+        let Some(roster) = self.roster().filter(|_| is_idle) else { return false };
         let Some(own) = self.report(at) else { return false };
         let all = || self.reports(at.now).map(|(_, report)| report).chain([&own]);
-        // A server that knows an older roster may be a member without knowing it.
-        let answers_for = |report: &Report, copy: CopyId| {
-            report.former == Some(copy) || report.copy == copy && report.info.roster == roster.rank()
-        };
         let are_back = if roster.is_founding() {
             // A founder that was wiped, or had yet to save its copy ID, cannot answer for it.
             let others: BTreeSet<&str> = self.reports(at.now).map(|(address, _)| address).collect();
             others.len() + 1 >= self.settings.founding_witnesses && all().all(|it| it.copy != roster.primary)
         } else {
-            roster.members.iter().all(|copy| all().any(|report| answers_for(report, *copy)))
+            roster.members.iter().all(|copy| all().any(|report| answers_for(report, *copy, roster)))
         };
         let may_decide = match roster.witnesses.is_empty() {
             true => {
                 // After an interrupted recovery, the roster's primary may have restarted as a replica of this server.
                 let is_replica = self.direct_reports(at.now).any(|(_, it)| it.former == Some(roster.primary));
-                self.is_primary && (answers_for(&own, roster.primary) || is_replica)
+                self.is_primary && (answers_for(&own, roster.primary, roster) || is_replica)
             }
             false => {
                 let is_member = |report: &Report| report.info.is_member && roster.members.contains(&report.copy);
@@ -231,10 +272,10 @@ impl Member {
 
     /// The periodic part of rule 20.
     pub(super) fn recover(&mut self, at: Moment) {
-        if !self.may_recover(at) {
+        let Some(grounds) = self.grounds(at).filter(|_| self.may_recover(at)) else {
             (self.recovery.due_since, self.recovery.is_explained) = (None, false);
             return;
-        }
+        };
         let waited = at.now.saturating_sub(*self.recovery.due_since.get_or_insert(at.now));
         if waited < if self.is_primary { SETTLE_MS } else { 2 * SETTLE_MS } {
             return;
@@ -242,18 +283,22 @@ impl Member {
         let Some(roster) = self.roster().cloned() else { return };
         let own = self.own_report(at);
         let all = self.reports(at.now).chain([("this server", &own)]);
-        let best = best_copy(all.map(|(address, it)| ((address, it), it.info.clone())));
+        // The founder's own data are complete: its replicas can only have more of what was never acknowledged.
+        let is_founder = grounds == Grounds::Founding && self.is_primary && own.info.contents.has_keys;
+        let is_eligible = |(_, it): &(&str, &Report)| match grounds {
+            Grounds::Founding => !is_founder || it.copy == own.copy,
+            Grounds::Directive => true,
+            Grounds::IntactMember => stands_for_member(it, &roster),
+        };
+        let best = best_copy(all.filter(is_eligible).map(|(address, it)| ((address, it), it.info.clone())));
         let Some((address, best)) = best.map(|(address, it)| (address.to_owned(), it.clone())) else {
             return self.explain("the copies cannot be ranked, so the group waits for DURABILITY FORCE");
         };
-        // The founder's own data are complete: its replicas can only have more of what was never acknowledged.
-        let is_founder = roster.is_founding() && self.is_primary && own.info.contents.has_keys;
-        let best = if is_founder { own.clone() } else { best };
         let found = format!("all members are back, and {address} has the best copy");
         if !best.may_resume {
             self.explain(&format!("{found}. Its settings keep it from resuming, so run DURABILITY FORCE there"));
         } else if best.copy == own.copy {
-            self.resume(at, &roster);
+            self.resume(at, &roster, grounds);
         } else if roster.witnesses.is_empty() {
             self.warn(&format!("{found}. This server syncs from it"));
             let reign = Reign(self.random.draw());
@@ -271,12 +316,16 @@ impl Member {
     }
 
     /// Proposes this copy as the only member.
-    fn resume(&mut self, at: Moment, roster: &Roster) {
-        debug_assert!(self.recovers() && !self.is_member(), "rule 20: a member takes over without a recovery");
-        if roster.is_founding() {
-            self.warn("the founder has lost its copy before the first commit. This copy is the best, so it goes on");
-        } else {
-            self.warn_of_loss(at);
+    fn resume(&mut self, at: Moment, roster: &Roster, grounds: Grounds) {
+        debug_assert!(!self.is_member(), "rule 20: a member takes over without a recovery");
+        match grounds {
+            Grounds::Founding => {
+                self.warn("the founder has lost its copy before the first commit. This copy is the best, so it goes on")
+            }
+            Grounds::Directive => self.warn_of_loss(at),
+            Grounds::IntactMember => {
+                self.warn("all members are back, and this copy has all the data of an intact one, so it resumes")
+            }
         }
         if self.is_unverified() {
             // The ranking replaces the comparison.
