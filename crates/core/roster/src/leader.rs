@@ -346,7 +346,7 @@ impl Leader {
         let is_late = |copy: &&CopyId| self.is_late(now, **copy, terms.timeout());
         let is_ready = |newcomer: &Newcomer| {
             let has_passed = |copy: CopyId| newcomer.target.is_some_and(|target| self.offset_of(copy) > Some(target));
-            // A member that is silent may be the newcomer's former copy ID, which would count against a majority (rule 26).
+            // A silent member may be the newcomer's former copy ID, which would count against a majority (rule 26).
             let is_settled = |copy: &CopyId| *copy == terms.roster.primary || has_passed(*copy) || is_late(&copy);
             is_weak(Rule::Add)
                 || has_passed(newcomer.copy) && (!terms.is_group || terms.roster.members.iter().all(is_settled))

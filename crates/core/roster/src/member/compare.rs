@@ -200,7 +200,8 @@ impl Member {
     /// Ends the comparison, because the server that answers for `member` has more data.
     fn step_down(&mut self, at: Moment, member: CopyId, (copy, data_end): (CopyId, u64)) {
         self.warn(&format!(
-            "this server has restarted at offset {}, and copy {copy} has data up to {data_end}. It leaves the lead to that copy",
+            "this server has restarted at offset {}, and copy {copy} has data up to {data_end}. It leaves the lead \
+             to that copy",
             self.comparable_end(at)
         ));
         self.unverified = Some(Unverified { ahead: Some(Ahead { member, copy, seen_at: at.now }) });

@@ -8,8 +8,8 @@
 //! A recovery is an ordinary version of the roster, so at most one server wins it. Reports only choose who tries, and show that no
 //! member is left that could lead or hold a lease. Without witnesses, the roster's primary decides that version as it does all others.
 //!
-//! It needs `durability-recovery automatic`, except where a group loses nothing by it: before the first commit (rule 24),
-//! and if the best copy has all the data of an intact member (rule 25).
+//! It needs `durability-recovery automatic`, except where a group loses nothing by it: before the first commit
+//! (rule 24), and if the best copy has all the data of an intact member (rule 25).
 
 use std::collections::{BTreeMap, BTreeSet};
 
