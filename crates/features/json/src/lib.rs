@@ -9,6 +9,7 @@
 //! Every write is deterministic, so commands are propagated as they are.
 #![forbid(unsafe_code)]
 
+mod change;
 mod commands;
 mod document;
 mod error;
@@ -21,6 +22,7 @@ mod print;
 pub mod read;
 mod store;
 mod table;
+pub mod write;
 
 use command::family::Family;
 

@@ -30,6 +30,7 @@ mod changes;
 mod check;
 mod clock;
 pub mod crdt;
+mod document;
 pub mod driver;
 mod editor;
 mod expiry;

@@ -21,7 +21,7 @@ use structures::number;
 use self::apply::Difference;
 use self::origin::origin;
 use crate::editor::{Editor, Notes};
-use crate::{Site, record, shadow, visible, whole};
+use crate::{Site, document, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
 pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
@@ -117,13 +117,19 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     if let Some(origin) = origin(&root, &mine, &delta.root, sender) {
         *editor.edit_root_from(origin) = root;
     }
-    let mut difference = Difference::default();
+    let (mut difference, mut document) = (Difference::default(), document::Merge::default());
     for (name, theirs) in &delta.elements {
         let Stored { state: mut mine, listed } = shadow::read::<Cell>(ctx.space, &key, name);
         shadow::fill(ctx.space, &key, name, &mut mine);
         let mut cell = receive(theirs, &mine);
         cell.reconcile(&mine, &editor.root().state.head, now_ms);
         match Kind::split_name(name) {
+            Some((Kind::Whole, _)) if kind == Kind::Whole => {
+                if let Some(origin) = origin(&cell, &mine, theirs, sender) {
+                    document.add(name, mine, Stored { state: cell, listed }, origin);
+                }
+                continue;
+            }
             Some((its_kind, element)) if its_kind == kind => difference.add(kind, element, &mine, &cell),
             _ => cell.cancel(),
         }
@@ -132,6 +138,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         }
     }
     difference.apply(ctx, &key, kind);
+    document.apply(editor, ctx);
     apply::set_deadline(ctx, &key, deadline);
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if ctx.row.fullname == "xreadgroup" {
         keys.iter_mut().for_each(|at| at.flags = KeyFlags::RW);
     }
-    let targets = plan(intent, ctx, &keys);
+    let mut targets = plan(intent, ctx, &keys);
     let expired = record_expired(site, ctx, expired, &mut notes);
     // An expired key that is only read must stay, because a peer may have extended its deadline.
     let hides = policy != OnExpired::Obey && may_read_expired(ctx, &keys);
@@ -80,6 +80,9 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     let unanswered = ctx.reply.mark();
     let (done, reply) = match targets.iter().any(|target| target.edit.needs_reply()) {
         true => call_and_read_reply(handler, ctx),
+        false if matches!(targets.first(), Some(Target { edit: Edit::Document(_), .. })) => {
+            (call_and_log_changes(handler, ctx, &mut targets), Value::Null)
+        }
         false => (handler(ctx), Value::Null),
     };
     debug_assert!(
@@ -183,6 +186,15 @@ fn call_and_read_reply(handler: Handler, ctx: &mut Context<'_, '_>) -> (Done, Va
     let decoded = Decoder::new(Limits::default()).decode(&reply.bytes.copy_from(0));
     ctx.reply.append(reply);
     (done, decoded.ok().and_then(|(_, value)| value).unwrap_or(Value::Null))
+}
+
+/// Runs a JSON command, and gives each target what it has done to its document.
+fn call_and_log_changes(handler: Handler, ctx: &mut Context<'_, '_>, targets: &mut [Target<'_>]) -> Done {
+    let Some(handler) = json::write::logging_handler(ctx.row.fullname) else { return handler(ctx) };
+    let log = json::write::Log::default();
+    let done = handler(ctx, Some(&log));
+    targets.iter_mut().for_each(|target| target.edit = Edit::Document(log.take(target.key.bytes)));
+    done
 }
 
 fn call_with(handler: Handler, ctx: &mut Context<'_, '_>, args: Args<'_>, reply: Option<&mut Reply>) -> Done {

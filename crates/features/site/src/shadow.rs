@@ -25,6 +25,12 @@ where
     space.shadow(key).and_then(|shadow| Stored::from_bytes(shadow.get(name)?).ok()).unwrap_or_default()
 }
 
+/// A cell of a JSON document with only the first bytes of its values, which cost nothing to copy.
+pub(crate) fn preview(space: &Space<'_>, key: &Key<'_>, name: &[u8]) -> Cell {
+    let decode = |mut bytes: &[u8]| Stored::<Cell>::decode_with(&mut bytes, crate::crdt::json::HEADER_BYTES).ok();
+    space.shadow(key).and_then(|shadow| decode(shadow.get(name)?)).unwrap_or_default().state
+}
+
 /// The names and cells of all elements.
 pub(crate) fn cells<'s>(
     space: &'s Space<'_>,
@@ -36,7 +42,7 @@ pub(crate) fn cells<'s>(
 
 /// Gives a plain cell its value. If the key lacks the value, it was removed outside of the site, and the cell is cancelled.
 pub(crate) fn fill(space: &Space<'_>, key: &Key<'_>, name: &[u8], cell: &mut Cell) {
-    if !cell.is_plain() || crate::crdt::stream::is_metadata(name) {
+    if !cell.is_plain() || cell.keeps_value(name) {
         return;
     }
     let value = || match Kind::split_name(name).unwrap_or((Kind::String, ROOT)) {

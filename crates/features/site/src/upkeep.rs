@@ -19,7 +19,7 @@ use crate::backlog::{Backlog, Spared};
 use crate::changes::{Change, Garbage};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
-use crate::{BySlot, Settings, Site, Unmergeable, check, shadow, visible};
+use crate::{BySlot, Settings, Site, Unmergeable, check, document, shadow, visible};
 
 /// Changes that settle in one hold of a shard.
 const PER_HOLD: usize = 256;
@@ -244,6 +244,7 @@ fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], settled:
     if name != ROOT {
         let mut cell = shadow::read::<Cell>(space, &editor.key, name);
         if cell.listed < settled && cell.state.has_cancelled() {
+            document::drop_below_expired(editor, space, name, &cell.state);
             cell.state.collect();
             editor.store_cell(space, name, &cell);
         }

@@ -1,17 +1,15 @@
-//! Values that are merged as a whole (`SitePolicy::WholeValue`).
+//! A JSON document as one value (`SitePolicy::WholeValue`): the base that its edits are bound to.
 //!
-//! Such a key has one cell, as a hash with one field would. Every write command writes that cell, so of two concurrent writes the
-//! later one's value wins, and a write survives a concurrent delete. The cell's value is the key's `DUMP` payload, which is made
-//! only when the cell is sent or merged.
+//! Of two concurrent writes the later one's value wins, and a write survives a concurrent delete. The cell's value is
+//! the key's `DUMP` payload, which is made only when the cell is sent or merged, or the document is first edited.
 
 use crate::crdt::{Delta, Kind};
-use command::row::Row;
 use rdb::{Acceptance, Content, Form, dump};
 use structures::entry::Payload;
 use value::extension::SitePolicy;
 use value::{Limits, Value, ValueType};
 
-/// The name of the only element.
+/// The element of the base.
 pub(crate) const ELEMENT: &[u8] = b"";
 
 pub(crate) fn is_type(of: &ValueType) -> bool {
@@ -20,12 +18,6 @@ pub(crate) fn is_type(of: &ValueType) -> bool {
 
 pub(crate) fn is_value(value: &Value) -> bool {
     matches!(value, Value::Extension(value) if is_type(value.descriptor()))
-}
-
-/// Whether a command works on such values only.
-pub(crate) fn is_command(row: &Row) -> bool {
-    let types = row.value_types();
-    !types.is_empty() && types.iter().all(|of| is_type(of))
 }
 
 /// The value of its cell. It is not compressed, so that every site makes the same bytes.

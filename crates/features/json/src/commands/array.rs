@@ -6,25 +6,26 @@ use resp::reply::Reply;
 use super::arguments::{self, nearest, reply_to_write, resolve};
 use super::draft::Draft;
 use super::limits;
+use crate::change::Log;
 use crate::store::Kind;
 use crate::{error, print};
 
 const NOT_AN_ARRAY: &str = " or not an array";
 
 /// `JSON.ARRAPPEND key path value [value ...]`
-pub fn arrappend(ctx: &mut Context) -> Done {
-    insert(ctx, "json.arrappend", None, 3)
+pub fn arrappend(ctx: &mut Context, log: Option<&Log>) -> Done {
+    insert(ctx, log, "json.arrappend", None, 3)
 }
 
 /// `JSON.ARRINSERT key path index value [value ...]`
-pub fn arrinsert(ctx: &mut Context) -> Done {
+pub fn arrinsert(ctx: &mut Context, log: Option<&Log>) -> Done {
     let index = arguments::integer(ctx, 3, 0)?;
-    insert(ctx, "json.arrinsert", Some(index), 4)
+    insert(ctx, log, "json.arrinsert", Some(index), 4)
 }
 
 /// Inserts the arguments from `first` on, before `index` or at the end.
-fn insert(ctx: &mut Context, event: &'static str, index: Option<i64>, first: usize) -> Done {
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
+fn insert(ctx: &mut Context, log: Option<&Log>, event: &'static str, index: Option<i64>, first: usize) -> Done {
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
     let values = (first..ctx.args.len()).map(|at| arguments::value(ctx, at)).collect::<Result<Vec<_>, _>>()?;
     let growth = values.iter().map(|new| new.value.get().memory()).sum();
     let results = draft.edit_each(ctx, &path, Kind::Array, growth, |array, enclosing| {
@@ -42,10 +43,10 @@ fn insert(ctx: &mut Context, event: &'static str, index: Option<i64>, first: usi
 }
 
 /// `JSON.ARRPOP key [path [index]]`
-pub fn arrpop(ctx: &mut Context) -> Done {
+pub fn arrpop(ctx: &mut Context, log: Option<&Log>) -> Done {
     arguments::at_most(ctx, 4)?;
     let index = arguments::integer(ctx, 3, -1)?;
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
     let results = draft.edit_each(ctx, &path, Kind::Array, 0, |array, _| {
         let Some(elements) = array.get().children().filter(|elements| elements.len() > 0) else { return Ok(None) };
         let at = nearest(index, elements.len());
@@ -61,9 +62,9 @@ pub fn arrpop(ctx: &mut Context) -> Done {
 }
 
 /// `JSON.ARRTRIM key path start stop`
-pub fn arrtrim(ctx: &mut Context) -> Done {
+pub fn arrtrim(ctx: &mut Context, log: Option<&Log>) -> Done {
     let (start, stop) = (arguments::integer(ctx, 3, 0)?, arguments::integer(ctx, 4, 0)?);
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
     let results = draft.edit_each(ctx, &path, Kind::Array, 0, |array, _| {
         let len = array.get().length();
         let end = if len == 0 { 0 } else { nearest(stop, len) + 1 };

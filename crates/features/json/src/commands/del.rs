@@ -4,18 +4,18 @@ use command::context::{Context, Done};
 
 use super::arguments;
 use super::draft::{Draft, outermost};
-use crate::store::packed::Shape;
-use crate::store::{Node, Number, Ref, View};
+use crate::change::Log;
+use crate::store::{Ref, View};
 
 /// `JSON.DEL key [path]`
-pub fn del(ctx: &mut Context) -> Done {
+pub fn del(ctx: &mut Context, log: Option<&Log>) -> Done {
     arguments::at_most(ctx, 3)?;
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
-    let locations = if draft.root.is_some() { outermost(draft.matches(ctx, &path)?) } else { Vec::new() };
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
+    let locations = if draft.root().is_some() { outermost(draft.matches(ctx, &path)?) } else { Vec::new() };
     for location in &locations {
         match location.split_last() {
             Some((&at, parent)) => draft.update(parent, |container| container.remove(at..at + 1)),
-            None => draft.root = None,
+            None => draft.replace(None),
         }
     }
     draft.commit(ctx, "json.del", !locations.is_empty());
@@ -24,24 +24,23 @@ pub fn del(ctx: &mut Context) -> Done {
 }
 
 /// `JSON.CLEAR key [path]`
-pub fn clear(ctx: &mut Context) -> Done {
+pub fn clear(ctx: &mut Context, log: Option<&Log>) -> Done {
     arguments::at_most(ctx, 3)?;
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
-    let locations = outermost(draft.matches(ctx, &path)?.into_iter().filter(|found| cleared(found.value).is_some()));
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
+    let locations = outermost(draft.matches(ctx, &path)?.into_iter().filter(|found| is_clearable(found.value)));
     for location in &locations {
-        draft.update(location, |value| *value = cleared(value.get()).expect("it was selected for that"));
+        draft.update(location, |value| value.clear());
     }
     draft.commit(ctx, "json.clear", !locations.is_empty());
     ctx.reply.length(locations.len());
     Ok(())
 }
 
-/// What clearing makes of a value, if it changes it.
-fn cleared(value: Ref<'_>) -> Option<Node> {
+/// Whether clearing changes a value.
+fn is_clearable(value: Ref<'_>) -> bool {
     match value.view() {
-        View::Number(number) if number.to_f64() != 0.0 => Some(Node::number(Number::Integer(0))),
-        View::Array(elements) if elements.len() > 0 => Some(Node::empty(Shape::Array)),
-        View::Object(members) if members.len() > 0 => Some(Node::empty(Shape::Object)),
-        _ => None,
+        View::Number(number) => number.to_f64() != 0.0,
+        View::Array(children) | View::Object(children) => children.len() > 0,
+        _ => false,
     }
 }

@@ -7,42 +7,52 @@ use resp::error::Error;
 use value::Value;
 
 use super::limits;
+use crate::change::{Changes, Log, Place};
 use crate::document::Document;
 use crate::error;
 use crate::path::{Location, Match, Path};
-use crate::store::{Kind, Node};
+use crate::store::{Kind, Node, Ref};
 
 /// The new state of a key.
-pub struct Draft<'a> {
+pub struct Draft<'a, 'l> {
     key: Key<'a>,
     /// `None` if the key does not exist.
-    pub root: Option<Node>,
+    root: Option<Node>,
     is_replaced: bool,
+    log: Option<(&'l Log, Changes)>,
 }
 
-impl<'a> Draft<'a> {
+impl<'a, 'l> Draft<'a, 'l> {
     /// Starts from the key at an index of the arguments.
-    pub fn open(ctx: &mut Context<'a, '_>, index: usize) -> Result<Self, Error> {
+    pub fn open(ctx: &mut Context<'a, '_>, index: usize, log: Option<&'l Log>) -> Result<Self, Error> {
         let key = ctx.key(index);
         let document = ctx.space.find_to_write(&key).map(|view| view.collection::<Document>()).transpose()?;
-        Ok(Draft { key, root: document.map(|document| document.0.clone()), is_replaced: false })
+        let root = document.map(|document| document.0.clone());
+        let log = log.map(|log| (log, Changes { before: root.clone(), list: Vec::new() }));
+        Ok(Draft { key, root, is_replaced: false, log })
     }
 
-    /// Replaces the whole document, or creates it.
-    pub fn replace(&mut self, root: Node) {
-        self.root = Some(root);
+    /// The document, if the key exists.
+    pub fn root(&self) -> Option<Ref<'_>> {
+        self.root.as_ref().map(Node::get)
+    }
+
+    /// Replaces, creates or deletes the whole document.
+    pub fn replace(&mut self, root: Option<Node>) {
+        self.root = root;
         self.is_replaced = true;
     }
 
     /// The matches of a path in the document, which must exist.
     pub fn matches<'m>(&'m self, ctx: &Context, path: &'m Path<'m>) -> Result<Vec<Match<'m>>, Error> {
-        let root = self.root.as_ref().ok_or(error::NO_KEY)?.get();
+        let root = self.root().ok_or(error::NO_KEY)?;
         path.matches(root, &mut limits::budget(ctx, root, path.text.len()))
     }
 
     /// Changes the value at the location of a match.
-    pub fn update<R>(&mut self, location: &[usize], change: impl FnOnce(&mut Node) -> R) -> R {
-        self.root.as_mut().expect("a match has a document").update(location, change)
+    pub fn update<R>(&mut self, location: &[usize], change: impl FnOnce(&mut Place<'_>) -> R) -> R {
+        let root = self.root.as_mut().expect("a match has a document");
+        Place::new(root, self.log.as_mut().map(|(_, changes)| &mut changes.list)).update(location, change)
     }
 
     /// Runs `edit` on each match of a type, with the number of containers around it. Each edit adds about `growth` bytes.
@@ -53,7 +63,7 @@ impl<'a> Draft<'a> {
         path: &Path<'_>,
         kind: Kind,
         growth: usize,
-        mut edit: impl FnMut(&mut Node, usize) -> Result<R, Error>,
+        mut edit: impl FnMut(&mut Place<'_>, usize) -> Result<R, Error>,
     ) -> Result<Vec<Option<R>>, Error> {
         let matches = self.matches(ctx, path)?;
         let mut results: Vec<_> = matches.iter().map(|_| None).collect();
@@ -70,6 +80,10 @@ impl<'a> Draft<'a> {
 
     /// Stores the document, or deletes the key if there is none. The caller reports the change.
     pub fn store(self, ctx: &mut Context) -> Key<'a> {
+        if let Some((log, mut changes)) = self.log {
+            changes.before.take_if(|_| self.is_replaced);
+            log.add(self.key.bytes, changes);
+        }
         match self.root {
             None => drop(ctx.space.remove(&self.key, ctx.deletion())),
             // This frees a large old document in the background.

@@ -6,23 +6,25 @@ use resp::reply::Reply;
 
 use super::arguments::{self, reply_each, reply_number, reply_to_write};
 use super::draft::Draft;
+use crate::change::Log;
 use crate::error;
 use crate::print::{self, Layout, Printer};
 use crate::store::packed::Shape;
 use crate::store::{Kind, Node, Number, View};
 
 /// `JSON.NUMINCRBY key path value`
-pub fn numincrby(ctx: &mut Context) -> Done {
-    calculate(ctx, "json.numincrby", Number::checked_add)
+pub fn numincrby(ctx: &mut Context, log: Option<&Log>) -> Done {
+    calculate(ctx, log, "json.numincrby", true)
 }
 
 /// `JSON.NUMMULTBY key path value`
-pub fn nummultby(ctx: &mut Context) -> Done {
-    calculate(ctx, "json.nummultby", Number::checked_mul)
+pub fn nummultby(ctx: &mut Context, log: Option<&Log>) -> Done {
+    calculate(ctx, log, "json.nummultby", false)
 }
 
-fn calculate(ctx: &mut Context, event: &'static str, operation: fn(Number, Number) -> Option<Number>) -> Done {
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
+fn calculate(ctx: &mut Context, log: Option<&Log>, event: &'static str, is_increment: bool) -> Done {
+    let operation = if is_increment { Number::checked_add } else { Number::checked_mul };
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
     let View::Number(operand) = arguments::value(ctx, 3)?.value.get().view() else {
         return Err(error::BAD_NUMBER.into());
     };
@@ -30,7 +32,11 @@ fn calculate(ctx: &mut Context, event: &'static str, operation: fn(Number, Numbe
         let View::Number(old) = value.get().view() else { unreachable!("it was selected as a number") };
         let is_exact = matches!((old, operand), (Number::Integer(_), Number::Integer(_)));
         let new = operation(old, operand).ok_or(if is_exact { error::OVERFLOW } else { error::NOT_FINITE })?;
-        *value = Node::number(new);
+        if is_increment {
+            value.increment(old, new)
+        } else {
+            value.set(Node::number(new))
+        }
         Ok(new)
     })?;
     draft.commit(ctx, event, results.iter().any(Option::is_some));
@@ -49,9 +55,9 @@ fn calculate(ctx: &mut Context, event: &'static str, operation: fn(Number, Numbe
 }
 
 /// `JSON.STRAPPEND key [path] value`
-pub fn strappend(ctx: &mut Context) -> Done {
+pub fn strappend(ctx: &mut Context, log: Option<&Log>) -> Done {
     arguments::at_most(ctx, 4)?;
-    let mut draft = Draft::open(ctx, 1)?;
+    let mut draft = Draft::open(ctx, 1, log)?;
     let path = arguments::path(ctx, if ctx.args.len() == 4 { 2 } else { ctx.args.len() })?;
     let suffix = arguments::value(ctx, ctx.args.len() - 1)?.value;
     let View::String(text) = suffix.get().view() else {
@@ -71,11 +77,11 @@ pub fn strappend(ctx: &mut Context) -> Done {
 }
 
 /// `JSON.TOGGLE key path`
-pub fn toggle(ctx: &mut Context) -> Done {
-    let (mut draft, path) = (Draft::open(ctx, 1)?, arguments::path(ctx, 2)?);
+pub fn toggle(ctx: &mut Context, log: Option<&Log>) -> Done {
+    let (mut draft, path) = (Draft::open(ctx, 1, log)?, arguments::path(ctx, 2)?);
     let results = draft.edit_each(ctx, &path, Kind::Bool, 0, |value, _| {
         let new = matches!(value.get().view(), View::Bool(false));
-        *value = Node::boolean(new);
+        value.set(Node::boolean(new));
         Ok(new)
     })?;
     draft.commit(ctx, "json.toggle", results.iter().any(Option::is_some));

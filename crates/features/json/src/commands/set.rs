@@ -9,6 +9,7 @@ use resp::error::{Error, common};
 
 use super::draft::{Draft, outermost};
 use super::{arguments, limits};
+use crate::change::{Log, Place};
 use crate::error;
 use crate::parse::Parsed;
 use crate::path::{Path, Selector};
@@ -23,7 +24,7 @@ enum Condition {
 }
 
 /// `JSON.SET key path value [NX | XX]`
-pub fn set(ctx: &mut Context) -> Done {
+pub fn set(ctx: &mut Context, log: Option<&Log>) -> Done {
     let mut condition = Condition::Always;
     for option in ctx.args.from(4) {
         condition = match condition {
@@ -33,13 +34,13 @@ pub fn set(ctx: &mut Context) -> Done {
             _ => return Err(common::SYNTAX.into()),
         };
     }
-    let mut draft = Draft::open(ctx, 1)?;
+    let mut draft = Draft::open(ctx, 1, log)?;
     let is_set = assign(ctx, &mut draft, &arguments::path(ctx, 2)?, arguments::value(ctx, 3)?, condition)?;
     finish(ctx, draft, "json.set", is_set)
 }
 
 /// `JSON.MSET key path value [key path value ...]`
-pub fn mset(ctx: &mut Context) -> Done {
+pub fn mset(ctx: &mut Context, log: Option<&Log>) -> Done {
     if ctx.args.len() % 3 != 1 {
         return Err(common::wrong_arity(ctx.row.fullname).into());
     }
@@ -47,7 +48,7 @@ pub fn mset(ctx: &mut Context) -> Done {
     for at in (1..ctx.args.len()).step_by(3) {
         let draft = match drafts.entry(ctx.args.at(at)) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Draft::open(ctx, at)?),
+            Entry::Vacant(entry) => entry.insert(Draft::open(ctx, at, log)?),
         };
         if assign(ctx, draft, &arguments::path(ctx, at + 1)?, arguments::value(ctx, at + 2)?, Condition::Always)? {
             applied.push(at);
@@ -62,10 +63,10 @@ pub fn mset(ctx: &mut Context) -> Done {
 }
 
 /// `JSON.MERGE key path value`
-pub fn merge(ctx: &mut Context) -> Done {
-    let mut draft = Draft::open(ctx, 1)?;
+pub fn merge(ctx: &mut Context, log: Option<&Log>) -> Done {
+    let mut draft = Draft::open(ctx, 1, log)?;
     let (path, patch) = (arguments::path(ctx, 2)?, arguments::value(ctx, 3)?);
-    let matches = if draft.root.is_some() { draft.matches(ctx, &path)? } else { Vec::new() };
+    let matches = if draft.root().is_some() { draft.matches(ctx, &path)? } else { Vec::new() };
     let mut locations: Vec<_> = matches.into_iter().map(|found| found.location).collect();
     if locations.is_empty() {
         let is_set = create(ctx, &mut draft, &path, patch)?;
@@ -82,7 +83,7 @@ pub fn merge(ctx: &mut Context) -> Done {
     finish(ctx, draft, "json.merge", true)
 }
 
-fn finish(ctx: &mut Context, draft: Draft<'_>, event: &'static str, is_set: bool) -> Done {
+fn finish(ctx: &mut Context, draft: Draft<'_, '_>, event: &'static str, is_set: bool) -> Done {
     draft.commit(ctx, event, is_set);
     if is_set {
         ctx.reply.ok()
@@ -95,21 +96,21 @@ fn finish(ctx: &mut Context, draft: Draft<'_>, event: &'static str, is_set: bool
 /// Replaces the matches, or creates the value if there are none. Returns whether it did either.
 fn assign(
     ctx: &Context,
-    draft: &mut Draft<'_>,
+    draft: &mut Draft<'_, '_>,
     path: &Path<'_>,
     new: Parsed,
     condition: Condition,
 ) -> Result<bool, Error> {
-    let locations = if draft.root.is_some() { outermost(draft.matches(ctx, path)?) } else { Vec::new() };
+    let locations = if draft.root().is_some() { outermost(draft.matches(ctx, path)?) } else { Vec::new() };
     match (locations.is_empty(), condition) {
         (true, Condition::IfPresent) | (false, Condition::IfMissing) => return Ok(false),
         (true, _) => return create(ctx, draft, path, new),
-        (false, _) if path.is_root() => draft.replace(new.value),
+        (false, _) if path.is_root() => draft.replace(Some(new.value)),
         (false, _) => {
             limits::check_copies(ctx, new.value.get().memory(), locations.len())?;
             for location in locations {
                 limits::check_depth(location.len(), new.depth)?;
-                draft.update(&location, |target| *target = new.value.clone());
+                draft.update(&location, |target| target.set(new.value.clone()));
             }
         }
     }
@@ -117,12 +118,12 @@ fn assign(
 }
 
 /// Creates the document, or the member that the path names. Returns false if the member has no object to go into.
-fn create(ctx: &Context, draft: &mut Draft<'_>, path: &Path<'_>, new: Parsed) -> Result<bool, Error> {
+fn create(ctx: &Context, draft: &mut Draft<'_, '_>, path: &Path<'_>, new: Parsed) -> Result<bool, Error> {
     if path.is_root() {
-        draft.replace(new.value);
+        draft.replace(Some(new.value));
         return Ok(true);
     }
-    let root = draft.root.as_ref().ok_or(error::NOT_AT_ROOT)?.get();
+    let root = draft.root().ok_or(error::NOT_AT_ROOT)?;
     let Selector::Name(name) = path.last_static_step().ok_or(error::NOT_STATIC)? else {
         return Err(error::SET_OUT_OF_RANGE);
     };
@@ -137,13 +138,12 @@ fn create(ctx: &Context, draft: &mut Draft<'_>, path: &Path<'_>, new: Parsed) ->
 }
 
 /// JSON Merge Patch, RFC 7396.
-fn apply_patch(target: &mut Node, patch: Ref<'_>) {
+fn apply_patch(target: &mut Place<'_>, patch: Ref<'_>) {
     let View::Object(members) = patch.view() else {
-        *target = patch.cloned();
-        return;
+        return target.set(patch.cloned());
     };
     if target.get().kind() != Kind::Object {
-        *target = Node::empty(Shape::Object);
+        target.set(Node::empty(Shape::Object));
     }
     for (name, value) in members.entries() {
         let position = target.get().children().and_then(|old| old.member(name)).map(|(at, _)| at);
@@ -153,7 +153,7 @@ fn apply_patch(target: &mut Node, patch: Ref<'_>) {
             (None, Kind::Null) => {}
             (None, _) => {
                 let mut new = Node::null();
-                apply_patch(&mut new, value);
+                apply_patch(&mut Place::new(&mut new, None), value);
                 target.push(name, new);
             }
         }

@@ -7,4 +7,4 @@ mod select;
 mod syntax;
 
 pub use self::select::{Budget, Location, Match};
-pub use self::syntax::{Path, Selector};
+pub use self::syntax::{MAX_PATH_BYTES, Path, Selector};

@@ -20,7 +20,7 @@ use crate::parse::parse;
 use crate::store::{MAX_DEPTH, Node};
 
 /// A parsed path takes some twenty times the memory of its text.
-const MAX_BYTES: usize = 1 << 20;
+pub const MAX_PATH_BYTES: usize = 1 << 20;
 
 pub struct Path<'a> {
     /// As it was given.
@@ -123,8 +123,8 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn path(&mut self, is_legacy: bool) -> Result<Vec<Segment<'a>>, Error> {
-        if self.text.len() > MAX_BYTES {
-            self.at = MAX_BYTES;
+        if self.text.len() > MAX_PATH_BYTES {
+            self.at = MAX_PATH_BYTES;
             return Err(self.expected("the end of the path, which is limited to 1 MB"));
         }
         if let Err(invalid) = std::str::from_utf8(self.text) {

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | string, hash, list | the bytes | except in lists |
 //! | set | nothing | no |
-//! | whole value | its `DUMP` payload | no |
+//! | JSON | see `json.rs` | in numbers |
 //! | stream | see [`crate::crdt::stream`] | no |
 //! | sorted set | the score ([`score_bytes`]) | yes |
 
@@ -82,6 +82,12 @@ impl Cell {
     /// Whether all that is live is one write. Its value is the one shown, so a shadow does not store it again.
     pub fn is_plain(&self) -> bool {
         self.writes.live().count() == 1 && !self.counter.is_live()
+    }
+
+    /// Whether a shadow stores the value of the cell that has this name even if it is plain: the key does not have it.
+    pub(crate) fn keeps_value(&self, name: &[u8]) -> bool {
+        crate::crdt::stream::is_metadata(name)
+            || name.starts_with(crate::crdt::json::BASE) && self.values().any(|value| !value.is_empty())
     }
 
     /// Gives a plain cell that was read from a shadow its value back.
@@ -228,7 +234,7 @@ impl Cell {
 
     /// Fails if a key of this kind cannot have this cell.
     pub(crate) fn check(&self, kind: Kind) -> Result<(), Malformed> {
-        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List | Kind::Whole | Kind::Stream))?;
+        require(self.counter.is_empty() || !matches!(kind, Kind::Set | Kind::List | Kind::Stream))?;
         require(self.attributes.as_ref().is_none_or(|attributes| attributes.fits(kind)))?;
         require(self.writes.live().all(|write| match kind {
             Kind::Set => write.content.is_empty(),
@@ -265,6 +271,13 @@ impl Codec for Cell {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        Cell::decode_with(input, usize::MAX)
+    }
+}
+
+impl Cell {
+    /// Decodes a cell, and keeps at most so many bytes of each value.
+    pub(crate) fn decode_with(input: &mut &[u8], max_bytes: usize) -> Result<Self, Malformed> {
         let (mut mark, mut attributes) = (None, None);
         if let Some(rest) = input.strip_prefix(WITH_MARK) {
             *input = rest;
@@ -276,7 +289,7 @@ impl Codec for Cell {
         }
         let writes = Register::decode(input, |is_cancelled, input| match is_cancelled {
             true => Ok(Vec::new()),
-            false => codec::bytes(input).map(<[u8]>::to_vec),
+            false => codec::bytes(input).map(|value| value[..value.len().min(max_bytes)].to_vec()),
         })?;
         let mut cell = Cell { writes, counter: Counter::decode(input)?, attributes, mark };
         if mark.is_some() {

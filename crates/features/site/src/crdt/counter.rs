@@ -17,9 +17,9 @@ use crate::crdt::{Cancelled, Dot, Kind, Stamp, Writer, codec, score_of};
 /// A sum of increments. The integers are kept apart, so that their sum is exact.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Amount {
-    int: i128,
+    pub(super) int: i128,
     /// The bits of a finite [`Extended`].
-    float: u128,
+    pub(super) float: u128,
 }
 
 impl From<i64> for Amount {
@@ -56,7 +56,7 @@ impl Amount {
         Amount { int: self.int.wrapping_add(other.int), float }
     }
 
-    fn negated(self) -> Amount {
+    pub(super) fn negated(self) -> Amount {
         Amount { int: self.int.wrapping_neg(), float: Extended::from_bits(self.float).negated().to_bits() }
     }
 

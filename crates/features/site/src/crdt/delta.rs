@@ -69,9 +69,11 @@ impl<'a> Delta<'a> {
             let (name, cell) = (codec::bytes(input)?, Cell::decode(input)?);
             let (kind, element) = Kind::split_name(name).ok_or(Malformed)?;
             require(kind != Kind::List || position::is_valid(element))?;
-            require(kind != Kind::Whole || element.is_empty())?;
             require(!cell.is_empty() && elements.last().is_none_or(|(last, _)| *last < name))?;
             cell.check(kind)?;
+            if kind == Kind::Whole {
+                crate::crdt::json::check(name, &cell)?;
+            }
             if kind == Kind::Stream {
                 crate::crdt::stream::Element::parse(element).ok_or(Malformed)?.check(&cell)?;
             }

@@ -24,7 +24,7 @@ pub enum Kind {
     SortedSet = 3,
     /// A list.
     List = 4,
-    /// A value that is merged as a whole. It has one element, with an empty name, whose value is its `DUMP` payload.
+    /// A JSON document. The element with the empty name holds the whole value, and the others are edits of it.
     Whole = 5,
     /// A stream. See [`crate::crdt::stream`].
     Stream = 6,

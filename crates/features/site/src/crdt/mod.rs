@@ -24,6 +24,7 @@
 //! | Deadlines that have passed | `expiry.rs` |
 //! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
+//! | JSON documents | `json.rs` |
 //! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
 //!
 //! This module knows no keyspace, clock or connection.
@@ -35,6 +36,7 @@ mod counter;
 mod delta;
 mod expiry;
 mod head;
+pub(crate) mod json;
 pub mod patch;
 pub mod position;
 mod register;

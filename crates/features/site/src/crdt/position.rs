@@ -12,7 +12,7 @@
 use crate::crdt::Dot;
 
 /// A signed number, with its sign bit flipped, and a writer; both big-endian.
-const STEP: usize = 12;
+pub(crate) const STEP: usize = 12;
 
 /// Numbers stay far from an overflow.
 const LIMIT: u64 = 1 << 60;
@@ -45,6 +45,12 @@ pub fn between(left: Option<&[u8]>, right: Option<&[u8]>, dot: Dot) -> Vec<u8> {
         }
     };
     [prefix, &(number ^ i64::MIN).to_be_bytes(), &dot.writer.0.to_be_bytes()].concat()
+}
+
+/// A new position after `left`, the last one. What one writer adds in a row stays together.
+pub(crate) fn in_run(left: Option<&[u8]>, dot: Dot) -> Vec<u8> {
+    let is_own = left.is_some_and(|left| left.get(8..STEP) == Some(&dot.writer.0.to_be_bytes()[..]));
+    between(left, is_own.then_some(&[]), dot)
 }
 
 /// The position of an `LPUSH` to an empty list.

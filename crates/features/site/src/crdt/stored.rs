@@ -50,11 +50,20 @@ fn decode_write(input: &mut &[u8]) -> Result<(Dot, Stored<Cell>), Malformed> {
 impl Stored<Cell> {
     /// Appends the cell that has this name, with its value if the key does not have that.
     pub fn encode_as(&self, name: &[u8], out: &mut Vec<u8>) {
-        if !crate::crdt::stream::is_metadata(name) {
+        if !self.state.keeps_value(name) {
             return self.encode(out);
         }
         (GENERAL, self.listed).encode(out);
         self.state.encode(out);
+    }
+
+    /// Decodes a cell, and keeps at most so many bytes of each value.
+    pub(crate) fn decode_with(input: &mut &[u8], max_bytes: usize) -> Result<Self, Malformed> {
+        match u8::decode(input)? {
+            ONE_WRITE => decode_write(input).map(|(_, stored)| stored),
+            GENERAL => Ok(Stored { listed: Stamp::decode(input)?, state: Cell::decode_with(input, max_bytes)? }),
+            _ => Err(Malformed),
+        }
     }
 }
 
@@ -68,11 +77,7 @@ impl Codec for Stored<Cell> {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
-        match u8::decode(input)? {
-            ONE_WRITE => decode_write(input).map(|(_, stored)| stored),
-            GENERAL => Ok(Stored { listed: Stamp::decode(input)?, state: Cell::decode(input)? }),
-            _ => Err(Malformed),
-        }
+        Self::decode_with(input, usize::MAX)
     }
 }
 

@@ -43,7 +43,7 @@ impl<'d> Difference<'d> {
     pub fn apply(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind) {
         let Difference { written, removed, deadlines, mut stream } = self;
         let (class, write_event, remove_event) = match kind {
-            Kind::String => return,
+            Kind::String | Kind::Whole => return,
             Kind::Hash => (class::HASH, "hset", "hdel"),
             Kind::Set => (class::SET, "sadd", "srem"),
             Kind::SortedSet => (class::ZSET, "zadd", "zrem"),
@@ -54,8 +54,6 @@ impl<'d> Difference<'d> {
                 }
                 return stream.write(ctx, key);
             }
-            Kind::Whole if !removed.is_empty() => return delete(ctx, key),
-            Kind::Whole => return written.iter().for_each(|(_, payload)| restore(ctx, key, payload)),
         };
         if !written.is_empty() {
             put(ctx, key, kind, &written);
@@ -90,7 +88,7 @@ impl<'d> Difference<'d> {
 }
 
 /// Journals a command about a key.
-pub(super) fn journal<'w>(
+pub(crate) fn journal<'w>(
     ctx: &mut Context<'_, '_>,
     command: &'w str,
     key: &Key<'w>,
@@ -173,7 +171,7 @@ pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: 
         }
         Kind::List => unreachable!("list elements have positions"),
         Kind::Stream => unreachable!("a stream has its own difference"),
-        Kind::Whole => unreachable!("a whole value is restored"),
+        Kind::Whole => unreachable!("a document has its own merge"),
     }
 }
 
@@ -194,19 +192,6 @@ fn remove(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, elements: &[&[u8
         }),
     };
     remaining == Some(0)
-}
-
-/// Replaces a whole value, and keeps its deadline.
-fn restore(ctx: &mut Context<'_, '_>, key: &Key<'_>, payload: &[u8]) {
-    // A message is validated before it is merged, so only an altered file can have left such a payload in the shadow.
-    let Some(value) = whole::decode(payload, &ctx.env.limits) else { return };
-    let deadline = ctx.space.stored(key).and_then(|view| view.expire());
-    ctx.space.insert_value(key, value, Expiry::Keep);
-    journal(ctx, "restore", key, [b"0", payload, b"replace"]);
-    if let Some(at) = deadline {
-        journal(ctx, "pexpireat", key, [number::int(at.0).as_bytes()]);
-    }
-    ctx.changed(key, class::GENERIC, "restore", 1);
 }
 
 pub(super) fn set_string(ctx: &mut Context<'_, '_>, key: &Key<'_>, value: Vec<u8>, is_counter: bool) {

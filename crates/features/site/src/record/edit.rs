@@ -13,7 +13,7 @@ use super::list::ListEdit;
 use crate::editor::Editor;
 use crate::merge::{apply, hash};
 use crate::stream::record::StreamEdit;
-use crate::{shadow, visible};
+use crate::{document, shadow, visible};
 
 /// How far the sum of a float counter may be from the command's result, relative to the result or to 1.
 const ROUNDING: f64 = 1e-9;
@@ -59,6 +59,8 @@ pub(super) enum Edit<'a> {
     SetFieldDeadlines(Names<'a>),
     List(ListEdit),
     Stream(StreamEdit<'a>),
+    /// It changes a JSON document. The changes are known after the command.
+    Document(Option<json::write::Changes>),
 }
 
 /// A key that existed before the command.
@@ -135,6 +137,7 @@ impl Edit<'_> {
                 fields.iter().for_each(|field| write_field(editor, ctx.space, field, keeps_deadlines));
             }
             Edit::SetFieldDeadlines(fields) => fields.iter().for_each(|it| set_field_deadline(editor, ctx.space, it)),
+            Edit::Document(changes) => changes.into_iter().for_each(|it| document::record(editor, ctx, it)),
             Edit::Stream(edit) => edit.record(editor, ctx, reply),
             // A pop from several keys ends at the first list, so a later key may be anything.
             Edit::List(_) if kind != Kind::List => {}

@@ -16,7 +16,7 @@ use value::{End, LexBound, List, ScoreBound, Stream, Zset};
 use super::edit::{Edit, Names};
 use super::list::ListEdit;
 use crate::stream::record::{StreamEdit, ids};
-use crate::{visible, whole};
+use crate::visible;
 
 /// A command, and one of its keys before it runs.
 pub(super) struct Request<'a, 'v> {
@@ -102,7 +102,7 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
             |_| Edit::Stream(StreamEdit::Local)
         }
 
-        _ if whole::is_command(row) => |_| Edit::Write(Names::from_iter([Cow::Borrowed(whole::ELEMENT)])),
+        command if json::write::logging_handler(command).is_some() => |_| Edit::Document(None),
         _ => return None,
     })
 }
