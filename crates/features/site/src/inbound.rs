@@ -1,6 +1,6 @@
 //! The receiving end of a link: the answers to `SITE HELLO` and `SITE BEAT`, and the assembly of rounds.
 
-use crate::crdt::codec::{Codec, Tail};
+use crate::crdt::codec::Codec;
 use crate::crdt::{Delta, Header};
 use discovery::Refusal;
 use keyspace::{DbIndex, Space};
@@ -12,7 +12,7 @@ use structures::number;
 use crate::Site;
 use crate::ledger::Ledger;
 use crate::merge::patch;
-use crate::message::{Beat, PROTOCOL, Status, StatusExtension};
+use crate::message::{Beat, OLDEST_PROTOCOL, PROTOCOL, Status};
 use crate::round::{self, Cut, Item, Redirected};
 
 /// No sender exceeds these. One cell can hold the longest string of several sites.
@@ -138,9 +138,16 @@ impl Site {
         if args.at(3) != self.name.as_bytes() {
             return Err(error::site::wrong_name(&self.name, args.at(3)));
         }
-        let ledger = self.ledger.lock();
+        let mut ledger = self.ledger.lock();
         let peer = self.accept(&ledger, args.at(2))?;
-        let status = self.status(&ledger, peer, u64::MAX, (protocol >= 2).then_some(keys));
+        if protocol < PROTOCOL.into() {
+            ledger.set_old(peer, true);
+            self.publish_state(&ledger);
+        }
+        if protocol < OLDEST_PROTOCOL.into() {
+            return Err(crate::error::TOO_OLD);
+        }
+        let status = self.status(&ledger, peer, u64::MAX, keys);
         let inbound =
             Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None, is_current: false };
         Ok((status.to_bytes(), inbound))
@@ -154,12 +161,10 @@ impl Site {
         self.clock.observe(beat.dot.born);
         ledger.hear(peer, &beat);
         self.publish_state(&ledger);
-        let mut status = self.status(&ledger, peer, beat.basis, beat.extension.0.as_ref().map(|_| keys));
+        let mut status = self.status(&ledger, peer, beat.basis, keys);
         drop(ledger);
-        if let Some((extension, reply)) = beat.extension.0.as_ref().zip(status.extension.0.as_mut()) {
-            self.note_receipts(beat.dot.writer, extension);
-            reply.digests = extension.check.and_then(|check| self.digests_for(beat.dot.writer, check));
-        }
+        self.note_receipts(&beat);
+        status.digests = beat.check.and_then(|check| self.digests_for(beat.dot.writer, check));
         Ok(status.to_bytes())
     }
 
@@ -169,9 +174,7 @@ impl Site {
         self.obstacle(ledger).map_or(Ok(peer), Err)
     }
 
-    /// With `keys`, the status has an extension.
-    fn status(&self, ledger: &Ledger, peer: &str, basis: u64, keys: Option<u64>) -> Status {
-        let keys = keys.map(|keys| if ledger.refill.is_missing() { 0 } else { keys });
+    fn status(&self, ledger: &Ledger, peer: &str, basis: u64, keys: u64) -> Status {
         Status {
             name: self.name.clone(),
             unix_ms: self.clock.unix_millis(),
@@ -181,7 +184,9 @@ impl Site {
             slots: ledger.standing(peer, basis),
             primaries: ledger.primaries.clone(),
             terms: ledger.terms.clone(),
-            extension: Tail(keys.map(|keys| StatusExtension { protocol: PROTOCOL, keys, digests: None })),
+            protocol: PROTOCOL,
+            keys: if ledger.refill.is_missing() { 0 } else { keys },
+            digests: None,
         }
     }
 }

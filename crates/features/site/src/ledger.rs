@@ -89,7 +89,7 @@ pub(crate) struct Ledger {
     /// peer's memory of any other writer, or of a later time, is about other data.
     pub terms: Vec<Dot>,
     pub vector: VersionVector,
-    /// The peers that spoke protocol 1 when they were last reached.
+    /// The peers of which a node may speak an earlier protocol.
     old_peers: BTreeSet<String>,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
@@ -124,8 +124,8 @@ impl Ledger {
         self.configured.iter().any(|peer| peer == name)
     }
 
-    pub fn old_peer(&self) -> Option<&str> {
-        self.configured.iter().find(|name| self.is_old(name)).map(String::as_str)
+    pub fn has_old_peer(&self) -> bool {
+        self.configured.iter().any(|name| self.is_old(name))
     }
 
     pub fn is_old(&self, peer: &str) -> bool {
@@ -263,20 +263,17 @@ impl Ledger {
         };
         self.must_journal |= beat.is_settling || contacts.zip(&claims, is_news).any(|is_news| is_news);
         let claims = claims.zip(contacts, |claim, it| claim.filter(|_| it.reset_in <= beat.basis));
-        let extension = beat.extension.0.as_ref();
-        let heard_ms = extension.map_or(beat.dot.born.millis(), |it| it.unix_ms);
         *contacts = contacts.zip(&claims, |mut it, claim| {
             let Some(claim) = claim else { return it };
             // We have missed changes, or had them from another primary.
             if it.heard.born < claim.settled || claim.is_fresh && it.heard.writer != beat.dot.writer {
                 it = Contact { missed: claim.settled, ..it }.owing();
             }
-            Contact { heard: beat.dot, heard_ms, reported: claim.met, must_receive: false, ..it }
+            Contact { heard: beat.dot, heard_ms: beat.unix_ms, reported: claim.met, must_receive: false, ..it }
         });
         let accepted = claims.map(|claim| claim.is_some());
-        extension.into_iter().for_each(|it| self.vector.merge(&it.vector, &accepted));
-        self.must_journal |=
-            self.refill.hear(peer, &accepted, extension.is_none_or(|it| it.vector.of(self.writer).is_some()));
+        self.vector.merge(&beat.vector, &accepted);
+        self.must_journal |= self.refill.hear(peer, &accepted, beat.vector.of(self.writer).is_some());
     }
 
     /// A peer has accepted our heartbeat in some slots. They have its `settled` at the start of a full exchange that has just

@@ -32,6 +32,7 @@ mod clock;
 pub mod crdt;
 pub mod driver;
 mod editor;
+mod error;
 mod expiry;
 mod field_expiry;
 mod flush;

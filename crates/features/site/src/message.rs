@@ -6,10 +6,10 @@
 //!   SITE BEAT from Beat          ─►  Status      sent only when all earlier rounds are acknowledged
 //! ```
 //!
-//! Protocol 1 has no argument for the protocol, sends each `SITE MERGE` on its own, and lacks the extensions of the messages.
-//! Protocol 2 lacks expiry marks, and gets expired entries as cancelled ones.
+//! Protocol 2 (releases 0.4.0 and 0.5.0) lacks expiry marks, and gets expired entries as cancelled ones. Protocol 1
+//! (release 0.3.0) names no protocol in `SITE HELLO`, and is refused.
 
-use crate::crdt::codec::{Codec, Tail};
+use crate::crdt::codec::Codec;
 use crate::crdt::{Dot, Malformed, Stamp, Writer, codec};
 
 use crate::check::Digests;
@@ -18,6 +18,9 @@ use crate::{Address, BySlot};
 
 /// The version of the protocol, as `SITE HELLO` names it.
 pub(crate) const PROTOCOL: u8 = 3;
+
+/// The earliest version that a peer may speak.
+pub(crate) const OLDEST_PROTOCOL: u8 = 2;
 
 /// What a primary is to a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -101,20 +104,13 @@ pub(crate) struct Status {
     pub primaries: Vec<Address>,
     /// The writers from which its data descend. See `Ledger::terms`.
     pub terms: Vec<Dot>,
-    pub extension: Tail<StatusExtension>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct StatusExtension {
     /// The latest version that it speaks.
     pub protocol: u8,
     /// How many keys it could refill another node with.
     pub keys: u64,
-    /// The answer to [`BeatExtension::check`], once it is ready.
+    /// The answer to [`Beat::check`], once it is ready.
     pub digests: Option<Digests>,
 }
-
-codec!(StatusExtension { protocol, keys, digests });
 
 impl Status {
     /// Its slots, with `received` limited to what it has in common with the node that `mine` has last heard from.
@@ -126,7 +122,7 @@ impl Status {
     }
 }
 
-codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries, terms, extension });
+codec!(Status { name, unix_ms, databases, writer, generation, slots, primaries, terms, protocol, keys, digests });
 
 /// What a heartbeat says about one slot: "you have all that I listed before this heartbeat".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -152,11 +148,6 @@ pub(crate) struct Beat {
     pub claims: BySlot<Option<Claim>>,
     /// The sender has changes to settle.
     pub is_settling: bool,
-    pub extension: Tail<BeatExtension>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct BeatExtension {
     /// The sender's wall clock and version vector at the stamp of the heartbeat.
     pub unix_ms: i64,
     pub vector: VersionVector,
@@ -168,6 +159,4 @@ pub(crate) struct BeatExtension {
     pub check: Option<(Stamp, Stamp)>,
 }
 
-codec!(BeatExtension { unix_ms, vector, generation, receipts, check });
-
-codec!(Beat { dot, receiver, basis, claims, is_settling, extension });
+codec!(Beat { dot, receiver, basis, claims, is_settling, unix_ms, vector, generation, receipts, check });

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::crdt::{Stamp, Writer};
 
 use crate::Site;
-use crate::message::BeatExtension;
+use crate::message::Beat;
 
 /// A receipt that has not advanced for so long says nothing about the link.
 const FRESH_MS: u64 = 2_000;
@@ -26,8 +26,8 @@ pub(crate) struct Receipt {
 }
 
 impl Site {
-    pub(crate) fn note_receipts(&self, sender: Writer, beat: &BeatExtension) {
-        let (now_ms, generation) = (self.clock.monotonic_ms(), beat.generation);
+    pub(crate) fn note_receipts(&self, beat: &Beat) {
+        let (now_ms, sender, generation) = (self.clock.monotonic_ms(), beat.dot.writer, beat.generation);
         let from = self.lists.iter().map(|list| list.lock().latest()).max().unwrap_or_default();
         let mut receipts = self.receipts.lock();
         // A sender that has lost a slot no longer delivers the changes of it.

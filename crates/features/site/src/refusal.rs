@@ -1,6 +1,6 @@
 //! What a site cannot merge, and therefore refuses.
 
-use command::row::{Flags, Group, Row};
+use command::row::{Flags, Row};
 use keyspace::{DbIndex, RdbFeatures, Shard, View};
 use rdb::Kind;
 use resp::args::Args;
@@ -8,16 +8,7 @@ use resp::error::{self, Error};
 use structures::entry::Payload;
 use value::Value;
 
-use crate::record::intent::split_fields;
-use crate::{Site, whole};
-
-impl Site {
-    /// The error for a command that this site or one of its peers does not support with these arguments.
-    pub fn refusal(&self, row: &Row, args: &Args<'_>) -> Option<Error> {
-        let old_peer = || self.ledger.lock().old_peer().map(|peer| error::site::old_peer(row.fullname, peer));
-        refusal(row, args).or_else(|| (self.has_old_peer() && needs_upgraded_peers(row, args)).then(old_peer)?)
-    }
-}
+use crate::whole;
 
 /// The error for a command that a site does not support with these arguments.
 pub(crate) fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
@@ -30,25 +21,6 @@ pub(crate) fn refusal(row: &Row, args: &Args<'_>) -> Option<Error> {
         _ => !row.value_types().iter().all(|of| whole::is_type(of)),
     };
     is_refused.then(|| error::site::unsupported(row.fullname))
-}
-
-/// Whether a write makes a stream or a field deadline, which version 1 of the link protocol cannot carry.
-fn needs_upgraded_peers(row: &Row, args: &Args<'_>) -> bool {
-    match row.fullname {
-        "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" => true,
-        "hsetex" => sets_field_ttl(args, 2),
-        "hgetex" => sets_field_ttl(args, 1),
-        "restore" | "restore-asking" => args.get(3).and_then(<[u8]>::first).is_some_and(|&byte| {
-            Kind(byte).is_stream() || matches!(Kind(byte), Kind::HASH_2 | Kind::HASH_METADATA | Kind::HASH_LISTPACK_EX)
-        }),
-        _ => row.group == Group::Stream,
-    }
-}
-
-fn sets_field_ttl(args: &Args<'_>, width: usize) -> bool {
-    let is_ttl = |word: &[u8]| ["ex", "px", "exat", "pxat"].iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()));
-    let fields = split_fields(args, width);
-    (2..args.len()).any(|at| !fields.contains(&at) && is_ttl(args.at(at)))
 }
 
 /// Whether a `DUMP` payload holds an extension type that is not merged as a whole.

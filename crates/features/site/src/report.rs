@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use crate::crdt::{Stamp, Writer};
 
 use crate::link::Down;
+use crate::message::OLDEST_PROTOCOL;
 use crate::{Serving, Site};
 
 /// What the link to one peer publishes.
@@ -83,8 +84,8 @@ pub struct PeerReport {
     pub pending: usize,
     /// Why operations do not arrive whole and in order, if they do not.
     pub state: Option<&'static str>,
-    /// The peer speaks protocol 1.
-    pub is_old: bool,
+    /// The protocol that the peer speaks, if it is an earlier one.
+    pub protocol: Option<u8>,
 }
 
 impl Site {
@@ -120,13 +121,14 @@ impl Site {
         }
         let down = if self.writer() == Writer::NONE { Some(Down::NotPrimary) } else { link.down };
         let lag_ms = self.clock.unix_millis() - oldest.millis();
+        let protocol = OLDEST_PROTOCOL - u8::from(down == Some(Down::TooOld));
         PeerReport {
             name: name.to_owned(),
             down: down.map(|down| down.to_string()),
             lag_ms: lag_ms
                 .max(link.pending_since_ms.map_or(0, |since| self.clock.monotonic_ms().saturating_sub(since) as i64)),
             state: link.is_exchanging.then_some("full-exchange").or(link.is_catching_up.then_some("catching-up")),
-            is_old: self.ledger.lock().is_old(name),
+            protocol: self.ledger.lock().is_old(name).then_some(protocol),
             pending: pending.max(link.is_exchanging.into()),
         }
     }

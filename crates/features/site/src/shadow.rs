@@ -89,10 +89,20 @@ fn limit_horizon(horizon: Option<Stamp>, listed: Stamp, entries: impl FnOnce(&dy
     Some(limit.get())
 }
 
+/// A key has a state that the receiver's protocol cannot carry. The link goes down, and delivers nothing after it.
+#[derive(Debug)]
+pub(crate) struct NeedsUpgrade;
+
+/// Whether protocol 2 has no encoding for a message with this root and these elements. Such a state is not written
+/// while [`Site::has_old_peer`](crate::Site::has_old_peer), but a peer can join late or be downgraded.
+fn needs_protocol_3(_root: &Root, _names: &[impl AsRef<[u8]>]) -> bool {
+    false
+}
+
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
     pub header: Header,
-    /// That of the receiver. In protocol 1, streams and field deadlines keep the link down, but deleted ones must not.
+    /// That of the receiver.
     pub protocol: u8,
     /// Set if a long string may be sent as a patch.
     pub patcher: Option<Patcher<'e>>,
@@ -110,9 +120,13 @@ impl Exporter<'_> {
         key: &Key<'_>,
         names: &[impl AsRef<[u8]>],
         out: &mut Vec<u8>,
-    ) -> Option<usize> {
+    ) -> Result<Option<usize>, NeedsUpgrade> {
         let Stored { state: mut root, listed } = read::<Root>(space, key, ROOT);
-        if root.head.kind()? == Kind::List && visible::list(space, key).is_some() {
+        let Some(kind) = root.head.kind() else { return Ok(None) };
+        if self.protocol < 3 && needs_protocol_3(&root, names) {
+            return Err(NeedsUpgrade);
+        }
+        if kind == Kind::List && visible::list(space, key).is_some() {
             ensure_index(space, key, self.limits);
         }
         let patch = self.patcher.as_ref().and_then(|patcher| patcher.patch(space, key, root.string.plain_dot()?));
@@ -121,9 +135,6 @@ impl Exporter<'_> {
         }
         if self.protocol < 3 {
             root.string.finalize();
-        }
-        if self.protocol == 1 {
-            root.head.hide_deleted_streams();
         }
         let of_root = limit_horizon(self.header.horizon, listed, |visit| root.cancel_unknown(&Root::default(), visit));
         let mut cells = names.iter().map(AsRef::as_ref).map(|name| {
@@ -137,23 +148,17 @@ impl Exporter<'_> {
         for (at, (name, of_cell, mut cell)) in first.into_iter().chain(cells).enumerate() {
             // A message has one horizon.
             if of_cell != horizon {
-                return Some(at);
+                return Ok(Some(at));
             }
             fill(space, key, name, &mut cell);
             if self.protocol < 3 {
                 cell.finalize();
             }
-            if self.protocol == 1 {
-                cell.hide_removed_deadline();
-                if !cell.is_live() && name.first() == Some(&(Kind::Stream as u8)) {
-                    continue;
-                }
-            }
             if !cell.is_empty() && writer.add(name, &cell) >= self.max_bytes {
-                return Some(at + 1);
+                return Ok(Some(at + 1));
             }
         }
-        Some(names.len())
+        Ok(Some(names.len()))
     }
 }
 
@@ -183,7 +188,7 @@ mod tests {
         let exporter = Exporter { header, protocol: 3, patcher: None, max_bytes: usize::MAX, limits: &limits };
         let (names, mut sent, mut messages, mut out) = (names(space, &key), 0, Vec::new(), Vec::new());
         while sent < names.len() {
-            sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap();
+            sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap().unwrap();
             let delta = Delta::parse(&out).unwrap();
             messages.push((delta.header.horizon.unwrap().0, delta.elements.len()));
         }

@@ -24,6 +24,7 @@ use crate::message::PROTOCOL;
 use crate::outbox::Outbox;
 use crate::patches::EditLog;
 use crate::receipts::Receipts;
+use crate::refusal::refusal;
 use crate::report::LinkState;
 use crate::shadow::{self, Exporter};
 use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, visible};
@@ -99,7 +100,7 @@ impl Interceptor for Site {
         if flush::is_flush(ctx.row) {
             return flush::flush(self, ctx);
         }
-        match self.refusal(ctx.row, &ctx.args) {
+        match refusal(ctx.row, &ctx.args) {
             Some(error) => Err(error.into()),
             None => record::write(self, handler, ctx),
         }
@@ -154,13 +155,15 @@ impl Site {
         all[usize::from(self.serving.load(Ordering::Acquire))]
     }
 
+    /// Whether a node of a peer is known to speak an earlier protocol. Then a write must make only states that
+    /// protocol 2 can carry. A peer in the ledger of an earlier release counts as old until it has answered.
     pub(crate) fn has_old_peer(&self) -> bool {
         self.has_old_peer.load(Ordering::Relaxed)
     }
 
     /// Copies from the ledger what commands read without a lock.
     pub(crate) fn publish_state(&self, ledger: &Ledger) {
-        self.has_old_peer.store(ledger.old_peer().is_some(), Ordering::Relaxed);
+        self.has_old_peer.store(ledger.has_old_peer(), Ordering::Relaxed);
         let is_forced = self.settings.lock().serves_stale_data;
         let serving = if is_forced { Serving::Open } else { ledger.serving(self.clock.monotonic_ms()) };
         if self.serving.swap(serving as u8, Ordering::AcqRel) != serving as u8 {
@@ -321,7 +324,7 @@ impl Site {
         let header = Header { sender: self.writer(), ..Header::default() };
         let exporter = Exporter { header, protocol: PROTOCOL, patcher: None, max_bytes: usize::MAX, limits };
         let (names, mut message) = (shadow::names(space, key), Vec::new());
-        exporter.encode(space, key, &names, &mut message).map(|_| message)
+        exporter.encode(space, key, &names, &mut message).ok()?.map(|_| message)
     }
 
     /// `SITE RESYNC`.

@@ -108,16 +108,9 @@ impl Codec for Attributes {
 }
 
 impl Cell {
-    /// Whether it has entries about a deadline or an acknowledgement. Version 1 of the link protocol cannot carry those.
+    /// Whether it has entries about a deadline or an acknowledgement.
     pub fn has_attributes(&self) -> bool {
         self.attributes.is_some()
-    }
-
-    /// Drops the attributes of a field that has no deadline, so that protocol 1 can carry it.
-    pub fn hide_removed_deadline(&mut self) {
-        if self.deadline().is_none() {
-            self.attributes = None;
-        }
     }
 
     /// When the field expires, in milliseconds of Unix time.

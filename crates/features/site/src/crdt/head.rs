@@ -137,11 +137,6 @@ impl Head {
         }
     }
 
-    /// Makes deleted streams look like deleted strings, which protocol 1 can carry.
-    pub fn hide_deleted_streams(&mut self) {
-        self.0.cancelled_mut().filter(|info| info.kind == Kind::Stream).for_each(|info| info.kind = Kind::String);
-    }
-
     /// The key is deleted.
     pub fn cancel(&mut self) {
         self.0.cancel_if(|_| true);

@@ -58,10 +58,6 @@ impl<C: Content> Register<C> {
         self.0.iter_mut().filter(|write| !write.is_cancelled).map(|write| &mut write.content)
     }
 
-    pub fn cancelled_mut(&mut self) -> impl Iterator<Item = &mut C> {
-        self.0.iter_mut().filter(|write| write.is_cancelled).map(|write| &mut write.content)
-    }
-
     fn find(&self, writer: Writer) -> Result<usize, usize> {
         self.0.binary_search_by_key(&writer, |write| write.dot.writer)
     }

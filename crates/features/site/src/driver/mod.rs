@@ -70,7 +70,7 @@ impl Feature for SiteDriver {
 
 impl ShadowOwner for SiteDriver {
     fn refusal(&self, row: &Row, args: &Args<'_>) -> Option<Error> {
-        self.0.refusal(row, args)
+        crate::refusal::refusal(row, args)
     }
 
     fn save(&self) -> Vec<u8> {

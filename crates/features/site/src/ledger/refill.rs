@@ -140,8 +140,8 @@ impl Refill {
 }
 
 impl Ledger {
-    /// Compares this node with one of a peer, by their standings and their numbers of keys. Protocol 1 reports no number.
-    pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, Option<u64>), now_ms: u64) {
+    /// Compares this node with one of a peer, by their standings and their numbers of keys.
+    pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, u64), now_ms: u64) {
         let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
         if self.is_asking(now_ms) {
             // A heartbeat is journaled later than the keys before it, so only the peer may remember the first one.
@@ -163,7 +163,7 @@ impl Ledger {
         let has_just_started = !has_heard && refill.started_ms.is_some_and(|since| now_ms < since + STARTED_MS);
         let is_joining = !has_met_any && (has_just_started || refill.is_refused || my_keys == 0);
         // A node that has served on its own for long stops only for a peer that has much more.
-        let has_less = their_keys.map_or(is_joining, |theirs| theirs > if is_joining { my_keys } else { 2 * my_keys });
+        let has_less = their_keys > if is_joining { my_keys } else { 2 * my_keys };
         let lacks = both.zip(&refill.doubtful, |(mine, theirs), is_doubtful| {
             let is_stale = mine.heard.born != Stamp::NEVER && mine.heard.born < theirs.settled;
             let is_behind = is_stale && (has_just_started || mine.heard.born < theirs.pushed.born);
@@ -175,7 +175,7 @@ impl Ledger {
             refill.sources.clear();
         }
         refill.missing = refill.missing.zip(&lacks, |is_missing, lacks| is_missing || lacks);
-        if is_lacking || their_keys != Some(0) || refill.is_missing() && has_heard_all {
+        if is_lacking || their_keys != 0 || refill.is_missing() && has_heard_all {
             refill.sources.insert(peer.to_owned());
         }
     }
@@ -229,7 +229,7 @@ mod tests {
     fn answer(ledger: &mut Ledger, now_ms: u64) {
         let theirs = Standing { role: Role::Stable, ..Standing::default() };
         let both = ledger.standing("us", u64::MAX).map(|mine| (mine, theirs));
-        ledger.compare("us", &both, (1, Some(1)), now_ms);
+        ledger.compare("us", &both, (1, 1), now_ms);
         ledger.refill.has_asked = true;
     }
 
@@ -252,7 +252,7 @@ mod tests {
             ledger.peers.insert("us".into(), BySlot::default());
             let theirs = Standing { role: Role::Stable, pushed, ..Standing::default() };
             let both = ledger.standing("us", u64::MAX).map(|mine| (mine, theirs));
-            ledger.compare("us", &both, (1, Some(0)), 0);
+            ledger.compare("us", &both, (1, 0), 0);
             ledger.refill.has_asked = true;
             assert_eq!(ledger.serving(WAIT_MS), serving);
         }

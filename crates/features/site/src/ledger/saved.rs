@@ -3,6 +3,9 @@
 //! Earlier releases accept no bytes after the state, but they ignore a peer that is not configured. The extension is therefore
 //! stored as the name of one: a space, and then in hexadecimal the checksum of the other state and the extension itself. When an
 //! earlier release saves that name again beside a changed state, the checksum voids it.
+//!
+//! The extension cannot grow either. Releases 0.4.0 and 0.5.0 list the peers of protocol 1 in it, and ignore other
+//! entries. That list now has a mark for each peer that is not old, which the same checksum voids.
 
 use crate::crdt::codec::Codec;
 use crate::crdt::{Dot, Stamp, codec};
@@ -27,13 +30,14 @@ codec!(Saved { site, clock, settled, peers, terms });
 #[derive(Default)]
 struct Extension {
     vector: VersionVector,
-    old_peers: Vec<String>,
+    /// See [`current_mark`].
+    marks: Vec<String>,
     /// The slots that are being refilled.
     missing: BySlot<bool>,
     is_untracked: bool,
 }
 
-codec!(Extension { vector, old_peers, missing, is_untracked });
+codec!(Extension { vector, marks, missing, is_untracked });
 
 impl Saved {
     fn checksum(&self) -> u64 {
@@ -56,6 +60,11 @@ impl Saved {
     }
 }
 
+/// Says that a peer is not known to speak an earlier protocol. No name of a site has a space.
+fn current_mark(peer: &str, checksum: u64) -> String {
+    format!("{peer} {checksum:x}")
+}
+
 /// Whether the payload of a state record can be decoded.
 pub fn is_valid_state(state: &[u8]) -> bool {
     Saved::from_bytes(state).is_ok()
@@ -64,29 +73,29 @@ pub fn is_valid_state(state: &[u8]) -> bool {
 impl Ledger {
     pub fn save(&self, clock: Stamp) -> Vec<u8> {
         let peers = self.peers.iter().map(|(name, contacts)| (name.clone(), contacts.map(|it| (it.heard, it.pushed))));
-        let extension = Extension {
-            vector: self.vector.clone(),
-            old_peers: self.old_peers.iter().cloned().collect(),
-            missing: self.refill.missing.clone(),
-            is_untracked: self.is_untracked,
-        };
         let (site, settled, terms) = (self.site.clone(), self.own.map(|own| own.settled), self.terms.clone());
         let mut saved = Saved { site, clock, settled, peers: peers.collect(), terms };
-        saved.extend(extension);
+        let (current, checksum) = (self.peers.keys().filter(|name| !self.is_old(name)), saved.checksum());
+        saved.extend(Extension {
+            vector: self.vector.clone(),
+            marks: current.map(|name| current_mark(name, checksum)).collect(),
+            missing: self.refill.missing.clone(),
+            is_untracked: self.is_untracked,
+        });
         saved.to_bytes()
     }
 
     /// Takes over what [`Ledger::save`] has returned, and returns its clock. Without a readable state nothing is known.
     pub fn restore(&mut self, state: Option<&[u8]>) -> Stamp {
         let mut saved = state.and_then(|state| Saved::from_bytes(state).ok()).unwrap_or_default();
-        let extension = saved.take_extension();
+        let (extension, checksum) = (saved.take_extension().unwrap_or_default(), saved.checksum());
         if !saved.site.is_empty() {
             self.site = saved.site;
         }
-        let names = || saved.peers.iter().map(|(name, _)| name.clone()).collect();
-        let extension = extension.unwrap_or_else(|| Extension { old_peers: names(), ..Extension::default() });
+        let names = saved.peers.iter().map(|(name, _)| name.clone());
+        self.old_peers = names.filter(|name| !extension.marks.contains(&current_mark(name, checksum))).collect();
         (self.vector, self.is_untracked) = (extension.vector, extension.is_untracked);
-        (self.old_peers, self.refill) = (extension.old_peers.into_iter().collect(), Refill::of(extension.missing));
+        self.refill = Refill::of(extension.missing);
         self.own = self.own.zip(&saved.settled, |own, settled| Own { settled, ..own });
         let contact = |(heard, pushed)| Contact { heard, pushed, ..Contact::default() };
         self.peers = saved.peers.into_iter().map(|(name, marks)| (name, marks.map(contact))).collect();
@@ -109,5 +118,27 @@ mod tests {
         assert!(ledger.is_untracked && ledger.peers.is_empty());
         ledger.restore(Some(&Saved { clock: Stamp(2), ..Saved::from_bytes(&state).unwrap() }.to_bytes()));
         assert!(!ledger.is_untracked && ledger.peers.is_empty());
+    }
+
+    #[test]
+    fn the_peers_in_a_ledger_of_an_earlier_release_are_old() {
+        let mut ledger = Ledger::default();
+        ledger.configure(vec!["asia".into(), "us".into()]);
+        ledger.set_old("us", true);
+        let state = ledger.save(Stamp(1));
+        ledger.configure(vec!["asia".into(), "us".into(), "new".into()]);
+        let mut old_after = |state: &[u8]| {
+            ledger.restore(Some(state));
+            ["asia", "us", "new"].map(|name| ledger.is_old(name))
+        };
+        assert_eq!(old_after(&state), [false, true, false]);
+
+        // Release 0.3.0 saves no extension, and 0.5.0 saves the marks that it has loaded.
+        let mut saved = Saved::from_bytes(&state).unwrap();
+        let extension = saved.take_extension().unwrap();
+        assert_eq!(old_after(&saved.to_bytes()), [true, true, false]);
+        saved.clock = Stamp(2);
+        saved.extend(extension);
+        assert_eq!(old_after(&saved.to_bytes()), [true, true, false]);
     }
 }

@@ -17,8 +17,10 @@ pub(crate) enum Down {
     NoPrimary,
     /// With the peer's error reply.
     Refused(String),
-    /// A peer with protocol 1 could not read a merge.
+    /// The peer speaks protocol 2, which cannot carry a key of this node.
     NeedsUpgrade,
+    /// The peer speaks protocol 1.
+    TooOld,
     NotASite,
     Protocol,
     WrongName,
@@ -48,8 +50,11 @@ impl fmt::Display for Down {
             Down::Timeout => f.write_str("the peer does not answer"),
             Down::NoPrimary => f.write_str("a primary of the peer is unreachable"),
             Down::Refused(error) => write!(f, "the peer replied {error}"),
-            Down::NeedsUpgrade => {
-                f.write_str("upgrade the peer or delete what it cannot merge (streams; field TTLs; JSON)")
+            Down::NeedsUpgrade => f.write_str(
+                "the peer runs 0.5.0 or earlier and cannot merge some keys; upgrade it and the link resumes",
+            ),
+            Down::TooOld => {
+                f.write_str("the peer runs release 0.3.0; upgrade it to 0.5.0 or later and the link resumes")
             }
             Down::NotASite => f.write_str("the peer is not an active-active site"),
             Down::Protocol => f.write_str("the peer sent a malformed reply"),

@@ -7,7 +7,7 @@ use value::Limits;
 use super::flow::{Flow, Phase};
 use crate::patches::Patcher;
 use crate::round::Item;
-use crate::shadow::Exporter;
+use crate::shadow::{Exporter, NeedsUpgrade};
 use crate::{BySlot, Site};
 
 /// The size at which the cells of one key are continued in another message.
@@ -26,6 +26,8 @@ pub(super) struct Body {
     pub bytes: Vec<u8>,
     /// Its bytes, plus an allowance for each cell.
     pub weight: usize,
+    /// It lacks a key that the receiver cannot merge, so it ends the session instead of being sent.
+    pub needs_upgrade: bool,
 }
 
 impl Body {
@@ -33,6 +35,11 @@ impl Body {
         let start = self.bytes.len();
         item.encode(&mut self.bytes);
         self.weight += self.bytes.len() - start + MESSAGE_WEIGHT + cells * CELL_WEIGHT;
+    }
+
+    /// The weight makes the round full, so that its reader passes it to the pipeline at once.
+    pub fn abort(&mut self) {
+        (self.needs_upgrade, self.weight) = (true, self.weight.max(1 << 30));
     }
 }
 
@@ -83,9 +90,15 @@ impl Outlet<'_> {
             limits: &self.limits,
         };
         space.select(db);
-        let Some(cells) = exporter.encode(space, &space.key(key), names, &mut self.buffer) else { return names.len() };
-        body.add(&Item::Merge { db, key, delta: &self.buffer }, cells);
-        cells
+        match exporter.encode(space, &space.key(key), names, &mut self.buffer) {
+            Ok(Some(cells)) => {
+                body.add(&Item::Merge { db, key, delta: &self.buffer }, cells);
+                return cells;
+            }
+            Ok(None) => {}
+            Err(NeedsUpgrade) => body.abort(),
+        }
+        names.len()
     }
 }
 

@@ -10,6 +10,7 @@ use newtypes::Slot;
 use super::flow::Phase;
 use super::session::{Bookmark, Redirection, Session};
 use super::{Action, Down, LinkId, Turn};
+use crate::message::PROTOCOL;
 use crate::outbox::Message;
 use crate::report::LinkState;
 use crate::upkeep::Progress;
@@ -33,14 +34,16 @@ pub(super) struct Peer {
     learned: BTreeSet<Address>,
     /// The addresses that were tried, each with the reason why its last session ended.
     tried: BTreeMap<Address, Down>,
+    /// The addresses whose nodes spoke an earlier protocol when they last answered.
+    old_nodes: BTreeSet<Address>,
     pub state: LinkState,
 }
 
 impl Peer {
     pub fn new(name: &str, configured: &[Address], now_ms: u64) -> Self {
-        let (sessions, bookmarks, learned, tried, state) = Default::default();
+        let (sessions, bookmarks, learned, tried, old_nodes, state) = Default::default();
         let (name, configured) = (name.to_owned(), configured.to_vec());
-        Peer { name, configured, sessions, bookmarks, heard: (None, now_ms), learned, tried, state }
+        Peer { name, configured, sessions, bookmarks, heard: (None, now_ms), learned, tried, old_nodes, state }
     }
 
     /// Whether each address has failed, or has sent a status since this time.
@@ -68,7 +71,7 @@ impl Peer {
         for message in messages {
             // A cluster passes a message on to all of its nodes. Using the same one keeps the order.
             let takes = |it: &&mut Session| match message.is_sharded {
-                _ if it.is_duplicate || it.pipeline.is_old() || !it.is_up() => false,
+                _ if it.is_duplicate || !it.is_up() => false,
                 true => it.owned.get(Slot::of(&message.channel)),
                 false => it.owned.any(|is_owned| is_owned),
             };
@@ -91,23 +94,34 @@ impl Peer {
                 turn.actions.push(Action::Send(session.link, output));
             }
         }
-        if self.sessions.iter().any(Session::is_up) {
-            let is_old = self.sessions.iter().any(|session| session.is_up() && session.pipeline.is_old());
+        self.publish(turn);
+        self.publish_protocol(turn);
+        self.end_check(turn);
+        progress
+    }
+
+    /// Replicas are upgraded first, so the peer stays old until its primaries have answered too.
+    fn publish_protocol(&mut self, turn: &Turn<'_>) {
+        for session in self.sessions.iter().filter(|session| session.is_up()) {
+            if session.pipeline.protocol == PROTOCOL {
+                self.old_nodes.remove(&session.address);
+            } else if !self.old_nodes.contains(&session.address) {
+                self.old_nodes.insert(session.address.clone());
+            }
+        }
+        let is_old = !self.old_nodes.is_empty();
+        if is_old || self.state.down.is_none() && self.was_asked(0) {
             let mut ledger = turn.site.ledger.lock();
             ledger.set_old(&self.name, is_old);
             turn.site.publish_state(&ledger);
         }
-        self.publish(turn);
-        self.end_check(turn);
-        progress
     }
 
     /// Ends this peer's part in a `SITE CHECK` when no session can add to it.
     fn end_check(&self, turn: &Turn<'_>) {
         let mut checks = turn.site.checks.lock();
         let Some((id, _)) = checks.request(&self.name) else { return };
-        let can_answer =
-            |it: &Session| it.is_sending() && !(it.pipeline.is_old() || it.is_exchanging() || it.is_catching_up());
+        let can_answer = |it: &Session| it.is_sending() && !(it.is_exchanging() || it.is_catching_up());
         if !self.sessions.iter().any(|session| can_answer(session) && session.checked != id) {
             checks.answer(id, &self.name, None);
         }
@@ -145,6 +159,7 @@ impl Peer {
         self.bookmarks.extend(bookmark.map(|bookmark| (address.clone(), bookmark)));
         turn.site.note_dropped(outbox.take().len());
         turn.actions.push(Action::Close(link));
+        self.old_nodes.extend((why == Down::TooOld).then(|| address.clone()));
         self.tried.insert(address, why);
         for slot in forwarded.iter().map(|(slot, _)| *slot).collect::<BTreeSet<_>>() {
             self.sessions.iter_mut().for_each(|session| session.stop_slots(&BySlot::only(slot)));
@@ -163,6 +178,7 @@ impl Peer {
             self.close(at, Down::Connecting, turn);
         }
         self.tried.retain(|address, _| is_wanted(&self.learned, address));
+        self.old_nodes.retain(|address| is_wanted(&self.learned, address));
         self.bookmarks.retain(|address, _| is_wanted(&self.learned, address));
         for address in configured.iter().chain(&self.learned) {
             let is_due = turn.is_tick || !self.tried.contains_key(address);

@@ -83,8 +83,6 @@ pub(super) enum Pending {
     Round(Sent),
     /// A request that fails because an earlier one has.
     Void,
-    /// In protocol 1. The request is kept if the peer is a cluster.
-    Merge(Option<Request>),
     /// A merge that another node has answered with `ASK`.
     Forwarded(Slot),
     /// `is_complete`: nothing was owed, in any slot.
@@ -98,11 +96,13 @@ pub(super) enum Pending {
     Reached(Stamp),
     /// A marker: a walk has come this far.
     Walked(Box<Exchange>),
+    /// A marker: the next round could not be encoded for the receiver, so no later marker counts.
+    NeedsUpgrade,
 }
 
 impl Pending {
     fn is_marker(&self) -> bool {
-        matches!(self, Pending::Fence(_) | Pending::Reached(_) | Pending::Walked(_))
+        matches!(self, Pending::Fence(_) | Pending::Reached(_) | Pending::Walked(_) | Pending::NeedsUpgrade)
     }
 }
 
@@ -145,10 +145,6 @@ impl Pipeline {
             protocol: PROTOCOL,
             keeps_requests: false,
         }
-    }
-
-    pub fn is_old(&self) -> bool {
-        self.protocol == 1
     }
 
     pub fn has_room(&self) -> bool {
@@ -196,14 +192,9 @@ impl Pipeline {
 
     /// Sends a round, in which these messages are.
     pub fn round(&mut self, body: Body, messages: Vec<Arc<Message>>) {
-        if self.is_old() {
-            for request in round::items(&body.bytes).map_while(Result::ok).filter_map(|item| Request::of(&item)) {
-                self.select(request.db);
-                self.output.extend_from_slice(&request.bytes);
-                let size = request.bytes.len();
-                self.expect(Pending::Merge(self.keeps_requests.then_some(request)), size);
-            }
-            return;
+        if body.needs_upgrade {
+            // It fills the window, so no round follows.
+            return self.expect(Pending::NeedsUpgrade, WINDOW);
         }
         let Some(last) = body.bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
         for (piece, remaining) in body.bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
@@ -230,7 +221,7 @@ impl Pipeline {
             if matches!(pending, Pending::Round(_) | Pending::Preamble) {
                 *pending = Pending::Void;
             }
-            !pending.is_marker()
+            !pending.is_marker() || matches!(pending, Pending::NeedsUpgrade)
         });
         messages
     }
@@ -260,6 +251,7 @@ impl Pipeline {
                 return Ok(None);
             }
             None => return Err(Down::Protocol),
+            Some((Pending::NeedsUpgrade, _)) => return Err(Down::NeedsUpgrade),
             Some((pending, _)) if pending.is_marker() => Value::Null,
             Some(_) if !self.is_within_reply && input.starts_with(OK) => {
                 self.used += OK.len();
@@ -285,5 +277,32 @@ impl Pipeline {
             self.in_flight -= size;
             (pending, reply)
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn body() -> Body {
+        let mut body = Body::default();
+        body.add(&Item::Merge { db: DbIndex(0), key: b"k", delta: b"delta" }, 0);
+        body
+    }
+
+    #[test]
+    fn nothing_counts_as_delivered_after_a_round_that_the_receiver_cannot_merge() {
+        let (mut pipeline, mut aborted) = (Pipeline::new(0), body());
+        pipeline.round(body(), Vec::new());
+        pipeline.mark(Pending::Reached(Stamp(1)));
+        pipeline.take_output();
+        aborted.abort();
+        pipeline.round(aborted, Vec::new());
+        pipeline.mark(Pending::Reached(Stamp(2)));
+        assert!(pipeline.take_output().is_empty() && !pipeline.has_room());
+        pipeline.received(OK);
+        assert!(matches!(pipeline.next(0), Ok(Some((Pending::Round(_), _)))));
+        assert!(matches!(pipeline.next(0), Ok(Some((Pending::Reached(Stamp(1)), _)))));
+        assert!(matches!(pipeline.next(0), Err(Down::NeedsUpgrade)));
     }
 }

@@ -28,7 +28,7 @@ use super::pipeline::{Fence, Pending, Pipeline, Request, Sent};
 use super::{Down, LinkId, Turn};
 use crate::clock::MAX_SKEW_MS;
 use crate::ledger::Ledger;
-use crate::message::{PROTOCOL, Standing, Status};
+use crate::message::{OLDEST_PROTOCOL, PROTOCOL, Standing, Status};
 use crate::outbox::Outbox;
 use crate::round::{self, Redirected};
 use crate::{Address, BySlot};
@@ -214,11 +214,8 @@ impl Session {
             let redirected = redirections.len();
             match (pending, reply) {
                 (Pending::Hello, Value::Bulk(status)) => self.begin(peer, check(&status, peer, turn)?, reached, turn),
-                (Pending::Hello, Value::Error(text))
-                    if !self.pipeline.is_old() && text == error::common::wrong_arity("site|hello").text() =>
-                {
-                    self.pipeline.protocol = 1;
-                    self.hello(peer, turn);
+                (Pending::Hello, Value::Error(text)) if text == error::common::wrong_arity("site|hello").text() => {
+                    return Err(Down::TooOld);
                 }
                 (Pending::Beat { beat, is_complete }, Value::Bulk(status)) => {
                     self.end_beat(peer, &beat, is_complete, check(&status, peer, turn)?, turn)?;
@@ -230,20 +227,14 @@ impl Session {
                         .zip(&turn.site.ledger.lock().settled(), |flow, settled| flow.advance(stamp, settled));
                 }
                 (Pending::Walked(exchange), _) => self.note_walked(*exchange, turn),
-                (Pending::Preamble | Pending::Merge(_) | Pending::Round(_), Value::Null) | (Pending::Void, _) => {}
+                (Pending::Preamble | Pending::Round(_), Value::Null) | (Pending::Void, _) => {}
                 (Pending::Round(sent), Value::Bulk(reply)) => self.redirect_items(&sent, &reply, redirections)?,
                 (Pending::Round(sent), Value::Error(text)) if text == error::site::PATCH_MISSED.text() => {
                     self.repeat(sent, turn)
                 }
-                (Pending::Merge(_), Value::Error(text)) if text == error::site::MALFORMED.text() => {
-                    return Err(Down::NeedsUpgrade);
-                }
                 (Pending::Forwarded(slot), reply) => {
                     self.forwarded.pop_front();
                     redirections.extend((reply != Value::Null).then_some(Redirection::Lost(slot)));
-                }
-                (Pending::Merge(Some(request)), Value::Error(text)) => {
-                    redirections.push(self.redirect(request, &text)?)
                 }
                 (_, Value::Error(text)) => return Err(refusal(&text)),
                 _ => return Err(Down::Protocol),
@@ -335,7 +326,7 @@ impl Session {
             (self.exchange, self.walked) = (earlier.walked.clone(), earlier.walked);
         }
         self.feed.seek(self.oldest_base());
-        self.pipeline.protocol = status.extension.0.as_ref().map_or(1, |it| it.protocol.clamp(2, PROTOCOL));
+        self.pipeline.protocol = status.protocol.clamp(OLDEST_PROTOCOL, PROTOCOL);
         self.note_status(peer, &status, &both, &mut ledger, turn);
         self.is_first_meeting = !both.any(|(mine, theirs)| mine.settled.max(theirs.settled) != Stamp::NEVER);
         (self.receiver, self.my_basis, self.their_basis) = (status.writer, ledger.generation, status.generation);
@@ -356,8 +347,7 @@ impl Session {
     ) {
         (self.owned, self.status_ms) = (status.slots.map(|it| it.role.owns()), Some(turn.now_ms));
         if status.writer != Writer::NONE && ledger.writer == turn.writer {
-            let their_keys = status.extension.0.as_ref().map(|it| it.keys);
-            ledger.compare(peer, both, (turn.keyspace.keys(), their_keys), turn.now_ms);
+            ledger.compare(peer, both, (turn.keyspace.keys(), status.keys), turn.now_ms);
         }
     }
 
@@ -367,13 +357,9 @@ impl Session {
                 std::iter::once(&b"AUTH"[..]).chain(turn.settings.login.iter().map(Vec::as_slice)).collect();
             self.pipeline.send(&words, Pending::Preamble);
         }
-        self.hello(peer, turn);
-        self.stage = Stage::Greeting;
-    }
-
-    fn hello(&mut self, peer: &str, turn: &Turn<'_>) {
         let words: [&[u8]; 5] = [b"SITE", b"HELLO", turn.site.name.as_bytes(), peer.as_bytes(), &[b'0' + PROTOCOL]];
-        self.pipeline.send(&words[..words.len() - usize::from(self.pipeline.is_old())], Pending::Hello);
+        self.pipeline.send(&words, Pending::Hello);
+        self.stage = Stage::Greeting;
     }
 }
 

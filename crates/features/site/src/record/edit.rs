@@ -102,7 +102,7 @@ impl Edit<'_> {
         let (dot, deadline) = (editor.dot, after.and_then(|after| after.deadline).map(|at| at.0));
         match (before, after) {
             (_, None) => editor.cancel_root(),
-            (None, Some(_)) if deadline.is_none() && !editor.site.has_old_peer() => {
+            (None, Some(_)) if deadline.is_none() => {
                 editor.edit_root().head.create_implicitly(dot, kind);
             }
             (None, Some(_)) => editor.edit_root().head.create(dot, kind, deadline),

@@ -118,7 +118,7 @@ pub(super) fn writes_if_equal(command: &str) -> bool {
 }
 
 /// Which arguments follow `FIELDS numfields`, if each field takes `width` of them.
-pub(crate) fn split_fields(args: &Args<'_>, width: usize) -> Range<usize> {
+fn split_fields(args: &Args<'_>, width: usize) -> Range<usize> {
     let Some(at) = (2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(b"fields")) else { return 0..0 };
     let count = args.get(at + 1).and_then(number::parse_u64).map_or(0, |count| count.min(args.len() as u64) as usize);
     at + 2..args.len().min(at + 2 + count * width)

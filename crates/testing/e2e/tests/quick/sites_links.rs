@@ -91,42 +91,45 @@ fn a_server_with_data_becomes_a_site_and_its_link_follows_a_promotion() {
     assert_eq!(["GET n", "LRANGE l 0 -1"].map(|line| words(&eu, line)), ["8", "a b"]);
 }
 
-/// Leads to a server, but rejects the first request of each connection as an earlier release rejects the protocol in `SITE HELLO`.
-fn as_earlier_release(port: u16) -> u16 {
+/// Rejects the protocol in `SITE HELLO`, as release 0.3.0 does.
+fn as_release_0_3() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let own_port = listener.local_addr().unwrap().port();
-    let relay = move |mut near: TcpStream| {
-        let mut hello = Vec::new();
-        while !hello.ends_with(b"$1\r\n3\r\n") {
-            let mut byte = [0];
-            near.read_exact(&mut byte)?;
-            hello.extend(byte);
-        }
-        near.write_all(b"-ERR wrong number of arguments for 'site|hello' command\r\n")?;
-        let far = TcpStream::connect(("127.0.0.1", port))?;
-        for (mut from, mut to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
-            std::thread::spawn(move || std::io::copy(&mut from, &mut to));
-        }
-        std::io::Result::Ok(())
+    let port = listener.local_addr().unwrap().port();
+    let answer = |mut link: TcpStream| {
+        link.read_exact(&mut [0])?;
+        link.write_all(b"-ERR wrong number of arguments for 'site|hello' command\r\n")?;
+        link.read_to_end(&mut Vec::new())
     };
-    std::thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(|near| drop(relay(near))));
-    own_port
+    std::thread::spawn(move || listener.incoming().map_while(Result::ok).for_each(|link| drop(answer(link))));
+    port
 }
 
 #[test]
-fn a_peer_of_protocol_1_gets_single_merges_and_is_named_in_refusals() {
+fn a_peer_of_protocol_1_is_refused_with_the_upgrade_path() {
+    const PATH: &str = "to 0.5.0 or later and the link resumes";
     let Some(sites) = Sites::start(2, &[]) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
-    set_peers(eu, "s1", &[as_earlier_release(us.port())]);
-    wait::until("protocol 1", || eu.info("site_peer_s1").contains("protocol=1"));
-    for line in ["XADD s * f v", "HSETEX h EX 900 FIELDS 1 f v"] {
-        assert!(eu.run(line).to_string().ends_with("until site 's1' is upgraded"), "{line}");
-    }
-    eu.run("RPUSH l a");
-    sites.sync();
-    assert!(words(us, "INFO commandstats").contains("site|merge"));
-    sites.heal();
+    set_peers(eu, "s1", &[as_release_0_3()]);
+    wait_for_reason(eu, "s1", &format!("protocol=1,reason=the peer runs release 0.3.0; upgrade it {PATH}"));
+    eu.wait_for_log(PATH);
+    assert!(eu.run("SITE HELLO s1 s0").to_string().ends_with(PATH));
     assert!(!eu.run("XADD s * f v").is_error());
+    sites.heal();
+    assert_eq!(words(us, "XLEN s"), "1");
+    wait::until("a current peer", || !eu.info("site_peer_s1").contains("protocol"));
+}
+
+#[test]
+fn a_peer_of_protocol_2_counts_as_old_until_it_answers_with_a_later_one() {
+    let Some(mut sites) = Sites::start(2, &[]) else { return };
+    sites.cut();
+    sites.servers[0].run("SITE HELLO s1 s0 2");
+    sites.servers[0].shut_down("SAVE");
+    sites.servers[0].add_arguments(&["--site-peers", &format!("s1=127.0.0.1:{}", ports::claim())]);
+    sites.servers[0].boot();
+    wait_for_reason(&sites.servers[0], "s1", "protocol=2");
+    sites.heal();
+    wait::until("a current peer", || !sites.servers[0].info("site_peer_s1").contains("protocol"));
 }
 
 #[test]

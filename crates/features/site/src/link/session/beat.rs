@@ -1,13 +1,13 @@
 //! The heartbeats of a session.
 
-use crate::crdt::codec::{Codec, Tail};
+use crate::crdt::codec::Codec;
 use crate::crdt::{Dot, Stamp};
 
 use super::Session;
 use crate::link::flow::Phase;
 use crate::link::pipeline::{Fence, Pending};
 use crate::link::{Down, Turn};
-use crate::message::{Beat, BeatExtension, Status};
+use crate::message::{Beat, Status};
 
 /// How many fences wait for receipts at most.
 const MAX_UNCLAIMED: usize = 16;
@@ -30,20 +30,17 @@ impl Session {
         let (born, moment) = claimed.map_or((stamp, None), |fence| (fence.stamp, fence.moment));
         let claims = self.flows.zip(&mine, |flow, mine| flow.claim(mine).filter(|_| moment.is_some()));
         let is_complete = is_complete && moment.is_some();
-        let extension = (!self.pipeline.is_old()).then(|| BeatExtension {
-            unix_ms: moment.as_ref().map_or(0, |it| it.unix_ms),
-            vector: moment.filter(|it| it.generation == ledger.generation).map(|it| it.vector).unwrap_or_default(),
-            generation: ledger.generation,
-            receipts: receipts(peer, turn),
-            check: turn.site.checks.lock().request(peer).filter(|(id, _)| self.is_sending() && *id != self.checked),
-        });
         let beat = Box::new(Beat {
             dot: Dot { born, writer: turn.writer },
             receiver: self.receiver,
             basis: self.their_basis,
             claims,
             is_settling: ledger.is_settling,
-            extension: Tail(extension),
+            unix_ms: moment.as_ref().map_or(0, |it| it.unix_ms),
+            vector: moment.filter(|it| it.generation == ledger.generation).map(|it| it.vector).unwrap_or_default(),
+            generation: ledger.generation,
+            receipts: receipts(peer, turn),
+            check: turn.site.checks.lock().request(peer).filter(|(id, _)| self.is_sending() && *id != self.checked),
         });
         let message = beat.to_bytes();
         self.pipeline
@@ -82,8 +79,7 @@ impl Session {
             ledger.note_pushed(peer, beat.dot, &accepted);
             self.flows = outcome.map(|(flow, _)| flow);
         }
-        let check = beat.extension.0.as_ref().and_then(|it| it.check);
-        if let Some(((id, _), digests)) = check.zip(status.extension.0.and_then(|it| it.digests)) {
+        if let Some(((id, _), digests)) = beat.check.zip(status.digests) {
             turn.site.checks.lock().answer(id, peer, Some(&digests));
             self.checked = id;
         }

@@ -119,10 +119,9 @@ impl Session {
         });
         let fence = Fence { is_scanned: ledger.is_scanned(), stamp: site.clock.tick(), follows_changes: false, moment };
         drop(ledger);
-        let may_patch =
-            !self.pipeline.is_old() && self.feed.pace == Pace::Streaming && reader.now_ms >= self.no_patches_until_ms;
+        let may_patch = self.feed.pace == Pace::Streaming && reader.now_ms >= self.no_patches_until_ms;
         let mut outlet = Outlet {
-            marks_direct: reader.has_third_site && !self.pipeline.is_old(),
+            marks_direct: reader.has_third_site,
             patches_from: may_patch.then_some(self.last_cut),
             ..reader.outlet(&self.flows, self.receiver, self.pipeline.protocol)
         };
