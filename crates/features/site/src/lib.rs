@@ -33,6 +33,7 @@ pub mod crdt;
 mod document;
 pub mod driver;
 mod editor;
+mod error;
 mod expiry;
 mod field_expiry;
 mod flush;
