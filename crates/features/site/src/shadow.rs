@@ -9,6 +9,7 @@
 //! the list is first used on a primary.
 
 use crate::crdt::codec::Codec;
+use crate::crdt::json::{HEADER_BYTES, is_edit};
 use crate::crdt::{Cell, DeltaWriter, Dot, Header, Kind, Root, Stamp, Stored};
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space};
@@ -27,7 +28,7 @@ where
 
 /// A cell of a JSON document with only the first bytes of its values, which cost nothing to copy.
 pub(crate) fn preview(space: &Space<'_>, key: &Key<'_>, name: &[u8]) -> Cell {
-    let decode = |mut bytes: &[u8]| Stored::<Cell>::decode_with(&mut bytes, crate::crdt::json::HEADER_BYTES).ok();
+    let decode = |mut bytes: &[u8]| Stored::<Cell>::decode_with(&mut bytes, HEADER_BYTES).ok();
     space.shadow(key).and_then(|shadow| decode(shadow.get(name)?)).unwrap_or_default().state
 }
 
@@ -155,6 +156,13 @@ impl Exporter<'_> {
             // A message has one horizon.
             if of_cell != horizon {
                 return Ok(Some(at));
+            }
+            if self.protocol < 3 && is_edit(name) {
+                // A peer of that protocol has never had the edit, so it needs no tombstone.
+                if cell.is_live() {
+                    return Err(NeedsUpgrade);
+                }
+                continue;
             }
             fill(space, key, name, &mut cell);
             if self.protocol < 3 {

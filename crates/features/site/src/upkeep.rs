@@ -240,7 +240,7 @@ fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
 }
 
 /// Drops the cancelled entries of a cell and of its root, unless they have changed since `settled`.
-fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], settled: Stamp) {
+pub(crate) fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], settled: Stamp) {
     if name != ROOT {
         let mut cell = shadow::read::<Cell>(space, &editor.key, name);
         if cell.listed < settled && cell.state.has_cancelled() {

@@ -1,1 +1,254 @@
+//! Documents at sites that run real commands and merges, without a server. Each site has a replica.
 
+mod commands;
+mod oracle;
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use command::context::{Context, Env, Interceptor, Random, Stop};
+use command::effects::Effects;
+use command::family::Family;
+use command::registry::{Lookup, Mode, Registry};
+use json::write::Node;
+use keyspace::shadow::Note;
+use keyspace::{DbIndex, OnExpired, Shard, ShardId, ShardMap, Space, UnixMillis};
+use resp::args::OwnedArgs;
+use resp::reply::{Proto, Reply};
+use resp::value::{Decoder, Value};
+use smallvec::smallvec;
+use value::Limits;
+
+use super::{apply, cells};
+use crate::crdt::json::{BASE, is_edit, render_base};
+use crate::crdt::{Cell, Delta, DeltaWriter, Dot, Stamp};
+use crate::editor::{Editor, Notes};
+use crate::{BySlot, Layout, MERGE, Site, shadow, upkeep, whole};
+
+const KEY: &[u8] = b"k";
+
+type Words = Vec<Vec<u8>>;
+
+static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
+    static ALL: &[&Family] = &[&json::FAMILY];
+    command::family::install(ALL);
+    Registry::new(Mode::Server)
+});
+
+/// In milliseconds.
+struct Time(AtomicI64);
+
+impl engine::Clock for Time {
+    fn unix_micros(&self) -> i64 {
+        self.0.load(Ordering::Relaxed) * 1000
+    }
+
+    fn nanos(&self) -> u64 {
+        0
+    }
+}
+
+struct Data(Shard);
+
+impl Data {
+    fn new() -> Self {
+        Data(Shard::new(1, ShardMap::new(1)))
+    }
+
+    fn space(&mut self, now: i64) -> Space<'_> {
+        Space::new(ShardMap::new(1), smallvec![(ShardId(0), &mut self.0)], DbIndex(0), UnixMillis(now))
+    }
+
+    fn root(&mut self) -> Option<Node> {
+        let space = self.space(0);
+        cells::visible(&space, &space.key(KEY)).map(|root| root.cloned())
+    }
+
+    fn text(&mut self) -> Option<String> {
+        self.root().map(|root| text(&root))
+    }
+
+    /// Returns the reply and the journal.
+    fn call(&mut self, site: Option<&Site>, now: i64, words: &[impl AsRef<[u8]>]) -> (String, Vec<Words>) {
+        let owned = OwnedArgs::from_slices(words);
+        let (args, env) = (owned.as_args(), &Env { databases: 1, obey: site.is_none(), ..Env::default() });
+        let Lookup::Found(id) = REGISTRY.lookup(&args) else { panic!("no such command: {args:?}") };
+        let (row, mut space) = (REGISTRY.row(id), self.space(now));
+        space.on_expired = if site.is_some() { OnExpired::Hide } else { OnExpired::Obey };
+        let (mut reply, mut effects, random) = (Reply::new(Proto::Resp2), Effects::default(), &mut Random::new(1));
+        let ctx = &mut Context { row, args, space: &mut space, reply: &mut reply, effects: &mut effects, env, random };
+        let handler = ::commands::find(row.fullname).unwrap_or(&MERGE).handler;
+        let done = match site {
+            Some(site) => site.call(handler, ctx),
+            None => handler(ctx),
+        };
+        if let Err(Stop::Error(error)) = done {
+            reply.error(&error);
+        }
+        let mut journal: Vec<_> = space.expired.iter().map(|(_, key)| vec![b"DEL".to_vec(), key.to_vec()]).collect();
+        for (_, _, bytes) in effects.operation.iter() {
+            let Ok((_, Some(Value::Array(words)))) = Decoder::new(Default::default()).decode(&bytes) else { panic!() };
+            journal.push(words.iter().filter_map(Value::as_bytes).map(<[u8]>::to_vec).collect());
+        }
+        (String::from_utf8_lossy(&reply.bytes.into_vec()).into_owned(), journal)
+    }
+}
+
+fn text(value: &Node) -> String {
+    String::from_utf8(json::read::compact(value.get())).unwrap()
+}
+
+struct Member {
+    site: Site,
+    data: Data,
+    replica: Data,
+}
+
+struct Sites {
+    all: Vec<Member>,
+    time: Arc<Time>,
+    random: Random,
+    /// The first dot of each writer.
+    writers: Vec<Dot>,
+}
+
+impl Sites {
+    fn new(count: usize, seed: u64) -> Self {
+        LazyLock::force(&REGISTRY);
+        let (time, mut random) = (Arc::new(Time(AtomicI64::new(1_700_000_000_000))), Random::new(seed));
+        let member = |at| Member {
+            site: Site::new(format!("s{at}"), 1, ShardMap::new(1), time.clone(), random.draw()),
+            data: Data::new(),
+            replica: Data::new(),
+        };
+        let mut sites = Sites { all: (0..count).map(member).collect(), time, random, writers: Vec::new() };
+        (0..count).for_each(|at| sites.restart(at));
+        sites
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.random.draw() as usize % limit
+    }
+
+    fn tick(&self) -> i64 {
+        self.time.0.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// The site gets a new writer, and loses its index.
+    fn restart(&mut self, at: usize) {
+        let Member { site, data, .. } = &mut self.all[at];
+        site.set_layout(None);
+        site.set_layout(Some(Layout::standalone()));
+        let mut space = data.space(0);
+        space.remove_index(&space.key(KEY));
+        self.writers.push(Dot { born: site.clock.tick(), writer: site.writer() });
+    }
+
+    /// Runs a command, and checks that the replica follows and that the document is what its cells show.
+    fn call(&mut self, at: usize, words: &[impl AsRef<[u8]>]) -> (String, Vec<Words>) {
+        let now = self.tick();
+        let Member { site, data, replica } = &mut self.all[at];
+        let (reply, journal) = data.call(Some(site), now, words);
+        for words in &journal {
+            match Note::parse(&words[1]).filter(|_| words[0] == b"PING") {
+                Some(note) => site.apply_note(&mut replica.space(now), &note, &Limits::default()),
+                None => assert!(!replica.call(None, now, words).0.starts_with('-')),
+            }
+        }
+        assert_eq!(replica.text(), data.text(), "the replica of site {at}");
+        assert_eq!(rendered(data), data.text(), "the cells of site {at}");
+        (reply, journal)
+    }
+
+    /// The same for a client's command, which must do what it does on a plain server.
+    fn run(&mut self, at: usize, line: &str) {
+        println!("{at}: {line}");
+        let (words, mut plain, now) = (line.split(' ').collect::<Vec<_>>(), Data::new(), self.tick());
+        let space = self.all[at].data.space(now);
+        let is_due = space.stored(&space.key(KEY)).is_some_and(|view| view.expire().is_some_and(|at| at.0 <= now + 1));
+        drop(space);
+        self.all[at].data.text().iter().for_each(|text| drop(plain.call(None, now, &["JSON.SET", "k", "$", text])));
+        let found = (self.call(at, &words).0, self.all[at].data.text());
+        if line.starts_with("JSON") && !is_due {
+            assert_eq!(found, (plain.call(None, now, &words).0, plain.text()));
+        }
+    }
+
+    /// All that a site has, as messages of a few cells each, in any order.
+    fn messages(&mut self, from: usize) -> Vec<Vec<u8>> {
+        let Member { site, data, .. } = &mut self.all[from];
+        let mut space = data.space(0);
+        let key = space.key(KEY);
+        let Some(all) = site.export(&mut space, &key, &Limits::default()) else { return Vec::new() };
+        drop(space);
+        let Delta { header, root, elements } = Delta::parse(&all).unwrap();
+        let (count, mut messages) = (1 + self.below(4), Vec::new());
+        let parts: Vec<_> = elements.iter().map(|_| self.below(count)).collect();
+        for part in 0..count {
+            let mut message = Vec::new();
+            let mut writer = DeltaWriter::new(&mut message, &header, &root);
+            for ((name, cell), _) in elements.iter().zip(&parts).filter(|(_, its)| **its == part) {
+                writer.add(name, cell);
+            }
+            messages.push(message);
+        }
+        messages
+    }
+
+    fn merge(&mut self, at: usize, message: &[u8]) -> (String, Vec<Words>) {
+        self.call(at, &[b"SITE", &b"MERGE"[..], KEY, b"0", message])
+    }
+
+    fn deliver(&mut self, at: usize, messages: &[Vec<u8>]) {
+        messages.iter().for_each(|message| assert_eq!(self.merge(at, message).0, "+OK\r\n"));
+        println!("{at} has merged: {:?}", self.all[at].data.text());
+    }
+
+    /// Exchanges everything, and checks that the sites are equal.
+    fn sync(&mut self) {
+        let count = self.all.len();
+        for from in (0..count).cycle().take(3 * count) {
+            let messages = self.messages(from);
+            (0..count).filter(|to| *to != from).for_each(|to| self.deliver(to, &messages));
+        }
+        let texts: Vec<_> = self.all.iter_mut().map(|it| it.data.text()).collect();
+        assert!(texts.iter().all(|text| *text == texts[0]), "{texts:#?}");
+    }
+
+    /// Also collects all tombstones. The version vectors take their place.
+    fn settle(&mut self) {
+        println!("settling");
+        self.sync();
+        let (now, limits) = (self.tick(), Limits::default());
+        for Member { site, data, replica } in &mut self.all {
+            for dot in &self.writers {
+                let dot = Dot { born: Stamp::from_millis(now), ..*dot };
+                site.ledger.lock().vector.advance(dot, &BySlot::all(true));
+            }
+            let (mut space, mut notes) = (data.space(now), Notes::new());
+            let key = space.key(KEY);
+            for name in shadow::names(&space, &key).into_iter().chain([Box::default(), Box::default()]) {
+                let mut editor = Editor::open(site, &space, key, &limits);
+                upkeep::collect(&mut editor, &mut space, &name, Stamp::END);
+                editor.finish(&mut space, &mut notes);
+            }
+            let is_empty = space.stored(&key).is_none();
+            assert!(shadow::cells(&space, &key).all(|(_, cell)| cell.state.is_live() && !is_empty));
+            for (_, note) in notes {
+                site.apply_note(&mut replica.space(now), &Note::parse(&note).unwrap(), &limits);
+            }
+        }
+    }
+}
+
+/// The document that the cells show.
+fn rendered(data: &mut Data) -> Option<String> {
+    let space = &data.space(0);
+    let key = &space.key(KEY);
+    let mut base = shadow::read::<Cell>(space, key, BASE).state;
+    shadow::fill(space, key, BASE, &mut base);
+    let (dot, payload) = apply::shown_base(&base)?;
+    let content = json::read::root(&whole::decode(payload, &Limits::default()).unwrap()).unwrap().cloned();
+    let names = shadow::cells(space, key).map(|(name, _)| name.to_vec()).filter(|name| is_edit(name)).collect();
+    Some(text(&render_base(dot, content, &cells::read_sorted(space, key, names))))
+}

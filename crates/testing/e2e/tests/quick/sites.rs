@@ -48,6 +48,10 @@ const CONFLICTS: &[Conflict] = &[
     ("SADD k x; SADD j old", "COPY k j REPLACE", "SADD j y", "SORT j ALPHA = x y"),
     ("SADD k x", "MOVE k 1", "SADD k y", "SMEMBERS k = y"),
     ("SADD k x; SADD j old", "SUNIONSTORE j k", "SADD j y", "SORT j ALPHA = x y"),
+    ("JSON.SET k $ '{\"a\":1,\"b\":1}'", "JSON.SET k $.a 2", "JSON.SET k $.b 2", "JSON.GET k = {\"a\":2,\"b\":2}"),
+    ("JSON.SET k $ [1]", "JSON.NUMINCRBY k $[0] 2", "RENAME k j", "EXISTS k = 0; JSON.GET j = [1]"),
+    ("JSON.SET k $ [1]; JSON.ARRAPPEND k $ 2", "COPY k j; JSON.ARRPOP j", "JSON.ARRAPPEND k $ 3", "JSON.GET k = [1,2,3]; JSON.GET j = [1]"),
+    ("JSON.SET k $ [1]", "EXPIREAT k 4000000000", "JSON.ARRAPPEND k $ 2", "JSON.GET k = [1,2]; EXPIRETIME k = 4000000000"),
     ("SET k 1", "MULTI; INCR k; INCR k; EXEC", "EVAL \"return redis.call('INCRBY',KEYS[1],4)\" 1 k", "GET k = 7"),
 ];
 

@@ -526,7 +526,7 @@ fn restore_from_an_archive() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_site_merges_whole_values_and_refuses_the_others() {
+fn a_site_merges_documents_and_refuses_the_others() {
     let Some(types) = types() else { return };
     // Without a settle time, a reloaded site counts as behind. The test reads what it has loaded before any refill.
     let arguments = ["--appendonly", "yes", "--site-settle-time", "0", "--site-serve-stale-data", "yes"];
@@ -549,10 +549,10 @@ fn a_site_merges_whole_values_and_refuses_the_others() {
         }
         // Commands at the first site, and later at the second; what a single server needs for the same result.
         let (create, change) = (of.sample.create, of.sample.change);
-        let (twice, expire) = ([change, change].concat(), ["PEXPIREAT KEY 4000000000000"]);
+        let expire = ["PEXPIREAT KEY 4000000000000"];
         let conflicts: [[&[&str]; 3]; 6] = [
-            [&twice, change, change],
-            [change, &["DEL KEY"], change],
+            [&[change, create].concat(), &[change, create, change].concat(), change],
+            [change, &["DEL KEY"], &["DEL KEY"]],
             [&["DEL KEY"], &[], &["DEL KEY"]],
             [change, &expire, &[change, &expire].concat()],
             [change, &["SET KEY text"], &["SET KEY text"]],

@@ -59,6 +59,8 @@ pub struct Template {
 impl Template {
     /// From further lines of a configuration file.
     pub fn new(config: &str) -> Self {
+        static FAMILIES: &[&command::family::Family] = &[&json::FAMILY];
+        command::family::install(FAMILIES);
         Template {
             config: load(config),
             registry: Registry::new(Mode::Server),

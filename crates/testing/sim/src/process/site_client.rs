@@ -16,6 +16,9 @@ pub const TOTAL: &str = "{0}total";
 /// See [`TOTAL`].
 pub const LOG: &str = "{1}log";
 
+/// The prefix of a JSON document that is only added to: its number `n`, its array `l` and its object `m`.
+const DOCUMENT: &str = "{1}document";
+
 /// A set whose members are added only once, and the prefix of such keys.
 pub const ONCE: &str = "{0}once";
 
@@ -38,18 +41,24 @@ const COMMANDS: &[(char, &[&str])] = &[
     ('m', &["SADD K N N", "SREM K N N", "SPOP K", "SMOVE K J N", "SUNIONSTORE J K J"]),
     ('z', &["ZADD K N N N N", "ZINCRBY K N.5 N", "ZREM K N", "ZPOPMIN K", "ZREMRANGEBYSCORE K N 9"]),
     ('l', &["RPUSH K N N", "LPUSH K N N", "LPOP K", "RPOP K N", "LINSERT K AFTER N N", "LSET K 1 N", "LREM K 0 N", "LMOVE K J LEFT RIGHT"]),
+    ('j', &[r#"JSON.SET K $ {"n":N,"s":"N","l":[N,[N],{"n":N}],"o":{"n":0.N,"b":true}}"#, "JSON.NUMINCRBY K $..n N", "JSON.NUMINCRBY K $.l[*] 0.N",
+            "JSON.SET K $.mN [N]", "JSON.ARRAPPEND K $..l N [N]", "JSON.ARRPOP K $.l N", "JSON.DEL K $.mN"]),
+    ('j', &[r#"JSON.SET K $ {"n":N,"s":"","l":[],"o":{"l":[N]}} nx"#, r#"JSON.MERGE K $.o {"n":null,"mN":{"n":N}}"#, r#"JSON.ARRINSERT K $.* 0 {"n":N}"#,
+            "JSON.MSET K $.o.n N J $.l [N]", "JSON.ARRTRIM K $.l 1 N", "JSON.CLEAR K $.o", r#"JSON.STRAPPEND K $.s "N""#, "JSON.TOGGLE K $..b"]),
 ];
 
 const ON_ANY_TYPE: &[&str] =
     &["DEL K", "PEXPIRE K N00", "EXPIRE K N000", "PERSIST K", "RENAME K J", "COPY K J REPLACE"];
 
-/// What the clients of all sites have done to [`TOTAL`] and to [`LOG`].
+/// What the clients of all sites have done to [`TOTAL`], to [`LOG`] and to the three parts of [`DOCUMENT`].
 #[derive(Default)]
 pub struct Tally {
     /// Additions that were acknowledged.
-    pub acknowledged: [usize; 2],
+    pub acknowledged: [usize; 5],
     /// Those and the ones without an answer.
-    pub possible: [usize; 2],
+    pub possible: [usize; 5],
+    /// The name of the document, once its creation is acknowledged.
+    pub document: Option<String>,
     /// How many names with [`ONCE`] have been used.
     names: u64,
     /// See [`super::site_sessions`].
@@ -81,10 +90,15 @@ impl SiteClient {
             if self.tally.borrow().is_quiet {
                 return;
             }
+            let Some(document) = self.document(&hand, &mut node).await else { continue };
             let counted = self.random.chance(200).then(|| self.random.below(2) as usize);
+            let counted = counted.or_else(|| self.random.chance(150).then(|| 2 + self.random.below(3) as usize));
             let line = match counted {
                 Some(0) => format!("INCR {TOTAL}"),
-                Some(_) => format!("RPUSH {LOG} {}", hand.now()),
+                Some(1) => format!("RPUSH {LOG} {}", hand.now()),
+                Some(2) => format!("JSON.NUMINCRBY {document} $.n 1"),
+                Some(3) => format!("JSON.ARRAPPEND {document} $.l {}", hand.now()),
+                Some(_) => format!("JSON.SET {document} $.m.m{} 1", self.random.below(1 << 60)),
                 None if self.random.chance(300) => self.command_on_unique_name(),
                 None => self.command(),
             };
@@ -97,6 +111,17 @@ impl SiteClient {
                 _ => {}
             }
         }
+    }
+
+    /// Each attempt to create the document has a name of its own, so that none can replace another.
+    async fn document(&mut self, hand: &Hand, node: &mut Pid) -> Option<String> {
+        if self.tally.borrow().document.is_none() {
+            let name = format!("{DOCUMENT}{}", self.random.below(1 << 60));
+            if self.run(hand, node, &format!(r#"JSON.SET {name} $ {{"n":0,"l":[],"m":{{}}}}"#)).await == Some(true) {
+                self.tally.borrow_mut().document.get_or_insert(name);
+            }
+        }
+        self.tally.borrow().document.clone()
     }
 
     fn command_on_unique_name(&mut self) -> String {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use keyspace::shadow::{Shadow, shadows_of};
+use keyspace::shadow::Shadow;
 use keyspace::{DbIndex, Shard};
 use site::crdt::codec::Codec;
 use site::crdt::stream::{Element, Group};
@@ -16,9 +16,12 @@ pub(super) fn describe(shard: &Shard, key: &[u8], value: &Value) -> Result<(usiz
             let deadlines: BTreeSet<_> = hash.iter().filter_map(|it| Some((it.field.to_vec(), it.expire?))).collect();
             Ok((hash.len(), format!("{deadlines:?}")))
         }
-        Value::Stream(stream) => {
-            let shadow = shard.db(shadows_of(DbIndex(0))).views().find(|view| view.key() == key);
-            describe_stream(stream, Shadow(shadow.ok_or("it has no shadow")?.payload()))
+        Value::Stream(stream) => describe_stream(stream, shard.shadow(DbIndex(0), key).ok_or("it has no shadow")?),
+        Value::Extension(_) => {
+            let cells = shard.shadow(DbIndex(0), key).ok_or("it has no shadow")?.elements();
+            let live = cells.filter(|(_, bytes)| Stored::<Cell>::from_bytes(bytes).is_ok_and(|it| it.state.is_live()));
+            let text = json::read::root(value).map(json::read::compact).unwrap_or_default();
+            Ok((live.count(), String::from_utf8_lossy(&text).into_owned()))
         }
         _ => Ok((value.len(), String::new())),
     }

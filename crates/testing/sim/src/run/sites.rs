@@ -1,9 +1,9 @@
 //! A universe of active-active sites.
 //!
 //! After healing, all sites must have equal keys, values and deadlines; every replica must equal its primary; every link must be
-//! up with nothing left to send; and no tombstone may be left. Under `choices lose-nothing` the counter and the list that are
-//! only added to must have every acknowledged addition once. Between single servers, no element of that list may ever be cancelled.
-//! With `sessions yes`, every session that a site has extended must exist.
+//! up with nothing left to send; and no tombstone may be left. Under `choices lose-nothing` the counter, the list and the
+//! JSON document that are only added to must have every acknowledged addition once. Between single servers, no element
+//! of that list may ever be cancelled. With `sessions yes`, every session that a site has extended must exist.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -271,18 +271,31 @@ impl World<'_> {
     }
 
     fn check_additions(&mut self, nodes: &[Pid], tally: &Tally) -> Result<(), String> {
-        for (at, command) in [["GET", TOTAL], ["LLEN", LOG]].iter().enumerate() {
+        let document = tally.document.as_deref().unwrap_or_default();
+        let commands: [&[&str]; 5] = [
+            &["GET", TOTAL],
+            &["LLEN", LOG],
+            &["JSON.GET", document, ".n"],
+            &["JSON.ARRLEN", document, ".l"],
+            &["JSON.OBJLEN", document, ".m"],
+        ];
+        for (at, command) in commands.into_iter().enumerate() {
             let mut count = |pid: &Pid| {
                 let reply = self.processes[pid.index()].server_mut()?.ask(command, &mut self.u);
                 reply.lines().last()?.trim_start_matches(':').parse::<usize>().ok()
             };
             let found = nodes.iter().filter_map(&mut count).max().unwrap_or(0);
-            self.progress.acknowledged += tally.acknowledged[at];
-            self.progress.excused += tally.acknowledged[at].saturating_sub(found);
+            // A site that loses the creation of the document loses all additions to it.
+            if command[1] != document {
+                self.progress.acknowledged += tally.acknowledged[at];
+                self.progress.excused += tally.acknowledged[at].saturating_sub(found);
+            }
             if self.scenario.nothing_lost && !(tally.acknowledged[at]..=tally.possible[at]).contains(&found) {
                 return Err(format!(
                     "{} has {found} additions, not {}..={}",
-                    command[1], tally.acknowledged[at], tally.possible[at]
+                    command[1..].join(" "),
+                    tally.acknowledged[at],
+                    tally.possible[at]
                 ));
             }
         }
