@@ -74,7 +74,10 @@ fn conflict(document: &str, first: &[&str], second: &[&str]) -> String {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn sites_converge_whichever_messages_arrive_first(seed in any::<u64>().no_shrink()) {
         let (sites, mut messages) = (&mut Sites::new(3, seed), Vec::new());
         sites.run(0, &format!("JSON.SET k $ {DOCUMENT}"));

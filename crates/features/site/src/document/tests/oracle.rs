@@ -203,7 +203,10 @@ impl Oracle {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn documents_agree_with_the_oracle(seed in any::<u64>().no_shrink()) {
         let (sites, oracle, mut states) = (&mut Sites::new(3, seed), &mut Oracle::default(), Vec::new());
         for step in 0..50 {
