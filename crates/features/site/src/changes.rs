@@ -114,7 +114,10 @@ impl ChangeList {
     /// Adds a change in place of the same cell's one at `previous`, and returns its stamp. All peers have the changes up to
     /// `delivered`.
     pub fn push(&mut self, mut change: Change, previous: Stamp, delivered: Stamp) -> Stamp {
-        self.replace(&mut change, previous, delivered);
+        if let Some(was_direct) = self.remove(previous, (change.db, change.key(), change.name())) {
+            // A change that this node must deliver is not left to another.
+            change.is_direct &= was_direct || previous <= delivered;
+        }
         self.tombstone_bytes += change.tombstone_bytes();
         self.latest = change.stamp.max(self.latest.next());
         change.stamp = self.latest;
@@ -130,15 +133,15 @@ impl ChangeList {
         self.latest
     }
 
-    fn replace(&mut self, new: &mut Change, previous: Stamp, delivered: Stamp) {
-        let Some(block) = self.index.partition_point(|first| *first <= previous).checked_sub(1) else { return };
+    /// Removes the change at `stamp` if it is that of this cell. Returns whether it was direct.
+    pub fn remove(&mut self, stamp: Stamp, cell: (DbIndex, &[u8], &[u8])) -> Option<bool> {
+        let block = self.index.partition_point(|first| *first <= stamp).checked_sub(1)?;
         let mut block = self.changes.range_mut((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK);
-        let Some(old) = block.find(|change| change.stamp == previous) else { return };
-        if old.is_replaced || (old.db, &old.key, &old.name) != (new.db, &new.key, &new.name) {
-            return;
+        let old = block.find(|change| change.stamp == stamp)?;
+        if old.is_replaced || (old.db, old.key(), old.name()) != cell {
+            return None;
         }
-        // A change that this node must deliver is not left to another.
-        new.is_direct &= old.is_direct || old.stamp <= delivered;
+        let is_direct = old.is_direct;
         old.is_replaced = true;
         self.tombstone_bytes -= old.tombstone_bytes();
         self.tombstones -= usize::from(old.garbage == Garbage::Tombstone);
@@ -149,6 +152,7 @@ impl ChangeList {
             self.index = self.changes.iter().step_by(BLOCK).map(|change| change.stamp).collect();
             (self.replaced, self.removed) = (0, 0);
         }
+        Some(is_direct)
     }
 
     /// All later changes will have stamps after this one.

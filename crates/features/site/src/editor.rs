@@ -1,15 +1,18 @@
 //! Changes the shadow of one key. Each change goes to three places: the shadow, the change list, and a note for the journal.
 
+mod clear;
+
 use std::cell::OnceCell;
 use std::sync::Arc;
 
 use crate::crdt::codec::Codec;
-use crate::crdt::{Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
+use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
 use keyspace::shadow::{NoteWriter, ROOT};
 use keyspace::{DbIndex, Key, Space};
 use value::Limits;
 
 use crate::changes::{Change, Garbage};
+use crate::inherit::Heirs;
 use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
@@ -20,7 +23,7 @@ pub type Notes = Vec<(DbIndex, Vec<u8>)>;
 enum RootState {
     Unchanged,
     /// It is stored, but the peers need not know.
-    Collected,
+    Local,
     /// It is listed, with this origin.
     Changed(Writer),
 }
@@ -36,14 +39,19 @@ pub(crate) struct Editor<'e> {
     pub dot: Dot,
     /// See [`Change::is_direct`].
     pub is_direct: bool,
+    /// Without them, removing the key puts its base into the key tombstone.
+    pub heirs: Heirs,
     root: Stored<Root>,
+    base: Base,
     root_state: RootState,
+    is_root_listed: bool,
     note: NoteWriter,
     buffer: Vec<u8>,
 }
 
 impl<'e> Editor<'e> {
     pub fn open(site: &'e Site, space: &Space<'_>, key: Key<'e>, limits: &'e Limits) -> Self {
+        let (root, base) = shadow::root_and_base(space, &key);
         Editor {
             site,
             key,
@@ -51,8 +59,11 @@ impl<'e> Editor<'e> {
             limits,
             dot: Dot { born: site.clock.tick(), writer: site.writer() },
             is_direct: false,
-            root: shadow::read(space, &key, ROOT),
+            heirs: Heirs::default(),
+            root,
+            base,
             root_state: RootState::Unchanged,
+            is_root_listed: false,
             note: NoteWriter::new(key.bytes),
             buffer: Vec::new(),
         }
@@ -60,6 +71,16 @@ impl<'e> Editor<'e> {
 
     pub fn root(&self) -> &Stored<Root> {
         &self.root
+    }
+
+    pub fn base(&self) -> Base {
+        self.base
+    }
+
+    /// The cell that an element had before the command. The value no longer says whether the element `existed`. In
+    /// doubt it did, if its cell is then cancelled or overwritten: see [`crate::inherit`].
+    pub fn cell(&self, space: &Space<'_>, name: &[u8], existed: bool) -> Stored<Cell> {
+        shadow::cell_if(space, &self.key, self.base, name, || existed)
     }
 
     /// The root, for a change that the peers must get.
@@ -75,10 +96,17 @@ impl<'e> Editor<'e> {
 
     /// The root, for dropping what has settled. One that is left without a head is removed.
     pub fn collect_root(&mut self) -> &mut Root {
-        if self.root_state == RootState::Unchanged {
-            self.root_state = RootState::Collected;
+        if self.base.dot.is_none() {
+            self.base = Base::default();
         }
+        self.store_root();
         &mut self.root.state
+    }
+
+    fn store_root(&mut self) {
+        if self.root_state == RootState::Unchanged {
+            self.root_state = RootState::Local;
+        }
     }
 
     /// Stores the cell of an element, and lists it in place of its last change.
@@ -112,14 +140,17 @@ impl<'e> Editor<'e> {
 
     /// An element was written. The key has its value.
     pub fn write_element(&mut self, space: &mut Space<'_>, name: &[u8]) {
-        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+        self.write_over(space, name, self.cell(space, name, true));
+    }
+
+    /// The same for a caller that has read its cell.
+    pub fn write_over(&mut self, space: &mut Space<'_>, name: &[u8], mut cell: Stored<Cell>) {
         cell.state.write(self.dot, Vec::new());
         self.change_cell(space, name, cell, Writer::NONE);
     }
 
     /// A hash field was written. The command has stated the deadline that it has now, or has kept it.
-    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8], keeps_deadline: bool) {
-        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+    pub fn write_field(&mut self, space: &mut Space<'_>, name: &[u8], mut cell: Stored<Cell>, keeps_deadline: bool) {
         cell.state.write(self.dot, Vec::new());
         match visible::field_deadline(space, &self.key, &name[1..]) {
             Some(at) if keeps_deadline => cell.state.write_keeping(self.dot, Vec::new(), at),
@@ -136,25 +167,20 @@ impl<'e> Editor<'e> {
 
     /// An element was removed.
     pub fn cancel_element(&mut self, space: &mut Space<'_>, name: &[u8]) {
-        let mut cell = shadow::read::<Cell>(space, &self.key, name);
+        self.cancel_cell(space, name, self.cell(space, name, true));
+    }
+
+    /// The same for a caller that has read its cell.
+    pub fn cancel_cell(&mut self, space: &mut Space<'_>, name: &[u8], mut cell: Stored<Cell>) {
         if cell.state.is_cancellable() {
             cell.state.cancel();
             self.change_cell(space, name, cell, Writer::NONE);
         }
     }
 
-    /// All elements were removed. `O(elements)`, amortized.
-    pub fn cancel_elements(&mut self, space: &mut Space<'_>) {
-        let names = live::names(space, &self.key);
-        space.remove_live_set(&self.key);
-        names.iter().for_each(|name| self.cancel_element(space, name));
-        space.remove_index(&self.key);
-        live::begin(space, &self.key, self.limits);
-    }
-
     /// The key was deleted. Its elements are cancelled separately.
     pub fn cancel_root(&mut self) {
-        let Root { head, string } = &self.root.state;
+        let Root { head, string, .. } = &self.root.state;
         if head.is_live() || string.is_cancellable() {
             let root = self.edit_root();
             root.head.cancel();
@@ -164,8 +190,11 @@ impl<'e> Editor<'e> {
 
     /// The key was removed after its deadline. That is final only if no peer can have extended it.
     pub fn expire_key(&mut self, space: &mut Space<'_>) {
+        self.store_heirs(space);
         let head = &self.root.state.head;
-        let Some(mark) = head.expiry_mark().filter(|_| self.site.may_be_extended(head.deadline())) else {
+        // A base is left only if the deadline was final when the value went.
+        let is_provisional = self.base.dot.is_none() && self.site.may_be_extended(head.deadline());
+        let Some(mark) = head.expiry_mark().filter(|_| is_provisional) else {
             self.cancel_elements(space);
             return self.cancel_root();
         };
@@ -190,15 +219,22 @@ impl<'e> Editor<'e> {
         let Some((kind, view)) = space.stored(&self.key).and_then(|view| Some((visible::kind(&view)?, view))) else {
             return self.cancel_root();
         };
-        let (dot, names) = (self.dot, visible::cell_names(&view));
+        let dot = self.dot;
         let root = self.edit_root();
         root.head.create(dot, kind, view.expire().map(|at| at.0));
         match kind {
             Kind::String => root.string.write(dot, Vec::new()),
             _ => root.string.cancel(),
         }
-        for name in &names {
-            if kind == Kind::Hash { self.write_field(space, name, false) } else { self.write_element(space, name) }
+        if kind == Kind::String || self.create_base(space) {
+            return;
+        }
+        for name in &visible::cell_names(&view) {
+            let cell = self.cell(space, name, false);
+            match kind {
+                Kind::Hash => self.write_field(space, name, cell, false),
+                _ => self.write_over(space, name, cell),
+            }
         }
         if kind == Kind::Stream {
             crate::stream::record::write_metadata(self, space);
@@ -240,11 +276,14 @@ impl<'e> Editor<'e> {
     /// Stores the root, and adds the notes of all changes.
     pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) {
         if let RootState::Changed(origin) = self.root_state {
-            let garbage = garbage_of_root(&self.root.state, space.stored(&self.key).is_some());
+            let exists = space.stored(&self.key).is_some();
+            self.base.dot.take_if(|_| !exists);
+            let garbage = garbage_of_root(&self.root.state, exists);
             self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
         }
         if self.root_state != RootState::Unchanged {
             self.buffer.clear();
+            self.base.put(&mut self.buffer);
             self.root.encode(&mut self.buffer);
             self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
         }

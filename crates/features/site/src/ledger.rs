@@ -43,6 +43,12 @@ struct Own {
     has_left: bool,
 }
 
+impl Own {
+    fn is_intact(self) -> bool {
+        self.role == Role::Stable && !self.has_left
+    }
+}
+
 /// One peer in one slot. See [`Standing`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Contact {
@@ -195,7 +201,13 @@ impl Ledger {
 
     /// The slots in which it has every entry of its own writer that was not deleted.
     pub fn intact(&self) -> BySlot<bool> {
-        self.own.map(|own| own.role == Role::Stable && !own.has_left)
+        self.own.map(Own::is_intact)
+    }
+
+    /// Whether each entry that a writer has made in a key, up to `dot`, is in its shadow or was deleted. The caller
+    /// holds the key.
+    pub fn has_all_up_to(&self, key: &[u8], dot: Dot) -> bool {
+        dot.writer == self.writer && self.own.of_key(key).is_intact() || self.vector.covers(key, dot)
     }
 
     /// No operation is in progress, and later ones will have later stamps.

@@ -37,6 +37,7 @@ mod expiry;
 mod field_expiry;
 mod flush;
 mod inbound;
+mod inherit;
 mod ledger;
 mod link;
 mod live;
@@ -53,6 +54,8 @@ mod settings;
 mod shadow;
 mod site;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod upkeep;
 mod vector;
 mod visible;

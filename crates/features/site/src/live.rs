@@ -1,21 +1,18 @@
 //! Finds the live cells of a key without visiting its tombstones. Cells that have only expired count as live.
 //!
-//! Deleting a collection scans its shadow. If that leaves many tombstones, the key gets a set of the cells that become live from
-//! then on, until most tombstones are collected. So a key that is filled and deleted again and again visits each tombstone once.
+//! Deleting a collection scans its shadow. The key tombstone does not replace all cells, such as those of counters. If
+//! many tombstones stay, the key gets a set of its live cells, until most tombstones are collected. So a key that is
+//! filled and deleted again and again visits each tombstone once.
 
 use crate::crdt::Cell;
-use keyspace::shadow::{ROOT, Shadow};
+use keyspace::shadow::ROOT;
 use keyspace::{Key, Space};
 use value::Limits;
 
-use crate::shadow;
+use crate::shadow::{self, cell_count};
 
 /// So many tombstones are cheaper to scan than to avoid.
 const FEW: usize = 64;
-
-fn cell_count(space: &Space<'_>, key: &Key<'_>) -> usize {
-    space.shadow(key).map_or(0, Shadow::element_count)
-}
 
 /// The names of the live cells, in order: a peer removes the elements of a list fastest from one end.
 pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
@@ -27,11 +24,12 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
     names
 }
 
-/// No cell of the key is live.
-pub(crate) fn begin(space: &mut Space<'_>, key: &Key<'_>, limits: &Limits) {
-    if cell_count(space, key) > FEW {
+/// The key has just been scanned, and these cells are live.
+pub(crate) fn begin(space: &mut Space<'_>, key: &Key<'_>, live: &[Vec<u8>], limits: &Limits) {
+    if cell_count(space, key) > 2 * live.len() + FEW && space.live_set(key).is_none() {
         // An empty set cannot be stored.
-        space.edit_live_set(key, |set| set.add(ROOT, limits));
+        let names = std::iter::once(ROOT).chain(live.iter().map(Vec::as_slice));
+        space.edit_live_set(key, |set| names.for_each(|name| _ = set.add(name, limits)));
     }
 }
 

@@ -1,6 +1,7 @@
 //! `SITE MERGE key db delta…`: merges a peer's cells into a shadow, and changes the key to what the shadow then shows.
 
 pub(crate) mod apply;
+mod elements;
 pub(crate) mod hash;
 mod list;
 mod origin;
@@ -8,7 +9,7 @@ pub(crate) mod patch;
 
 use std::borrow::Cow;
 
-use crate::crdt::{Cell, Delta, Dot, Header, Kind, Root, Stored};
+use crate::crdt::{Cell, Delta, Dot, Header, Kind, Root};
 use command::binding::{self, Binding};
 use command::context::{Context, Done};
 use command::effects::Propagate;
@@ -18,9 +19,10 @@ use resp::{encode, error};
 use smallvec::SmallVec;
 use structures::number;
 
-use self::apply::Difference;
+use self::elements::Receive;
 use self::origin::origin;
 use crate::editor::{Editor, Notes};
+use crate::inherit::{self, Heirs};
 use crate::{Site, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
@@ -93,6 +95,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     let revived = is_late_there.then(|| root.head.deadline()).or(is_late_here.then(|| own.deadline()));
     let is_over = is_late_there || own.expires_before(&root.head, now_ms) || own.is_revived_by(&root.head, now_ms);
     if patch.is_none() && is_over && ctx.space.stored(&key).is_some() {
+        editor.heirs = Heirs::before_expiry(site, ctx.space, &key);
         apply::delete(ctx, &key);
         editor.expire_key(ctx.space);
     }
@@ -105,33 +108,30 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
         root.head.revive(editor.dot, deadline);
     }
     let Some(kind) = root.head.kind() else { return };
-    if ctx.space.stored(&key).is_some_and(|view| visible::kind(&view) != Some(kind)) {
-        apply::delete(ctx, &key);
-        editor.cancel_elements(ctx.space);
+    let has_new_tombstone = root.cleared != mine.cleared;
+    let is_emptied = has_new_tombstone && editor.drop_cleared(ctx.space, &root.cleared);
+    let must_sweep = has_new_tombstone && !is_emptied;
+    match ctx.space.stored(&key).map(|view| visible::kind(&view)) {
+        Some(old) if is_emptied && old != Some(Kind::String) => apply::delete(ctx, &key),
+        Some(old) if old != Some(kind) => {
+            editor.heirs = Heirs::before_delete(site, ctx.space, &key);
+            apply::delete(ctx, &key);
+            editor.cancel_elements(ctx.space);
+            root.cleared.merge(&editor.root().state.cleared);
+        }
+        _ => {}
     }
     let deadline = root.head.deadline();
     match patch.as_ref().zip(root.string.plain_dot()) {
         Some((patch, dot)) if Some(dot) != mine.string.plain_dot() => patch::apply(ctx, &key, patch),
         _ => apply_string(ctx, editor, &mine, &root),
     }
-    if let Some(origin) = origin(&root, &mine, &delta.root, sender) {
+    // Most messages leave the key tombstone out, so its absence does not mean that the sender is behind.
+    let is_known = root == mine && root.head == delta.root.head && root.string == delta.root.string;
+    if !is_known && let Some(origin) = origin(&root, &mine, &delta.root, sender) {
         *editor.edit_root_from(origin) = root;
     }
-    let mut difference = Difference::default();
-    for (name, theirs) in &delta.elements {
-        let Stored { state: mut mine, listed } = shadow::read::<Cell>(ctx.space, &key, name);
-        shadow::fill(ctx.space, &key, name, &mut mine);
-        let mut cell = receive(theirs, &mine);
-        cell.reconcile(&mine, &editor.root().state.head, now_ms);
-        match Kind::split_name(name) {
-            Some((its_kind, element)) if its_kind == kind => difference.add(kind, element, &mine, &cell),
-            _ => cell.cancel(),
-        }
-        if let Some(origin) = origin(&cell, &mine, theirs, sender) {
-            editor.change_cell(ctx.space, name, Stored { state: cell, listed }, origin);
-        }
-    }
-    difference.apply(ctx, &key, kind);
+    elements::merge(editor, ctx, (kind, delta), &receive, must_sweep);
     apply::set_deadline(ctx, &key, deadline);
 }
 
@@ -141,21 +141,25 @@ fn adds_after(
     editor: &Editor<'_>,
     ctx: &Context<'_, '_>,
     delta: &Delta<'_>,
-    receive: &dyn Fn(&Cell, &Cell) -> Cell,
+    receive: Receive<'_>,
 ) -> bool {
-    let adds = |theirs: &Cell, known: &Cell| receive(theirs, known).may_add_after(deadline, known, editor.dot.born);
-    adds(&delta.root.string, &editor.root().state.string)
-        || delta
-            .elements
-            .iter()
-            .any(|(name, cell)| adds(cell, &shadow::read::<Cell>(ctx.space, &editor.key, name).state))
+    let (root, now) = (&editor.root().state, editor.dot.born);
+    receive(&delta.root.string, &root.string).may_add_after(deadline, &root.string, now)
+        || delta.elements.iter().any(|(name, theirs)| {
+            let known = shadow::cell(ctx.space, &editor.key, editor.base(), name).state;
+            let mut cell = receive(theirs, &known);
+            root.cleared.apply(&mut cell, &known);
+            cell.may_add_after(deadline, &known, now)
+        })
 }
 
 /// Whether the key here has a write that was made after a deadline. `O(elements)`.
 fn has_written_after(deadline: i64, editor: &Editor<'_>, ctx: &Context<'_, '_>) -> bool {
     let root = editor.root();
+    let is_base_after = editor.base().dot.is_some_and(|dot| dot.born.millis() > deadline);
     root.state.string.may_be_after(deadline, root.listed)
         || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| cell.state.may_be_after(deadline, cell.listed))
+        || is_base_after && !inherit::names(ctx.space, &editor.key).is_empty()
 }
 
 fn apply_string(ctx: &mut Context<'_, '_>, editor: &Editor<'_>, mine: &Root, merged: &Root) {

@@ -22,11 +22,12 @@ use resp::reply::Reply;
 use resp::value::{Decoder, Limits, Value};
 use smallvec::SmallVec;
 
-use self::edit::{Before, Edit};
+use self::edit::{Before, Edit, Existed};
 use self::intent::{Intent, Request};
 use self::ranges::StringEdit;
 use crate::Site;
 use crate::editor::{Editor, Notes};
+use crate::inherit::Heirs;
 use crate::merge::apply;
 
 /// A key that the command may write.
@@ -35,6 +36,8 @@ struct Target<'a> {
     key: Key<'a>,
     before: Option<Before>,
     edit: Edit<'a>,
+    existed: Existed,
+    heirs: Heirs,
     string: Option<Box<StringEdit>>,
 }
 
@@ -64,14 +67,13 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if policy == OnExpired::Hide {
         ctx.space.on_expired = OnExpired::Delete;
     }
-    let (mut notes, expired) = (Notes::new(), ctx.space.expired.len());
+    let (mut notes, mut expired) = (Notes::new(), ctx.space.expired.len());
     let mut keys = ctx.row.keys_of(&ctx.args).unwrap_or_default();
     // Its key specs say read-only, for the sake of ACLs.
     if ctx.row.fullname == "xreadgroup" {
         keys.iter_mut().for_each(|at| at.flags = KeyFlags::RW);
     }
-    let targets = plan(intent, ctx, &keys);
-    let expired = record_expired(site, ctx, expired, &mut notes);
+    let targets = plan(site, intent, ctx, &keys, (&mut expired, &mut notes));
     // An expired key that is only read must stay, because a peer may have extended its deadline.
     let hides = policy != OnExpired::Obey && may_read_expired(ctx, &keys);
     if hides {
@@ -97,13 +99,13 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if hides && ctx.effects.dirty > 0 {
         targets.iter().for_each(|target| ctx.in_db(target.db, |ctx| apply::journal_value(ctx, &target.key)));
     }
-    record_expired(site, ctx, expired, &mut notes);
+    record_expired(site, ctx, expired, Heirs::default(), &mut notes);
     if done.is_ok() {
         // Active expiry and eviction run `DEL` and `HDEL` with handlers that do not reply.
         let is_from_client = ctx.reply.mark() != unanswered;
         let has_written = ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname);
         let limits = &ctx.env.limits;
-        for Target { db, key, before, edit, string } in targets {
+        for Target { db, key, before, edit, existed, heirs, string } in targets {
             let edit = match edit {
                 Edit::Remove(fields) if !is_from_client && ctx.row.fullname == "hdel" => Edit::ExpireFields(fields),
                 edit => edit,
@@ -115,8 +117,9 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
                     return;
                 }
                 let mut editor = Editor::open(site, ctx.space, key, limits);
+                editor.heirs = heirs;
                 string.into_iter().for_each(|string| string.record(&editor, ctx.space));
-                edit.record(&mut editor, ctx, before, &reply);
+                edit.record(&mut editor, ctx, before, &existed, &reply);
                 editor.finish(ctx.space, &mut notes);
             });
         }
@@ -138,8 +141,14 @@ pub(crate) fn journal(ctx: &mut Context<'_, '_>, notes: &Notes) {
     notes.iter().for_each(|(db, note)| ctx.effects.rewrite(*db, &journal::Record::command(note)));
 }
 
-/// Looks at each key that the command may write, and drops it if it has expired.
-fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>, keys: &[KeyAt]) -> SmallVec<[Target<'a>; 1]> {
+/// Looks at each key that the command may write, and drops it if it has expired. See [`record_expired`] for `expired`.
+fn plan<'a>(
+    site: &Site,
+    intent: Intent,
+    ctx: &mut Context<'a, '_>,
+    keys: &[KeyAt],
+    (expired, notes): (&mut usize, &mut Notes),
+) -> SmallVec<[Target<'a>; 1]> {
     let (row, args, selected) = (ctx.row, ctx.args, ctx.space.db);
     let written = keys.iter().filter(|at| !at.flags.contains(KeyFlags::RO));
     // The key specs of PFMERGE demand a source, but the command does not.
@@ -154,22 +163,33 @@ fn plan<'a>(intent: Intent, ctx: &mut Context<'a, '_>, keys: &[KeyAt]) -> SmallV
     for (nth, (db, index)) in places.enumerate() {
         let key = ctx.key(index);
         ctx.in_db(db, |ctx| {
+            let expiring = ctx.space.is_expired(&key).then(|| Heirs::before_expiry(site, ctx.space, &key));
             let view = ctx.space.peek(&key);
             let before = view.as_ref().map(Before::of);
             let string = view.as_ref().and_then(|view| StringEdit::of(row.fullname, &args, view));
-            targets.push(Target { db, key, before, string, edit: intent(&Request { args, nth, view: view.as_ref() }) });
+            let edit = intent(&Request { args, nth, view: view.as_ref() });
+            let existed = view.as_ref().map(|view| edit.existing(view)).unwrap_or_default();
+            let may_drop = before.is_some_and(|before| edit.may_drop_elements(before));
+            let heirs = if may_drop { Heirs::before_delete(site, ctx.space, &key) } else { Heirs::default() };
+            targets.push(Target { db, key, before, string, edit, existed, heirs });
+            if let Some(heirs) = expiring {
+                *expired = record_expired(site, ctx, *expired, heirs, notes);
+            }
         });
     }
     targets
 }
 
-/// Records the expiry of the keys from index `from` on, and returns how many there are.
-fn record_expired(site: &Site, ctx: &mut Context<'_, '_>, from: usize, notes: &mut Notes) -> usize {
+/// Records the expiry of the keys from index `from` on, and returns how many there are. `heirs` are those of the last.
+fn record_expired(site: &Site, ctx: &mut Context<'_, '_>, from: usize, mut heirs: Heirs, notes: &mut Notes) -> usize {
     let limits = &ctx.env.limits;
     for at in from..ctx.space.expired.len() {
         let (db, name) = ctx.space.expired[at].clone();
         ctx.in_db(db, |ctx| {
             let mut editor = Editor::open(site, ctx.space, ctx.space.key(&name), limits);
+            if at + 1 == ctx.space.expired.len() {
+                editor.heirs = std::mem::take(&mut heirs);
+            }
             editor.expire_key(ctx.space);
             editor.finish(ctx.space, notes);
         });

@@ -2,22 +2,24 @@
 //!
 //! | Field of a shadow | Holds |
 //! |---|---|
-//! | the root field | a [`Stored<Root>`] |
-//! | a kind, then a field, member or list position | a [`Stored<Cell>`] |
+//! | the root field | a [`Base`], if there is one, and a [`Stored<Root>`] |
+//! | a kind, then a field, member or list position | a [`Stored<Cell>`], unless the element [inherits](crate::inherit) |
 //!
 //! A list also has an index: the names of its live cells in order, which turns them into list indexes and back. It is built when
 //! the list is first used on a primary.
 
 use crate::crdt::codec::Codec;
-use crate::crdt::{Cell, DeltaWriter, Dot, Header, Kind, Root, Stamp, Stored};
-use keyspace::shadow::ROOT;
+use crate::crdt::{Base, Cell, Cleared, DeltaWriter, Dot, Header, Kind, Root, Stamp, Stored};
+use keyspace::shadow::{Note, ROOT, Shadow};
 use keyspace::{Key, Space};
 use value::{Limits, Zset};
 
+use crate::inherit::{self, ALL};
 use crate::patches::Patcher;
 use crate::visible;
 
-/// A root or a cell, without the value that the key has. It is empty if the shadow lacks it.
+/// A root or a cell, without the value that the key has. It is empty if the shadow lacks it. For an element that may
+/// inherit, see [`cell`].
 pub(crate) fn read<T: Default>(space: &Space<'_>, key: &Key<'_>, name: &[u8]) -> Stored<T>
 where
     Stored<T>: Codec,
@@ -25,7 +27,47 @@ where
     space.shadow(key).and_then(|shadow| Stored::from_bytes(shadow.get(name)?).ok()).unwrap_or_default()
 }
 
-/// The names and cells of all elements.
+pub(crate) fn root_and_base(space: &Space<'_>, key: &Key<'_>) -> (Stored<Root>, Base) {
+    let decode = |mut bytes| Base::take(&mut bytes).and_then(|base| Ok((Stored::from_bytes(bytes)?, base))).ok();
+    space.shadow(key).and_then(|shadow| decode(shadow.get(ROOT)?)).unwrap_or_default()
+}
+
+/// The cell of an element, stored or inherited, while the value is what the shadow shows.
+pub(crate) fn cell(space: &Space<'_>, key: &Key<'_>, base: Base, name: &[u8]) -> Stored<Cell> {
+    cell_if(space, key, base, name, || inherit::is_in_value(space, key, name))
+}
+
+/// The same for a caller that knows whether the element `exists`.
+pub(crate) fn cell_if(
+    space: &Space<'_>,
+    key: &Key<'_>,
+    base: Base,
+    name: &[u8],
+    exists: impl FnOnce() -> bool,
+) -> Stored<Cell> {
+    let Some((kind, _)) = Kind::split_name(name) else { return Stored::default() };
+    match space.shadow(key).and_then(|shadow| shadow.get(name)) {
+        Some(bytes) => Stored::from_bytes(bytes).unwrap_or_default(),
+        None => base.cell().filter(|_| inherit::is_kind(kind) && exists()).unwrap_or_default(),
+    }
+}
+
+/// How many cells are stored. `O(1)`.
+pub(crate) fn cell_count(space: &Space<'_>, key: &Key<'_>) -> usize {
+    space.shadow(key).map_or(0, Shadow::element_count)
+}
+
+/// Applies a note from a journal. An update that begins by removing the root removes all cells too.
+pub(crate) fn apply_note(space: &mut Space<'_>, note: &Note<'_>, limits: &Limits) {
+    if let Note::Update(key, fields) = note
+        && fields.clone().next() == Some((ROOT, None))
+    {
+        space.apply_note(&Note::Remove(key), limits);
+    }
+    space.apply_note(note, limits);
+}
+
+/// The names and cells of the elements that do not inherit.
 pub(crate) fn cells<'s>(
     space: &'s Space<'_>,
     key: &Key<'_>,
@@ -67,12 +109,32 @@ pub(crate) fn describes(root: &Root, kind: Kind) -> bool {
     root.head.kind() == Some(kind) && root.string.is_live() == (kind == Kind::String)
 }
 
-/// The sorted names of all elements.
+/// The sorted names that send all of a key: [`ROOT`], its elements, and [`ALL`] if the receiver can take over its base.
 pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Box<[u8]>> {
     let fields = space.shadow(key).into_iter().flat_map(|shadow| shadow.elements());
-    let mut names: Vec<Box<[u8]>> = fields.map(|(name, _)| name.into()).collect();
+    let has_base = inherit::base(space, key).dot.is_some() && cell_count(space, key) <= inherit::MOST;
+    with_inherited(space, key, fields.map(|(name, _)| name).chain(has_base.then_some(ALL)))
+}
+
+/// The sorted names that send changes among which is that of the base.
+pub(crate) fn names_for_base(space: &Space<'_>, key: &Key<'_>, changed: &[&[u8]]) -> Vec<Box<[u8]>> {
+    if inherit::base(space, key).dot.is_some() && cell_count(space, key) <= inherit::MOST {
+        return names(space, key);
+    }
+    with_inherited(space, key, changed.iter().copied().filter(|name| ![ROOT, ALL].contains(name)))
+}
+
+fn with_inherited<'n>(space: &Space<'_>, key: &Key<'_>, others: impl Iterator<Item = &'n [u8]>) -> Vec<Box<[u8]>> {
+    let mut names: Vec<Box<[u8]>> = others.chain([ROOT]).map(Box::from).collect();
+    names.extend(inherit::names(space, key).into_iter().map(Vec::into_boxed_slice));
     names.sort_unstable();
+    names.dedup();
     names
+}
+
+/// Whether these are all [`names`] of a key that has a base. There are at most about twice [`inherit::MOST`].
+pub(crate) fn is_whole(names: &[impl AsRef<[u8]>]) -> bool {
+    matches!(names, [first, .., last] if first.as_ref() == ROOT && last.as_ref() == ALL)
 }
 
 /// The horizon that is safe for a root or cell. Only what was listed before the horizon is known to have reached the receiver. A cell
@@ -95,8 +157,8 @@ pub(crate) struct NeedsUpgrade;
 
 /// Whether protocol 2 has no encoding for a message with this root and these elements. Such a state is not written
 /// while [`Site::has_old_peer`](crate::Site::has_old_peer), but a peer can join late or be downgraded.
-fn needs_protocol_3(_root: &Root, _names: &[impl AsRef<[u8]>]) -> bool {
-    false
+fn needs_protocol_3(root: &Root, _names: &[impl AsRef<[u8]>]) -> bool {
+    !root.cleared.is_empty()
 }
 
 /// Encodes messages about keys.
@@ -104,6 +166,8 @@ pub(crate) struct Exporter<'e> {
     pub header: Header,
     /// That of the receiver.
     pub protocol: u8,
+    /// The receiver has the changes before this.
+    pub acknowledged: Stamp,
     /// Set if a long string may be sent as a patch.
     pub patcher: Option<Patcher<'e>>,
     /// A message takes no further element when it has this size.
@@ -114,6 +178,9 @@ pub(crate) struct Exporter<'e> {
 impl Exporter<'_> {
     /// Replaces `out` by a message with the root and the first of the ascending `names`. Returns how many of them it covers, or
     /// `None` if the key has no shadow.
+    ///
+    /// The key tombstone is sent if `names` has [`ROOT`] or the receiver may lack it, so that it arrives before what
+    /// was written after it. Otherwise a peer that has collected it would get it back, and scan its cells again.
     pub fn encode(
         &self,
         space: &mut Space<'_>,
@@ -121,10 +188,28 @@ impl Exporter<'_> {
         names: &[impl AsRef<[u8]>],
         out: &mut Vec<u8>,
     ) -> Result<Option<usize>, NeedsUpgrade> {
-        let Stored { state: mut root, listed } = read::<Root>(space, key, ROOT);
+        let is_whole = self.protocol >= 3 && is_whole(names);
+        match self.encode_as(space, key, names, is_whole, out)? {
+            Some(sent) if is_whole && sent < names.len() => self.encode_as(space, key, names, false, out),
+            sent => Ok(sent),
+        }
+    }
+
+    fn encode_as(
+        &self,
+        space: &mut Space<'_>,
+        key: &Key<'_>,
+        names: &[impl AsRef<[u8]>],
+        is_whole: bool,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<usize>, NeedsUpgrade> {
+        let (Stored { state: mut root, listed }, base) = root_and_base(space, key);
         let Some(kind) = root.head.kind() else { return Ok(None) };
         if self.protocol < 3 && needs_protocol_3(&root, names) {
             return Err(NeedsUpgrade);
+        }
+        if listed < self.acknowledged && names.first().is_none_or(|name| name.as_ref() != ROOT) {
+            root.cleared = Cleared::default();
         }
         if kind == Kind::List && visible::list(space, key).is_some() {
             ensure_index(space, key, self.limits);
@@ -138,13 +223,14 @@ impl Exporter<'_> {
         }
         let of_root = limit_horizon(self.header.horizon, listed, |visit| root.cancel_unknown(&Root::default(), visit));
         let mut cells = names.iter().map(AsRef::as_ref).map(|name| {
-            let Stored { state: mut cell, listed } = read::<Cell>(space, key, name);
+            let Stored { state: mut cell, listed } = cell(space, key, base, name);
             (name, limit_horizon(of_root, listed, |visit| cell.cancel_unknown(&Cell::default(), visit)), cell)
         });
         let first = cells.next();
         let horizon = first.as_ref().map_or(of_root, |(_, horizon, _)| *horizon);
         out.clear();
-        let mut writer = DeltaWriter::new(out, &Header { patch, horizon, ..self.header }, &root);
+        let header = Header { patch, horizon, base: base.dot.filter(|_| is_whole), ..self.header };
+        let mut writer = DeltaWriter::new(out, &header, &root);
         for (at, (name, of_cell, mut cell)) in first.into_iter().chain(cells).enumerate() {
             // A message has one horizon.
             if of_cell != horizon {
@@ -185,7 +271,14 @@ mod tests {
             space.set_shadow_field(&key, &Kind::Hash.cell_name(&[at as u8]), Some(&cell.to_bytes()), &limits);
         }
         let header = Header { horizon: Some(Stamp(100)), ..Header::default() };
-        let exporter = Exporter { header, protocol: 3, patcher: None, max_bytes: usize::MAX, limits: &limits };
+        let exporter = Exporter {
+            header,
+            protocol: 3,
+            acknowledged: Stamp::NEVER,
+            patcher: None,
+            max_bytes: usize::MAX,
+            limits: &limits,
+        };
         let (names, mut sent, mut messages, mut out) = (names(space, &key), 0, Vec::new(), Vec::new());
         while sent < names.len() {
             sent += exporter.encode(space, &key, &names[sent..], &mut out).unwrap().unwrap();

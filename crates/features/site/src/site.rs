@@ -296,7 +296,7 @@ impl Site {
             }
             Note::Remove(_) | Note::Update(..) => {}
         }
-        space.apply_note(note, limits);
+        shadow::apply_note(space, note, limits);
     }
 
     /// The keys of these slots were dropped without tombstones.
@@ -322,7 +322,14 @@ impl Site {
         }
         self.ledger.lock().note_left(&BySlot::only(Slot::of(key.bytes)));
         let header = Header { sender: self.writer(), ..Header::default() };
-        let exporter = Exporter { header, protocol: PROTOCOL, patcher: None, max_bytes: usize::MAX, limits };
+        let exporter = Exporter {
+            header,
+            protocol: PROTOCOL,
+            acknowledged: Stamp::NEVER,
+            patcher: None,
+            max_bytes: usize::MAX,
+            limits,
+        };
         let (names, mut message) = (shadow::names(space, key), Vec::new());
         exporter.encode(space, key, &names, &mut message).ok()?.map(|_| message)
     }

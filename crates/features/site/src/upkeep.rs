@@ -19,7 +19,7 @@ use crate::backlog::{Backlog, Spared};
 use crate::changes::{Change, Garbage};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
-use crate::{BySlot, Settings, Site, Unmergeable, check, shadow, visible};
+use crate::{BySlot, Settings, Site, Unmergeable, check, inherit, shadow, visible};
 
 /// Changes that settle in one hold of a shard.
 const PER_HOLD: usize = 256;
@@ -226,11 +226,15 @@ fn adopt(site: &Site, space: &mut Space<'_>, key: Key<'_>, limits: &Limits, note
 
 /// Lists the cells of a key that have garbage, or were listed from `from` on.
 fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
-    let root = shadow::read::<Root>(space, key, ROOT);
+    let (root, base) = shadow::root_and_base(space, key);
+    let base = base.dot.map(|_| (inherit::ALL, base.listed, Garbage::None));
     let root = (ROOT, root.listed, garbage_of_root(&root.state, space.stored(key).is_some()));
     let cells = shadow::cells(space, key).map(|(name, cell)| (name, cell.listed, garbage_of_cell(&cell.state)));
-    let mut cells: Vec<_> =
-        cells.chain([root]).filter(|(_, listed, garbage)| *listed >= from || *garbage != Garbage::None).collect();
+    let mut cells: Vec<_> = cells
+        .chain(base)
+        .chain([root])
+        .filter(|(_, listed, garbage)| *listed >= from || *garbage != Garbage::None)
+        .collect();
     cells.sort_unstable_by_key(|(_, listed, _)| *listed);
     let shared = Arc::<[u8]>::from(key.bytes);
     for (name, listed, garbage) in cells {

@@ -135,6 +135,14 @@ impl Cell {
         self.writes.live().next().filter(|_| self.is_plain()).map(|write| write.dot)
     }
 
+    /// The dot of a cell that has one live write and nothing else.
+    pub fn only_live_write(&self) -> Option<Dot> {
+        match self.writes.all() {
+            [write] if !write.is_cancelled && self.counter.is_empty() && !self.has_attributes() => Some(write.dot),
+            _ => None,
+        }
+    }
+
     /// Adds what the other cell knows.
     pub fn merge(&mut self, other: &Cell) {
         self.writes.merge(&other.writes);

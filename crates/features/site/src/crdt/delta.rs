@@ -1,15 +1,16 @@
 //! What one `SITE MERGE` carries: the root of a key and some of its cells, with their values.
 //!
 //! ```text
-//!   1  sender  horizon                 root  (name cell)…        names in ascending order
-//!   2  sender  horizon  direct  patch  root  (name cell)…
+//!   1  sender  horizon                       root  (name cell)…        names in ascending order
+//!   2  sender  horizon  direct  patch        root  (name cell)…
+//!   3  sender  horizon  direct  patch  base  root  (name cell)…
 //! ```
 
 use structures::varint;
 
 use crate::crdt::codec::{self, Codec, Malformed, require};
 use crate::crdt::patch::Patch;
-use crate::crdt::{Cell, Kind, Root, Stamp, Writer, position};
+use crate::crdt::{Cell, Dot, Kind, Root, Stamp, Writer, position};
 
 /// What a message says apart from its cells.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -22,26 +23,30 @@ pub struct Header {
     pub direct: Option<Stamp>,
     /// Takes the place of the string's value.
     pub patch: Option<Patch>,
+    /// The write that elements inherit at the sender, if the message has all cells of the key.
+    pub base: Option<Dot>,
 }
 
 impl Codec for Header {
     fn encode(&self, out: &mut Vec<u8>) {
-        let is_extended = self.direct.is_some() || self.patch.is_some();
-        (1 + u8::from(is_extended), (self.sender, self.horizon)).encode(out);
+        let is_extended = self.direct.is_some() || self.patch.is_some() || self.base.is_some();
+        (1 + u8::from(is_extended) + u8::from(self.base.is_some()), (self.sender, self.horizon)).encode(out);
         if is_extended {
             self.direct.encode(out);
             self.patch.encode(out);
         }
+        self.base.iter().for_each(|base| base.encode(out));
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         let (version, (sender, horizon)) = <(u8, _)>::decode(input)?;
         let (direct, patch) = match version {
             1 => (None, None),
-            2 => Codec::decode(input)?,
+            2 | 3 => Codec::decode(input)?,
             _ => return Err(Malformed),
         };
-        Ok(Header { sender, horizon, direct, patch })
+        let base = (version == 3).then(|| Dot::decode(input)).transpose()?;
+        Ok(Header { sender, horizon, direct, patch, base })
     }
 }
 

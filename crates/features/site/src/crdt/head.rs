@@ -9,7 +9,11 @@
 
 use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::register::{Content, Register, Write};
-use crate::crdt::{Cancelled, Cell, Dot, Stamp, codec};
+use crate::crdt::{Cancelled, Cell, Cleared, Dot, Stamp, codec};
+
+/// Begins a root that has a key tombstone. Any other begins with its number of writes, and as a number this exceeds
+/// that of all writers.
+const WITH_CLEARED: &[u8] = b"\x80\x80\x80\x80\x20";
 
 /// The types that can be merged. The number is the first byte of an element's name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -150,6 +154,8 @@ pub struct Root {
     pub head: Head,
     /// Its value, as long as it is a string.
     pub string: Cell,
+    /// Its key tombstone. A message leaves it out once the receiver has it.
+    pub cleared: Cleared,
 }
 
 impl Root {
@@ -157,12 +163,14 @@ impl Root {
     pub fn merge(&mut self, other: &Root) {
         self.head.0.merge(&other.head.0);
         self.string.merge(&other.string);
+        self.cleared.merge(&other.cleared);
     }
 
     /// Merges, and cancels what belongs to a type or a string that has lost. See also [`Cell::reconcile`].
     pub fn reconcile(&mut self, other: &Root, now_ms: i64) {
         self.head.0.merge(&other.head.0);
         self.string.reconcile(&other.string, &self.head, now_ms);
+        self.cleared.merge(&other.cleared);
         self.cancel_other_kinds();
         self.cancel_other_deadlines();
     }
@@ -196,12 +204,14 @@ impl Root {
 
     /// Its cancelled entries.
     pub fn cancelled(&self) -> impl Iterator<Item = Cancelled> {
-        self.head.0.cancelled().chain(self.string.cancelled())
+        self.head.0.cancelled().chain(self.string.cancelled()).chain(self.cleared.dots().map(Cancelled::Write))
     }
 
     /// Whether it has cancelled entries.
     pub fn has_cancelled(&self) -> bool {
-        self.head.0.all().iter().any(|write| write.is_cancelled) || self.string.has_cancelled()
+        self.head.0.all().iter().any(|write| write.is_cancelled)
+            || self.string.has_cancelled()
+            || !self.cleared.is_empty()
     }
 
     /// Drops the cancelled entries, except one that gives the type and the deadline.
@@ -209,6 +219,7 @@ impl Root {
         let leader = self.head.leader().map(|write| write.dot);
         self.head.0.retain(|write| !write.is_cancelled || Some(write.dot) == leader);
         self.string.collect();
+        self.cleared = Cleared::default();
     }
 
     /// The stamp of its latest write.
@@ -217,6 +228,10 @@ impl Root {
     }
 
     pub(crate) fn encode_with(&self, out: &mut Vec<u8>, has_values: bool) {
+        if !self.cleared.is_empty() {
+            out.extend_from_slice(WITH_CLEARED);
+            self.cleared.encode(out);
+        }
         self.head.0.encode(out, |write, out| write.content.encode(out));
         self.string.encode_with(out, has_values);
     }
@@ -228,8 +243,13 @@ impl Codec for Root {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let mut cleared = Cleared::default();
+        if let Some(rest) = input.strip_prefix(WITH_CLEARED) {
+            *input = rest;
+            cleared = Cleared::decode(input)?;
+        }
         let head = Head(Register::decode(input, |_, input| KeyInfo::decode(input))?);
         require(head.0.expired().next().is_none())?;
-        Ok(Root { head, string: Cell::decode(input)? })
+        Ok(Root { head, string: Cell::decode(input)?, cleared })
     }
 }

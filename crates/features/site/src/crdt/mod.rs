@@ -5,7 +5,8 @@
 //!
 //! ```text
 //!   key ─┬─ Root ─┬─ Head    type and deadline
-//!        │        └─ Cell    the value of a string
+//!        │        ├─ Cell    the value of a string
+//!        │        └─ Cleared one tombstone for the writes to all elements
 //!        └─ Cell for each field, member or list element, by its name
 //!
 //!   Cell: for each writer, at most one write and one run of increments; each is live, expired or cancelled
@@ -21,6 +22,7 @@
 //! | Stamps, writers | `stamp.rs` |
 //! | Writes; increments | `register.rs`; `counter.rs` |
 //! | Values; types and deadlines | `cell.rs`; `head.rs` |
+//! | The key tombstone | `cleared.rs` |
 //! | Deadlines that have passed | `expiry.rs` |
 //! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
@@ -30,6 +32,7 @@
 
 mod attributes;
 mod cell;
+mod cleared;
 pub mod codec;
 mod counter;
 mod delta;
@@ -43,6 +46,7 @@ mod stored;
 pub mod stream;
 
 pub use cell::{Cell, score_bytes, score_of};
+pub use cleared::Cleared;
 pub use codec::Malformed;
 pub(crate) use codec::codec_of as codec;
 pub use counter::Amount;
@@ -50,4 +54,4 @@ pub use delta::{Delta, DeltaWriter, Header};
 pub use expiry::ExpiryMark;
 pub use head::{Head, Kind, Root};
 pub use stamp::{Cancelled, Dot, Stamp, Writer};
-pub use stored::Stored;
+pub use stored::{Base, Stored};

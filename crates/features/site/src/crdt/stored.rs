@@ -4,6 +4,7 @@
 //!   0 dot delay             one write; of a root, by a SET without a deadline       13 to 15 bytes
 //!   1 dot delay deadline    a root after a SET with a deadline
 //!   2 listed state          anything else
+//!   3 listed dot root       a root in one of these forms, after the base of its elements
 //! ```
 //!
 //! `delay` is how long after the write the cell was listed.
@@ -16,6 +17,7 @@ use crate::crdt::{Cell, Dot, Kind, Root, Stamp};
 const ONE_WRITE: u8 = 0;
 const WITH_DEADLINE: u8 = 1;
 const GENERAL: u8 = 2;
+const WITH_BASE: u8 = 3;
 
 /// A root or a cell, and when it last entered this node's change list.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -26,13 +28,40 @@ pub struct Stored<T> {
     pub listed: Stamp,
 }
 
-/// The dot of a cell that has one live write and nothing else.
-fn only_write(cell: &Cell, listed: Stamp) -> Option<Dot> {
-    match cell.writes.all() {
-        _ if cell.has_attributes() => None,
-        [write] if !write.is_cancelled && cell.counter.is_empty() && write.dot.born <= listed => Some(write.dot),
-        _ => None,
+/// The write that the elements without a cell have, and when it entered the change list.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Base {
+    /// `None` if no element inherits.
+    pub dot: Option<Dot>,
+    /// It outlasts the dot, so that the change of the next base replaces this one.
+    pub listed: Stamp,
+}
+
+impl Base {
+    /// The cell of an element that inherits.
+    pub fn cell(self) -> Option<Stored<Cell>> {
+        let mut state = Cell::default();
+        state.write(self.dot?, Vec::new());
+        Some(Stored { state, listed: self.listed })
     }
+
+    /// Appends it, if there is one. The root follows.
+    pub fn put(self, out: &mut Vec<u8>) {
+        if self != Base::default() {
+            (WITH_BASE, (self.listed, self.dot)).encode(out);
+        }
+    }
+
+    /// Takes it from the front of a stored root.
+    pub fn take(input: &mut &[u8]) -> Result<Base, Malformed> {
+        let Some(rest) = input.strip_prefix(&[WITH_BASE]) else { return Ok(Base::default()) };
+        *input = rest;
+        Codec::decode(input).map(|(listed, dot)| Base { dot, listed })
+    }
+}
+
+fn only_write(cell: &Cell, listed: Stamp) -> Option<Dot> {
+    cell.only_live_write().filter(|dot| dot.born <= listed)
 }
 
 fn encode_write(out: &mut Vec<u8>, form: u8, dot: Dot, listed: Stamp) {
@@ -78,10 +107,11 @@ impl Codec for Stored<Cell> {
 
 impl Codec for Stored<Root> {
     fn encode(&self, out: &mut Vec<u8>) {
-        let Root { head, string } = &self.state;
+        let Root { head, string, cleared } = &self.state;
         if let [Write { dot, is_cancelled: false, content, .. }] = head.0.all()
             && let KeyInfo { kind: Kind::String, created: None, deadline } = content
             && only_write(string, self.listed) == Some(*dot)
+            && cleared.is_empty()
         {
             encode_write(out, if deadline.is_some() { WITH_DEADLINE } else { ONE_WRITE }, *dot, self.listed);
             return deadline.iter().for_each(|deadline| deadline.encode(out));
@@ -91,6 +121,7 @@ impl Codec for Stored<Root> {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        Base::take(input)?;
         match u8::decode(input)? {
             form @ (ONE_WRITE | WITH_DEADLINE) => {
                 let (dot, Stored { state: string, listed }) = decode_write(input)?;

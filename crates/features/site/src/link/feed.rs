@@ -6,7 +6,6 @@
 //! A cell is read when it is sent, so a cell that changes often is sent less often than it changes.
 
 use crate::crdt::{Stamp, Writer};
-use keyspace::shadow::ROOT;
 use keyspace::{ShardId, Space};
 use smallvec::SmallVec;
 
@@ -195,16 +194,13 @@ impl Feed {
             }
             let mut names = SmallVec::<[&[u8]; 4]>::new();
             for change in run.iter().filter(|change| self.wants(change, outlet)) {
-                names.extend(Some(change.name()).filter(|name| *name != ROOT));
+                names.push(change.name());
                 source = source.max(Some(source_of(change)));
             }
             if let Some(source) = source {
                 names.sort_unstable();
                 names.dedup();
-                let mut sent = outlet.add(&mut self.body, space, key, &names, source);
-                while sent < names.len() {
-                    sent += outlet.add(&mut self.body, space, key, &names[sent..], source);
-                }
+                outlet.add_changes(&mut self.body, space, key, &names, source);
             }
             (self.cursors[id.index()], self.has_moved) = ((run[run.len() - 1].stamp, false), true);
         }

@@ -1,14 +1,15 @@
 //! Encodes cells into the body of a round.
 
 use crate::crdt::{Header, Stamp, Writer};
+use keyspace::shadow::ROOT;
 use keyspace::{DbIndex, ShardId, Space};
 use value::Limits;
 
 use super::flow::{Flow, Phase};
 use crate::patches::Patcher;
 use crate::round::Item;
-use crate::shadow::{Exporter, NeedsUpgrade};
-use crate::{BySlot, Site};
+use crate::shadow::{self, Exporter, NeedsUpgrade};
+use crate::{BySlot, Site, inherit};
 
 /// The size at which the cells of one key are continued in another message.
 const MESSAGE_BYTES: usize = 256 * 1024;
@@ -70,6 +71,37 @@ pub(super) struct Outlet<'o> {
 }
 
 impl Outlet<'_> {
+    /// Adds the messages for changes of one key, whose `names` are ascending.
+    pub fn add_changes(
+        &mut self,
+        body: &mut Body,
+        space: &mut Space<'_>,
+        key: (DbIndex, &[u8]),
+        names: &[&[u8]],
+        source: Source,
+    ) {
+        if names.last() != Some(&inherit::ALL) {
+            return self.add_all(body, space, key, names, source);
+        }
+        space.select(key.0);
+        let names = shadow::names_for_base(space, &space.key(key.1), names);
+        self.add_all(body, space, key, &names, source);
+    }
+
+    fn add_all(
+        &mut self,
+        body: &mut Body,
+        space: &mut Space<'_>,
+        key: (DbIndex, &[u8]),
+        names: &[impl AsRef<[u8]>],
+        source: Source,
+    ) {
+        let mut sent = 0;
+        while sent < names.len() {
+            sent += self.add(body, space, key, &names[sent..], source);
+        }
+    }
+
     /// Adds one message with the root of a key and the first of the ascending `names`. Returns how many need not be sent again.
     pub fn add(
         &mut self,
@@ -83,16 +115,18 @@ impl Outlet<'_> {
         let direct = (self.marks_direct && source != Source::Other).then(|| site.clock.latest());
         let sent = self.patches_from.filter(|_| source == Source::Own && flow.phase == Phase::Current);
         let exporter = Exporter {
-            header: Header { sender: self.sender, horizon: flow.horizon, direct, patch: None },
+            header: Header { sender: self.sender, horizon: flow.horizon, direct, ..Header::default() },
             patcher: sent.map(|sent| Patcher { site, receiver: self.receiver, sent }),
             protocol: self.protocol,
+            acknowledged: flow.base,
             max_bytes: MESSAGE_BYTES,
             limits: &self.limits,
         };
         space.select(db);
         match exporter.encode(space, &space.key(key), names, &mut self.buffer) {
             Ok(Some(cells)) => {
-                body.add(&Item::Merge { db, key, delta: &self.buffer }, cells);
+                let has_root = names.first().is_some_and(|name| name.as_ref() == ROOT);
+                body.add(&Item::Merge { db, key, delta: &self.buffer }, cells - usize::from(has_root));
                 return cells;
             }
             Ok(None) => {}

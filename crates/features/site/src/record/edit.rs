@@ -13,7 +13,7 @@ use super::list::ListEdit;
 use crate::editor::Editor;
 use crate::merge::{apply, hash};
 use crate::stream::record::StreamEdit;
-use crate::{shadow, visible};
+use crate::{inherit, shadow, visible};
 
 /// How far the sum of a float counter may be from the command's result, relative to the result or to 1.
 const ROUNDING: f64 = 1e-9;
@@ -21,6 +21,9 @@ const ROUNDING: f64 = 1e-9;
 /// A field or member.
 type Name<'a> = Cow<'a, [u8]>;
 pub(super) type Names<'a> = SmallVec<[Name<'a>; 2]>;
+
+/// For each of the [`Names`] of an edit, whether the key had it before the command. Empty if no element can inherit.
+pub(super) type Existed = SmallVec<[bool; 16]>;
 
 /// What a command does to a key, apart from creating it, deleting it and changing its deadline, which are seen.
 pub(super) enum Edit<'a> {
@@ -66,11 +69,13 @@ pub(super) enum Edit<'a> {
 pub(super) struct Before {
     kind: Option<Kind>,
     deadline: Option<UnixMillis>,
+    /// See [`inherit::len`].
+    len: usize,
 }
 
 impl Before {
     pub fn of(view: &View<'_>) -> Self {
-        Before { kind: visible::kind(view), deadline: view.expire() }
+        Before { kind: visible::kind(view), deadline: view.expire(), len: inherit::len(view) }
     }
 }
 
@@ -85,8 +90,39 @@ impl Edit<'_> {
         )
     }
 
+    pub fn existing(&self, view: &View<'_>) -> Existed {
+        match self {
+            Edit::Write(names)
+            | Edit::Remove(names)
+            | Edit::WriteFields { fields: names, .. }
+            | Edit::SetFieldDeadlines(names)
+                if inherit::len(view) > 0 =>
+            {
+                names.iter().map(|name| visible::contains(view, name)).collect()
+            }
+            _ => Existed::new(),
+        }
+    }
+
+    /// Whether it may be recorded as the removal of all elements, some of which may inherit.
+    pub fn may_drop_elements(&self, before: Before) -> bool {
+        before.len > 0
+            && match self {
+                Edit::Nothing | Edit::Delete | Edit::Replace | Edit::SetDeadline => true,
+                Edit::WriteFields { fields, .. } | Edit::SetFieldDeadlines(fields) => fields.len() >= before.len,
+                _ => false,
+            }
+    }
+
     /// Records the edit. The command has run without an error.
-    pub fn record(self, editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, before: Option<Before>, reply: &Value) {
+    pub fn record(
+        self,
+        editor: &mut Editor<'_>,
+        ctx: &mut Context<'_, '_>,
+        before: Option<Before>,
+        existed: &[bool],
+        reply: &Value,
+    ) {
         let after = ctx.space.stored(&editor.key).as_ref().map(Before::of);
         let Some(Before { kind, .. }) = before.or(after) else { return self.record_on_absent_key(editor, ctx.space) };
         let is_described = before.is_none() || kind.is_some_and(|kind| shadow::describes(&editor.root().state, kind));
@@ -111,30 +147,44 @@ impl Edit<'_> {
             }
             (Some(_), Some(_)) => {}
         }
+        if before.is_none() {
+            editor.drop_base();
+            if inherit::is_kind(kind) && !matches!(self, Edit::Increment { .. }) && editor.create_base(ctx.space) {
+                return;
+            }
+        }
         match self {
             Edit::Nothing | Edit::Delete | Edit::Replace | Edit::SetDeadline => {}
             Edit::WriteString => editor.edit_root().string.write(dot, Vec::new()),
             Edit::Increment { element, old } => increment(editor, ctx, kind, element, old),
-            Edit::Write(names) => names.iter().for_each(|name| write(editor, ctx.space, kind, name)),
+            Edit::Write(names) => zip(&names, existed).for_each(|(it, had)| write(editor, ctx.space, kind, it, had)),
             Edit::WriteChanged(olds) => {
                 for (old, name) in olds {
                     if ctx.space.stored(&editor.key).and_then(|view| visible::value(&view, kind, &name)) != old {
-                        write(editor, ctx.space, kind, &name);
+                        write(editor, ctx.space, kind, &name, old.is_some());
                     }
                 }
             }
             Edit::WriteReplied => {
                 let members = reply.as_array().unwrap_or_default().iter();
                 let members = members.filter_map(|pair| pair.as_array()?.first()?.as_bytes());
-                members.for_each(|member| write(editor, ctx.space, kind, member));
+                members.for_each(|member| write(editor, ctx.space, kind, member, true));
             }
-            Edit::Remove(names) => names.iter().for_each(|name| remove(editor, ctx.space, kind, name)),
-            Edit::RemoveReplied => for_each_string(reply, &mut |name| remove(editor, ctx.space, kind, name)),
-            Edit::ExpireFields(fields) => fields.iter().for_each(|field| expire_field(editor, ctx.space, field)),
+            Edit::Remove(names) => zip(&names, existed).for_each(|(it, had)| remove(editor, ctx.space, kind, it, had)),
+            Edit::RemoveReplied => {
+                // A pop from several keys changes only one.
+                let has_shrunk = before.map(|it| it.len) > after.map(|it| it.len);
+                for_each_member(reply, kind, &mut |name| remove(editor, ctx.space, kind, name, has_shrunk));
+            }
+            Edit::ExpireFields(fields) => {
+                zip(&fields, existed).for_each(|(it, had)| expire_field(editor, ctx.space, it, had));
+            }
             Edit::WriteFields { fields, keeps_deadlines } => {
-                fields.iter().for_each(|field| write_field(editor, ctx.space, field, keeps_deadlines));
+                zip(&fields, existed).for_each(|(it, had)| write_field(editor, ctx.space, it, had, keeps_deadlines));
             }
-            Edit::SetFieldDeadlines(fields) => fields.iter().for_each(|it| set_field_deadline(editor, ctx.space, it)),
+            Edit::SetFieldDeadlines(fields) => {
+                zip(&fields, existed).for_each(|(it, had)| set_field_deadline(editor, ctx.space, it, had));
+            }
             Edit::Stream(edit) => edit.record(editor, ctx, reply),
             // A pop from several keys ends at the first list, so a later key may be anything.
             Edit::List(_) if kind != Kind::List => {}
@@ -149,59 +199,75 @@ impl Edit<'_> {
                 editor.cancel_elements(space);
                 editor.cancel_root();
             }
-            (Edit::Remove(names), Some(kind)) => names.iter().for_each(|name| remove(editor, space, kind, name)),
+            (Edit::Remove(names), Some(kind)) => names.iter().for_each(|it| remove(editor, space, kind, it, false)),
             _ => {}
         }
     }
+}
+
+fn zip<'n>(names: &'n [Name<'_>], existed: &'n [bool]) -> impl Iterator<Item = (&'n [u8], bool)> {
+    names.iter().map(|name| &**name).zip(existed.iter().copied().chain(std::iter::repeat(false)))
 }
 
 fn exists(editor: &Editor<'_>, space: &Space<'_>, element: &[u8]) -> bool {
     space.stored(&editor.key).is_some_and(|view| visible::contains(&view, element))
 }
 
-fn write(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &[u8]) {
+fn write(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &[u8], existed: bool) {
     if exists(editor, space, element) {
-        editor.write_element(space, &kind.cell_name(element));
+        let name = kind.cell_name(element);
+        editor.write_over(space, &name, editor.cell(space, &name, existed));
     }
 }
 
-fn remove(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &[u8]) {
+fn remove(editor: &mut Editor<'_>, space: &mut Space<'_>, kind: Kind, element: &[u8], existed: bool) {
     if !matches!(kind, Kind::String | Kind::List | Kind::Stream) && !exists(editor, space, element) {
-        editor.cancel_element(space, &kind.cell_name(element));
+        let name = kind.cell_name(element);
+        editor.cancel_cell(space, &name, editor.cell(space, &name, existed));
     }
 }
 
-fn write_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8], keeps_deadline: bool) {
+fn write_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8], existed: bool, keeps_deadline: bool) {
     let name = Kind::Hash.cell_name(field);
+    let cell = editor.cell(space, &name, existed);
     if exists(editor, space, field) {
-        editor.write_field(space, &name, keeps_deadline)
+        editor.write_field(space, &name, cell, keeps_deadline)
     } else {
-        editor.cancel_element(space, &name)
+        editor.cancel_cell(space, &name, cell)
     }
 }
 
-fn expire_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
+fn expire_field(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8], existed: bool) {
     let name = Kind::Hash.cell_name(field);
-    let mut cell = shadow::read::<Cell>(space, &editor.key, &name);
+    let mut cell = editor.cell(space, &name, existed);
     editor.expire_field(&mut cell.state);
     editor.change_cell(space, &name, cell, Writer::NONE);
 }
 
-fn set_field_deadline(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8]) {
+fn set_field_deadline(editor: &mut Editor<'_>, space: &mut Space<'_>, field: &[u8], existed: bool) {
     let (name, deadline) = (Kind::Hash.cell_name(field), visible::field_deadline(space, &editor.key, field));
-    let mut cell = shadow::read::<Cell>(space, &editor.key, &name);
+    let mut cell = editor.cell(space, &name, existed);
     if !cell.state.is_live() || !exists(editor, space, field) {
-        write_field(editor, space, field, false);
+        write_field(editor, space, field, existed, false);
     } else if cell.state.deadline() != deadline {
         cell.state.set_deadline(editor.dot, deadline);
         editor.change_cell(space, &name, cell, Writer::NONE);
     }
 }
 
-fn for_each_string(reply: &Value, f: &mut dyn FnMut(&[u8])) {
+/// Visits the members in the reply of a pop. That of a sorted set has a score after each, and may begin with the key.
+fn for_each_member(reply: &Value, kind: Kind, f: &mut dyn FnMut(&[u8])) {
     match reply {
-        Value::Bulk(string) => f(string),
-        Value::Array(items) | Value::Set(items) => items.iter().for_each(|item| for_each_string(item, f)),
+        Value::Bulk(member) => f(member),
+        Value::Array(items) | Value::Set(items) if kind != Kind::SortedSet => {
+            items.iter().for_each(|item| for_each_member(item, kind, f));
+        }
+        Value::Array(items) if items.iter().all(|item| item.as_array().is_none()) => {
+            items.rchunks_exact(2).for_each(|pair| for_each_member(&pair[0], kind, f));
+        }
+        Value::Array(items) => {
+            items.iter().filter(|item| item.as_array().is_some()).for_each(|item| for_each_member(item, kind, f));
+        }
         _ => {}
     }
 }
@@ -227,7 +293,7 @@ fn increment(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, kind: Kind, ele
         return count(ctx, &mut editor.edit_root().string, old);
     }
     let name = kind.cell_name(element);
-    let mut cell = shadow::read::<Cell>(ctx.space, &key, &name);
+    let mut cell = editor.cell(ctx.space, &name, old.is_some());
     let deadline = cell.state.deadline();
     // The command has taken an expired field for absent.
     let has_expired = deadline.is_some_and(|at| at < ctx.space.moment());

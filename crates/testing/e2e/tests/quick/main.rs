@@ -52,6 +52,7 @@ mod shared;
 mod sites;
 mod sites_bad_input;
 mod sites_expiry;
+mod sites_keys;
 mod sites_links;
 mod sites_outages;
 mod sites_rounds;

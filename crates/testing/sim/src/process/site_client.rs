@@ -36,6 +36,8 @@ const COMMANDS: &[(char, &[&str])] = &[
     ('e', &["XADD {0}jobs * f N", "XADD {0}jobs maxlen 2N * f N", "XGROUP CREATE {0}jobs g 0 MKSTREAM"]),
     ('e', &["XREADGROUP GROUP g a count 1 STREAMS {0}jobs >", "XREADGROUP GROUP g b count 1 noack STREAMS {0}jobs >", "XGROUP delconsumer {0}jobs g a"]),
     ('m', &["SADD K N N", "SREM K N N", "SPOP K", "SMOVE K J N", "SUNIONSTORE J K J"]),
+    // These keys have no counters, and are often created by one command, deleted and created again.
+    ('w', &["HSET K a N b N N N", "HSET K N N", "HDEL K N a", "UNLINK K", "DEL K J", "RENAME J K"]),
     ('z', &["ZADD K N N N N", "ZINCRBY K N.5 N", "ZREM K N", "ZPOPMIN K", "ZREMRANGEBYSCORE K N 9"]),
     ('l', &["RPUSH K N N", "LPUSH K N N", "LPOP K", "RPOP K N", "LINSERT K AFTER N N", "LSET K 1 N", "LREM K 0 N", "LMOVE K J LEFT RIGHT"]),
 ];
@@ -101,13 +103,14 @@ impl SiteClient {
 
     fn command_on_unique_name(&mut self) -> String {
         let names = &mut self.tally.borrow_mut().names;
-        let (choice, old) = (self.random.below(6), names.saturating_sub(self.random.below(20)));
-        *names += u64::from(choice < 3);
+        let (choice, old) = (self.random.below(7), names.saturating_sub(self.random.below(20)));
+        *names += u64::from(choice < 4);
         match choice {
             0 => format!("SADD {ONCE} {names}"),
             1 => format!("INCR {ONCE}{names}"),
             2 => format!("SET {ONCE}{names} v PX {}", self.random.between(100, 4000)),
-            3 => format!("SPOP {ONCE}"),
+            3 => format!("SADD {ONCE}{names} {names}a {names}b"),
+            4 => format!("SPOP {ONCE}"),
             _ => format!("DEL {ONCE}{old} {ONCE}{}", old / 2),
         }
     }

@@ -2,24 +2,31 @@
 
 use std::collections::BTreeSet;
 
-use keyspace::shadow::{Shadow, shadows_of};
+use keyspace::shadow::{ROOT, Shadow, shadows_of};
 use keyspace::{DbIndex, Shard};
 use site::crdt::codec::Codec;
 use site::crdt::stream::{Element, Group};
-use site::crdt::{Cell, Stored};
+use site::crdt::{Base, Cell, Kind, Stored};
 use value::{Stream, Value};
 
 /// How many cells a settled collection must have, and a text that is equal at all sites.
 pub(super) fn describe(shard: &Shard, key: &[u8], value: &Value) -> Result<(usize, String), String> {
+    let shadow = shard.db(shadows_of(DbIndex(0))).views().find(|view| view.key() == key);
+    let shadow = Shadow(shadow.ok_or("it has no shadow")?.payload());
+    let base = Base::take(&mut shadow.get(ROOT).ok_or("it has no root")?).map_err(|_| "its base is malformed")?;
+    // With a base, an element needs no cell. But each cell must be that of an element.
+    let cells = |contains: &dyn Fn(&[u8]) -> bool| match base.dot {
+        Some(_) => shadow.elements().filter_map(|(name, _)| Kind::split_name(name)).filter(|it| contains(it.1)).count(),
+        None => value.len(),
+    };
     match value {
         Value::Hash(hash) => {
             let deadlines: BTreeSet<_> = hash.iter().filter_map(|it| Some((it.field.to_vec(), it.expire?))).collect();
-            Ok((hash.len(), format!("{deadlines:?}")))
+            Ok((cells(&|field| hash.contains(field)), format!("{deadlines:?}")))
         }
-        Value::Stream(stream) => {
-            let shadow = shard.db(shadows_of(DbIndex(0))).views().find(|view| view.key() == key);
-            describe_stream(stream, Shadow(shadow.ok_or("it has no shadow")?.payload()))
-        }
+        Value::Set(set) => Ok((cells(&|member| set.contains(member)), String::new())),
+        Value::Zset(zset) => Ok((cells(&|member| zset.score(member).is_some()), String::new())),
+        Value::Stream(stream) => describe_stream(stream, shadow),
         _ => Ok((value.len(), String::new())),
     }
 }

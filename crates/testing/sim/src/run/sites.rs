@@ -224,7 +224,7 @@ impl World<'_> {
         }
     }
 
-    /// The data of a server, if it has exactly one cell for each element and no shadow without a key.
+    /// The data of a server, if each element has one cell or inherits, and it has no shadow without a key.
     fn data_of(&mut self, pid: Pid) -> Result<Data, String> {
         let server = self.processes[pid.index()].server_mut().ok_or(format!("server {} is down", pid.0))?;
         server.ask(&["PING"], &mut self.u);

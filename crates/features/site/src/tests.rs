@@ -1,0 +1,5 @@
+//! Tests of whole keys: real commands, shadows, change lists and merges at three nodes, without links or a server.
+
+mod costs;
+mod histories;
+mod node;

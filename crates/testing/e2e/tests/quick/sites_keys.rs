@@ -1,0 +1,44 @@
+//! Collections that are created and deleted as a whole, at active-active sites.
+
+use e2e::{Server, dataset};
+
+use crate::support::sites::{Sites, words};
+
+fn run(server: &Server, lines: &str) {
+    let mut client = server.connect();
+    lines.split("; ").for_each(|line| assert!(!client.run(line).is_error(), "{line}"));
+}
+
+/// If the replica or the AOF kept the cell of `b`, it would be sent as a tombstone, or hide the new member.
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_replica_and_the_aof_drop_the_cells_of_a_deleted_key() {
+    let arguments = ["--appendonly", "yes", "--repl-diskless-sync-delay", "0", "--site-settle-time", "0"];
+    let Some(sites) = Sites::start(2, &arguments) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    let replica = Server::start(&["--site-name", "s0", "--replicaof", "127.0.0.1", &eu.port().to_string()]);
+    replica.wait_for_info("master_link_status", "up");
+    run(eu, "SADD s a; SADD s b");
+    sites.sync();
+    sites.cut();
+    run(eu, "DEL s; SADD s b c");
+    dataset::reload(&mut eu.connect(), "LOADAOF");
+    run(us, "SADD s d");
+    sites.heal();
+    sites.settle();
+    dataset::wait_until_equal(eu, &replica);
+    for server in [eu, us] {
+        assert_eq!(words(server, "SMISMEMBER s a b c d"), "0 1 1 1");
+    }
+}
+
+#[test]
+fn a_key_that_was_created_before_an_old_peer_joined_is_deleted_element_by_element() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let eu = &sites.servers[0];
+    sites.cut();
+    run(eu, "HSET new a 1 b 2 c 3; HSET old a 1 b 2 c 3; DEL new");
+    assert_eq!(eu.info("site_tombstones"), "1");
+    run(eu, "SITE HELLO s1 s0 2; DEL old");
+    assert_eq!(eu.info("site_tombstones"), "5");
+}
