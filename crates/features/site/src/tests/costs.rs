@@ -1,4 +1,4 @@
-//! What a collection stores, lists and sends.
+//! What a collection stores, lists and sends, and what its elements keep without cells.
 
 use std::sync::Arc;
 
@@ -74,4 +74,21 @@ fn filling_and_deleting_a_key_does_not_grow_the_change_list() {
         a.say("DEL k");
     }
     assert_eq!((a.cells(), a.listed()), (Some(0), 2));
+}
+
+#[test]
+fn inherited_elements_that_have_expired_return_with_an_extension() {
+    let time = Arc::default();
+    let [mut a, mut b] = [1, 2].map(|seed| Node::new(&time, seed));
+    a.say("SADD k x y");
+    a.say("PEXPIRE k 50");
+    send(&mut a, &mut b);
+    b.say("PEXPIRE k 100000");
+    time.pass(2000);
+    a.say("SADD k z");
+    for _ in 0..2 {
+        send(&mut a, &mut b);
+        send(&mut b, &mut a);
+    }
+    assert_eq!([a.say("SCARD k"), b.say("SCARD k")], [Value::Integer(3), Value::Integer(3)]);
 }

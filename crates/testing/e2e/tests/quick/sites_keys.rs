@@ -9,10 +9,10 @@ fn run(server: &Server, lines: &str) {
     lines.split("; ").for_each(|line| assert!(!client.run(line).is_error(), "{line}"));
 }
 
-/// If the replica or the AOF kept the cell of `b`, it would be sent as a tombstone, or hide the new member.
+/// If the AOF kept the first cell of `b`, the key tombstone would cancel the member that is added again.
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
-fn a_replica_and_the_aof_drop_the_cells_of_a_deleted_key() {
+fn the_journal_drops_the_cells_of_a_deleted_key() {
     let arguments = ["--appendonly", "yes", "--repl-diskless-sync-delay", "0", "--site-settle-time", "0"];
     let Some(sites) = Sites::start(2, &arguments) else { return };
     let [eu, us] = &sites.servers[..] else { unreachable!() };
@@ -28,7 +28,7 @@ fn a_replica_and_the_aof_drop_the_cells_of_a_deleted_key() {
     sites.settle();
     dataset::wait_until_equal(eu, &replica);
     for server in [eu, us] {
-        assert_eq!(words(server, "SMISMEMBER s a b c d"), "0 1 1 1");
+        assert_eq!(words(server, "SORT_RO s ALPHA"), "b c d");
     }
 }
 
