@@ -55,8 +55,8 @@ impl<'a, 'l> Draft<'a, 'l> {
         Place::new(root, self.log.as_mut().map(|(_, changes)| &mut changes.list)).update(location, change)
     }
 
-    /// Runs `edit` on each match of a type, with the number of containers around it. Each edit adds about `growth` bytes.
-    /// Returns one result per match, in the order of the matches.
+    /// Runs `edit` on each match of a type, with the number of containers around it. Each edit adds about `growth`
+    /// bytes. Returns one result per match, in the order of the matches.
     pub fn edit_each<R>(
         &mut self,
         ctx: &Context,

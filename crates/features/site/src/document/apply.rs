@@ -31,8 +31,11 @@ pub(super) fn shown_base(base: &Cell) -> Option<(Dot, &[u8])> {
 pub(super) fn replace(editor: &Editor<'_>, ctx: &mut Context<'_, '_>, base: &Cell, edits: Vec<Vec<u8>>) {
     let key = &editor.key;
     let Some((dot, payload)) = shown_base(base) else {
-        ctx.space.remove_index(key);
-        return delete(ctx, key);
+        if visible(ctx.space, key).is_some() {
+            ctx.space.remove_index(key);
+            delete(ctx, key);
+        }
+        return;
     };
     // A message is validated before it is merged, so only an altered file can have left another payload in the shadow.
     let Some(mut value) = whole::decode(payload, &ctx.env.limits) else { return };

@@ -10,7 +10,7 @@ use super::index::{Index, entry};
 use crate::crdt::json::{BASE, Edit, Step, is_edit};
 use crate::crdt::{Cell, Stored, Writer};
 use crate::editor::Editor;
-use crate::{shadow, whole};
+use crate::{live, shadow, whole};
 
 /// The document that clients see.
 pub(super) fn visible<'s>(space: &'s Space<'_>, key: &Key<'_>) -> Option<Ref<'s>> {
@@ -28,13 +28,20 @@ pub(super) fn ensure_index(editor: &Editor<'_>, space: &mut Space<'_>) {
     if space.index(&editor.key).is_some() {
         return;
     }
-    let edits = shadow::cells(space, &editor.key).filter(|(name, _)| is_edit(name));
+    let edits = live_edits(space, &editor.key);
     // An empty index cannot be stored, so it has an entry for the base.
-    let entries = edits.filter_map(|(name, cell)| entry(name, &cell.state)).chain([BASE.to_vec()]);
+    let entries = edits.filter_map(|(name, cell)| entry(&name, &cell)).chain([BASE.to_vec()]);
     let mut entries: Vec<_> = entries.map(|entry| (entry, 0.0)).collect();
     entries.sort_unstable_by(|one, other| one.0.cmp(&other.0));
     let built = Zset::from_ordered(&entries, editor.limits);
     space.edit_index(&editor.key, |index| *index = built);
+}
+
+/// The names and [previews](shadow::preview) of the live edits, without the index.
+fn live_edits(space: &Space<'_>, key: &Key<'_>) -> impl Iterator<Item = (Vec<u8>, Cell)> {
+    let names = live::names(space, key).into_iter().filter(|name| is_edit(name));
+    let cells = names.map(|name| (shadow::preview(space, key, &name), name));
+    cells.filter(|(cell, _)| cell.is_live()).map(|(cell, name)| (name, cell))
 }
 
 /// Frees the index of a document that is only a base.
@@ -56,9 +63,8 @@ pub(super) fn names_below(editor: &Editor<'_>, space: &mut Space<'_>, name: &[u8
         return Vec::new();
     }
     if visible(space, key).is_none() {
-        let is_below = |other: &[u8]| other.len() > name.len() && other.starts_with(name);
-        let below = shadow::cells(space, key).filter(|(other, cell)| is_below(other) && cell.state.is_live());
-        return below.map(|(other, _)| other.to_vec()).collect();
+        let names = live_edits(space, key).map(|(other, _)| other);
+        return names.filter(|other| other.len() > name.len() && other.starts_with(name)).collect();
     }
     ensure_index(editor, space);
     let index = index(space, key);
@@ -84,25 +90,21 @@ pub(super) fn parent_name(space: &Space<'_>, key: &Key<'_>, name: &[u8]) -> Opti
     Some(Step::Write(dot).after(name))
 }
 
-/// Stores an edit that was `old`. It is listed if it has an origin, and removed if it is empty.
-pub(super) fn store(
-    editor: &mut Editor<'_>,
-    space: &mut Space<'_>,
-    (name, old): (&[u8], &Cell),
-    new: Stored<Cell>,
-    origin: Option<Writer>,
-) {
-    let entries = [old, &new.state].map(|cell| entry(name, cell));
-    if entries[0] != entries[1] && space.index(&editor.key).is_some() && visible(space, &editor.key).is_some() {
+/// Updates the index for a cell that is about to change from one state to another.
+pub(super) fn reindex(editor: &Editor<'_>, space: &mut Space<'_>, name: &[u8], states: [&Cell; 2]) {
+    let [old, new] = states.map(|cell| entry(name, cell));
+    if old != new && space.index(&editor.key).is_some() && visible(space, &editor.key).is_some() {
         space.edit_index(&editor.key, |index| {
-            entries[0].iter().for_each(|old| _ = index.remove(old));
-            entries[1].iter().for_each(|new| _ = index.insert(new, 0.0, editor.limits));
+            old.iter().for_each(|old| _ = index.remove(old));
+            new.iter().for_each(|new| _ = index.insert(new, 0.0, editor.limits));
         });
     }
-    match origin {
-        Some(origin) => editor.change_cell(space, name, new, origin),
-        None => editor.store_cell(space, name, &new),
-    }
+}
+
+/// Stores and lists an edit that was `old`.
+pub(super) fn change(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], old: &Cell, new: Stored<Cell>) {
+    reindex(editor, space, name, [old, &new.state]);
+    editor.change_cell(space, name, new, Writer::NONE);
 }
 
 /// Copies the document into its base before the first edit, which would otherwise change what the base holds.

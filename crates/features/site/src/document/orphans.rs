@@ -7,22 +7,46 @@ use keyspace::Space;
 
 use super::cells::{self, ensure_index, index, names_below, visible};
 use crate::crdt::json::{BASE, Edit, Step, is_edit, steps};
-use crate::crdt::{Cell, Dot, Stored, Writer};
+use crate::crdt::{Cell, Dot, Stored};
 use crate::editor::Editor;
 use crate::shadow;
 
-/// Whether a write to a cell is cancelled for good. It may also have only expired, or not have arrived.
-fn is_gone(editor: &Editor<'_>, cell: &Cell, dot: Dot) -> bool {
+/// What has become of the write that an edit is bound to.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Binding {
+    /// It is live, has only expired, or has not arrived.
+    Intact,
+    /// Only the version vector remembers it. A site that sends the edit may never learn that, and needs a tombstone.
+    Collected,
+    Cancelled,
+}
+
+fn binding_to(editor: &Editor<'_>, cell: &Cell, dot: Dot) -> Binding {
     match cell.writes.knows(dot) {
-        true => !cell.writes.all().iter().any(|write| write.dot == dot && !write.is_final),
-        false => editor.site.ledger.lock().vector.covers(editor.key.bytes, dot),
+        true if cell.writes.all().iter().any(|write| write.dot == dot && !write.is_final) => Binding::Intact,
+        true => Binding::Cancelled,
+        false if editor.root().state.cleared.covers(dot) => Binding::Cancelled,
+        false if editor.site.ledger.lock().vector.covers(editor.key.bytes, dot) => Binding::Collected,
+        false => Binding::Intact,
     }
 }
 
-pub(super) fn is_orphan(editor: &Editor<'_>, space: &Space<'_>, name: &[u8]) -> bool {
-    steps(name).any(|(parent, step)| {
-        matches!(step, Step::Write(dot) if is_gone(editor, &shadow::preview(space, &editor.key, parent), dot))
-    })
+/// The worst state of the writes that enclose an edit.
+pub(super) fn binding(editor: &Editor<'_>, space: &Space<'_>, name: &[u8]) -> Binding {
+    let of_step = |(parent, step)| match step {
+        Step::Write(dot) => binding_to(editor, &shadow::preview(space, &editor.key, parent), dot),
+        _ => Binding::Intact,
+    };
+    steps(name).map(of_step).max().unwrap_or(Binding::Intact)
+}
+
+/// Removes an orphan, if it is stored.
+pub(super) fn drop_cell(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8]) {
+    let (old, new) = (shadow::preview(space, &editor.key, name), Stored::<Cell>::default());
+    if old.is_cancellable() {
+        cells::reindex(editor, space, name, [&old, &new.state]);
+        editor.store_cell(space, name, &new);
+    }
 }
 
 /// Drops the orphans of the writes to a cell. The key holds a document, unless the cell is its base.
@@ -31,10 +55,11 @@ pub(super) fn drop_below(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &
         Some(Step::Write(dot)) => Some(dot),
         _ => None,
     };
+    let is_gone = |dot| binding_to(editor, cell, dot) != Binding::Intact;
     let mut orphans = Vec::new();
     if name == BASE {
         orphans = names_below(editor, space, name);
-        orphans.retain(|below| write_of(below).is_some_and(|dot| is_gone(editor, cell, dot)));
+        orphans.retain(|below| write_of(below).is_some_and(is_gone));
     } else {
         ensure_index(editor, space);
         let index = index(space, &editor.key);
@@ -42,15 +67,12 @@ pub(super) fn drop_below(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &
         while let Some(dot) = (!ranks.is_empty()).then(|| write_of(&index.name(ranks.start))).flatten() {
             let bound = index.within(&Step::Write(dot).after(name));
             ranks.start = bound.end;
-            if is_gone(editor, cell, dot) {
+            if is_gone(dot) {
                 orphans.extend(index.names(bound));
             }
         }
     }
-    for orphan in orphans {
-        let old = shadow::preview(space, &editor.key, &orphan);
-        cells::store(editor, space, (&orphan, &old), Stored::default(), None);
-    }
+    orphans.iter().for_each(|orphan| drop_cell(editor, space, orphan));
 }
 
 /// A cell is about to be collected, which makes the expiry of its writes final.
@@ -74,7 +96,7 @@ pub(super) fn cancel_added_below(editor: &mut Editor<'_>, space: &mut Space<'_>,
             let mut new = old.clone();
             new.state.cancel();
             drop_below(editor, space, &below, &new.state);
-            cells::store(editor, space, (&below, &old.state), new, Some(Writer::NONE));
+            cells::change(editor, space, &below, &old.state, new);
         }
     }
 }

@@ -9,7 +9,7 @@ use super::cells::{self, index, parent_name};
 use super::index::Class;
 use super::orphans;
 use crate::crdt::json::{self as crdt, BASE, Edit, Form, Step, split};
-use crate::crdt::{Cell, Writer, position};
+use crate::crdt::{Cell, position};
 use crate::editor::Editor;
 use crate::shadow;
 
@@ -89,7 +89,7 @@ impl Recorder<'_, '_, '_> {
             orphans::drop_below(self.editor, self.space, name, &new.state);
         }
         let is_first = Edit::of(&old.state).is_none() && Edit::of(&new.state).is_some_and(|it| it.form.hides_content());
-        cells::store(self.editor, self.space, (name, &old.state), new, Some(Writer::NONE));
+        cells::change(self.editor, self.space, name, &old.state, new);
         if is_first {
             orphans::cancel_added_below(self.editor, self.space, name);
         }

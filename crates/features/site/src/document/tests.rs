@@ -19,7 +19,7 @@ use resp::value::{Decoder, Value};
 use smallvec::smallvec;
 use value::Limits;
 
-use super::{apply, cells};
+use super::{apply, cells, orphans};
 use crate::crdt::json::{BASE, is_edit, render_base};
 use crate::crdt::{Cell, Delta, DeltaWriter, Dot, Stamp};
 use crate::editor::{Editor, Notes};
@@ -181,7 +181,7 @@ impl Sites {
         let key = space.key(KEY);
         let Some(all) = site.export(&mut space, &key, &Limits::default()) else { return Vec::new() };
         drop(space);
-        let Delta { header, root, elements } = Delta::parse(&all).unwrap();
+        let Delta { header, mut root, elements } = Delta::parse(&all).unwrap();
         let (count, mut messages) = (1 + self.below(4), Vec::new());
         let parts: Vec<_> = elements.iter().map(|_| self.below(count)).collect();
         for part in 0..count {
@@ -191,6 +191,7 @@ impl Sites {
                 writer.add(name, cell);
             }
             messages.push(message);
+            root.cleared = Default::default();
         }
         messages
     }
@@ -227,13 +228,17 @@ impl Sites {
             }
             let (mut space, mut notes) = (data.space(now), Notes::new());
             let key = space.key(KEY);
-            for name in shadow::names(&space, &key).into_iter().chain([Box::default(), Box::default()]) {
+            for name in shadow::names(&space, &key).into_iter().chain([Box::default()]) {
                 let mut editor = Editor::open(site, &space, key, &limits);
                 upkeep::collect(&mut editor, &mut space, &name, Stamp::END);
                 editor.finish(&mut space, &mut notes);
             }
-            let is_empty = space.stored(&key).is_none();
-            assert!(shadow::cells(&space, &key).all(|(_, cell)| cell.state.is_live() && !is_empty));
+            let (editor, is_document) =
+                (Editor::open(site, &space, key, &limits), cells::visible(&space, &key).is_some());
+            for (name, cell) in shadow::cells(&space, &key).filter(|(name, _)| name.starts_with(BASE)) {
+                let is_bound = orphans::binding(&editor, &space, name) == orphans::Binding::Intact;
+                assert!(is_document && cell.state.is_live() && is_bound, "{name:?} is left: {cell:?}");
+            }
             for (_, note) in notes {
                 site.apply_note(&mut replica.space(now), &Note::parse(&note).unwrap(), &limits);
             }

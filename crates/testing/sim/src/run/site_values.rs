@@ -2,27 +2,37 @@
 
 use std::collections::BTreeSet;
 
-use keyspace::shadow::Shadow;
+use keyspace::shadow::{ROOT, Shadow, shadows_of};
 use keyspace::{DbIndex, Shard};
 use site::crdt::codec::Codec;
 use site::crdt::stream::{Element, Group};
-use site::crdt::{Cell, Stored};
+use site::crdt::{Base, Cell, Kind, Stored};
 use value::{Stream, Value};
 
 /// How many cells a settled collection must have, and a text that is equal at all sites.
 pub(super) fn describe(shard: &Shard, key: &[u8], value: &Value) -> Result<(usize, String), String> {
+    let shadow = shard.db(shadows_of(DbIndex(0))).views().find(|view| view.key() == key);
+    let shadow = Shadow(shadow.ok_or("it has no shadow")?.payload());
+    let base = Base::take(&mut shadow.get(ROOT).ok_or("it has no root")?).map_err(|_| "its base is malformed")?;
+    // With a base, an element needs no cell. But each cell must be that of an element.
+    let cells = |contains: &dyn Fn(&[u8]) -> bool| match base.dot {
+        Some(_) => shadow.elements().filter_map(|(name, _)| Kind::split_name(name)).filter(|it| contains(it.1)).count(),
+        None => value.len(),
+    };
     match value {
         Value::Hash(hash) => {
             let deadlines: BTreeSet<_> = hash.iter().filter_map(|it| Some((it.field.to_vec(), it.expire?))).collect();
-            Ok((hash.len(), format!("{deadlines:?}")))
+            Ok((cells(&|field| hash.contains(field)), format!("{deadlines:?}")))
         }
-        Value::Stream(stream) => describe_stream(stream, shard.shadow(DbIndex(0), key).ok_or("it has no shadow")?),
         Value::Extension(_) => {
-            let cells = shard.shadow(DbIndex(0), key).ok_or("it has no shadow")?.elements();
-            let live = cells.filter(|(_, bytes)| Stored::<Cell>::from_bytes(bytes).is_ok_and(|it| it.state.is_live()));
+            let cells = shadow.elements().filter_map(|(_, bytes)| Stored::<Cell>::from_bytes(bytes).ok());
+            let live = cells.filter(|cell| cell.state.is_live());
             let text = json::read::root(value).map(json::read::compact).unwrap_or_default();
             Ok((live.count(), String::from_utf8_lossy(&text).into_owned()))
         }
+        Value::Set(set) => Ok((cells(&|member| set.contains(member)), String::new())),
+        Value::Zset(zset) => Ok((cells(&|member| zset.score(member).is_some()), String::new())),
+        Value::Stream(stream) => describe_stream(stream, shadow),
         _ => Ok((value.len(), String::new())),
     }
 }

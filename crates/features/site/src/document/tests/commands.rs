@@ -49,6 +49,11 @@ fn paths(path: String, value: Ref<'_>, of_containers: bool, all: &mut Vec<String
 }
 
 fn command(sites: &mut Sites, site: usize, numbers: &[&'static str]) -> String {
+    let space = sites.all[site].data.space(0);
+    if space.stored(&space.key(KEY)).is_some() && super::cells::visible(&space, &space.key(KEY)).is_none() {
+        return "DEL k".into();
+    }
+    drop(space);
     let root = sites.all[site].data.root().filter(|root| (12..600).contains(&root.get().memory()));
     let Some(root) = root else { return format!("JSON.SET k $ {DOCUMENT}") };
     let mut all = vec![pick(sites, PATHS).to_owned()];
@@ -90,8 +95,9 @@ proptest! {
                 2 => sites.run(site, "DEL k"),
                 3 => sites.run(site, "PEXPIRE k 20"),
                 4 => sites.run(site, "PEXPIRE k 900000"),
-                5 => sites.run(site, &format!("JSON.SET k $ {DOCUMENT}")),
-                6..30 if !messages.is_empty() => {
+                5 => drop(sites.call(site, &["JSON.SET", "k", "$", DOCUMENT])),
+                6 => sites.run(site, ["SET k text", "RPUSH k 1", "HSET k f 1"][site]),
+                7..30 if !messages.is_empty() => {
                     let at = messages.len() - 1 - sites.below(messages.len().min(20));
                     sites.deliver(site, &messages[at..=at]);
                 }
@@ -221,7 +227,8 @@ fn protocol_2_gets_a_document_only_without_edits() {
     let mut cells_after = |line: &str| {
         sites.run(0, line);
         let (space, limits, mut message) = (&mut sites.all[0].data.space(0), &Default::default(), Vec::new());
-        let exporter = Exporter { header: Header::default(), protocol: 2, patcher: None, max_bytes: 1000, limits };
+        let (header, acknowledged) = (Header::default(), Default::default());
+        let exporter = Exporter { header, acknowledged, protocol: 2, patcher: None, max_bytes: 1000, limits };
         let key = space.key(KEY);
         let sent = exporter.encode(space, &key, &shadow::names(space, &key), &mut message);
         sent.ok().map(|_| Delta::parse(&message).unwrap().elements.len())
