@@ -32,7 +32,7 @@ pub(super) fn merge(
         elements.sort_by_key(|(name, _)| *name);
         elements.dedup_by_key(|(name, _)| *name);
     }
-    if base.dot.is_some_and(|dot| cleared.covers(dot) || ctx.space.stored(&key).is_none()) {
+    if base.dot.is_some_and(|dot| cleared.covers(dot)) {
         editor.drop_base();
     }
     let may_inherit = editor.base().dot.is_none() && inherit::is_kind(kind) && !editor.site.has_old_peer();
@@ -65,6 +65,9 @@ pub(super) fn merge(
         }
     }
     difference.apply(ctx, &key, kind);
+    if editor.base().dot.is_some() && ctx.space.stored(&key).is_none() {
+        editor.drop_base();
+    }
 }
 
 /// The names of the elements that a key tombstone changes.
