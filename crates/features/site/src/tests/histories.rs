@@ -34,6 +34,12 @@ enum Op {
     },
     /// Merges one of the messages so far, perhaps again.
     Deliver(Index),
+    /// Writes two fields, of which another site receives only the second for now. That site may then delete the key.
+    Overtake {
+        to: usize,
+        field: u8,
+        deletes: bool,
+    },
     /// Sends and delivers all that another site lacks, and perhaps advances its vector.
     Flush {
         to: usize,
@@ -54,6 +60,7 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(to, is_full, is_split)| Op::Send { to, is_full, is_split }),
         5 => any::<Index>().prop_map(Op::Deliver),
         4 => (1..SITES, any::<bool>()).prop_map(|(to, has_cut)| Op::Flush { to, has_cut }),
+        2 => (1..SITES, 0..3u8, any::<bool>()).prop_map(|(to, field, deletes)| Op::Overtake { to, field, deletes }),
         1 => Just(Op::Settle),
     ]
 }
@@ -152,6 +159,17 @@ impl World {
             }
             Op::Deliver(index) => self.deliver(index.index(self.messages.len())),
             Op::Flush { to, has_cut } => _ = self.flush(site, (site + to) % SITES, has_cut),
+            Op::Overtake { to, field, deletes } => {
+                let to = (site + to) % SITES;
+                for field in [field, field + 1] {
+                    self.apply(site, &Op::Write(1 << field));
+                    self.send(site, to, false, false);
+                }
+                self.messages.len().checked_sub(1).into_iter().for_each(|last| self.deliver(last));
+                if deletes {
+                    self.apply(to, &Op::Delete);
+                }
+            }
             Op::Settle => self.settle(),
         }
     }
