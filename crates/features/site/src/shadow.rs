@@ -3,7 +3,7 @@
 //! | Field of a shadow | Holds |
 //! |---|---|
 //! | the root field | a [`Base`], if there is one, and a [`Stored<Root>`] |
-//! | a kind, then a field, member or list position | a [`Stored<Cell>`], unless the element [inherits](crate::inherit) |
+//! | a kind, then a field, member or list position | a [`Stored<Cell>`], unless it [inherits](crate::inherit) |
 //!
 //! A list also has an index: the names of its live cells in order, which turns them into list indexes and back. It is built when
 //! the list is first used on a primary.

@@ -72,6 +72,10 @@ const OTHERS: &[&str] = &[
     "PEXPIRE k 5", "PEXPIRE k 100000000", "PEXPIRE k 0", "HPEXPIRE k 100000000 FIELDS 1 0", "HPEXPIRE k 0 FIELDS 2 0 1",
 ];
 
+fn any_op() -> impl Strategy<Value = Op> {
+    prop_oneof![12 => op(), 6 => prop::sample::select(OTHERS).prop_map(Op::Other), 1 => Just(Op::Wait)]
+}
+
 struct Entry {
     field: u8,
     value: i64,
@@ -261,12 +265,7 @@ proptest! {
     }
 
     #[test]
-    fn sites_converge_with_all_types_and_deadlines(
-        steps in prop::collection::vec(
-            (0..SITES, prop_oneof![12 => op(), 6 => prop::sample::select(OTHERS).prop_map(Op::Other), 1 => Just(Op::Wait)]),
-            1..40,
-        ),
-    ) {
+    fn sites_converge_with_all_types_and_deadlines(steps in prop::collection::vec((0..SITES, any_op()), 1..40)) {
         let mut world = World::after(&steps);
         world.apply(0, &Op::Wait);
         let [a, b, c] = world.nodes.each_mut().map(shown_at);

@@ -44,6 +44,9 @@ impl engine::Clock for Time {
     }
 }
 
+/// A message, after the names that it is about.
+type Named = (Vec<Box<[u8]>>, Vec<u8>);
+
 pub struct Node {
     pub site: Site,
     shard: Shard,
@@ -97,8 +100,8 @@ impl Node {
         Decoder::new(Default::default()).decode(&reply.bytes.copy_from(0)).unwrap().1.unwrap()
     }
 
-    /// The messages for the changes that a peer has not been sent, each with the names that it is about.
-    pub fn changes_for(&mut self, receiver: Writer, max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
+    /// The messages for the changes that a peer has not been sent.
+    pub fn changes_for(&mut self, receiver: Writer, max_bytes: usize) -> Vec<Named> {
         let (list, cursor) = (self.site.lists[0].lock(), self.cursors.entry(receiver).or_default());
         let changes = list.after(*cursor).filter(|it| it.origin != receiver && it.key() == KEY);
         let mut names: Vec<Box<[u8]>> = changes.map(|change| change.name().into()).collect();
@@ -114,14 +117,14 @@ impl Node {
     }
 
     /// Those of a full exchange.
-    pub fn everything(&mut self, max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
+    pub fn everything(&mut self, max_bytes: usize) -> Vec<Named> {
         let space = self.space();
         let names = shadow::names(&space, &space.key(KEY));
         drop(space);
         self.messages(&names, max_bytes)
     }
 
-    fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
+    fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<Named> {
         let (header, limits) = (Header { sender: self.site.writer(), ..Header::default() }, &Limits::default());
         let exporter = Exporter { header, protocol: 3, acknowledged: Stamp::END, patcher: None, max_bytes, limits };
         let (mut space, mut messages) = (self.space(), Vec::new());
