@@ -164,9 +164,6 @@ pub async fn drop_index(caller: Arc<Caller>, deletes_by_default: bool) -> Answer
         _ => return Err(resp::error::common::SYNTAX),
     };
     if deletes && (!is_idempotent(&caller) || caller.installed.catalog.resolve(caller.arg(1)).is_ok()) {
-        if caller.control.config.site.name.is_some() {
-            return Err(resp::error::site::unsupported("ft.dropindex dd"));
-        }
         // Nothing is deleted unless all shards accept writes.
         sync::newest_writable(&caller).await?.catalog.resolve(caller.arg(1)).map_err(|_| error::NOTHING_TO_DROP)?;
         sync::on_index(&caller, 1, |target| parts::collect(caller.clone(), target, Operation::Delete)).await?;

@@ -100,7 +100,11 @@ fn a_site_has_its_own_and_indexes_the_writes_of_others() {
     sites.sync();
     assert_eq!((count(eu, "i", "*"), count(eu, "i", "@n:[102 102]")), (9, 1));
     fails(&mut us.connect(), "FT.INFO i", "no such index");
-    fails(&mut eu.connect(), "FT.DROPINDEX i DD", "active-active");
+    ok(us, CREATE);
+    us.run("SET other v");
+    ok(eu, "FT.DROPINDEX i DD");
+    sites.sync();
+    assert_eq!((us.run("DBSIZE").integer(), count(us, "i", "*")), (1, 0));
 }
 
 #[test]
