@@ -1,5 +1,7 @@
 //! Rolling upgrades from the last release under writes, as in `docs/guide/upgrade.md`. `tools::upgrade` tests the tool's own options.
 
+mod sites;
+
 use std::process::Command;
 
 use e2e::load::{Endpoint, Job, Load, keys};
