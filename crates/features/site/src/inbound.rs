@@ -4,12 +4,14 @@ use crate::crdt::codec::Codec;
 use crate::crdt::{Delta, Header};
 use discovery::Refusal;
 use keyspace::{DbIndex, Space};
+use newtypes::Slot;
 use resp::args::{Args, OwnedArgs};
 use resp::error::site::{MALFORMED, OUT_OF_SEQUENCE, PATCH_MISSED};
 use resp::error::{self, Error};
 use structures::number;
 
 use crate::Site;
+use crate::dictionary::Unpacker;
 use crate::ledger::Ledger;
 use crate::merge::patch;
 use crate::message::{Beat, OLDEST_PROTOCOL, PROTOCOL, Status};
@@ -22,6 +24,8 @@ const MAX_ITEMS: usize = 1 << 20;
 /// The state of a connection on which a peer has said `SITE HELLO`.
 pub struct Inbound {
     peer: String,
+    protocol: u64,
+    unpacker: Unpacker,
     sequence: u64,
     body: Vec<u8>,
     /// A complete round that has had to wait for its keys.
@@ -60,7 +64,13 @@ impl Inbound {
             self.note_progress(site);
             return Ok(None);
         }
+        let body = self.unpacker.unpack(body, MAX_BYTES).map_err(|_| MALFORMED)?;
         Round::parse(&body, site.databases).map(Some).ok_or(MALFORMED)
+    }
+
+    /// The reply to a round that has failed, as the sender understands it.
+    pub fn refusal(&self, error: Error) -> Error {
+        if self.protocol < 3 && error.text().starts_with(PATCH_MISSED.text()) { PATCH_MISSED } else { error }
     }
 
     /// The last part will be received again.
@@ -127,7 +137,7 @@ impl Round {
         let Some(bytes) = command.get(4).filter(has_patch) else { return Ok(()) };
         let (delta, key) = (Delta::parse(bytes).map_err(|_| MALFORMED)?, space.key(command.at(2)));
         let fits = delta.header.patch.is_some_and(|it| patch::fits(space, &key, &delta.root, &it));
-        if fits { Ok(()) } else { Err(PATCH_MISSED) }
+        if fits { Ok(()) } else { Err(crate::error::patch_missed(Slot::of(key.bytes))) }
     }
 }
 
@@ -148,8 +158,8 @@ impl Site {
             return Err(crate::error::TOO_OLD);
         }
         let status = self.status(&ledger, peer, u64::MAX, keys);
-        let inbound =
-            Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None, is_current: false };
+        let (peer, (unpacker, body)) = (peer.to_owned(), Default::default());
+        let inbound = Inbound { peer, protocol, unpacker, sequence: 0, body, postponed: None, is_current: false };
         Ok((status.to_bytes(), inbound))
     }
 
@@ -165,6 +175,7 @@ impl Site {
         drop(ledger);
         self.note_receipts(&beat);
         status.digests = beat.check.and_then(|check| self.digests_for(beat.dot.writer, check));
+        beat.reads.0.into_iter().for_each(|batch| self.reads.receive(batch, self.databases));
         Ok(status.to_bytes())
     }
 

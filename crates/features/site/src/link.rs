@@ -99,6 +99,7 @@ pub struct Links {
     /// Set when the links went to sleep. It is a change that has cleared [`Site::wakes_on_change`] since.
     was_asleep: bool,
     was_refilling: bool,
+    was_missing: bool,
     due_ms: u64,
 }
 
@@ -117,6 +118,7 @@ impl Links {
             next_batch_ms: 0,
             was_asleep: false,
             was_refilling: false,
+            was_missing: false,
             due_ms: 0,
         }
     }
@@ -174,6 +176,8 @@ impl Links {
         }
         if is_tick {
             self.next_tick_ms = now_ms + TICK_MS;
+            let shares_reads = settings.evicts_by_reads && writer != Writer::NONE && !settings.peers.is_empty();
+            site.reads.tick(shares_reads, site.map, turn.keyspace);
             upkeep::measure(site, turn.keyspace);
             upkeep::recheck_unmergeable(site, turn.keyspace);
             let origin = site.ledger.lock().site.clone();
@@ -213,6 +217,11 @@ impl Links {
         }
         let progress = progress.max(send(&mut self.peers, &mut turn));
         publish(&self.peers, &mut turn);
+        // A node that restarts with a part of a refill must know that, so this does not wait for the next tick.
+        let is_missing = site.ledger.lock().refill.is_missing();
+        if !std::mem::replace(&mut self.was_missing, is_missing) && is_missing {
+            self.upkeep.settle(site, turn.keyspace, &settings);
+        }
         self.due_ms = self.due_ms.min(match progress {
             Progress::More => now_ms,
             _ if !self.was_asleep => self.next_batch_ms,

@@ -9,10 +9,11 @@
 //! Protocol 2 (releases 0.4.0 and 0.5.0) lacks expiry marks, and gets expired entries as cancelled ones. Protocol 1
 //! (release 0.3.0) names no protocol in `SITE HELLO`, and is refused.
 
-use crate::crdt::codec::Codec;
+use crate::crdt::codec::{Codec, Tail};
 use crate::crdt::{Dot, Malformed, Stamp, Writer, codec};
 
 use crate::check::Digests;
+use crate::reads::Batch;
 use crate::vector::VersionVector;
 use crate::{Address, BySlot};
 
@@ -157,6 +158,8 @@ pub(crate) struct Beat {
     pub receipts: Vec<Dot>,
     /// The stamp of a `SITE CHECK`, and that from which on a change may be in flight.
     pub check: Option<(Stamp, Stamp)>,
+    /// Keys that the sender's clients have read. Protocol 2 lacks them.
+    pub reads: Tail<Batch>,
 }
 
-codec!(Beat { dot, receiver, basis, claims, is_settling, unix_ms, vector, generation, receipts, check });
+codec!(Beat { dot, receiver, basis, claims, is_settling, unix_ms, vector, generation, receipts, check, reads });

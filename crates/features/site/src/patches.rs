@@ -6,8 +6,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use crate::crdt::patch::{MAX_PADDING, Patch};
-use crate::crdt::{Dot, Stamp, Writer};
+use crate::crdt::{Cancelled, Cell, Dot, Stamp, Writer};
 use keyspace::{Key, Space};
+use newtypes::Slot;
+use structures::hyperloglog;
 
 use crate::Site;
 
@@ -17,6 +19,15 @@ pub(crate) const LONG: usize = 512;
 /// The changed ranges that a node remembers, and the least for one shard.
 const RANGES: usize = 1 << 16;
 const RANGES_PER_SHARD: usize = 1 << 12;
+
+/// For how long the strings of a slot are sent whole after a patch has missed its value.
+const MISSED_MS: u64 = 5_000;
+
+/// After so many refusals, a round is repeated without any patch.
+const MAX_REFUSALS: u32 = 3;
+
+/// For how long after another site's write a HyperLogLog counts as written by several sites.
+const SHARED_MS: i64 = 10_000;
 
 /// A part of a write that has changed a string in place.
 struct Step {
@@ -67,22 +78,84 @@ impl Site {
     }
 }
 
+/// The patches that one receiver has refused.
+#[derive(Default)]
+pub(crate) struct Misses {
+    /// Until when strings are sent whole, by slot. `None` stands for all, because protocol 2 does not name the slot.
+    until_ms: BTreeMap<Option<u16>, u64>,
+    /// The rounds that were refused since the last one was accepted.
+    refusals: u32,
+}
+
+impl Misses {
+    pub fn note_refused(&mut self, slot: Option<u16>, now_ms: u64) {
+        self.until_ms.retain(|_, until_ms| now_ms < *until_ms);
+        self.until_ms.insert(slot, now_ms + MISSED_MS);
+        self.refusals += 1;
+    }
+
+    pub fn note_accepted(&mut self) {
+        self.refusals = 0;
+    }
+
+    fn allow(&self, key: &[u8], now_ms: u64) -> bool {
+        let is_off = |slot| self.until_ms.get(&slot).is_some_and(|until_ms| now_ms < *until_ms);
+        self.refusals < MAX_REFUSALS && !is_off(None) && !is_off(Some(Slot::of(key).number()))
+    }
+}
+
+pub(crate) fn is_hyperloglog(space: &Space<'_>, key: &Key<'_>) -> bool {
+    space.stored(key).and_then(|view| view.string().ok()).is_some_and(|it| it.with_bytes(hyperloglog::is_one))
+}
+
+/// The stamps before which a receiver has been sent the writes of this node, and probably has those of others.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Delivered {
+    own: Stamp,
+    others: Stamp,
+}
+
+impl Delivered {
+    pub fn before(stamp: Stamp) -> Self {
+        Delivered { own: stamp, others: stamp }
+    }
+
+    /// The change lists were read to their ends. Without a cut, a write with an earlier stamp may be in progress.
+    pub fn advance(&mut self, stamp: Stamp, is_cut: bool) {
+        *self = Delivered { own: if is_cut { stamp } else { self.own }, others: stamp };
+    }
+}
+
 /// Makes the patches for one receiver. A wrong guess about what it has costs a round trip, and nothing else.
+#[derive(Clone, Copy)]
 pub(crate) struct Patcher<'p> {
     pub site: &'p Site,
     pub receiver: Writer,
-    /// The writes before this have been sent.
-    pub sent: Stamp,
+    pub misses: &'p Misses,
+    pub now_ms: u64,
+    /// Whether the connection has a [dictionary](crate::dictionary).
+    pub has_dictionary: bool,
+    pub sent: Delivered,
 }
 
 impl Patcher<'_> {
     fn has(&self, dot: Dot) -> bool {
-        dot.born < self.sent || dot.writer == self.receiver
+        let sent = if dot.writer == self.site.writer() { self.sent.own } else { self.sent.others };
+        dot.born < sent || dot.writer == self.receiver
     }
 
-    /// The patch for a plain string that was written by `dot`, if that is worth it.
-    pub fn patch(&self, space: &Space<'_>, key: &Key<'_>, dot: Dot) -> Option<Patch> {
+    /// The patch for a string, if that is worth it.
+    pub fn patch(&self, space: &Space<'_>, key: &Key<'_>, cell: &Cell) -> Option<Patch> {
         let string = space.stored(key)?.string().ok().filter(|string| string.len() >= LONG)?;
+        let dot = cell.plain_dot().filter(|_| self.misses.allow(key.bytes, self.now_ms))?;
+        let is_rival = |it: Cancelled| match it {
+            Cancelled::Write(it) => it.writer != dot.writer && dot.born.millis() < it.born.millis() + SHARED_MS,
+            Cancelled::Increments(_) => false,
+        };
+        // A patch would often miss, and the dictionary saves as much.
+        if self.has_dictionary && cell.cancelled().any(is_rival) && is_hyperloglog(space, key) {
+            return None;
+        }
         let len = string.len();
         if self.has(dot) {
             return Some(Patch { base: dot, len, parts: Vec::new() });
@@ -108,5 +181,24 @@ impl Patcher<'_> {
             len,
             parts: string.with_bytes(parts),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missed_patch_stops_those_of_its_slot_and_a_round_is_not_refused_for_ever() {
+        let allowed = |misses: &Misses, now_ms| [b"a", b"b"].map(|key| misses.allow(key, now_ms));
+        let mut misses = Misses::default();
+        misses.note_refused(Some(Slot::of(b"a").number()), 0);
+        assert_eq!([allowed(&misses, 1), allowed(&misses, MISSED_MS)], [[false, true], [true, true]]);
+        (1..MAX_REFUSALS).for_each(|slot| misses.note_refused(Some(slot as u16), 0));
+        assert_eq!(allowed(&misses, MISSED_MS), [false; 2]);
+        misses.note_accepted();
+        assert_eq!(allowed(&misses, 1), [false, true]);
+        misses.note_refused(None, 0);
+        assert_eq!([allowed(&misses, 1), allowed(&misses, MISSED_MS)], [[false; 2], [true; 2]]);
     }
 }

@@ -34,6 +34,8 @@ pub struct Settings {
     pub backlog_bytes: usize,
     /// Whether `maxmemory` and its policy evict keys.
     pub may_evict: bool,
+    /// Whether the policy is LRU or LFU.
+    pub evicts_by_reads: bool,
     /// `site-serve-stale-data`.
     pub serves_stale_data: bool,
 }

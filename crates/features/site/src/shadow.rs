@@ -129,7 +129,7 @@ impl Exporter<'_> {
         if kind == Kind::List && visible::list(space, key).is_some() {
             ensure_index(space, key, self.limits);
         }
-        let patch = self.patcher.as_ref().and_then(|patcher| patcher.patch(space, key, root.string.plain_dot()?));
+        let patch = self.patcher.as_ref().and_then(|patcher| patcher.patch(space, key, &root.string));
         if patch.is_none() {
             fill(space, key, ROOT, &mut root.string);
         }

@@ -23,6 +23,7 @@ use crate::ledger::{Ledger, Serving};
 use crate::message::PROTOCOL;
 use crate::outbox::Outbox;
 use crate::patches::EditLog;
+use crate::reads::Reads;
 use crate::receipts::Receipts;
 use crate::refusal::refusal;
 use crate::report::LinkState;
@@ -54,6 +55,7 @@ pub struct Site {
     pub(crate) delivered: AtomicU64,
     pub(crate) outbox: Mutex<Outbox>,
     pub(crate) receipts: Mutex<Receipts>,
+    pub(crate) reads: Reads,
     pub(crate) checks: Mutex<Checks>,
     pub(crate) expiry_passes: Mutex<BTreeMap<(ShardId, DbIndex), Pass>>,
     pub(crate) is_memory_short: AtomicBool,
@@ -89,7 +91,10 @@ impl Interceptor for Site {
 
     fn call(&self, handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
         if !ctx.row.has(Flags::WRITE) {
-            return record::read(handler, ctx);
+            return match self.reads.is_open() {
+                true => self.reads.watch(ctx, |ctx| record::read(handler, ctx)),
+                false => record::read(handler, ctx),
+            };
         }
         if self.writer() == Writer::NONE {
             return Err(error::common::READONLY.into());
@@ -128,6 +133,7 @@ impl Site {
             delivered: AtomicU64::new(0),
             outbox: Mutex::default(),
             receipts: Mutex::default(),
+            reads: Reads::default(),
             checks: Mutex::default(),
             expiry_passes: Mutex::default(),
             is_memory_short: AtomicBool::new(false),

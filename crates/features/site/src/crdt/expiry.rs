@@ -173,7 +173,7 @@ impl Cell {
         }
     }
 
-    /// Cancels the expired entries for good. Protocols 1 and 2 cannot carry them.
+    /// Cancels the expired entries for good. Protocol 2 cannot carry them.
     pub fn finalize(&mut self) {
         self.mark = None;
         self.writes.finalize();

@@ -82,7 +82,7 @@ impl Keyspace for Shards<'_> {
     fn read(&mut self, id: ShardId, work: &mut dyn FnMut(&mut Space<'_>)) {
         let (engine, mut shard) = (self.server.engine, self.background.lock(id));
         let mut space = Space::new(engine.map, smallvec![(id, &mut *shard)], DbIndex(0), engine.now());
-        space.on_expired = OnExpired::Obey;
+        (space.on_expired, space.clock) = (OnExpired::Obey, engine.access_clock(space.now));
         work(&mut space);
         if !space.garbage.is_empty() {
             self.server.host.free(std::mem::take(&mut space.garbage));

@@ -41,6 +41,7 @@ fn settings(config: &Config) -> Settings {
         settle_ms: u64::from(site.settle_time) * 1000,
         backlog_bytes: site.backlog_size.min(share).try_into().unwrap_or(usize::MAX),
         may_evict: memory.maxmemory > 0 && memory.maxmemory_policy != MaxmemoryPolicy::Noeviction,
+        evicts_by_reads: memory.maxmemory_policy.is_lru() || memory.maxmemory_policy.is_lfu(),
         serves_stale_data: site.serve_stale_data,
     }
 }

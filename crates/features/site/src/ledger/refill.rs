@@ -145,9 +145,11 @@ impl Ledger {
         let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
         if self.is_asking(now_ms) {
             // A heartbeat is journaled later than the keys before it, so only the peer may remember the first one.
-            let may_have_met = is_new && keys.0 > 0;
+            // If it has keys, those of this node may be the beginning of their first exchange.
+            let may_have_met =
+                |theirs: Standing| is_new && keys.0 > 0 && (theirs.pushed.born != Stamp::NEVER || keys.1 > 0);
             let unheard = both.zip(&self.heard_ms(peer), |(mine, theirs), heard_ms| {
-                let has_met = mine.heard.born != Stamp::NEVER || may_have_met && theirs.pushed.born != Stamp::NEVER;
+                let has_met = mine.heard.born != Stamp::NEVER || may_have_met(theirs);
                 // A slot that is being migrated gets no heartbeat.
                 heard_ms == 0 && has_met && [mine.role, theirs.role] == [Role::Stable; 2]
             });
@@ -256,6 +258,32 @@ mod tests {
             ledger.refill.has_asked = true;
             assert_eq!(ledger.serving(WAIT_MS), serving);
         }
+    }
+
+    #[test]
+    fn a_node_that_was_stopped_in_its_first_exchange_waits_again() {
+        let answer = |ledger: &mut Ledger, keys| {
+            let theirs = Standing { role: Role::Stable, ..Standing::default() };
+            ledger.compare("us", &ledger.standing("us", u64::MAX).map(|mine| (mine, theirs)), keys, 0);
+        };
+        let start = |state: Option<&[u8]>| {
+            let mut ledger = Ledger::default();
+            ledger.configure(vec!["us".into()]);
+            ledger.restore(state);
+            ledger.activate(Writer(1), Layout::standalone());
+            ledger.refill.start(0);
+            ledger
+        };
+        let mut first = start(None);
+        let before_answer = first.save(Stamp(1));
+        answer(&mut first, (0, 1));
+        assert_eq!(start(Some(&first.save(Stamp(2)))).serving(STARTED_MS), Serving::Refilling);
+
+        // It has a part of the peer's only key.
+        let mut second = start(Some(&before_answer));
+        answer(&mut second, (1, 1));
+        second.refill.has_asked = true;
+        assert_eq!(second.serving(WAIT_MS), Serving::Refilling);
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! Encodes cells into the body of a round.
 
-use crate::crdt::{Header, Stamp, Writer};
-use keyspace::{DbIndex, ShardId, Space};
+use crate::crdt::{Header, Writer};
+use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
 use super::flow::{Flow, Phase};
-use crate::patches::Patcher;
+use crate::dictionary::Similar;
+use crate::patches::{LONG, Patcher, is_hyperloglog};
 use crate::round::Item;
 use crate::shadow::{Exporter, NeedsUpgrade};
 use crate::{BySlot, Site};
@@ -28,6 +29,8 @@ pub(super) struct Body {
     pub weight: usize,
     /// It lacks a key that the receiver cannot merge, so it ends the session instead of being sent.
     pub needs_upgrade: bool,
+    /// Its messages about HyperLogLogs.
+    pub similar: Vec<Similar>,
 }
 
 impl Body {
@@ -35,6 +38,13 @@ impl Body {
         let start = self.bytes.len();
         item.encode(&mut self.bytes);
         self.weight += self.bytes.len() - start + MESSAGE_WEIGHT + cells * CELL_WEIGHT;
+    }
+
+    /// The last message begins at `start`, and is about this key.
+    fn note_similar(&mut self, start: usize, space: &Space<'_>, key: &Key<'_>) {
+        if is_hyperloglog(space, key) {
+            self.similar.push((key.hash ^ u64::from(space.db.0), start..self.bytes.len()));
+        }
     }
 
     /// The weight makes the round full, so that its reader passes it to the pipeline at once.
@@ -63,8 +73,8 @@ pub(super) struct Outlet<'o> {
     pub protocol: u8,
     /// Whether the receiver has a use for [`Header::direct`].
     pub marks_direct: bool,
-    /// If patches may be sent: the stamp of the last cut.
-    pub patches_from: Option<Stamp>,
+    /// Set if patches may be sent.
+    pub patcher: Option<Patcher<'o>>,
     pub limits: Limits,
     pub buffer: Vec<u8>,
 }
@@ -81,10 +91,9 @@ impl Outlet<'_> {
     ) -> usize {
         let (site, flow) = (self.site, self.flows.of_key(key));
         let direct = (self.marks_direct && source != Source::Other).then(|| site.clock.latest());
-        let sent = self.patches_from.filter(|_| source == Source::Own && flow.phase == Phase::Current);
         let exporter = Exporter {
             header: Header { sender: self.sender, horizon: flow.horizon, direct, patch: None },
-            patcher: sent.map(|sent| Patcher { site, receiver: self.receiver, sent }),
+            patcher: self.patcher.filter(|_| source == Source::Own && flow.phase == Phase::Current),
             protocol: self.protocol,
             max_bytes: MESSAGE_BYTES,
             limits: &self.limits,
@@ -92,7 +101,11 @@ impl Outlet<'_> {
         space.select(db);
         match exporter.encode(space, &space.key(key), names, &mut self.buffer) {
             Ok(Some(cells)) => {
+                let start = body.bytes.len();
                 body.add(&Item::Merge { db, key, delta: &self.buffer }, cells);
+                if self.buffer.len() >= LONG && flow.phase == Phase::Current {
+                    body.note_similar(start, space, &space.key(key));
+                }
                 return cells;
             }
             Ok(None) => {}

@@ -12,6 +12,7 @@ use structures::number;
 use super::Down;
 use super::exchange::Exchange;
 use super::outlet::Body;
+use crate::dictionary::Packer;
 use crate::message::{Beat, PROTOCOL};
 use crate::outbox::Message;
 use crate::round::{self, Item, PART_BYTES};
@@ -23,6 +24,9 @@ const WINDOW: usize = 8 << 20;
 /// How long a reply may take, and how many bytes of its request add a millisecond to that.
 const TIMEOUT_MS: u64 = 5_000;
 const BYTES_PER_MS: u64 = 100;
+
+/// The timeout doubles up to this whenever a round exceeds it, or a slow receiver would get that round for ever.
+const MAX_TIMEOUT_MS: u64 = 32 * TIMEOUT_MS;
 
 /// Of the time between two turns, no more than this counts against a reply. The rest was ours.
 const MAX_GAP_MS: u64 = 1_000;
@@ -122,6 +126,10 @@ pub(super) struct Pipeline {
     /// For how long the next reply had been awaited at `polled_ms`.
     waited_ms: u64,
     polled_ms: u64,
+    pub timeout_ms: u64,
+    /// The longest wait for a reply since the last heartbeat.
+    longest_ms: u64,
+    packer: Packer,
     /// The latest version that both sides speak.
     pub protocol: u8,
     /// Whether merges may be redirected.
@@ -142,9 +150,34 @@ impl Pipeline {
             sequence: 0,
             waited_ms: 0,
             polled_ms: now_ms,
+            timeout_ms: TIMEOUT_MS,
+            longest_ms: 0,
+            packer: Packer::default(),
             protocol: PROTOCOL,
             keeps_requests: false,
         }
+    }
+
+    pub fn has_dictionary(&self) -> bool {
+        self.protocol >= 3
+    }
+
+    /// A heartbeat was answered, so a timeout that was doubled may be longer than the receiver needs.
+    pub fn shorten_timeout(&mut self) {
+        self.timeout_ms = (2 * std::mem::take(&mut self.longest_ms)).min(self.timeout_ms).max(TIMEOUT_MS);
+    }
+
+    /// Fails if the next reply is overdue. The receiver can hold back the replies to all parts of a round until it has
+    /// applied it.
+    fn check_timeout(&mut self) -> Result<(), Down> {
+        let request = self.pending.iter().find(|(pending, _)| !matches!(pending, Pending::Preamble));
+        if self.waited_ms <= self.timeout_ms + request.map_or(0, |(_, size)| *size as u64) / BYTES_PER_MS {
+            return Ok(());
+        }
+        if self.pending.iter().any(|(pending, _)| matches!(pending, Pending::Round(_))) {
+            self.timeout_ms = MAX_TIMEOUT_MS.min(2 * self.timeout_ms);
+        }
+        Err(Down::Timeout)
     }
 
     pub fn has_room(&self) -> bool {
@@ -196,8 +229,11 @@ impl Pipeline {
             // It fills the window, so no round follows.
             return self.expect(Pending::NeedsUpgrade, WINDOW);
         }
-        let Some(last) = body.bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
-        for (piece, remaining) in body.bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
+        let is_packed = self.has_dictionary() && !body.similar.is_empty();
+        let packed = is_packed.then(|| self.packer.pack(&body.bytes, &body.similar));
+        let bytes = packed.as_ref().unwrap_or(&body.bytes);
+        let Some(last) = bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
+        for (piece, remaining) in bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
             let numbers = [self.sequence, remaining].map(number::unsigned);
             encode::command(
                 &mut self.output,
@@ -213,7 +249,7 @@ impl Pipeline {
     /// A round was refused as a whole, and so will all that are in flight. Drops their markers, and returns their messages.
     pub fn void(&mut self, refused: Sent) -> Vec<Arc<Message>> {
         let mut messages = refused.messages;
-        self.sequence = refused.sequence;
+        (self.sequence, self.packer) = (refused.sequence, Packer::default());
         self.pending.retain_mut(|(pending, _)| {
             if let Pending::Round(sent) = pending {
                 messages.append(&mut sent.messages);
@@ -257,7 +293,7 @@ impl Pipeline {
                 self.used += OK.len();
                 Value::Null
             }
-            Some((_, size)) => {
+            Some(_) => {
                 let (used, reply) = self.decoder.decode(input).map_err(|_| Down::Protocol)?;
                 self.used += used;
                 self.is_within_reply = reply.is_none() && (self.is_within_reply || !input.is_empty());
@@ -265,14 +301,11 @@ impl Pipeline {
                     Some(reply) if reply.is_ok() => Value::Null,
                     Some(reply) if reply.is_null() => return Err(Down::Protocol),
                     Some(reply) => reply,
-                    None if self.waited_ms > TIMEOUT_MS + *size as u64 / BYTES_PER_MS => {
-                        return Err(Down::Timeout);
-                    }
-                    None => return Ok(None),
+                    None => return self.check_timeout().map(|()| None),
                 }
             }
         };
-        self.waited_ms = 0;
+        self.longest_ms = self.longest_ms.max(std::mem::take(&mut self.waited_ms));
         Ok(self.pending.pop_front().map(|(pending, size)| {
             self.in_flight -= size;
             (pending, reply)
@@ -288,6 +321,35 @@ mod tests {
         let mut body = Body::default();
         body.add(&Item::Merge { db: DbIndex(0), key: b"k", delta: b"delta" }, 0);
         body
+    }
+
+    /// After how many seconds without a reply the connection is given up.
+    fn seconds_until_timeout(pipeline: &mut Pipeline) -> u64 {
+        (1..).find(|second| pipeline.next(second * 1000).is_err()).unwrap()
+    }
+
+    #[test]
+    fn all_parts_of_a_round_share_its_time() {
+        let (mut pipeline, mut long) = (Pipeline::new(0), body());
+        long.add(&Item::Merge { db: DbIndex(0), key: b"k", delta: &[0; 200_000] }, 0);
+        pipeline.round(long, Vec::new());
+        assert_eq!(seconds_until_timeout(&mut pipeline), 8);
+    }
+
+    #[test]
+    fn a_round_that_has_timed_out_gets_twice_the_time_until_the_receiver_is_fast_again() {
+        let mut last = Pipeline::new(0);
+        for seconds in [6, 11, 21, 41, 81, 161, 161] {
+            last = Pipeline { timeout_ms: last.timeout_ms, ..Pipeline::new(0) };
+            last.round(body(), Vec::new());
+            assert_eq!(seconds_until_timeout(&mut last), seconds);
+        }
+        last.received(OK);
+        assert!(last.next(161_000).is_ok());
+        for timeout_ms in [MAX_TIMEOUT_MS, TIMEOUT_MS] {
+            last.shorten_timeout();
+            assert_eq!(last.timeout_ms, timeout_ms);
+        }
     }
 
     #[test]

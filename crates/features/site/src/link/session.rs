@@ -30,11 +30,9 @@ use crate::clock::MAX_SKEW_MS;
 use crate::ledger::Ledger;
 use crate::message::{OLDEST_PROTOCOL, PROTOCOL, Standing, Status};
 use crate::outbox::Outbox;
+use crate::patches::{Delivered, Misses};
 use crate::round::{self, Redirected};
 use crate::{Address, BySlot};
-
-/// For how long strings are sent whole after a patch has missed its value.
-const NO_PATCHES_MS: u64 = 5_000;
 
 const CONNECT_TIMEOUT_MS: u64 = 3_000;
 
@@ -62,6 +60,7 @@ pub(super) struct Bookmark {
     basis: (Writer, u64, u64),
     flows: BySlot<Flow>,
     walked: Option<Exchange>,
+    timeout_ms: u64,
 }
 
 pub(super) struct Session {
@@ -91,9 +90,8 @@ pub(super) struct Session {
     pub wants_cut: bool,
     /// The outcome of that, until the round is sent.
     reading: Option<send::Reading>,
-    /// The writes before this have been sent.
-    last_cut: Stamp,
-    no_patches_until_ms: u64,
+    sent: Delivered,
+    misses: Misses,
     /// Since when the open round waits for a long script.
     blocked_since_ms: Option<u64>,
     /// How far a walk has been sent, and acknowledged.
@@ -106,6 +104,8 @@ pub(super) struct Session {
     pub status_ms: Option<u64>,
     /// The last `SITE CHECK` that it has answered.
     pub checked: Stamp,
+    /// The number of the last batch of reads that it was sent.
+    reads_sent: u64,
     /// Nothing had settled on either side, so the next walk counts as a full exchange only if it finds a key.
     is_first_meeting: bool,
     /// The window was full, or a key was locked.
@@ -141,8 +141,8 @@ impl Session {
             outbox: Outbox::default(),
             wants_cut: false,
             reading: None,
-            last_cut: Stamp::NEVER,
-            no_patches_until_ms: 0,
+            sent: Delivered::default(),
+            misses: Misses::default(),
             blocked_since_ms: None,
             exchange: None,
             walked: None,
@@ -150,6 +150,7 @@ impl Session {
             rewinds: 0,
             status_ms: None,
             checked: Stamp::NEVER,
+            reads_sent: 0,
             is_first_meeting: false,
             has_backlog: true,
             wants_beat: true,
@@ -193,7 +194,12 @@ impl Session {
     /// Where the next session with this address can continue.
     pub fn bookmark(&self) -> Option<Bookmark> {
         let basis = (self.receiver, self.my_basis, self.their_basis);
-        let own = || Bookmark { basis, flows: self.flows.clone(), walked: self.walked.clone() };
+        let own = || Bookmark {
+            basis,
+            flows: self.flows.clone(),
+            walked: self.walked.clone(),
+            timeout_ms: self.pipeline.timeout_ms,
+        };
         self.bookmark.clone().or_else(|| (!self.has_redirected).then(own))
     }
 
@@ -227,9 +233,14 @@ impl Session {
                         .zip(&turn.site.ledger.lock().settled(), |flow, settled| flow.advance(stamp, settled));
                 }
                 (Pending::Walked(exchange), _) => self.note_walked(*exchange, turn),
-                (Pending::Preamble | Pending::Round(_), Value::Null) | (Pending::Void, _) => {}
-                (Pending::Round(sent), Value::Bulk(reply)) => self.redirect_items(&sent, &reply, redirections)?,
-                (Pending::Round(sent), Value::Error(text)) if text == error::site::PATCH_MISSED.text() => {
+                (Pending::Preamble, Value::Null) | (Pending::Void, _) => {}
+                (Pending::Round(_), Value::Null) => self.misses.note_accepted(),
+                (Pending::Round(sent), Value::Bulk(reply)) => {
+                    self.misses.note_accepted();
+                    self.redirect_items(&sent, &reply, redirections)?;
+                }
+                (Pending::Round(sent), Value::Error(text)) if text.starts_with(error::site::PATCH_MISSED.text()) => {
+                    self.misses.note_refused(crate::error::slot_of_missed_patch(&text), turn.now_ms);
                     self.repeat(sent, turn)
                 }
                 (Pending::Forwarded(slot), reply) => {
@@ -266,7 +277,7 @@ impl Session {
         (self.exchange, self.walked, self.wants_beat) = (None, None, true);
     }
 
-    /// Sends everything from a refused round on again, without patches.
+    /// Sends everything from a refused round on again.
     fn repeat(&mut self, refused: Sent, turn: &Turn<'_>) {
         let messages = self.pipeline.void(refused).into_iter().chain(self.outbox.take());
         messages.for_each(|message| self.outbox.push(turn.site, message));
@@ -274,7 +285,7 @@ impl Session {
         self.feed.rewind(self.oldest_base());
         self.exchange.clone_from(&self.walked);
         (self.last_beat.1, self.wants_beat, self.has_backlog) = (self.pipeline.has_beat(), true, true);
-        self.no_patches_until_ms = turn.now_ms + NO_PATCHES_MS;
+        self.sent = Delivered::before(self.oldest_base());
     }
 
     fn oldest_base(&self) -> Stamp {
@@ -315,6 +326,7 @@ impl Session {
         let (mut ledger, now) = (turn.site.ledger.lock(), turn.site.clock.tick());
         let both = status.beside(&ledger.standing(peer, u64::MAX));
         self.is_duplicate = reached.contains(&status.writer);
+        self.pipeline.timeout_ms = self.bookmark.as_ref().map_or(self.pipeline.timeout_ms, |it| it.timeout_ms);
         if !self.is_duplicate {
             self.flows = both.map(|(mine, theirs)| Flow::begin(mine, theirs, turn.writer, now));
         }
@@ -326,6 +338,7 @@ impl Session {
             (self.exchange, self.walked) = (earlier.walked.clone(), earlier.walked);
         }
         self.feed.seek(self.oldest_base());
+        self.sent = Delivered::before(self.oldest_base());
         self.pipeline.protocol = status.protocol.clamp(OLDEST_PROTOCOL, PROTOCOL);
         self.note_status(peer, &status, &both, &mut ledger, turn);
         self.is_first_meeting = !both.any(|(mine, theirs)| mine.settled.max(theirs.settled) != Stamp::NEVER);

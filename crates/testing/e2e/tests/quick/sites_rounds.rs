@@ -81,6 +81,61 @@ fn small_changes_of_a_long_string_are_sent_as_patches_and_conflicts_as_values() 
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn concurrent_additions_to_a_hyperloglog_send_their_changes_and_a_missed_patch_spares_other_strings() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    for (key, len) in [("big", 500_000), ("small", 1000)] {
+        eu.connect().call(&[&b"SET"[..], key.as_bytes(), &noise(len)]).unwrap();
+    }
+    let elements = (0..20_000).map(|n| n.to_string()).collect::<Vec<_>>().join(" ");
+    ["hll", "expected"].iter().for_each(|key| drop(eu.run(&format!("PFADD {key} {elements}"))));
+    sites.sync();
+    // The writes of `us` stay there, so they are concurrent with those of `eu`.
+    sites.route(1, |_| true);
+    us.run("APPEND small us");
+    let before = sent_bytes(eu);
+    eu.connect()
+        .pipeline(&["MULTI", "APPEND small eu", "APPEND big x", "EXEC"].map(|it| it.split(' ').collect()))
+        .unwrap();
+    eu.run("SITE WAIT 0");
+    for n in 0..40 {
+        us.run(&format!("PFADD hll us{n}"));
+        eu.run(&format!("PFADD hll eu{n}"));
+        eu.run("APPEND big x");
+        eu.run("SITE WAIT 0");
+    }
+    let sent = sent_bytes(eu) - before;
+    assert!(sent < 150_000, "{sent}");
+    sites.heal();
+    (0..40).for_each(|n| drop(eu.run(&format!("PFADD expected us{n} eu{n}"))));
+    assert_eq!(words(us, "PFCOUNT hll"), words(eu, "PFCOUNT expected"));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn reads_count_for_eviction_at_all_sites() {
+    let Some(sites) = Sites::start(2, &["--maxmemory-policy", "allkeys-lru", "--lfu-decay-time", "0"]) else { return };
+    let [eu, us] = &sites.servers[..] else { unreachable!() };
+    eu.run("MSET hot v cold v");
+    sites.sync();
+    let idle = |key: &str| us.run(&format!("OBJECT IDLETIME {key}")).integer();
+    wait::until("a key that is used", || {
+        ["GET hot", "EXISTS cold"].iter().for_each(|line| drop(eu.run(line)));
+        idle("cold") > idle("hot") + 2
+    });
+    for server in [eu, us] {
+        server.connect().expect("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0", "OK");
+    }
+    eu.run("MSET often v never v");
+    sites.sync();
+    let frequency = |key: &str| us.run(&format!("OBJECT FREQ {key}")).integer();
+    eu.connect().run_all(&["GET often"; 100]).unwrap();
+    wait::until("a raised counter", || !eu.run("GET often").is_error() && frequency("often") > 100);
+    assert!(frequency("never") < 10);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_change_goes_around_a_broken_link() {
     let Some(sites) = Sites::start(3, &[]) else { return };
     sites.route(0, |to| to == 2);

@@ -1,6 +1,6 @@
 //! The heartbeats of a session.
 
-use crate::crdt::codec::Codec;
+use crate::crdt::codec::{Codec, Tail};
 use crate::crdt::{Dot, Stamp};
 
 use super::Session;
@@ -30,6 +30,8 @@ impl Session {
         let (born, moment) = claimed.map_or((stamp, None), |fence| (fence.stamp, fence.moment));
         let claims = self.flows.zip(&mine, |flow, mine| flow.claim(mine).filter(|_| moment.is_some()));
         let is_complete = is_complete && moment.is_some();
+        let takes_reads = self.pipeline.protocol >= 3 && self.is_sending();
+        let reads = turn.site.reads.next_batch(&mut self.reads_sent, &self.owned.map(|it| it && takes_reads));
         let beat = Box::new(Beat {
             dot: Dot { born, writer: turn.writer },
             receiver: self.receiver,
@@ -41,6 +43,7 @@ impl Session {
             generation: ledger.generation,
             receipts: receipts(peer, turn),
             check: turn.site.checks.lock().request(peer).filter(|(id, _)| self.is_sending() && *id != self.checked),
+            reads: Tail(reads),
         });
         let message = beat.to_bytes();
         self.pipeline
@@ -85,6 +88,7 @@ impl Session {
         }
         (self.my_basis, self.their_basis, self.primaries) = (ledger.generation, status.generation, status.primaries);
         (self.last_beat.1, self.has_heartbeat) = (false, true);
+        self.pipeline.shorten_timeout();
         if self.is_exchanging() {
             (self.delivered, self.confirmed) = (Stamp::NEVER, Stamp::NEVER);
         } else if is_complete {

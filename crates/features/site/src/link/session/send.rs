@@ -13,6 +13,7 @@ use crate::link::feed::{Access, Pace, Stop};
 use crate::link::flow::{Flow, Phase};
 use crate::link::outlet::{Body, Outlet};
 use crate::link::pipeline::{Fence, Moment, Pending};
+use crate::patches::Patcher;
 use crate::round::{Cut, Item};
 use crate::upkeep::Progress;
 use crate::{BySlot, Site};
@@ -48,7 +49,7 @@ impl<'r> Reader<'r> {
             receiver,
             protocol,
             marks_direct: false,
-            patches_from: None,
+            patcher: None,
             limits,
             buffer: Vec::new(),
         }
@@ -119,10 +120,17 @@ impl Session {
         });
         let fence = Fence { is_scanned: ledger.is_scanned(), stamp: site.clock.tick(), follows_changes: false, moment };
         drop(ledger);
-        let may_patch = self.feed.pace == Pace::Streaming && reader.now_ms >= self.no_patches_until_ms;
+        let patcher = (self.feed.pace == Pace::Streaming).then_some(Patcher {
+            site,
+            receiver: self.receiver,
+            misses: &self.misses,
+            now_ms: reader.now_ms,
+            has_dictionary: self.pipeline.has_dictionary(),
+            sent: self.sent,
+        });
         let mut outlet = Outlet {
             marks_direct: reader.has_third_site,
-            patches_from: may_patch.then_some(self.last_cut),
+            patcher,
             ..reader.outlet(&self.flows, self.receiver, self.pipeline.protocol)
         };
         let stop = self.feed.read(fence.stamp, &mut outlet, access);
@@ -161,8 +169,8 @@ impl Session {
             body.add(&Item::Cut(Cut { dot, slots, receiver: self.receiver, basis: self.their_basis }), 0);
         }
         self.pipeline.round(body, messages);
-        (self.feed.pace, self.last_cut, self.has_backlog, self.blocked_since_ms) =
-            (Pace::Streaming, fence.stamp, false, None);
+        self.sent.advance(fence.stamp, fence.follows_changes);
+        (self.feed.pace, self.has_backlog, self.blocked_since_ms) = (Pace::Streaming, false, None);
         if let Some(moment) = &mut fence.moment {
             moment.last_skipped = self.feed.relay.last_open();
             (self.last_beat, self.wants_beat, self.feed.relay.is_eager) = ((fence.stamp, true), false, false);
