@@ -1,18 +1,20 @@
 //! The receiving end of a link: the answers to `SITE HELLO` and `SITE BEAT`, and the assembly of rounds.
 
-use crate::crdt::codec::{Codec, Tail};
+use crate::crdt::codec::Codec;
 use crate::crdt::{Delta, Header};
 use discovery::Refusal;
 use keyspace::{DbIndex, Space};
+use newtypes::Slot;
 use resp::args::{Args, OwnedArgs};
 use resp::error::site::{MALFORMED, OUT_OF_SEQUENCE, PATCH_MISSED};
 use resp::error::{self, Error};
 use structures::number;
 
 use crate::Site;
+use crate::dictionary::Unpacker;
 use crate::ledger::Ledger;
 use crate::merge::patch;
-use crate::message::{Beat, PROTOCOL, Status, StatusExtension};
+use crate::message::{Beat, OLDEST_PROTOCOL, PROTOCOL, Status};
 use crate::round::{self, Cut, Item, Redirected};
 
 /// No sender exceeds these. One cell can hold the longest string of several sites.
@@ -22,6 +24,8 @@ const MAX_ITEMS: usize = 1 << 20;
 /// The state of a connection on which a peer has said `SITE HELLO`.
 pub struct Inbound {
     peer: String,
+    protocol: u64,
+    unpacker: Unpacker,
     sequence: u64,
     body: Vec<u8>,
     /// A complete round that has had to wait for its keys.
@@ -60,7 +64,13 @@ impl Inbound {
             self.note_progress(site);
             return Ok(None);
         }
+        let body = self.unpacker.unpack(body, MAX_BYTES).map_err(|_| MALFORMED)?;
         Round::parse(&body, site.databases).map(Some).ok_or(MALFORMED)
+    }
+
+    /// The reply to a round that has failed, as the sender understands it.
+    pub fn refusal(&self, error: Error) -> Error {
+        if self.protocol < 3 && error.text().starts_with(PATCH_MISSED.text()) { PATCH_MISSED } else { error }
     }
 
     /// The last part will be received again.
@@ -127,7 +137,7 @@ impl Round {
         let Some(bytes) = command.get(4).filter(has_patch) else { return Ok(()) };
         let (delta, key) = (Delta::parse(bytes).map_err(|_| MALFORMED)?, space.key(command.at(2)));
         let fits = delta.header.patch.is_some_and(|it| patch::fits(space, &key, &delta.root, &it));
-        if fits { Ok(()) } else { Err(PATCH_MISSED) }
+        if fits { Ok(()) } else { Err(crate::error::patch_missed(Slot::of(key.bytes))) }
     }
 }
 
@@ -138,11 +148,18 @@ impl Site {
         if args.at(3) != self.name.as_bytes() {
             return Err(error::site::wrong_name(&self.name, args.at(3)));
         }
-        let ledger = self.ledger.lock();
+        let mut ledger = self.ledger.lock();
         let peer = self.accept(&ledger, args.at(2))?;
-        let status = self.status(&ledger, peer, u64::MAX, (protocol >= 2).then_some(keys));
-        let inbound =
-            Inbound { peer: peer.to_owned(), sequence: 0, body: Vec::new(), postponed: None, is_current: false };
+        if protocol < PROTOCOL.into() {
+            ledger.set_old(peer, true);
+            self.publish_state(&ledger);
+        }
+        if protocol < OLDEST_PROTOCOL.into() {
+            return Err(crate::error::TOO_OLD);
+        }
+        let status = self.status(&ledger, peer, u64::MAX, keys);
+        let (peer, (unpacker, body)) = (peer.to_owned(), Default::default());
+        let inbound = Inbound { peer, protocol, unpacker, sequence: 0, body, postponed: None, is_current: false };
         Ok((status.to_bytes(), inbound))
     }
 
@@ -154,12 +171,11 @@ impl Site {
         self.clock.observe(beat.dot.born);
         ledger.hear(peer, &beat);
         self.publish_state(&ledger);
-        let mut status = self.status(&ledger, peer, beat.basis, beat.extension.0.as_ref().map(|_| keys));
+        let mut status = self.status(&ledger, peer, beat.basis, keys);
         drop(ledger);
-        if let Some((extension, reply)) = beat.extension.0.as_ref().zip(status.extension.0.as_mut()) {
-            self.note_receipts(beat.dot.writer, extension);
-            reply.digests = extension.check.and_then(|check| self.digests_for(beat.dot.writer, check));
-        }
+        self.note_receipts(&beat);
+        status.digests = beat.check.and_then(|check| self.digests_for(beat.dot.writer, check));
+        beat.reads.0.into_iter().for_each(|batch| self.reads.receive(batch, self.databases));
         Ok(status.to_bytes())
     }
 
@@ -169,9 +185,7 @@ impl Site {
         self.obstacle(ledger).map_or(Ok(peer), Err)
     }
 
-    /// With `keys`, the status has an extension.
-    fn status(&self, ledger: &Ledger, peer: &str, basis: u64, keys: Option<u64>) -> Status {
-        let keys = keys.map(|keys| if ledger.refill.is_missing() { 0 } else { keys });
+    fn status(&self, ledger: &Ledger, peer: &str, basis: u64, keys: u64) -> Status {
         Status {
             name: self.name.clone(),
             unix_ms: self.clock.unix_millis(),
@@ -181,7 +195,9 @@ impl Site {
             slots: ledger.standing(peer, basis),
             primaries: ledger.primaries.clone(),
             terms: ledger.terms.clone(),
-            extension: Tail(keys.map(|keys| StatusExtension { protocol: PROTOCOL, keys, digests: None })),
+            protocol: PROTOCOL,
+            keys: if ledger.refill.is_missing() { 0 } else { keys },
+            digests: None,
         }
     }
 }

@@ -23,7 +23,9 @@ use crate::ledger::{Ledger, Serving};
 use crate::message::PROTOCOL;
 use crate::outbox::Outbox;
 use crate::patches::EditLog;
+use crate::reads::Reads;
 use crate::receipts::Receipts;
+use crate::refusal::refusal;
 use crate::report::LinkState;
 use crate::shadow::{self, Exporter};
 use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, visible};
@@ -53,6 +55,7 @@ pub struct Site {
     pub(crate) delivered: AtomicU64,
     pub(crate) outbox: Mutex<Outbox>,
     pub(crate) receipts: Mutex<Receipts>,
+    pub(crate) reads: Reads,
     pub(crate) checks: Mutex<Checks>,
     pub(crate) expiry_passes: Mutex<BTreeMap<(ShardId, DbIndex), Pass>>,
     pub(crate) is_memory_short: AtomicBool,
@@ -88,7 +91,10 @@ impl Interceptor for Site {
 
     fn call(&self, handler: Handler, ctx: &mut Context<'_, '_>) -> Done {
         if !ctx.row.has(Flags::WRITE) {
-            return record::read(handler, ctx);
+            return match self.reads.is_open() {
+                true => self.reads.watch(ctx, |ctx| record::read(handler, ctx)),
+                false => record::read(handler, ctx),
+            };
         }
         if self.writer() == Writer::NONE {
             return Err(error::common::READONLY.into());
@@ -99,7 +105,7 @@ impl Interceptor for Site {
         if flush::is_flush(ctx.row) {
             return flush::flush(self, ctx);
         }
-        match self.refusal(ctx.row, &ctx.args) {
+        match refusal(ctx.row, &ctx.args) {
             Some(error) => Err(error.into()),
             None => record::write(self, handler, ctx),
         }
@@ -127,6 +133,7 @@ impl Site {
             delivered: AtomicU64::new(0),
             outbox: Mutex::default(),
             receipts: Mutex::default(),
+            reads: Reads::default(),
             checks: Mutex::default(),
             expiry_passes: Mutex::default(),
             is_memory_short: AtomicBool::new(false),
@@ -154,13 +161,15 @@ impl Site {
         all[usize::from(self.serving.load(Ordering::Acquire))]
     }
 
+    /// Whether a node of a peer is known to speak an earlier protocol. Then a write must make only states that
+    /// protocol 2 can carry. A peer in the ledger of an earlier release counts as old until it has answered.
     pub(crate) fn has_old_peer(&self) -> bool {
         self.has_old_peer.load(Ordering::Relaxed)
     }
 
     /// Copies from the ledger what commands read without a lock.
     pub(crate) fn publish_state(&self, ledger: &Ledger) {
-        self.has_old_peer.store(ledger.old_peer().is_some(), Ordering::Relaxed);
+        self.has_old_peer.store(ledger.has_old_peer(), Ordering::Relaxed);
         let is_forced = self.settings.lock().serves_stale_data;
         let serving = if is_forced { Serving::Open } else { ledger.serving(self.clock.monotonic_ms()) };
         if self.serving.swap(serving as u8, Ordering::AcqRel) != serving as u8 {
@@ -293,7 +302,7 @@ impl Site {
             }
             Note::Remove(_) | Note::Update(..) => {}
         }
-        space.apply_note(note, limits);
+        shadow::apply_note(space, note, limits);
     }
 
     /// The keys of these slots were dropped without tombstones.
@@ -319,9 +328,16 @@ impl Site {
         }
         self.ledger.lock().note_left(&BySlot::only(Slot::of(key.bytes)));
         let header = Header { sender: self.writer(), ..Header::default() };
-        let exporter = Exporter { header, protocol: PROTOCOL, patcher: None, max_bytes: usize::MAX, limits };
+        let exporter = Exporter {
+            header,
+            protocol: PROTOCOL,
+            acknowledged: Stamp::NEVER,
+            patcher: None,
+            max_bytes: usize::MAX,
+            limits,
+        };
         let (names, mut message) = (shadow::names(space, key), Vec::new());
-        exporter.encode(space, key, &names, &mut message).map(|_| message)
+        exporter.encode(space, key, &names, &mut message).ok()?.map(|_| message)
     }
 
     /// `SITE RESYNC`.

@@ -140,14 +140,16 @@ impl Refill {
 }
 
 impl Ledger {
-    /// Compares this node with one of a peer, by their standings and their numbers of keys. Protocol 1 reports no number.
-    pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, Option<u64>), now_ms: u64) {
+    /// Compares this node with one of a peer, by their standings and their numbers of keys.
+    pub fn compare(&mut self, peer: &str, both: &BySlot<(Standing, Standing)>, keys: (u64, u64), now_ms: u64) {
         let is_new = !both.any(|(mine, _)| mine.heard.born != Stamp::NEVER);
         if self.is_asking(now_ms) {
             // A heartbeat is journaled later than the keys before it, so only the peer may remember the first one.
-            let may_have_met = is_new && keys.0 > 0;
+            // If it has keys, those of this node may be the beginning of their first exchange.
+            let may_have_met =
+                |theirs: Standing| is_new && keys.0 > 0 && (theirs.pushed.born != Stamp::NEVER || keys.1 > 0);
             let unheard = both.zip(&self.heard_ms(peer), |(mine, theirs), heard_ms| {
-                let has_met = mine.heard.born != Stamp::NEVER || may_have_met && theirs.pushed.born != Stamp::NEVER;
+                let has_met = mine.heard.born != Stamp::NEVER || may_have_met(theirs);
                 // A slot that is being migrated gets no heartbeat.
                 heard_ms == 0 && has_met && [mine.role, theirs.role] == [Role::Stable; 2]
             });
@@ -163,7 +165,7 @@ impl Ledger {
         let has_just_started = !has_heard && refill.started_ms.is_some_and(|since| now_ms < since + STARTED_MS);
         let is_joining = !has_met_any && (has_just_started || refill.is_refused || my_keys == 0);
         // A node that has served on its own for long stops only for a peer that has much more.
-        let has_less = their_keys.map_or(is_joining, |theirs| theirs > if is_joining { my_keys } else { 2 * my_keys });
+        let has_less = their_keys > if is_joining { my_keys } else { 2 * my_keys };
         let lacks = both.zip(&refill.doubtful, |(mine, theirs), is_doubtful| {
             let is_stale = mine.heard.born != Stamp::NEVER && mine.heard.born < theirs.settled;
             let is_behind = is_stale && (has_just_started || mine.heard.born < theirs.pushed.born);
@@ -175,7 +177,7 @@ impl Ledger {
             refill.sources.clear();
         }
         refill.missing = refill.missing.zip(&lacks, |is_missing, lacks| is_missing || lacks);
-        if is_lacking || their_keys != Some(0) || refill.is_missing() && has_heard_all {
+        if is_lacking || their_keys != 0 || refill.is_missing() && has_heard_all {
             refill.sources.insert(peer.to_owned());
         }
     }
@@ -229,7 +231,7 @@ mod tests {
     fn answer(ledger: &mut Ledger, now_ms: u64) {
         let theirs = Standing { role: Role::Stable, ..Standing::default() };
         let both = ledger.standing("us", u64::MAX).map(|mine| (mine, theirs));
-        ledger.compare("us", &both, (1, Some(1)), now_ms);
+        ledger.compare("us", &both, (1, 1), now_ms);
         ledger.refill.has_asked = true;
     }
 
@@ -252,10 +254,36 @@ mod tests {
             ledger.peers.insert("us".into(), BySlot::default());
             let theirs = Standing { role: Role::Stable, pushed, ..Standing::default() };
             let both = ledger.standing("us", u64::MAX).map(|mine| (mine, theirs));
-            ledger.compare("us", &both, (1, Some(0)), 0);
+            ledger.compare("us", &both, (1, 0), 0);
             ledger.refill.has_asked = true;
             assert_eq!(ledger.serving(WAIT_MS), serving);
         }
+    }
+
+    #[test]
+    fn a_node_that_was_stopped_in_its_first_exchange_waits_again() {
+        let answer = |ledger: &mut Ledger, keys| {
+            let theirs = Standing { role: Role::Stable, ..Standing::default() };
+            ledger.compare("us", &ledger.standing("us", u64::MAX).map(|mine| (mine, theirs)), keys, 0);
+        };
+        let start = |state: Option<&[u8]>| {
+            let mut ledger = Ledger::default();
+            ledger.configure(vec!["us".into()]);
+            ledger.restore(state);
+            ledger.activate(Writer(1), Layout::standalone());
+            ledger.refill.start(0);
+            ledger
+        };
+        let mut first = start(None);
+        let before_answer = first.save(Stamp(1));
+        answer(&mut first, (0, 1));
+        assert_eq!(start(Some(&first.save(Stamp(2)))).serving(STARTED_MS), Serving::Refilling);
+
+        // It has a part of the peer's only key.
+        let mut second = start(Some(&before_answer));
+        answer(&mut second, (1, 1));
+        second.refill.has_asked = true;
+        assert_eq!(second.serving(WAIT_MS), Serving::Refilling);
     }
 
     #[test]

@@ -1,14 +1,16 @@
 //! Encodes cells into the body of a round.
 
-use crate::crdt::{Header, Stamp, Writer};
-use keyspace::{DbIndex, ShardId, Space};
+use crate::crdt::{Header, Writer};
+use keyspace::shadow::ROOT;
+use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
 use super::flow::{Flow, Phase};
-use crate::patches::Patcher;
+use crate::dictionary::Similar;
+use crate::patches::{LONG, Patcher, is_hyperloglog};
 use crate::round::Item;
-use crate::shadow::Exporter;
-use crate::{BySlot, Site};
+use crate::shadow::{self, Exporter, NeedsUpgrade};
+use crate::{BySlot, Site, inherit};
 
 /// The size at which the cells of one key are continued in another message.
 const MESSAGE_BYTES: usize = 256 * 1024;
@@ -26,6 +28,10 @@ pub(super) struct Body {
     pub bytes: Vec<u8>,
     /// Its bytes, plus an allowance for each cell.
     pub weight: usize,
+    /// It lacks a key that the receiver cannot merge, so it ends the session instead of being sent.
+    pub needs_upgrade: bool,
+    /// Its messages about HyperLogLogs.
+    pub similar: Vec<Similar>,
 }
 
 impl Body {
@@ -33,6 +39,18 @@ impl Body {
         let start = self.bytes.len();
         item.encode(&mut self.bytes);
         self.weight += self.bytes.len() - start + MESSAGE_WEIGHT + cells * CELL_WEIGHT;
+    }
+
+    /// The last message begins at `start`, and is about this key.
+    fn note_similar(&mut self, start: usize, space: &Space<'_>, key: &Key<'_>) {
+        if is_hyperloglog(space, key) {
+            self.similar.push((key.hash ^ u64::from(space.db.0), start..self.bytes.len()));
+        }
+    }
+
+    /// The weight makes the round full, so that its reader passes it to the pipeline at once.
+    pub fn abort(&mut self) {
+        (self.needs_upgrade, self.weight) = (true, self.weight.max(1 << 30));
     }
 }
 
@@ -56,13 +74,44 @@ pub(super) struct Outlet<'o> {
     pub protocol: u8,
     /// Whether the receiver has a use for [`Header::direct`].
     pub marks_direct: bool,
-    /// If patches may be sent: the stamp of the last cut.
-    pub patches_from: Option<Stamp>,
+    /// Set if patches may be sent.
+    pub patcher: Option<Patcher<'o>>,
     pub limits: Limits,
     pub buffer: Vec<u8>,
 }
 
 impl Outlet<'_> {
+    /// Adds the messages for changes of one key, whose `names` are ascending.
+    pub fn add_changes(
+        &mut self,
+        body: &mut Body,
+        space: &mut Space<'_>,
+        key: (DbIndex, &[u8]),
+        names: &[&[u8]],
+        source: Source,
+    ) {
+        if names.last() != Some(&inherit::ALL) {
+            return self.add_all(body, space, key, names, source);
+        }
+        space.select(key.0);
+        let names = shadow::names_for_base(space, &space.key(key.1), names);
+        self.add_all(body, space, key, &names, source);
+    }
+
+    fn add_all(
+        &mut self,
+        body: &mut Body,
+        space: &mut Space<'_>,
+        key: (DbIndex, &[u8]),
+        names: &[impl AsRef<[u8]>],
+        source: Source,
+    ) {
+        let mut sent = 0;
+        while sent < names.len() {
+            sent += self.add(body, space, key, &names[sent..], source);
+        }
+    }
+
     /// Adds one message with the root of a key and the first of the ascending `names`. Returns how many need not be sent again.
     pub fn add(
         &mut self,
@@ -74,18 +123,29 @@ impl Outlet<'_> {
     ) -> usize {
         let (site, flow) = (self.site, self.flows.of_key(key));
         let direct = (self.marks_direct && source != Source::Other).then(|| site.clock.latest());
-        let sent = self.patches_from.filter(|_| source == Source::Own && flow.phase == Phase::Current);
         let exporter = Exporter {
-            header: Header { sender: self.sender, horizon: flow.horizon, direct, patch: None },
-            patcher: sent.map(|sent| Patcher { site, receiver: self.receiver, sent }),
+            header: Header { sender: self.sender, horizon: flow.horizon, direct, ..Header::default() },
+            patcher: self.patcher.filter(|_| source == Source::Own && flow.phase == Phase::Current),
             protocol: self.protocol,
+            acknowledged: flow.base,
             max_bytes: MESSAGE_BYTES,
             limits: &self.limits,
         };
         space.select(db);
-        let Some(cells) = exporter.encode(space, &space.key(key), names, &mut self.buffer) else { return names.len() };
-        body.add(&Item::Merge { db, key, delta: &self.buffer }, cells);
-        cells
+        match exporter.encode(space, &space.key(key), names, &mut self.buffer) {
+            Ok(Some(cells)) => {
+                let start = body.bytes.len();
+                let has_root = names.first().is_some_and(|name| name.as_ref() == ROOT);
+                body.add(&Item::Merge { db, key, delta: &self.buffer }, cells - usize::from(has_root));
+                if self.buffer.len() >= LONG && flow.phase == Phase::Current {
+                    body.note_similar(start, space, &space.key(key));
+                }
+                return cells;
+            }
+            Ok(None) => {}
+            Err(NeedsUpgrade) => body.abort(),
+        }
+        names.len()
     }
 }
 

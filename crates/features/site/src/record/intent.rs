@@ -16,7 +16,7 @@ use value::{End, LexBound, List, ScoreBound, Stream, Zset};
 use super::edit::{Edit, Names};
 use super::list::ListEdit;
 use crate::stream::record::{StreamEdit, ids};
-use crate::{visible, whole};
+use crate::visible;
 
 /// A command, and one of its keys before it runs.
 pub(super) struct Request<'a, 'v> {
@@ -102,7 +102,7 @@ pub(super) fn of(row: &Row) -> Option<Intent> {
             |_| Edit::Stream(StreamEdit::Local)
         }
 
-        _ if whole::is_command(row) => |_| Edit::Write(Names::from_iter([Cow::Borrowed(whole::ELEMENT)])),
+        command if json::write::logging_handler(command).is_some() => |_| Edit::Document(None),
         _ => return None,
     })
 }
@@ -118,7 +118,7 @@ pub(super) fn writes_if_equal(command: &str) -> bool {
 }
 
 /// Which arguments follow `FIELDS numfields`, if each field takes `width` of them.
-pub(crate) fn split_fields(args: &Args<'_>, width: usize) -> Range<usize> {
+fn split_fields(args: &Args<'_>, width: usize) -> Range<usize> {
     let Some(at) = (2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(b"fields")) else { return 0..0 };
     let count = args.get(at + 1).and_then(number::parse_u64).map_or(0, |count| count.min(args.len() as u64) as usize);
     at + 2..args.len().min(at + 2 + count * width)
