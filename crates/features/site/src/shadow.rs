@@ -118,10 +118,15 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Box<[u8]>> {
 
 /// The sorted names that send changes among which is that of the base.
 pub(crate) fn names_for_base(space: &Space<'_>, key: &Key<'_>, changed: &[&[u8]]) -> Vec<Box<[u8]>> {
-    if inherit::base(space, key).dot.is_some() && cell_count(space, key) <= inherit::MOST {
+    let base = inherit::base(space, key).dot;
+    if base.is_some() && cell_count(space, key) <= inherit::MOST {
         return names(space, key);
     }
-    with_inherited(space, key, changed.iter().copied().filter(|name| ![ROOT, ALL].contains(name)))
+    // The change of a cell may be left to a third site, but a cut says that the base write in it has arrived.
+    let has_base = |cell: &Cell| cell.writes.all().iter().any(|write| Some(write.dot) == base && !write.is_final);
+    let with_base = base.into_iter().flat_map(|_| cells(space, key)).filter(|(_, cell)| has_base(&cell.state));
+    let changed = changed.iter().copied().filter(|name| ![ROOT, ALL].contains(name));
+    with_inherited(space, key, with_base.map(|(name, _)| name).chain(changed))
 }
 
 fn with_inherited<'n>(space: &Space<'_>, key: &Key<'_>, others: impl Iterator<Item = &'n [u8]>) -> Vec<Box<[u8]>> {
