@@ -253,7 +253,9 @@ fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], settled:
         }
     }
     let root = editor.root();
-    if root.listed >= settled || root.state.head.kind().is_none() {
+    // A key tombstone goes only with the change of the root, which may have been spared.
+    let may_be_spared = name != ROOT && !root.state.cleared.is_empty();
+    if root.listed >= settled || root.state.head.kind().is_none() || may_be_spared {
         return;
     }
     let has_elements = space.shadow(&editor.key).is_some_and(|shadow| shadow.element_count() > 0);
