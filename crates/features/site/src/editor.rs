@@ -275,10 +275,11 @@ impl<'e> Editor<'e> {
 
     /// Stores the root, and adds the notes of all changes.
     pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) {
+        if self.base.dot.is_some() && space.stored(&self.key).is_none() {
+            self.drop_base();
+        }
         if let RootState::Changed(origin) = self.root_state {
-            let exists = space.stored(&self.key).is_some();
-            self.base.dot.take_if(|_| !exists);
-            let garbage = garbage_of_root(&self.root.state, exists);
+            let garbage = garbage_of_root(&self.root.state, space.stored(&self.key).is_some());
             self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
         }
         if self.root_state != RootState::Unchanged {

@@ -65,9 +65,6 @@ pub(super) fn merge(
         }
     }
     difference.apply(ctx, &key, kind);
-    if editor.base().dot.is_some() && ctx.space.stored(&key).is_none() {
-        editor.drop_base();
-    }
 }
 
 /// The names of the elements that a key tombstone changes.
