@@ -1,5 +1,6 @@
 //! Tests of whole keys: real commands, shadows, change lists and merges at three nodes, without links or a server.
 
 mod costs;
+mod delivery;
 mod histories;
 mod node;

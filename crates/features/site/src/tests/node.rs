@@ -40,7 +40,7 @@ impl engine::Clock for Time {
     }
 
     fn nanos(&self) -> u64 {
-        0
+        self.0.load(Ordering::Relaxed) as u64 * 1000
     }
 }
 
@@ -148,6 +148,19 @@ impl Node {
         while upkeep.work(&self.site, keyspace) == Progress::More {}
         self.site.clock.advance_to(self.site.lists[0].lock().latest());
         upkeep.settle(&self.site, keyspace, &settings);
+        while upkeep.work(&self.site, keyspace) == Progress::More {}
+    }
+
+    /// A peer is absent and the backlog overflows, so the changes settle without it. One of them can be spared.
+    pub fn overflow(&mut self, time: &Time) {
+        self.site.ledger.lock().configure(vec!["absent".into()]);
+        let mut upkeep = Upkeep::new(self.site.writer());
+        let settings = Settings { backlog_bytes: 1, ..Settings::default() };
+        let keyspace = &mut OneShard(&mut self.shard, self.site.map);
+        for _ in 0..2 {
+            time.pass(10_000);
+            upkeep.settle(&self.site, keyspace, &settings);
+        }
         while upkeep.work(&self.site, keyspace) == Progress::More {}
     }
 

@@ -1,0 +1,66 @@
+//! Bases and key tombstones when a peer is absent or old, or a change is left to a third site.
+
+use std::sync::Arc;
+
+use keyspace::shadow::ROOT;
+use resp::value::Value;
+
+use super::node::{KEY, Node};
+use crate::crdt::Root;
+use crate::shadow;
+
+fn send_all(from: &mut Node, to: &mut Node) {
+    from.everything(usize::MAX).iter().for_each(|(_, message)| to.merge(message));
+}
+
+#[test]
+fn a_cut_does_not_cancel_a_base_write_whose_cell_was_left_to_a_third_site() {
+    let time = Arc::default();
+    let [mut a, mut b, mut c] = [1, 2, 3].map(|seed| Node::new(&time, seed));
+    a.say("HSET k n 10");
+    a.say(&format!("HSET k{}", (0..=crate::inherit::MOST).map(|n| format!(" f{n} v")).collect::<String>()));
+    send_all(&mut a, &mut b);
+    b.say("HINCRBY k n 1");
+    send_all(&mut b, &mut a);
+    // The link to C skips the change that came from B.
+    a.changes_for(b.site.writer(), usize::MAX).iter().for_each(|(_, message)| c.merge(message));
+    c.note_cut(&a);
+    send_all(&mut b, &mut c);
+    assert_eq!(c.say("HINCRBY k n 0"), Value::Integer(11));
+}
+
+#[test]
+fn a_spared_key_tombstone_is_not_collected_with_a_cell() {
+    let time = Arc::default();
+    let [mut a, mut b] = [1, 2].map(|seed| Node::new(&time, seed));
+    b.settle();
+    a.say("SADD k x y");
+    send_all(&mut a, &mut b);
+    for line in ["DEL k", "SADD k p q", "SREM k p", "SET last v"] {
+        b.say(line);
+    }
+    b.overflow(&time);
+    assert_eq!((b.listed(), b.cells()), (1, Some(0)));
+    send_all(&mut a, &mut b);
+    assert_eq!(b.say("SCARD k"), Value::Integer(1));
+}
+
+#[test]
+fn an_emptied_key_has_no_base_to_become_a_tombstone_that_an_old_peer_cannot_merge() {
+    let time = Arc::default();
+    let [mut a, mut b] = [1, 2].map(|seed| Node::new(&time, seed));
+    a.say("SADD k x y");
+    let mut ledger = a.site.ledger.lock();
+    ledger.configure(vec!["b".into()]);
+    ledger.set_old("b", true);
+    a.site.publish_state(&ledger);
+    drop(ledger);
+    // B empties the key when it has only the first member, and so cancels the head.
+    b.merge(&a.everything(0)[0].1);
+    b.say("SREM k x");
+    send_all(&mut b, &mut a);
+    assert_eq!(a.say("SREM k y"), Value::Integer(1));
+    a.say("SET k v");
+    let space = a.space();
+    assert!(shadow::read::<Root>(&space, &space.key(KEY), ROOT).state.cleared.is_empty());
+}
