@@ -70,9 +70,6 @@ pub(super) fn merge(
     }
     difference.apply(ctx, &key, kind);
     document.apply(editor, ctx, must_sweep);
-    if editor.base().dot.is_some() && ctx.space.stored(&key).is_none() {
-        editor.drop_base();
-    }
 }
 
 /// The names of the elements that a key tombstone changes.
