@@ -6,6 +6,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use crate::crdt::codec::Codec;
+use crate::crdt::json::is_edit;
 use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
 use keyspace::shadow::{NoteWriter, ROOT};
 use keyspace::{DbIndex, Key, Space};
@@ -198,7 +199,9 @@ impl<'e> Editor<'e> {
             self.cancel_elements(space);
             return self.cancel_root();
         };
-        for name in live::names(space, &self.key) {
+        // The edits of a document go when the expiry of its base is final. Without them, an extension would bring back
+        // what they have deleted or overwritten.
+        for name in live::names(space, &self.key).into_iter().filter(|name| !is_edit(name)) {
             let mut cell = shadow::read::<Cell>(space, &self.key, &name);
             if cell.state.is_live() {
                 cell.state.expire(mark);

@@ -6,7 +6,8 @@
 //! | only writes that a key tombstone may cover | adds those, and replaces the shadow with one note | one scan |
 //! | others too | adds what it may, and cancels the others in their cells | a note for each cell |
 
-use crate::crdt::{Cell, Cleared, Dot, Stamp, Writer};
+use crate::crdt::json::{BASE, Step, is_edit, steps};
+use crate::crdt::{Cell, Cleared, Dot, Kind, Stamp, Writer};
 use keyspace::Space;
 use keyspace::shadow::{Note, NoteWriter, ROOT};
 
@@ -57,6 +58,7 @@ impl Editor<'_> {
             self.edit_root().cleared.add(base);
         }
         if shadow::cell_count(space, &self.key) > 0 {
+            self.cancel_missing_documents(space);
             match self.extent(space).filter(|it| it.is_cancellable && self.may_clear(it.writes.dots())) {
                 Some(extent) => {
                     self.edit_root().cleared.merge(&extent.writes);
@@ -68,6 +70,25 @@ impl Editor<'_> {
         // The command may write the key again.
         if self.root.state.cleared.covers(self.dot) {
             self.renew_dot();
+        }
+    }
+
+    /// An edit can arrive before its JSON document. Cancelling only the edit would show what it has deleted.
+    fn cancel_missing_documents(&mut self, space: &mut Space<'_>) {
+        if self.root.state.head.kind() != Some(Kind::Whole) {
+            return;
+        }
+        let mut known = shadow::preview(space, &self.key, BASE);
+        for name in live::names(space, &self.key).iter().filter(|name| is_edit(name)) {
+            if let Some((_, Step::Write(dot))) = steps(name).next()
+                && !known.writes.knows(dot)
+            {
+                let mut base = shadow::read::<Cell>(space, &self.key, BASE);
+                base.state.write(dot, Vec::new());
+                base.state.cancel();
+                known = base.state.clone();
+                self.change_cell(space, BASE, base, Writer::NONE);
+            }
         }
     }
 
