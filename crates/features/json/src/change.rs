@@ -10,6 +10,11 @@ use std::ops::Range;
 use crate::store::packed::Shape;
 use crate::store::{Kind, Node, Number, Ref};
 
+/// A site stores a path for each value that changes, so a long name above many values would multiply. A command whose
+/// paths exceed the first size by more than the second in total counts as a write of the whole document.
+const LONG_PATH_BYTES: usize = 1 << 10;
+const MAX_EXCESS_BYTES: usize = 4 << 20;
+
 /// A child of an object or an array.
 #[derive(Clone, Debug)]
 pub enum Child {
@@ -47,6 +52,23 @@ pub struct Changes {
     /// The document that they apply to; `None` if it was created or replaced.
     pub before: Option<Node>,
     pub list: Vec<Change>,
+    excess_bytes: usize,
+}
+
+impl Changes {
+    pub(crate) fn new(before: Option<Node>) -> Self {
+        Changes { before, list: Vec::new(), excess_bytes: 0 }
+    }
+
+    fn push(&mut self, change: Change) {
+        let names = change.path.iter().map(|child| if let Child::Member(name) = child { name.len() } else { 0 });
+        let values = if let Action::Remove(children) = &change.action { children.len() } else { 1 };
+        self.excess_bytes += values * names.sum::<usize>().saturating_sub(LONG_PATH_BYTES);
+        self.list.push(change);
+        if self.excess_bytes > MAX_EXCESS_BYTES {
+            *self = Changes::new(None);
+        }
+    }
 }
 
 /// The changes of one command, by key.
@@ -68,11 +90,11 @@ impl Log {
 pub(crate) struct Place<'p> {
     value: &'p mut Node,
     /// If changes are logged: the path of the value, and the changes so far.
-    trail: Option<(Vec<Child>, &'p mut Vec<Change>)>,
+    trail: Option<(Vec<Child>, &'p mut Changes)>,
 }
 
 impl<'p> Place<'p> {
-    pub fn new(value: &'p mut Node, changes: Option<&'p mut Vec<Change>>) -> Self {
+    pub fn new(value: &'p mut Node, changes: Option<&'p mut Changes>) -> Self {
         Place { value, trail: changes.map(|changes| (Vec::new(), changes)) }
     }
 
@@ -82,7 +104,7 @@ impl<'p> Place<'p> {
 
     /// Edits the value that is reached through these positions.
     pub fn update<R>(&mut self, location: &[usize], edit: impl FnOnce(&mut Place<'_>) -> R) -> R {
-        let trail = self.trail.as_mut().map(|(path, changes)| {
+        let trail = self.trail.as_mut().filter(|(_, changes)| changes.before.is_some()).map(|(path, changes)| {
             let (mut path, mut value) = (path.clone(), self.value.get());
             for at in location {
                 path.extend(children(value, *at..at + 1));
@@ -137,7 +159,7 @@ impl<'p> Place<'p> {
     }
 
     fn log(&mut self, action: impl FnOnce(Ref<'_>) -> Action) {
-        if let Some((path, changes)) = &mut self.trail {
+        if let Some((path, changes)) = self.trail.as_mut().filter(|(_, changes)| changes.before.is_some()) {
             changes.push(Change { path: path.clone(), action: action(self.value.get()) });
         }
     }

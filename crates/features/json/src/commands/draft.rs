@@ -28,7 +28,7 @@ impl<'a, 'l> Draft<'a, 'l> {
         let key = ctx.key(index);
         let document = ctx.space.find_to_write(&key).map(|view| view.collection::<Document>()).transpose()?;
         let root = document.map(|document| document.0.clone());
-        let log = log.map(|log| (log, Changes { before: root.clone(), list: Vec::new() }));
+        let log = log.map(|log| (log, Changes::new(root.clone())));
         Ok(Draft { key, root, is_replaced: false, log })
     }
 
@@ -52,7 +52,7 @@ impl<'a, 'l> Draft<'a, 'l> {
     /// Changes the value at the location of a match.
     pub fn update<R>(&mut self, location: &[usize], change: impl FnOnce(&mut Place<'_>) -> R) -> R {
         let root = self.root.as_mut().expect("a match has a document");
-        Place::new(root, self.log.as_mut().map(|(_, changes)| &mut changes.list)).update(location, change)
+        Place::new(root, self.log.as_mut().map(|(_, changes)| changes)).update(location, change)
     }
 
     /// Runs `edit` on each match of a type, with the number of containers around it. Each edit adds about `growth`

@@ -14,7 +14,7 @@ use crate::editor::Editor;
 use crate::shadow;
 
 /// Records what a command has done to a key that now holds a document.
-pub(crate) fn record(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, Changes { before, list }: Changes) {
+pub(crate) fn record(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, Changes { before, list, .. }: Changes) {
     let replaces_all = |change: &Change| change.path.is_empty() && matches!(change.action, Action::Set(_));
     let base = parent_name(ctx.space, &editor.key, BASE);
     let is_whole = editor.site.has_old_peer() || list.iter().any(replaces_all);
