@@ -261,3 +261,48 @@ fn what_is_added_and_removed_again_leaves_nothing() {
     sites.run(0, whole);
     assert_eq!(stored(sites), (1, false));
 }
+
+#[test]
+fn a_delete_that_has_seen_an_edit_also_deletes_the_document_of_that_edit() {
+    let sites = &mut Sites::new(3, 1);
+    sites.run(0, r#"JSON.SET k $ {"token":1}"#);
+    let document = sites.messages(0);
+    sites.deliver(1, &document);
+    sites.run(1, "JSON.DEL k $.token");
+    for message in sites.messages(1) {
+        let (Delta { header, root, elements }, mut edits) = (Delta::parse(&message).unwrap(), Vec::new());
+        let mut writer = DeltaWriter::new(&mut edits, &header, &root);
+        elements.iter().filter(|(name, _)| *name != BASE).for_each(|(name, cell)| _ = writer.add(name, cell));
+        sites.deliver(2, &[edits]);
+    }
+    sites.run(2, "DEL k");
+    sites.settle();
+    assert_eq!(sites.all[0].data.text(), None);
+}
+
+#[test]
+fn a_long_member_name_is_not_copied_for_each_value_below_it() {
+    let (name, zeros) = ("n".repeat(50_000), vec!["0"; 300]);
+    let append = [&["JSON.ARRAPPEND", "k", "$.*"], &zeros[..]].concat();
+    for words in [&["JSON.CLEAR", "k", "$.*"], &["JSON.SET", "k", "$.*.*", "1"][..], &append] {
+        let sites = &mut Sites::new(1, 1);
+        sites.call(0, &["JSON.SET", "k", "$", &format!(r#"{{"{name}":[{}]}}"#, zeros.join(","))]);
+        let journal = sites.call(0, words).1;
+        assert!(journal.iter().flatten().map(Vec::len).sum::<usize>() < 200_000, "{}", words[0]);
+    }
+}
+
+#[test]
+fn an_extension_does_not_bring_back_what_an_edit_has_deleted_or_overwritten() {
+    let sites = &mut Sites::new(2, 1);
+    sites.run(0, r#"JSON.SET k $ {"token":1,"role":"admin"}"#);
+    sites.run(0, "PEXPIRE k 1000");
+    sites.sync();
+    sites.run(0, r#"JSON.MERGE k $ {"token":null,"role":"guest"}"#);
+    sites.run(1, "PEXPIRE k 900000");
+    sites.time.0.fetch_add(2000, super::Ordering::Relaxed);
+    sites.run(0, "JSON.TOGGLE k $.absent");
+    assert_eq!(sites.all[0].data.text(), None);
+    sites.settle();
+    assert_eq!(sites.all[0].data.text().unwrap(), r#"{"role":"guest"}"#);
+}
