@@ -11,10 +11,6 @@ pub const REFILLING: Error = Error::fixed("LOADING This site is receiving its da
 pub const UNTRACKED: Error =
     Error::fixed("ERR The data were changed by a primary without site-name. Restart the nodes of this site empty");
 
-pub fn old_peer(what: &str, peer: &str) -> Error {
-    formatted(format_args!("{} until site '{peer}' is upgraded", unsupported(what)))
-}
-
 pub fn unsupported(command: &str) -> Error {
     formatted(format_args!("ERR '{command}' is not supported on an active-active site"))
 }

@@ -45,7 +45,7 @@ pub const CHECKS: &[Check] = &[
         name: "site-peer-outdated",
         gravity: Advice,
         title: "A peer runs an earlier release",
-        why: "Features that it cannot replicate are refused at this site.",
+        why: "Until it is upgraded, this site keeps the earlier merge rules and their costs.",
         look: Look::Data(|server| {
             let (peer, _) = server.info.family("site_peer_").find(|(_, link)| link.get("protocol").is_some())?;
             Some(Case::new(shown(peer)).say("Upgrade that site."))
