@@ -17,7 +17,7 @@ pub static TYPE: ValueType = ValueType {
     format: Format::Module { version: 3, oldest: 3, load: loader::<Document> },
     capability: "json",
     redis_since: (8, 0),
-    site: SitePolicy::WholeValue,
+    site: SitePolicy::Json,
     has_terms: false,
     size: None,
     sample: Sample {

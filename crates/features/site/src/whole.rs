@@ -1,4 +1,4 @@
-//! A JSON document as one value (`SitePolicy::WholeValue`): the base that its edits are bound to.
+//! A JSON document as one value (`SitePolicy::Json`): the base that its edits are bound to.
 //!
 //! Of two concurrent writes the later one's value wins, and a write survives a concurrent delete. The cell's value is
 //! the key's `DUMP` payload, which is made only when the cell is sent or merged, or the document is first edited.
@@ -13,7 +13,7 @@ use value::{Limits, Value, ValueType};
 pub(crate) const ELEMENT: &[u8] = b"";
 
 pub(crate) fn is_type(of: &ValueType) -> bool {
-    of.site == SitePolicy::WholeValue
+    of.site == SitePolicy::Json
 }
 
 pub(crate) fn is_value(value: &Value) -> bool {

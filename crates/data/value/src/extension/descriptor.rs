@@ -52,8 +52,8 @@ pub enum Format {
 pub enum SitePolicy {
     /// The commands that write them are refused.
     Refuse,
-    /// Of two concurrent writes, the later one's whole value wins.
-    WholeValue,
+    /// They are JSON documents, which merge by path.
+    Json,
 }
 
 /// A command that returns the size of a value as an integer.
