@@ -16,10 +16,11 @@
 mod note;
 
 use newtypes::Slot;
-use structures::entry::Payload;
+use structures::entry::{Payload, PayloadMut};
 use value::{Hash, Item, Limits, Set, Value, Zset};
 
 pub use self::note::{AUX_FIELD, Fields, Note, NoteWriter};
+use crate::mutation::EMBED_MAX;
 use crate::{DbIndex, Deletion, Expiry, Key, Shard, ShardId, Space, UnixMillis, View};
 
 /// How many databases a server with shadows can have.
@@ -74,6 +75,7 @@ pub struct Shadow<'s>(pub Payload<'s, Value>);
 
 impl<'s> Shadow<'s> {
     /// One field.
+    #[inline]
     pub fn get(self, name: &[u8]) -> Option<&'s [u8]> {
         match self.0 {
             Payload::Value(Value::Hash(hash)) => bytes_of(hash.get(name)?),
@@ -142,46 +144,88 @@ impl Shard {
 
 impl Space<'_> {
     /// The entry of a key, even if it has expired. It leaves no trace.
+    #[inline]
     pub fn stored(&self, key: &Key<'_>) -> Option<View<'_>> {
         self.stored_in(self.db, key)
     }
 
     fn stored_in(&self, db: DbIndex, key: &Key<'_>) -> Option<View<'_>> {
-        self.shard_ref(self.map.of(key.hash))?.db(db).tables.find(key).map(View)
+        let table = self.shard_ref(self.map.of(key.hash))?.db(db).tables.of(key.hash);
+        // Most servers have no index and no live set.
+        if table.is_empty() { None } else { table.find_inline(key.hash, key.bytes).map(View) }
     }
 
     /// The shadow of a key.
+    #[inline]
     pub fn shadow(&self, key: &Key<'_>) -> Option<Shadow<'_>> {
         self.stored_in(shadows_of(self.db), key).map(|view| Shadow(view.payload()))
     }
 
     /// Sets or removes one field of a key's shadow.
     pub fn set_shadow_field(&mut self, key: &Key<'_>, name: &[u8], value: Option<&[u8]>, limits: &Limits) {
-        let shadow = self.shadow(key);
-        let is_hash = matches!(shadow, Some(Shadow(Payload::Value(Value::Hash(_)))));
-        let root = shadow.filter(|_| !is_hash && name != ROOT).and_then(|it| it.get(ROOT)).map(<[u8]>::to_vec);
-        self.in_hidden(shadows_of(self.db), |space| match value {
-            _ if is_hash => space.edit_fields(key, name, value, limits),
-            Some(value) if name == ROOT => space.set_string(key, value, Expiry::None),
-            Some(value) => {
-                let mut hash = Hash::new();
-                if let Some(root) = root {
-                    hash.set(ROOT, &root, limits);
-                }
-                hash.set(name, value, limits);
-                space.insert_value(key, Value::Hash(hash), Expiry::None);
-            }
-            None if name == ROOT => drop(space.remove(key, Deletion::Sync)),
-            None => {}
-        });
+        if value.is_some() {
+            self.update_shadow_field(key, name, limits, |_| value);
+        } else if self.shadow(key).is_some() {
+            self.in_hidden(shadows_of(self.db), |space| space.remove_field(key, name));
+        }
     }
 
-    fn edit_fields(&mut self, key: &Key<'_>, name: &[u8], value: Option<&[u8]>, limits: &Limits) {
-        let Ok(Some(hash)) = self.edit::<Hash>(key) else { return };
-        if let Some(value) = value {
-            hash.set(name, value, limits);
-            return;
+    /// Sets a field to what `update` returns for the present shadow, unless that is `None`. One probe of the table, two
+    /// if the shadow is new or changes its form.
+    #[inline]
+    pub fn update_shadow_field<V: AsRef<[u8]>>(
+        &mut self,
+        key: &Key<'_>,
+        name: &[u8],
+        limits: &Limits,
+        update: impl FnOnce(Option<Shadow<'_>>) -> Option<V>,
+    ) -> Option<V> {
+        self.in_hidden(shadows_of(self.db), |space| {
+            let (table, mut observers) = space.change(key);
+            let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else {
+                return update(None).inspect(|new| space.replace_shadow(key, None, (name, new.as_ref()), limits));
+            };
+            let new = update(Some(Shadow(found.get().payload())))?;
+            let value = new.as_ref();
+            match found.get().payload() {
+                Payload::Value(Value::Hash(_)) => {
+                    if let PayloadMut::Value(Value::Hash(hash)) = found.into_payload_mut() {
+                        hash.set(name, value, limits);
+                    }
+                }
+                Payload::Bytes { .. } if name.is_empty() && value.len() <= EMBED_MAX => {
+                    found.get_mut().set_bytes(value, false);
+                }
+                payload => {
+                    let root = Shadow(payload).get(ROOT).filter(|_| name != ROOT).map(<[u8]>::to_vec);
+                    drop(found);
+                    space.replace_shadow(key, root.as_deref(), (name, value), limits);
+                }
+            }
+            Some(new)
+        })
+    }
+
+    /// Stores a shadow with one field, and with `root` unless the field is the root.
+    fn replace_shadow(&mut self, key: &Key<'_>, root: Option<&[u8]>, (name, value): (&[u8], &[u8]), limits: &Limits) {
+        if name == ROOT {
+            return self.set_string(key, value, Expiry::None);
         }
+        let mut hash = Hash::new();
+        if let Some(root) = root {
+            hash.set(ROOT, root, limits);
+        }
+        hash.set(name, value, limits);
+        self.insert_value(key, Value::Hash(hash), Expiry::None);
+    }
+
+    fn remove_field(&mut self, key: &Key<'_>, name: &[u8]) {
+        let Ok(Some(hash)) = self.edit::<Hash>(key) else {
+            if name == ROOT {
+                self.remove(key, Deletion::Sync);
+            }
+            return;
+        };
         hash.remove(name);
         match (hash.len(), hash.get(ROOT)) {
             (0, _) => drop(self.remove(key, Deletion::Sync)),
@@ -249,6 +293,7 @@ impl Space<'_> {
     }
 
     /// Runs `work` in a hidden database, where it causes no keyspace events.
+    #[inline]
     fn in_hidden<R>(&mut self, db: DbIndex, work: impl FnOnce(&mut Self) -> R) -> R {
         let (selected, wanted) = (self.select(db), std::mem::take(&mut self.wanted));
         let result = work(self);
