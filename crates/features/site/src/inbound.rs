@@ -1,10 +1,13 @@
 //! The receiving end of a link: the answers to `SITE HELLO` and `SITE BEAT`, and the assembly of rounds.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use crate::crdt::codec::{Codec, Tail};
 use crate::crdt::{Delta, Header};
 use discovery::Refusal;
 use keyspace::{DbIndex, Space};
-use resp::args::{Args, OwnedArgs};
+use resp::args::{ArgRange, Args};
 use resp::error::site::{MALFORMED, OUT_OF_SEQUENCE, PATCH_MISSED};
 use resp::error::{self, Error};
 use structures::number;
@@ -19,6 +22,10 @@ use crate::round::{self, Cut, Item, Redirected};
 const MAX_BYTES: usize = u32::MAX as usize - (1 << 20);
 const MAX_ITEMS: usize = 1 << 20;
 
+/// The lists of a round are allocated for items of this size, and for at most so many.
+const TYPICAL_ITEM_BYTES: usize = 48;
+const MAX_RESERVED_ITEMS: usize = 4096;
+
 /// The state of a connection on which a peer has said `SITE HELLO`.
 pub struct Inbound {
     peer: String,
@@ -32,8 +39,11 @@ pub struct Inbound {
 
 /// A complete round.
 pub struct Round {
-    /// `SITE MERGE`, `PUBLISH` and `SPUBLISH`, each with its database.
-    pub commands: Vec<(DbIndex, OwnedArgs)>,
+    /// The body, followed by the words that it lacks to be a list of commands.
+    bytes: Vec<u8>,
+    words: Vec<ArgRange>,
+    /// The database of each command, and its part of `words`.
+    commands: Vec<(DbIndex, Range<usize>)>,
     cut: Option<Cut>,
 }
 
@@ -51,7 +61,7 @@ impl Inbound {
         if postponed.is_some() {
             return Ok(postponed);
         }
-        body.extend(round::decompress(args.at(4)).map_err(|_| MALFORMED)?);
+        round::decompress(args.at(4), &mut body).map_err(|_| MALFORMED)?;
         if body.len() > MAX_BYTES {
             return Err(MALFORMED);
         }
@@ -60,7 +70,7 @@ impl Inbound {
             self.note_progress(site);
             return Ok(None);
         }
-        Round::parse(&body, site.databases).map(Some).ok_or(MALFORMED)
+        Round::parse(body, site.databases).map(Some).ok_or(MALFORMED)
     }
 
     /// The last part will be received again.
@@ -102,23 +112,47 @@ impl Inbound {
 }
 
 impl Round {
-    fn parse(body: &[u8], databases: u16) -> Option<Round> {
-        let mut round = Round { commands: Vec::new(), cut: None };
-        for item in round::items(body) {
-            match item.ok().filter(|_| round.cut.is_none() && round.commands.len() < MAX_ITEMS)? {
+    fn parse(mut body: Vec<u8>, databases: u16) -> Option<Round> {
+        let mut extra = Vec::with_capacity(round::SPARE_BYTES);
+        let mut add = |word: &[u8]| {
+            extra.extend_from_slice(word);
+            ArgRange { start: (body.len() + extra.len() - word.len()) as u32, len: word.len() as u32 }
+        };
+        let within = |word: &[u8]| ArgRange {
+            start: (word.as_ptr().addr() - body.as_ptr().addr()) as u32,
+            len: word.len() as u32,
+        };
+        let [site, merge, publish, spublish] = ["SITE", "MERGE", "PUBLISH", "SPUBLISH"].map(|it| add(it.as_bytes()));
+        let expected = (body.len() / TYPICAL_ITEM_BYTES).min(MAX_RESERVED_ITEMS);
+        let (mut words, mut commands) = (Vec::with_capacity(5 * expected), Vec::with_capacity(expected));
+        let (mut cut, mut numbers) = (None, BTreeMap::new());
+        for item in round::items(&body) {
+            let first = words.len();
+            let db = match item.ok().filter(|_| cut.is_none() && commands.len() < MAX_ITEMS)? {
                 Item::Merge { db, .. } if db.0 >= databases => return None,
                 Item::Merge { db, key, delta } => {
-                    let words = [b"SITE", &b"MERGE"[..], key, &number::int(db.0.into()), delta];
-                    round.commands.push((db, OwnedArgs::from_slices(&words)));
+                    let number = *numbers.entry(db).or_insert_with(|| add(&number::int(db.0.into())));
+                    words.extend_from_slice(&[site, merge, within(key), number, within(delta)]);
+                    db
                 }
                 Item::Message { is_sharded, channel, payload } => {
-                    let verb: &[u8] = if is_sharded { b"SPUBLISH" } else { b"PUBLISH" };
-                    round.commands.push((DbIndex(0), OwnedArgs::from_slices(&[verb, channel, payload])));
+                    words.extend([if is_sharded { spublish } else { publish }, within(channel), within(payload)]);
+                    DbIndex(0)
                 }
-                Item::Cut(cut) => round.cut = Some(cut),
-            }
+                Item::Cut(it) => {
+                    cut = Some(it);
+                    continue;
+                }
+            };
+            commands.push((db, first..words.len()));
         }
-        Some(round)
+        body.extend_from_slice(&extra);
+        Some(Round { bytes: body, words, commands, cut })
+    }
+
+    /// `SITE MERGE`, `PUBLISH` and `SPUBLISH`, each with its database.
+    pub fn commands(&self) -> impl ExactSizeIterator<Item = (DbIndex, Args<'_>)> {
+        self.commands.iter().map(|(db, words)| (*db, Args::new(&self.bytes, &self.words[words.clone()], false)))
     }
 
     /// Fails if one of its commands has a patch for a value that is not here. Then none of them may run.

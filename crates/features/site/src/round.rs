@@ -12,11 +12,21 @@
 use crate::crdt::codec::{self, Codec, require};
 use crate::crdt::{Dot, Malformed, Writer};
 use newtypes::DbIndex;
+use resp::encode;
 use structures::varint;
 
 use crate::BySlot;
 
 pub(crate) const PART_BYTES: usize = 32 << 10;
+
+/// Room for the few words that follow a piece, so that its buffer need not move.
+pub(crate) const SPARE_BYTES: usize = 64;
+
+/// A shorter piece is not compressed, and says nothing about the next ones.
+const MIN_COMPRESSED: usize = 256;
+
+/// The most bytes that are sent between two attempts at compression.
+const MAX_PAUSE_BYTES: usize = 1 << 20;
 
 /// Says that the round ends between two operations of its sender.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,15 +82,100 @@ pub(crate) fn items(mut body: &[u8]) -> impl Iterator<Item = Result<Item<'_>, Ma
     std::iter::from_fn(move || (!body.is_empty()).then(|| Item::decode(&mut body)))
 }
 
-pub(crate) fn compress(piece: &[u8]) -> Vec<u8> {
-    lz4_flex::block::compress_prepend_size(piece)
+/// Appends the parts of one connection. Compression costs more than the rest of sending a write, so it pauses while it
+/// gains little. A part then holds its bytes as one run of literals, which is also an LZ4 block.
+#[derive(Default)]
+pub(crate) struct Compressor {
+    /// Bytes that are sent as they are before the next attempt, and how many that were after the last one.
+    remaining: usize,
+    pause: usize,
 }
 
-pub(crate) fn decompress(part: &[u8]) -> Result<Vec<u8>, Malformed> {
+impl Compressor {
+    /// Appends a piece of a body as an argument of a command.
+    pub fn append(&mut self, piece: &[u8], out: &mut Vec<u8>) {
+        if self.remaining > 0 || piece.len() < MIN_COMPRESSED {
+            self.remaining = self.remaining.saturating_sub(piece.len());
+            let header = literal_header(piece.len());
+            out.reserve(header.len() + piece.len() + SPARE_BYTES);
+            encode::arg_head(out, header.len() + piece.len());
+            return [&header[..], piece, b"\r\n"].iter().for_each(|bytes| out.extend_from_slice(bytes));
+        }
+        let part = lz4_flex::block::compress_prepend_size(piece);
+        let is_worth = part.len() <= piece.len() - piece.len() / 4;
+        self.pause = if is_worth { 0 } else { (4 * self.pause).max(4 * piece.len()).min(MAX_PAUSE_BYTES) };
+        self.remaining = self.pause;
+        encode::arg(out, &part);
+    }
+}
+
+/// What precedes so many bytes that are not compressed.
+fn literal_header(len: usize) -> Vec<u8> {
+    let mut header = Vec::with_capacity(6 + len / 255);
+    header.extend((len as u32).to_le_bytes());
+    header.push((len.min(15) as u8) << 4);
+    if let Some(rest) = len.checked_sub(15) {
+        header.resize(header.len() + rest / 255, 255);
+        header.push((rest % 255) as u8);
+    }
+    header
+}
+
+/// Appends the piece that a part holds.
+pub(crate) fn decompress(part: &[u8], body: &mut Vec<u8>) -> Result<(), Malformed> {
     let (len, block) = lz4_flex::block::uncompressed_size(part).map_err(|_| Malformed)?;
     require(len <= PART_BYTES)?;
-    lz4_flex::block::decompress(block, len).map_err(|_| Malformed)
+    let start = body.len();
+    body.reserve(len + SPARE_BYTES);
+    if let Some(piece) = part.strip_prefix(&literal_header(len)[..]).filter(|piece| piece.len() == len) {
+        body.extend_from_slice(piece);
+        return Ok(());
+    }
+    body.resize(start + len, 0);
+    let len = lz4_flex::block::decompress_into(block, &mut body[start..]).map_err(|_| Malformed)?;
+    body.truncate(start + len);
+    Ok(())
 }
 
 /// The reply that names redirected items by their indexes.
 pub(crate) type Redirected = Vec<(usize, String)>;
+
+#[cfg(test)]
+mod tests {
+    use structures::random::Random;
+
+    use super::*;
+
+    /// The part in which a piece is sent. Any LZ4 decoder can read it.
+    fn send(compressor: &mut Compressor, piece: &[u8]) -> Vec<u8> {
+        let (mut argument, mut body, mut expected) = (Vec::new(), b"before".to_vec(), Vec::new());
+        compressor.append(piece, &mut argument);
+        let part = &argument[argument.iter().position(|byte| *byte == b'\n').unwrap() + 1..argument.len() - 2];
+        encode::arg(&mut expected, part);
+        assert_eq!(argument, expected);
+        assert_eq!(lz4_flex::block::decompress_size_prepended(part).unwrap(), piece);
+        decompress(part, &mut body).unwrap();
+        assert_eq!(body, [b"before", piece].concat());
+        assert!(decompress(&part[..part.len() - 1], &mut Vec::new()).is_err());
+        part.to_vec()
+    }
+
+    #[test]
+    fn bytes_that_are_not_compressed_are_an_lz4_block() {
+        for len in (1..600).chain([PART_BYTES]) {
+            assert!(send(&mut Compressor { remaining: 1, pause: 1 }, &vec![7; len]).len() > len);
+        }
+    }
+
+    #[test]
+    fn compression_pauses_while_it_gains_little_and_then_resumes() {
+        let (mut compressor, mut random) = (Compressor::default(), Random::new(1));
+        let (noise, text) = (Vec::from_iter((0..PART_BYTES).map(|_| random.draw() as u8)), [b'a'; PART_BYTES]);
+        let mut is_compressed = |piece: &[u8]| send(&mut compressor, piece).len() < piece.len();
+        assert!(is_compressed(&text));
+        (0..10).for_each(|_| assert!(!is_compressed(&noise)));
+        let skipped = (0..100).take_while(|_| !is_compressed(&text)).count();
+        assert!((1..=MAX_PAUSE_BYTES / PART_BYTES).contains(&skipped), "{skipped}");
+        assert!(is_compressed(&text));
+    }
+}

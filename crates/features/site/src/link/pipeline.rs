@@ -108,6 +108,7 @@ impl Pending {
 
 pub(super) struct Pipeline {
     output: Vec<u8>,
+    compressor: round::Compressor,
     input: Vec<u8>,
     /// How much of the input is decoded.
     used: usize,
@@ -132,6 +133,7 @@ impl Pipeline {
     pub fn new(now_ms: u64) -> Self {
         Pipeline {
             output: Vec::new(),
+            compressor: round::Compressor::default(),
             input: Vec::new(),
             used: 0,
             decoder: Decoder::new(REPLY_LIMITS),
@@ -208,10 +210,11 @@ impl Pipeline {
         let Some(last) = body.bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
         for (piece, remaining) in body.bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
             let numbers = [self.sequence, remaining].map(number::unsigned);
-            encode::command(
-                &mut self.output,
-                &[&b"SITE"[..], b"ROUND", &numbers[0], &numbers[1], &round::compress(piece)],
-            );
+            encode::begin(&mut self.output, 5);
+            for word in [&b"SITE"[..], b"ROUND", &numbers[0], &numbers[1]] {
+                encode::arg(&mut self.output, word);
+            }
+            self.compressor.append(piece, &mut self.output);
             self.sequence += 1;
         }
         (0..last).for_each(|_| self.expect(Pending::Preamble, 0));

@@ -63,7 +63,7 @@ fn inbound<'c>(call: &'c mut Call<'_, '_>) -> Result<&'c mut Inbound, Error> {
 fn round(call: &mut Call<'_, '_>) -> Done {
     let (site, args, mut reply) = (primary(call)?, call.args, None);
     if let Some(round) = inbound(call)?.receive(site, &args)? {
-        let Some(failures) = call.run_batch(&round.commands, Round::check)? else {
+        let Some(failures) = call.run_batch(round.commands(), Round::check)? else {
             inbound(call)?.postpone(round);
             return Ok(());
         };

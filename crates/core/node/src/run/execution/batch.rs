@@ -24,8 +24,15 @@ use crate::run::{Outcome, Purpose, Ready};
 /// The keys of so many commands are fetched from memory together.
 const FETCHED: usize = 16;
 
-/// A command with its index and its database.
-type Part<'c> = (usize, DbIndex, Ready<'c>);
+/// An admitted command.
+struct Part<'c> {
+    /// Its index in the batch.
+    at: usize,
+    db: DbIndex,
+    ready: Ready<'c>,
+    /// The hashes of its keys.
+    hashes: SmallVec<[u64; 2]>,
+}
 
 /// The commands that have not run or have failed, by their indexes.
 type Failures = Vec<(usize, Error)>;
@@ -33,9 +40,9 @@ type Failures = Vec<(usize, Error)>;
 impl Call<'_, '_> {
     /// Runs data commands and then Pub/Sub messages, unless `check` fails for one of them. With `None` nothing has run:
     /// the handler returns without a reply, and is called again.
-    pub fn run_batch(
+    pub fn run_batch<'c>(
         &mut self,
-        commands: &[(DbIndex, OwnedArgs)],
+        commands: impl ExactSizeIterator<Item = (DbIndex, Args<'c>)>,
         check: impl Fn(&Space<'_>, &Args<'_>) -> Result<(), Error>,
     ) -> Result<Option<Failures>, Error> {
         let (selected, control, mut failures) = (self.client.db, self.executor.control(), Failures::new());
@@ -44,13 +51,15 @@ impl Call<'_, '_> {
             if !self.lock_parts(&parts) {
                 return Ok(None);
             }
-            parts.retain(|part| {
-                self.route_open_slot(&control, part).map_err(|error| failures.push((part.0, error))).is_ok()
-            });
+            if route::has_open_slots(&control) {
+                parts.retain(|part| {
+                    self.route_open_slot(&control, part).map_err(|error| failures.push((part.at, error))).is_ok()
+                });
+            }
             let mut space = self.executor.lease.space(selected);
-            for (_, db, ready) in &parts {
-                space.select(*db);
-                check(&space, &ready.args)?;
+            for part in &parts {
+                space.select(part.db);
+                check(&space, &part.ready.args)?;
             }
             drop(space);
             self.perform_parts(&control, &parts, &mut failures);
@@ -64,27 +73,36 @@ impl Call<'_, '_> {
     fn admit_parts<'c>(
         &mut self,
         control: &Control,
-        commands: &'c [(DbIndex, OwnedArgs)],
+        commands: impl ExactSizeIterator<Item = (DbIndex, Args<'c>)>,
         failures: &mut Failures,
     ) -> Result<Option<Vec<Part<'c>>>, Error> {
         let (server, mut parts) = (self.executor.server, Vec::<Part<'c>>::with_capacity(commands.len()));
         let how = Circumstances { lease_has_expired: server.lease_has_expired(control), ..Circumstances::default() };
         // Otherwise they would be judged like the write that carries them.
         let must_judge = control.cluster.is_some() || !control.users.is_free(self.client.user);
-        for (at, (db, args)) in commands.iter().enumerate() {
-            let args = args.as_args();
-            let last = parts.last().map(|part| part.2).filter(|last| last.args.iter().take(2).eq(args.iter().take(2)));
-            let found = last.map_or_else(|| server.registry.lookup(&args), |last| Lookup::Found(last.id));
-            let Lookup::Found(id) = found else { continue };
-            let ready = self.executor.ready(id, args);
-            self.client.db = *db;
+        for (at, (db, args)) in commands.enumerate() {
+            let is_same = |last: &&Ready<'_>| (0..2).all(|nth| last.args.get(nth) == args.get(nth));
+            let ready = match parts.last().map(|part| &part.ready).filter(is_same) {
+                Some(last) => Ready { args, ..*last },
+                None => match server.registry.lookup(&args) {
+                    Lookup::Found(id) => self.executor.ready(id, args),
+                    _ => continue,
+                },
+            };
+            self.client.db = db;
             let is_judged = must_judge && ready.row.has(Flags::WRITE);
             match if is_judged {
-                judge(server, control, self.client, id, ready.row, args, &how)
+                judge(server, control, self.client, ready.id, ready.row, args, &how)
             } else {
                 Admission::Run
             } {
-                Admission::Run | Admission::ReadCommitted(_) => parts.push((at, *db, ready)),
+                Admission::Run | Admission::ReadCommitted(_) => {
+                    let mut hashes = SmallVec::new();
+                    for key in ready.row.keys_of(&args).as_deref().unwrap_or_default() {
+                        hashes.push(server.engine.map.key(args.at(key.index as usize)).hash);
+                    }
+                    parts.push(Part { at, db, ready, hashes });
+                }
                 Admission::Redirect(error) => failures.push((at, error)),
                 Admission::Refuse(error) => return Err(error),
                 Admission::Deny(denied) => {
@@ -101,7 +119,8 @@ impl Call<'_, '_> {
     }
 
     fn lock_parts(&mut self, parts: &[Part<'_>]) -> bool {
-        let (server, mut databases) = (self.executor.server, Vec::from_iter(parts.iter().map(|part| part.1.0)));
+        let (server, runs) = (self.executor.server, parts.chunk_by(|one, next| one.db == next.db));
+        let mut databases = Vec::from_iter(runs.map(|run| run[0].db.0));
         databases.sort_unstable();
         databases.dedup();
         // The planner learns the databases from these.
@@ -109,18 +128,18 @@ impl Call<'_, '_> {
         let selects = Vec::from_iter(
             databases.iter().map(|db| OwnedArgs::from_slices(&[&b"SELECT"[..], &number::int((*db).into())])),
         );
-        let mut commands: Vec<(&Row, Args<'_>)> = parts.iter().map(|(.., ready)| (ready.row, ready.args)).collect();
-        commands.extend(selects.iter().filter_map(|args| Some((select?, args.as_args()))));
-        let keys = commands
-            .iter()
-            .flat_map(|(row, args)| row.keys_of(args).into_iter().flatten().map(|at| args.at(at.index as usize)));
-        let mut shards = ascending(keys.map(|key| server.engine.map.of_key(key)));
+        let selects = selects.iter().filter_map(|args| Some((select?, args.as_args())));
+        let mut commands = Vec::<(&Row, Args<'_>)>::with_capacity(parts.len() + databases.len());
+        commands.extend(parts.iter().map(|part| (part.ready.row, part.ready.args)));
+        commands.extend(selects);
+        let hashes = parts.iter().flat_map(|part| &part.hashes);
+        let mut shards = ascending(hashes.map(|hash| server.engine.map.of(*hash)));
         let taken = self.executor.take(self.client, &mut shards, &commands);
         self.executor.op.interruption = Outcome::unless_taken(taken, self.client).err();
         self.executor.op.interruption.is_none()
     }
 
-    fn route_open_slot(&mut self, control: &Control, (_, db, ready): &Part<'_>) -> Result<(), Error> {
+    fn route_open_slot(&mut self, control: &Control, Part { db, ready, .. }: &Part<'_>) -> Result<(), Error> {
         let (executor, command) = (&mut *self.executor, [(ready.row, ready.args)]);
         self.client.db = *db;
         route::open_slot(&mut executor.lease, control, self.client, &command, &mut executor.pending.rests_on_nodes)
@@ -132,7 +151,7 @@ impl Call<'_, '_> {
         self.executor.begin(Purpose::Exec);
         let (mark, start) = (self.client.out.mark(), self.client.out.len());
         self.executor.within(control, self.client.db, |operation| {
-            for (nth, &(at, db, Ready { row, args, bound, .. })) in parts.iter().enumerate() {
+            for (nth, &Part { at, db, ready: Ready { row, args, bound, .. }, .. }) in parts.iter().enumerate() {
                 if nth.is_multiple_of(FETCHED) {
                     fetch(&operation.space, &parts[nth..parts.len().min(nth + FETCHED)]);
                 }
@@ -144,7 +163,7 @@ impl Call<'_, '_> {
                 self.client.out.truncate(mark);
             }
         });
-        for (.., ready) in parts.iter().filter(|(.., ready)| matches!(ready.bound, Bound::Control(..))) {
+        for Part { ready, .. } in parts.iter().filter(|part| matches!(part.ready.bound, Bound::Control(..))) {
             self.executor.perform(self.client, control, ready, self.meanwhile);
             self.client.out.truncate(mark);
         }
@@ -156,12 +175,12 @@ impl Call<'_, '_> {
 /// Fetches the keys of commands and their shadows into the cache.
 fn fetch(space: &Space<'_>, parts: &[Part<'_>]) {
     let mut places = SmallVec::<[(&Db, u64); 2 * FETCHED]>::new();
-    for (_, db, Ready { row, args, .. }) in parts {
-        for at in row.keys_of(args).into_iter().flatten() {
-            let hash = space.key(args.at(at.index as usize)).hash;
+    for Part { db, hashes, .. } in parts {
+        for &hash in hashes {
             let Some(shard) = space.shard_ref(space.map().of(hash)) else { continue };
-            places.extend([(shard.db(*db), hash), (shard.db(shadows_of(*db)), hash)]);
+            places.push((shard.db(*db), hash));
+            places.push((shard.db(shadows_of(*db)), hash));
         }
     }
-    keyspace::prefetch(places.into_iter());
+    keyspace::prefetch(places.iter().copied());
 }
