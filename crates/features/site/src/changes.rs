@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::crdt::{Stamp, Writer};
+use keyspace::Space;
 use newtypes::{DbIndex, Slot};
 use structures::packed::size_class;
 
@@ -25,6 +26,9 @@ const BLOCK: usize = 4;
 /// About what a tombstone takes in its shadow, beside its name.
 const TOMBSTONE_BYTES: usize = 64;
 
+/// The longest name that takes no more room than a reference to it.
+const SHORT: usize = 22;
+
 /// What a cell holds that must be collected when it settles.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Garbage {
@@ -32,6 +36,43 @@ pub(crate) enum Garbage {
     /// Cancelled entries beside live ones.
     Entries,
     Tombstone,
+}
+
+impl Garbage {
+    /// The least that a change is listed with. A rollback restores the shadow but not the list, so garbage may come back.
+    pub fn least(space: &Space<'_>) -> Self {
+        if space.undo.is_some() { Garbage::Entries } else { Garbage::None }
+    }
+}
+
+/// The bytes of a key or of a cell's name. Only long ones are allocated, and their clones share that.
+#[derive(Clone, Debug)]
+pub(crate) enum Name {
+    Short(u8, [u8; SHORT]),
+    Long(Arc<[u8]>),
+}
+
+impl Name {
+    pub fn new(bytes: &[u8]) -> Self {
+        let mut short = [0; SHORT];
+        match bytes.len() {
+            0 => {}
+            len @ ..=SHORT => short[..len].copy_from_slice(bytes),
+            _ => return Name::Long(bytes.into()),
+        }
+        Name::Short(bytes.len() as u8, short)
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Name::Short(len, bytes) => &bytes[..usize::from(*len)],
+            Name::Long(bytes) => bytes,
+        }
+    }
+
+    fn allocated(&self) -> usize {
+        if let Name::Long(bytes) = self { size_class(2 * size_of::<usize>() + bytes.len()) } else { 0 }
+    }
 }
 
 /// One changed cell.
@@ -45,43 +86,45 @@ pub(crate) struct Change {
     /// `origin` sends it to the other sites itself. See `link/relay.rs`.
     pub is_direct: bool,
     pub garbage: Garbage,
+    /// Its command has changed another cell of the key before.
+    pub is_continuation: bool,
     is_replaced: bool,
     /// The bytes that it adds to the list's estimate.
     bytes: u32,
-    /// Shared by the changes of one operation.
-    key: Arc<[u8]>,
-    name: Box<[u8]>,
+    key: Name,
+    name: Name,
 }
 
 impl Change {
     /// A change that gets `stamp` or a later one.
-    pub fn new(stamp: Stamp, db: DbIndex, key: Arc<[u8]>, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
+    pub fn new(stamp: Stamp, db: DbIndex, key: Name, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
         Change {
             stamp,
             db,
-            slot: Slot::of(&key),
+            slot: Slot::of(key.bytes()),
             origin,
             is_direct: false,
             garbage,
+            is_continuation: false,
             is_replaced: false,
             bytes: 0,
             key,
-            name: name.into(),
+            name: Name::new(name),
         }
     }
 
     pub fn key(&self) -> &[u8] {
-        &self.key
+        self.key.bytes()
     }
 
     /// Empty for the root.
     pub fn name(&self) -> &[u8] {
-        &self.name
+        self.name.bytes()
     }
 
     /// Whether one command has made both changes to one key.
     pub fn continues(&self, other: &Change) -> bool {
-        Arc::ptr_eq(&self.key, &other.key)
+        self.is_continuation && self.key() == other.key()
     }
 
     /// Its estimated memory, with its tombstone.
@@ -90,8 +133,11 @@ impl Change {
     }
 
     fn tombstone_bytes(&self) -> usize {
-        let name = if self.name.is_empty() { self.key.len() } else { self.name.len() };
-        if self.garbage == Garbage::Tombstone { TOMBSTONE_BYTES + name } else { 0 }
+        match (self.garbage, self.name()) {
+            (Garbage::Tombstone, []) => TOMBSTONE_BYTES + self.key().len(),
+            (Garbage::Tombstone, name) => TOMBSTONE_BYTES + name.len(),
+            _ => 0,
+        }
     }
 }
 
@@ -104,6 +150,8 @@ pub(crate) struct ChangeList {
     removed: usize,
     /// Later changes get greater stamps.
     latest: Stamp,
+    /// The stamp of the last change.
+    newest: Stamp,
     replaced: usize,
     tombstones: usize,
     tombstone_bytes: usize,
@@ -117,11 +165,10 @@ impl ChangeList {
         self.replace(&mut change, previous, delivered);
         self.tombstone_bytes += change.tombstone_bytes();
         self.latest = change.stamp.max(self.latest.next());
-        change.stamp = self.latest;
+        (change.stamp, self.newest) = (self.latest, self.latest);
         self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
         let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
-        let key = if is_shared { 0 } else { size_class(2 * size_of::<usize>() + change.key.len()) };
-        change.bytes = (change.name.len().next_multiple_of(8) + key) as u32;
+        change.bytes = (change.name.allocated() + if is_shared { 0 } else { change.key.allocated() }) as u32;
         self.name_bytes += change.bytes as usize;
         if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
             self.index.push_back(change.stamp);
@@ -131,10 +178,13 @@ impl ChangeList {
     }
 
     fn replace(&mut self, new: &mut Change, previous: Stamp, delivered: Stamp) {
-        let Some(block) = self.index.partition_point(|first| *first <= previous).checked_sub(1) else { return };
+        if self.index.front().is_none_or(|first| previous < *first) {
+            return;
+        }
+        let block = self.index.partition_point(|first| *first <= previous) - 1;
         let mut block = self.changes.range_mut((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK);
         let Some(old) = block.find(|change| change.stamp == previous) else { return };
-        if old.is_replaced || (old.db, &old.key, &old.name) != (new.db, &new.key, &new.name) {
+        if old.is_replaced || (old.db, old.key(), old.name()) != (new.db, new.key(), new.name()) {
             return;
         }
         // A change that this node must deliver is not left to another.
@@ -156,7 +206,22 @@ impl ChangeList {
         self.latest = self.latest.max(stamp);
     }
 
+    /// False if there is no change after this stamp.
+    pub fn has_grown_since(&self, stamp: Stamp) -> bool {
+        self.newest > stamp
+    }
+
+    /// Links ask every list several times for each round, and mostly about one of its ends.
+    #[inline(always)]
     fn start_after(&self, stamp: Stamp) -> usize {
+        match self.index.front() {
+            _ if !self.has_grown_since(stamp) => self.changes.len(),
+            Some(first) if *first <= stamp => self.search(stamp),
+            _ => 0,
+        }
+    }
+
+    fn search(&self, stamp: Stamp) -> usize {
         // Most stamps are near the end, where the changes are still in the cache.
         let mut recent = self.changes.iter().rev().take(BLOCK);
         if let Some(newer) = recent.position(|change| change.stamp <= stamp) {
@@ -248,7 +313,8 @@ mod tests {
 
     #[test]
     fn a_cell_is_listed_once_however_often_it_changes() {
-        let change = |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), key.into(), b"", Writer::NONE, garbage);
+        let change =
+            |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), Name::new(key), b"", Writer::NONE, garbage);
         let mut list = ChangeList::default();
         let mut hot = list.push(change(b"hot", Garbage::Tombstone), Stamp::NEVER, Stamp::NEVER);
         let cold = list.push(change(b"cold", Garbage::Tombstone), hot, Stamp::NEVER);
@@ -264,8 +330,16 @@ mod tests {
 
     #[test]
     fn a_change_is_replaced_wherever_its_block_begins() {
-        let change =
-            |key: usize| Change::new(Stamp(1), DbIndex(0), key.to_be_bytes().into(), b"", Writer::NONE, Garbage::None);
+        let change = |key: usize| {
+            Change::new(
+                Stamp(1),
+                DbIndex(0),
+                Name::new(&key.to_be_bytes().repeat(1 + key % 4)),
+                b"",
+                Writer::NONE,
+                Garbage::None,
+            )
+        };
         for settled in 0..=3 * BLOCK {
             let mut list = ChangeList::default();
             let mut stamps: Vec<_> =

@@ -1,7 +1,6 @@
 //! Changes the shadow of one key. Each change goes to three places: the shadow, the change list, and a note for the journal.
 
 use std::cell::OnceCell;
-use std::sync::Arc;
 
 use crate::crdt::codec::Codec;
 use crate::crdt::{Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
@@ -9,7 +8,7 @@ use keyspace::shadow::{NoteWriter, ROOT};
 use keyspace::{DbIndex, Key, Space};
 use value::Limits;
 
-use crate::changes::{Change, Garbage};
+use crate::changes::{Change, Garbage, Name};
 use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
@@ -30,7 +29,7 @@ pub(crate) struct Editor<'e> {
     pub site: &'e Site,
     pub key: Key<'e>,
     /// Its name, for the change list.
-    listed_key: OnceCell<Arc<[u8]>>,
+    listed_key: OnceCell<Name>,
     pub limits: &'e Limits,
     /// The operation.
     pub dot: Dot,
@@ -102,10 +101,10 @@ impl<'e> Editor<'e> {
     }
 
     fn list(&self, space: &Space<'_>, name: &[u8], previous: Stamp, origin: Writer, garbage: Garbage) -> Stamp {
-        // A rollback restores the shadow but not the list, so the garbage may come back.
-        let garbage = if space.undo.is_some() { garbage.max(Garbage::Entries) } else { garbage };
-        let key = self.listed_key.get_or_init(|| self.key.bytes.into()).clone();
-        let mut change = Change::new(self.dot.born, space.db, key, name, origin, garbage);
+        let is_continuation = self.listed_key.get().is_some();
+        let key = self.listed_key.get_or_init(|| Name::new(self.key.bytes)).clone();
+        let mut change = Change::new(self.dot.born, space.db, key, name, origin, garbage.max(Garbage::least(space)));
+        change.is_continuation = is_continuation;
         change.is_direct = self.is_direct && origin != Writer::NONE;
         self.site.list(space.map().of(self.key.hash), change, previous)
     }

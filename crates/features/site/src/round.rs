@@ -25,8 +25,8 @@ pub(crate) const SPARE_BYTES: usize = 64;
 /// A shorter piece is not compressed, and says nothing about the next ones.
 const MIN_COMPRESSED: usize = 256;
 
-/// The most bytes that are sent between two attempts at compression.
-const MAX_PAUSE_BYTES: usize = 1 << 20;
+/// The longest pause of compression, as a multiple of the piece that it has failed on.
+const MAX_PAUSE: usize = 32;
 
 /// Says that the round ends between two operations of its sender.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -103,7 +103,7 @@ impl Compressor {
         }
         let part = lz4_flex::block::compress_prepend_size(piece);
         let is_worth = part.len() <= piece.len() - piece.len() / 4;
-        self.pause = if is_worth { 0 } else { (4 * self.pause).max(4 * piece.len()).min(MAX_PAUSE_BYTES) };
+        self.pause = if is_worth { 0 } else { (4 * self.pause).clamp(2 * piece.len(), MAX_PAUSE * piece.len()) };
         self.remaining = self.pause;
         encode::arg(out, &part);
     }
@@ -175,7 +175,7 @@ mod tests {
         assert!(is_compressed(&text));
         (0..10).for_each(|_| assert!(!is_compressed(&noise)));
         let skipped = (0..100).take_while(|_| !is_compressed(&text)).count();
-        assert!((1..=MAX_PAUSE_BYTES / PART_BYTES).contains(&skipped), "{skipped}");
+        assert!((1..=MAX_PAUSE).contains(&skipped), "{skipped}");
         assert!(is_compressed(&text));
     }
 }

@@ -7,7 +7,6 @@
 //! | Removes settled changes from the lists, and collects their garbage | after that |
 //! | Computes digests | for `SITE CHECK`, here or at a peer |
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::crdt::{Cell, Root, Stamp, Writer};
@@ -16,7 +15,7 @@ use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
 use crate::backlog::{Backlog, Spared};
-use crate::changes::{Change, Garbage};
+use crate::changes::{Change, Garbage, Name};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
 use crate::{BySlot, Settings, Site, Unmergeable, check, shadow, visible};
@@ -232,9 +231,11 @@ fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
     let mut cells: Vec<_> =
         cells.chain([root]).filter(|(_, listed, garbage)| *listed >= from || *garbage != Garbage::None).collect();
     cells.sort_unstable_by_key(|(_, listed, _)| *listed);
-    let shared = Arc::<[u8]>::from(key.bytes);
-    for (name, listed, garbage) in cells {
-        let change = Change::new(listed.max(site.clock.tick()), space.db, shared.clone(), name, Writer::NONE, garbage);
+    let shared = Name::new(key.bytes);
+    for (at, (name, listed, garbage)) in cells.into_iter().enumerate() {
+        let stamp = listed.max(site.clock.tick());
+        let mut change = Change::new(stamp, space.db, shared.clone(), name, Writer::NONE, garbage);
+        change.is_continuation = at > 0;
         site.list(space.map().of(key.hash), change, Stamp::NEVER);
     }
 }

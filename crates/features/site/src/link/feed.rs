@@ -159,6 +159,9 @@ impl Feed {
         for (at, list) in outlet.site.lists.iter().enumerate() {
             let (mut list, id) = (list.lock(), ShardId(at as u16));
             list.fence(fence);
+            if !list.has_grown_since(self.cursors[at].0) {
+                continue;
+            }
             let mut changes = list.after(self.cursors[at].0);
             let oldest = changes.find(|change| {
                 let is_wanted = self.wants(change, outlet);
@@ -183,8 +186,12 @@ impl Feed {
     /// Returns false if it has met a key of a long script.
     fn read_shard(&mut self, id: ShardId, until: Stamp, outlet: &mut Outlet<'_>, space: &mut Space<'_>) -> bool {
         let list = outlet.site.lists[id.index()].lock();
-        let changes = list.after(self.cursors[id.index()].0).take_while(|change| change.stamp <= until);
-        let changes: Vec<&Change> = changes.take(PER_HOLD).collect();
+        let (mut rest, mut changes) = (list.after(self.cursors[id.index()].0).peekable(), SmallVec::<[_; 8]>::new());
+        while changes.len() < PER_HOLD
+            && let Some(change) = rest.next_if(|change| change.stamp <= until)
+        {
+            changes.push(change);
+        }
         for run in changes.chunk_by(|one, next| (one.db, one.key()) == (next.db, next.key())) {
             let (key, mut source) = ((run[0].db, run[0].key()), None);
             if is_uncommitted(space, id, key.1) {
@@ -195,7 +202,9 @@ impl Feed {
             }
             let mut names = SmallVec::<[&[u8]; 4]>::new();
             for change in run.iter().filter(|change| self.wants(change, outlet)) {
-                names.extend(Some(change.name()).filter(|name| *name != ROOT));
+                if change.name() != ROOT {
+                    names.push(change.name());
+                }
                 source = source.max(Some(source_of(change)));
             }
             if let Some(source) = source {
@@ -209,7 +218,7 @@ impl Feed {
             (self.cursors[id.index()], self.has_moved) = ((run[run.len() - 1].stamp, false), true);
         }
         if let Some(last) = changes.last() {
-            self.cursors[id.index()].1 = list.after(last.stamp).next().is_some_and(|next| next.continues(last));
+            self.cursors[id.index()].1 = rest.peek().is_some_and(|next| next.continues(last));
         }
         true
     }
