@@ -43,6 +43,12 @@ struct Own {
     has_left: bool,
 }
 
+impl Own {
+    fn is_intact(self) -> bool {
+        self.role == Role::Stable && !self.has_left
+    }
+}
+
 /// One peer in one slot. See [`Standing`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Contact {
@@ -89,7 +95,7 @@ pub(crate) struct Ledger {
     /// peer's memory of any other writer, or of a later time, is about other data.
     pub terms: Vec<Dot>,
     pub vector: VersionVector,
-    /// The peers that spoke protocol 1 when they were last reached.
+    /// The peers of which a node may speak an earlier protocol.
     old_peers: BTreeSet<String>,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
@@ -124,8 +130,8 @@ impl Ledger {
         self.configured.iter().any(|peer| peer == name)
     }
 
-    pub fn old_peer(&self) -> Option<&str> {
-        self.configured.iter().find(|name| self.is_old(name)).map(String::as_str)
+    pub fn has_old_peer(&self) -> bool {
+        self.configured.iter().any(|name| self.is_old(name))
     }
 
     pub fn is_old(&self, peer: &str) -> bool {
@@ -195,7 +201,13 @@ impl Ledger {
 
     /// The slots in which it has every entry of its own writer that was not deleted.
     pub fn intact(&self) -> BySlot<bool> {
-        self.own.map(|own| own.role == Role::Stable && !own.has_left)
+        self.own.map(Own::is_intact)
+    }
+
+    /// Whether each entry that a writer has made in a key, up to `dot`, is in its shadow or was deleted. The caller
+    /// holds the key.
+    pub fn has_all_up_to(&self, key: &[u8], dot: Dot) -> bool {
+        dot.writer == self.writer && self.own.of_key(key).is_intact() || self.vector.covers(key, dot)
     }
 
     /// No operation is in progress, and later ones will have later stamps.
@@ -263,20 +275,17 @@ impl Ledger {
         };
         self.must_journal |= beat.is_settling || contacts.zip(&claims, is_news).any(|is_news| is_news);
         let claims = claims.zip(contacts, |claim, it| claim.filter(|_| it.reset_in <= beat.basis));
-        let extension = beat.extension.0.as_ref();
-        let heard_ms = extension.map_or(beat.dot.born.millis(), |it| it.unix_ms);
         *contacts = contacts.zip(&claims, |mut it, claim| {
             let Some(claim) = claim else { return it };
             // We have missed changes, or had them from another primary.
             if it.heard.born < claim.settled || claim.is_fresh && it.heard.writer != beat.dot.writer {
                 it = Contact { missed: claim.settled, ..it }.owing();
             }
-            Contact { heard: beat.dot, heard_ms, reported: claim.met, must_receive: false, ..it }
+            Contact { heard: beat.dot, heard_ms: beat.unix_ms, reported: claim.met, must_receive: false, ..it }
         });
         let accepted = claims.map(|claim| claim.is_some());
-        extension.into_iter().for_each(|it| self.vector.merge(&it.vector, &accepted));
-        self.must_journal |=
-            self.refill.hear(peer, &accepted, extension.is_none_or(|it| it.vector.of(self.writer).is_some()));
+        self.vector.merge(&beat.vector, &accepted);
+        self.must_journal |= self.refill.hear(peer, &accepted, beat.vector.of(self.writer).is_some());
     }
 
     /// A peer has accepted our heartbeat in some slots. They have its `settled` at the start of a full exchange that has just
