@@ -6,6 +6,7 @@ use std::cell::OnceCell;
 
 use crate::crdt::codec::Codec;
 use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
+use command::context::Context;
 use keyspace::shadow::{NoteWriter, ROOT};
 use keyspace::{DbIndex, Key, Space};
 use value::Limits;
@@ -16,6 +17,9 @@ use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
 pub type Notes = Vec<(DbIndex, Vec<u8>)>;
+
+/// Most roots and cells fit in so many bytes.
+const BUFFER_BYTES: usize = 128;
 
 /// What is to happen to the root when the editor finishes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,11 +48,15 @@ pub(crate) struct Editor<'e> {
     base: Base,
     root_state: RootState,
     is_root_listed: bool,
-    note: NoteWriter,
+    /// False if nothing reads the journal, so that notes are not needed.
+    is_logged: bool,
+    is_stored: bool,
+    note: Option<NoteWriter>,
     buffer: Vec<u8>,
 }
 
 impl<'e> Editor<'e> {
+    #[inline]
     pub fn open(site: &'e Site, space: &Space<'_>, key: Key<'e>, limits: &'e Limits) -> Self {
         let (root, base) = shadow::root_and_base(space, &key);
         Editor {
@@ -63,9 +71,19 @@ impl<'e> Editor<'e> {
             base,
             root_state: RootState::Unchanged,
             is_root_listed: false,
-            note: NoteWriter::new(key.bytes),
+            is_logged: true,
+            is_stored: false,
+            note: None,
             buffer: Vec::new(),
         }
+    }
+
+    /// The same within a command.
+    #[inline]
+    pub fn in_command(site: &'e Site, ctx: &Context<'e, '_>, key: Key<'e>) -> Self {
+        let mut editor = Editor::open(site, ctx.space, key, &ctx.env.limits);
+        editor.is_logged = ctx.effects.is_logged();
+        editor
     }
 
     pub fn root(&self) -> &Stored<Root> {
@@ -116,16 +134,24 @@ impl<'e> Editor<'e> {
 
     /// Stores the cell of an element without listing it. An empty one is removed.
     pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
-        self.buffer.clear();
+        self.clear_buffer();
         cell.encode_as(name, &mut self.buffer);
         self.store_buffer(space, name, !cell.state.is_empty());
         live::follow(space, &self.key, name, &cell.state, self.limits);
     }
 
+    fn clear_buffer(&mut self) {
+        self.buffer.clear();
+        self.buffer.reserve(BUFFER_BYTES);
+    }
+
     fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
         let value = exists.then_some(&self.buffer[..]);
         space.set_shadow_field(&self.key, name, value, self.limits);
-        self.note.add(name, value);
+        self.is_stored = true;
+        if self.is_logged {
+            self.note.get_or_insert_with(|| NoteWriter::new(self.key.bytes)).add(name, value);
+        }
     }
 
     fn list(&self, space: &Space<'_>, name: &[u8], previous: Stamp, origin: Writer, garbage: Garbage) -> Stamp {
@@ -272,8 +298,8 @@ impl<'e> Editor<'e> {
         }
     }
 
-    /// Stores the root, and adds the notes of all changes.
-    pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) {
+    /// Stores the root, and adds the notes of all changes. Returns whether there were any.
+    pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) -> bool {
         if let RootState::Changed(origin) = self.root_state {
             let exists = space.stored(&self.key).is_some();
             self.base.dot.take_if(|_| !exists);
@@ -281,12 +307,15 @@ impl<'e> Editor<'e> {
             self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
         }
         if self.root_state != RootState::Unchanged {
-            self.buffer.clear();
+            self.clear_buffer();
             self.base.put(&mut self.buffer);
             self.root.encode(&mut self.buffer);
             self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
         }
-        notes.extend(self.note.finish().map(|note| (space.db, note)));
+        if let Some(note) = self.note {
+            notes.extend(note.finish().map(|note| (space.db, note)));
+        }
+        self.is_stored
     }
 }
 

@@ -45,6 +45,7 @@ mod merge;
 mod message;
 mod outbox;
 mod patches;
+mod plain;
 mod receipts;
 mod record;
 mod refusal;

@@ -23,7 +23,7 @@ use self::elements::Receive;
 use self::origin::origin;
 use crate::editor::{Editor, Notes};
 use crate::inherit::{self, Heirs};
-use crate::{Site, record, shadow, visible, whole};
+use crate::{Site, plain, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
 pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
@@ -45,6 +45,10 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
         5 => Cow::Borrowed(ctx.args.at(4)),
         len => Cow::Owned((4..len).map(|at| ctx.args.at(at)).collect::<Vec<_>>().concat()),
     };
+    if is_selected && run(ctx, |ctx, notes| plain::merge(site, ctx, &bytes, notes)) {
+        ctx.reply.ok();
+        return Ok(());
+    }
     let is_valid = |delta: &Delta<'_>| is_selected && whole::are_valid(delta, &ctx.env.limits);
     let delta = Delta::parse(&bytes).ok().filter(is_valid).ok_or(error::site::MALFORMED)?;
     if delta.header.patch.as_ref().is_some_and(|it| !patch::fits(ctx.space, &ctx.key(2), &delta.root, it)) {
@@ -54,22 +58,28 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>) -> Done {
     // refusing them would cut it off until the time has caught up.
     site.clock.observe(delta.elements.iter().map(|(_, cell)| cell.latest()).fold(delta.root.latest(), Ord::max));
     delta.header.direct.into_iter().for_each(|sent| site.clock.observe(sent));
-    ctx.effects.propagate = Propagate::Rewritten;
-    // An expired key is merged like any other: the message may extend its deadline.
-    let policy = std::mem::replace(&mut ctx.space.on_expired, OnExpired::Obey);
-    let mut editor = Editor::open(site, ctx.space, ctx.key(2), &ctx.env.limits);
-    // Receipts say nothing about a message that was delayed on an earlier connection.
-    let is_late = |born| site.ledger.lock().vector.covers(ctx.args.at(2), Dot { born, writer: delta.header.sender });
-    editor.is_direct = delta.header.direct.is_some_and(|sent| sent < editor.dot.born && !is_late(sent));
-    editor.adopt(ctx.space);
-    merge_key(&mut editor, ctx, &delta);
-    let mut notes = Notes::new();
-    editor.finish(ctx.space, &mut notes);
-    ctx.effects.dirty = ctx.effects.dirty.max(u64::from(!notes.is_empty()));
-    record::journal(ctx, &notes);
-    ctx.space.on_expired = policy;
+    run(ctx, |ctx, notes| {
+        let mut editor = Editor::in_command(site, ctx, ctx.key(2));
+        editor.is_direct = site.is_direct(ctx.args.at(2), &delta.header, editor.dot.born);
+        editor.adopt(ctx.space);
+        merge_key(&mut editor, ctx, &delta);
+        editor.finish(ctx.space, notes)
+    });
     ctx.reply.ok();
     Ok(())
+}
+
+/// Runs a merge, which returns whether it has changed the shadow, and journals its notes.
+#[inline]
+fn run(ctx: &mut Context<'_, '_>, merge: impl FnOnce(&mut Context<'_, '_>, &mut Notes) -> bool) -> bool {
+    ctx.effects.propagate = Propagate::Rewritten;
+    // An expired key is merged like any other: the message may extend its deadline.
+    let (policy, mut notes) = (std::mem::replace(&mut ctx.space.on_expired, OnExpired::Obey), Notes::new());
+    let is_changed = merge(ctx, &mut notes);
+    ctx.effects.dirty = ctx.effects.dirty.max(u64::from(is_changed));
+    record::journal(ctx, &notes);
+    ctx.space.on_expired = policy;
+    is_changed
 }
 
 fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'_>) {

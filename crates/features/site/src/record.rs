@@ -104,7 +104,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         // Active expiry and eviction run `DEL` and `HDEL` with handlers that do not reply.
         let is_from_client = ctx.reply.mark() != unanswered;
         let has_written = ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname);
-        let limits = &ctx.env.limits;
+        let mut is_changed = !notes.is_empty();
         for Target { db, key, before, edit, existed, heirs, string } in targets {
             let edit = match edit {
                 Edit::Remove(fields) if !is_from_client && ctx.row.fullname == "hdel" => Edit::ExpireFields(fields),
@@ -116,14 +116,18 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
                 if !(has_written || is_delete && ctx.space.shadow(&key).is_some()) {
                     return;
                 }
-                let mut editor = Editor::open(site, ctx.space, key, limits);
+                if has_written && edit.record_plain(site, ctx, key, (before, &existed), &mut notes) {
+                    is_changed = true;
+                    return;
+                }
+                let mut editor = Editor::in_command(site, ctx, key);
                 editor.heirs = heirs;
                 string.into_iter().for_each(|string| string.record(&editor, ctx.space));
                 edit.record(&mut editor, ctx, before, &existed, &reply);
-                editor.finish(ctx.space, &mut notes);
+                is_changed |= editor.finish(ctx.space, &mut notes);
             });
         }
-        ctx.effects.dirty = ctx.effects.dirty.max(u64::from(!notes.is_empty()));
+        ctx.effects.dirty = ctx.effects.dirty.max(u64::from(is_changed));
     }
     journal(ctx, &notes);
     ctx.space.on_expired = policy;
@@ -163,8 +167,11 @@ fn plan<'a>(
     for (nth, (db, index)) in places.enumerate() {
         let key = ctx.key(index);
         ctx.in_db(db, |ctx| {
-            let expiring = ctx.space.is_expired(&key).then(|| Heirs::before_expiry(site, ctx.space, &key));
-            let view = ctx.space.peek(&key);
+            let (mut view, mut expiring) = (ctx.space.stored(&key), None);
+            if view.as_ref().is_some_and(|view| view.is_expired(ctx.now())) {
+                expiring = Some(Heirs::before_expiry(site, ctx.space, &key));
+                view = ctx.space.peek(&key);
+            }
             let before = view.as_ref().map(Before::of);
             let string = view.as_ref().and_then(|view| StringEdit::of(row.fullname, &args, view));
             let edit = intent(&Request { args, nth, view: view.as_ref() });

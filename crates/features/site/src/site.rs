@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use crate::crdt::{Header, Root, Stamp, Writer};
+use crate::crdt::{Dot, Header, Root, Stamp, Writer};
 use command::context::{Context, Done, Handler, Interceptor, Random};
 use command::row::Flags;
 use keyspace::shadow::{Note, ROOT};
@@ -74,6 +74,9 @@ pub struct Site {
     /// The links sleep until the next change wakes them.
     pub(crate) wakes_on_change: AtomicBool,
     pub(crate) wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    /// How many writes have taken the short path; `None` turns it off.
+    #[cfg(test)]
+    pub(crate) short_writes: Option<AtomicUsize>,
 }
 
 impl fmt::Debug for Site {
@@ -142,6 +145,8 @@ impl Site {
             shadow_bytes: AtomicUsize::new(0),
             wakes_on_change: AtomicBool::new(false),
             wake: OnceLock::new(),
+            #[cfg(test)]
+            short_writes: Some(AtomicUsize::new(0)),
         }
     }
 
@@ -184,6 +189,13 @@ impl Site {
         let stamp = self.edit_list(shard, |list| list.push(change, previous, delivered));
         self.note_change();
         stamp
+    }
+
+    /// See [`Change::is_direct`]. The message is merged at `now`.
+    pub(crate) fn is_direct(&self, key: &[u8], header: &Header, now: Stamp) -> bool {
+        // Receipts say nothing about a message that was delayed on an earlier connection.
+        let is_late = |born| self.ledger.lock().vector.covers(key, Dot { born, writer: header.sender });
+        header.direct.is_some_and(|sent| sent < now && !is_late(sent))
     }
 
     /// Adds or removes changes.

@@ -190,8 +190,8 @@ impl Upkeep {
             let current = site.ledger.lock().settled();
             *settled = settled.zip(&current, |then, now| now.map(|now| now.min(then.unwrap_or(Stamp::NEVER))));
             while popped < PER_HOLD {
-                let is_due =
-                    |it: &Change| settled.get(it.slot).is_none_or(|at| it.stamp < at) && !is_kept(space, it.key());
+                let is_free = |it: &Change| space.shard_ref(id).is_none_or(|shard| !shard.kept.has(site.map, it.key()));
+                let is_due = |it: &Change| settled.get(it.slot).is_none_or(|at| it.stamp < at) && is_free(it);
                 let Some(change) = site.edit_list(id, |list| list.pop_if(is_due)) else { break };
                 self.check.iter_mut().for_each(|scan| scan.note(&change));
                 popped += 1;

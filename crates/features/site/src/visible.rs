@@ -1,10 +1,12 @@
 //! The values that clients see, read as the values of cells.
 
+use std::borrow::Cow;
+
 use crate::crdt::stream::Element;
 use crate::crdt::{Kind, score_bytes};
 use keyspace::{Key, Space, View};
 use structures::entry::Payload;
-use value::{Hash, List, Value};
+use value::{Hash, Item, List, Value};
 
 use crate::whole;
 
@@ -24,9 +26,22 @@ pub(crate) fn kind(view: &View<'_>) -> Option<Kind> {
 
 /// The value of a string, or of an element of anything but a list. It is absent if the key has another kind.
 pub(crate) fn value(view: &View<'_>, kind: Kind, element: &[u8]) -> Option<Vec<u8>> {
+    borrow(view, kind, element).map(Cow::into_owned)
+}
+
+/// The same without a copy, if the key stores these very bytes.
+#[inline]
+pub(crate) fn borrow<'v>(view: &View<'v>, kind: Kind, element: &[u8]) -> Option<Cow<'v, [u8]>> {
+    let item = match (kind, view.payload()) {
+        (Kind::String, _) => view.string().ok()?,
+        (Kind::Hash, Payload::Value(Value::Hash(hash))) => hash.get(element)?,
+        _ => return encode(view, kind, element).map(Cow::Owned),
+    };
+    Some(if let Item::Bytes(bytes) = item { Cow::Borrowed(bytes) } else { Cow::Owned(item.to_vec()) })
+}
+
+fn encode(view: &View<'_>, kind: Kind, element: &[u8]) -> Option<Vec<u8>> {
     match (kind, view.payload()) {
-        (Kind::String, _) => view.string().ok().map(|string| string.to_vec()),
-        (Kind::Hash, Payload::Value(Value::Hash(hash))) => hash.get(element).map(|value| value.to_vec()),
         (Kind::Set, Payload::Value(Value::Set(set))) => set.contains(element).then(Vec::new),
         (Kind::SortedSet, Payload::Value(Value::Zset(zset))) => zset.score(element).map(|it| score_bytes(it).to_vec()),
         (Kind::Stream, Payload::Value(Value::Stream(stream))) => match Element::parse(element)? {

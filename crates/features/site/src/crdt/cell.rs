@@ -56,6 +56,12 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// One that has only this write.
+    #[inline]
+    pub fn of_write(dot: Dot, value: Vec<u8>) -> Self {
+        Cell { writes: Register::of_write(dot, value), counter: Counter::default(), attributes: None, mark: None }
+    }
+
     /// Whether it has no entry at all.
     pub fn is_empty(&self) -> bool {
         self.writes.all().is_empty() && self.counter.is_empty()

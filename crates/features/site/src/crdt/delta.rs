@@ -5,11 +5,14 @@
 //!   2  sender  horizon  direct  patch        root  (name cell)…
 //!   3  sender  horizon  direct  patch  base  root  (name cell)…
 //! ```
+//!
+//! A single write has a shorter form in place of the root and its cell: see `plain.rs`.
 
 use structures::varint;
 
 use crate::crdt::codec::{self, Codec, Malformed, require};
 use crate::crdt::patch::Patch;
+use crate::crdt::plain::Plain;
 use crate::crdt::{Cell, Dot, Kind, Root, Stamp, Writer, position};
 
 /// What a message says apart from its cells.
@@ -27,7 +30,15 @@ pub struct Header {
     pub base: Option<Dot>,
 }
 
+impl Header {
+    /// Whether the short form of `plain.rs` may follow it.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.horizon.is_none() && self.patch.is_none() && self.base.is_none()
+    }
+}
+
 impl Codec for Header {
+    #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
         let is_extended = self.direct.is_some() || self.patch.is_some() || self.base.is_some();
         (1 + u8::from(is_extended) + u8::from(self.base.is_some()), (self.sender, self.horizon)).encode(out);
@@ -38,6 +49,7 @@ impl Codec for Header {
         self.base.iter().for_each(|base| base.encode(out));
     }
 
+    #[inline]
     fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
         let (version, (sender, horizon)) = <(u8, _)>::decode(input)?;
         let (direct, patch) = match version {
@@ -65,7 +77,11 @@ impl<'a> Delta<'a> {
     /// Decodes and checks a message.
     pub fn parse(mut bytes: &'a [u8]) -> Result<Self, Malformed> {
         let input = &mut bytes;
-        let (header, root) = (Header::decode(input)?, Root::decode(input)?);
+        let header = Header::decode(input)?;
+        if let Some((root, elements)) = Plain::decode(input)?.map(Plain::expand) {
+            return require(header.is_plain()).map(|()| Delta { header, root, elements });
+        }
+        let root = Root::decode(input)?;
         let lacks_value = || root.string.is_plain() && root.string.values().all(<[u8]>::is_empty);
         require(header.patch.is_none() || root.head.kind() == Some(Kind::String) && lacks_value())?;
         require(root.head.kind().is_some())?;

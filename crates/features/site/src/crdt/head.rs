@@ -94,7 +94,12 @@ pub struct Head(pub(crate) Register<KeyInfo>);
 
 impl Head {
     /// The write that gives the type.
+    #[inline]
     pub(super) fn leader(&self) -> Option<&Write<KeyInfo>> {
+        if let [only] = self.0.all() { Some(only) } else { self.leader_of_several() }
+    }
+
+    fn leader_of_several(&self) -> Option<&Write<KeyInfo>> {
         let latest = || self.0.all().iter().max_by_key(|write| write.dot);
         self.0.live().max_by_key(|write| (write.created(), write.dot)).or_else(latest)
     }
@@ -106,6 +111,9 @@ impl Head {
 
     /// When the key expires, in milliseconds of Unix time.
     pub fn deadline(&self) -> Option<i64> {
+        if let [only] = self.0.all() {
+            return only.content.deadline;
+        }
         let leader = self.leader()?.content;
         let rivals = self.0.live().filter(|write| write.content.kind == leader.kind && write.states_deadline());
         rivals.map(|write| write.content.deadline).max_by_key(|at| (at.is_none(), *at)).unwrap_or(leader.deadline)

@@ -27,6 +27,7 @@
 //! | Field deadlines and acknowledgements; streams | `attributes.rs`; `stream.rs` |
 //! | The order of list elements | `position.rs` |
 //! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
+//! | Both encodings of a cell with one write | `plain.rs` |
 //!
 //! This module knows no keyspace, clock or connection.
 
@@ -39,6 +40,7 @@ mod delta;
 mod expiry;
 mod head;
 pub mod patch;
+pub(crate) mod plain;
 pub mod position;
 mod register;
 mod stamp;
@@ -54,4 +56,5 @@ pub use delta::{Delta, DeltaWriter, Header};
 pub use expiry::ExpiryMark;
 pub use head::{Head, Kind, Root};
 pub use stamp::{Cancelled, Dot, Stamp, Writer};
+pub(crate) use stored::encode_write;
 pub use stored::{Base, Stored};

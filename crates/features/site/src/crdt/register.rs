@@ -36,8 +36,20 @@ impl<C: Content> Write<C> {
 }
 
 /// Sorted by writer.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Register<C>(SmallVec<[Write<C>; 1]>);
+
+/// A `SmallVec` clones through an iterator, which costs several times as much for the usual sizes.
+impl<C: Clone> Clone for Register<C> {
+    #[inline]
+    fn clone(&self) -> Self {
+        Register(match &self.0[..] {
+            [] => SmallVec::new(),
+            [only] => SmallVec::from_buf([only.clone()]),
+            _ => self.0.clone(),
+        })
+    }
+}
 
 impl<C> Default for Register<C> {
     fn default() -> Self {
@@ -46,6 +58,12 @@ impl<C> Default for Register<C> {
 }
 
 impl<C: Content> Register<C> {
+    /// One that has only this write.
+    #[inline]
+    pub fn of_write(dot: Dot, content: C) -> Self {
+        Register(SmallVec::from_buf([Write { dot, is_cancelled: false, is_final: false, content }]))
+    }
+
     pub fn all(&self) -> &[Write<C>] {
         &self.0
     }
@@ -64,6 +82,10 @@ impl<C: Content> Register<C> {
 
     /// Cancels all writes, and adds one.
     pub fn write(&mut self, dot: Dot, content: C) {
+        if self.0.iter().all(|write| write.dot.writer == dot.writer) {
+            *self = Register::of_write(dot, content);
+            return;
+        }
         self.cancel_if(|_| true);
         let write = Write { dot, is_cancelled: false, is_final: false, content };
         match self.find(dot.writer) {

@@ -14,9 +14,9 @@ use crate::crdt::head::KeyInfo;
 use crate::crdt::register::Write;
 use crate::crdt::{Cell, Dot, Kind, Root, Stamp};
 
-const ONE_WRITE: u8 = 0;
-const WITH_DEADLINE: u8 = 1;
-const GENERAL: u8 = 2;
+pub(super) const ONE_WRITE: u8 = 0;
+pub(super) const WITH_DEADLINE: u8 = 1;
+pub(super) const GENERAL: u8 = 2;
 const WITH_BASE: u8 = 3;
 
 /// A root or a cell, and when it last entered this node's change list.
@@ -40,9 +40,7 @@ pub struct Base {
 impl Base {
     /// The cell of an element that inherits.
     pub fn cell(self) -> Option<Stored<Cell>> {
-        let mut state = Cell::default();
-        state.write(self.dot?, Vec::new());
-        Some(Stored { state, listed: self.listed })
+        Some(Stored { state: Cell::of_write(self.dot?, Vec::new()), listed: self.listed })
     }
 
     /// Appends it, if there is one. The root follows.
@@ -53,6 +51,7 @@ impl Base {
     }
 
     /// Takes it from the front of a stored root.
+    #[inline]
     pub fn take(input: &mut &[u8]) -> Result<Base, Malformed> {
         let Some(rest) = input.strip_prefix(&[WITH_BASE]) else { return Ok(Base::default()) };
         *input = rest;
@@ -64,16 +63,25 @@ fn only_write(cell: &Cell, listed: Stamp) -> Option<Dot> {
     cell.only_live_write().filter(|dot| dot.born <= listed)
 }
 
-fn encode_write(out: &mut Vec<u8>, form: u8, dot: Dot, listed: Stamp) {
-    out.push(form);
+/// Appends a cell that has one write, or the root of such a string. The write is not after `listed`.
+#[inline]
+pub(crate) fn encode_write(out: &mut Vec<u8>, dot: Dot, deadline: Option<i64>, listed: Stamp) {
+    out.push(if deadline.is_some() { WITH_DEADLINE } else { ONE_WRITE });
     (dot, listed.0 - dot.born.0).encode(out);
+    deadline.iter().for_each(|deadline| deadline.encode(out));
 }
 
-fn decode_write(input: &mut &[u8]) -> Result<(Dot, Stored<Cell>), Malformed> {
+/// Takes the dot and the delay, and returns the dot and when it was listed.
+#[inline]
+pub(super) fn take_write(input: &mut &[u8]) -> Result<(Dot, Stamp), Malformed> {
     let (dot, delay) = <(Dot, u64)>::decode(input)?;
-    let mut state = Cell::default();
-    state.write(dot, Vec::new());
-    Ok((dot, Stored { state, listed: Stamp(dot.born.0.saturating_add(delay)).min(Stamp::END) }))
+    Ok((dot, Stamp(dot.born.0.saturating_add(delay)).min(Stamp::END)))
+}
+
+#[inline]
+fn decode_write(input: &mut &[u8]) -> Result<(Dot, Stored<Cell>), Malformed> {
+    let (dot, listed) = take_write(input)?;
+    Ok((dot, Stored { state: Cell::of_write(dot, Vec::new()), listed }))
 }
 
 impl Stored<Cell> {
@@ -90,7 +98,7 @@ impl Stored<Cell> {
 impl Codec for Stored<Cell> {
     fn encode(&self, out: &mut Vec<u8>) {
         if let Some(dot) = only_write(&self.state, self.listed) {
-            return encode_write(out, ONE_WRITE, dot, self.listed);
+            return encode_write(out, dot, None, self.listed);
         }
         (GENERAL, self.listed).encode(out);
         self.state.encode_with(out, !self.state.is_plain());
@@ -113,8 +121,7 @@ impl Codec for Stored<Root> {
             && only_write(string, self.listed) == Some(*dot)
             && cleared.is_empty()
         {
-            encode_write(out, if deadline.is_some() { WITH_DEADLINE } else { ONE_WRITE }, *dot, self.listed);
-            return deadline.iter().for_each(|deadline| deadline.encode(out));
+            return encode_write(out, *dot, *deadline, self.listed);
         }
         (GENERAL, self.listed).encode(out);
         self.state.encode_with(out, !string.is_plain());

@@ -146,8 +146,9 @@ impl Editor<'_> {
         }
         space.apply_note(&Note::Remove(self.key.bytes), self.limits);
         // See `shadow::apply_note`.
-        self.note = NoteWriter::new(self.key.bytes);
-        self.note.add(ROOT, None);
+        if self.is_logged {
+            self.note.insert(NoteWriter::new(self.key.bytes)).add(ROOT, None);
+        }
         self.store_root();
     }
 

@@ -14,6 +14,9 @@ use crate::{BySlot, Site, inherit};
 /// The size at which the cells of one key are continued in another message.
 const MESSAGE_BYTES: usize = 256 * 1024;
 
+/// The room that a body begins with. Growing copies it.
+const FIRST_BYTES: usize = 8 << 10;
+
 /// What a cell and a message add to the weight of a round, for the work of merging them.
 const CELL_WEIGHT: usize = 64;
 const MESSAGE_WEIGHT: usize = 256;
@@ -34,6 +37,9 @@ pub(super) struct Body {
 impl Body {
     pub fn add(&mut self, item: &Item<'_>, cells: usize) {
         let start = self.bytes.len();
+        if start == 0 {
+            self.bytes.reserve(FIRST_BYTES);
+        }
         item.encode(&mut self.bytes);
         self.weight += self.bytes.len() - start + MESSAGE_WEIGHT + cells * CELL_WEIGHT;
     }
@@ -123,7 +129,14 @@ impl Outlet<'_> {
             limits: &self.limits,
         };
         space.select(db);
-        match exporter.encode(space, &space.key(key), names, &mut self.buffer) {
+        let (hashed, out) = (space.key(key), &mut self.buffer);
+        // A redirection can take the message to another node of the peer.
+        let is_upgraded = self.protocol >= 3 && !site.has_old_peer();
+        let encoded = match names {
+            [name] if is_upgraded && exporter.encode_plain(space, &hashed, name.as_ref(), out) => Ok(Some(1)),
+            _ => exporter.encode(space, &hashed, names, out),
+        };
+        match encoded {
             Ok(Some(cells)) => {
                 let has_root = names.first().is_some_and(|name| name.as_ref() == ROOT);
                 body.add(&Item::Merge { db, key, delta: &self.buffer }, cells - usize::from(has_root));

@@ -42,11 +42,11 @@ impl<'d> Difference<'d> {
     /// Writes come first, so that the key does not lose its deadline by being empty in between.
     pub fn apply(self, ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind) {
         let Difference { written, removed, deadlines, mut stream } = self;
-        let (class, write_event, remove_event) = match kind {
+        let (class, remove_event) = match kind {
             Kind::String => return,
-            Kind::Hash => (class::HASH, "hset", "hdel"),
-            Kind::Set => (class::SET, "sadd", "srem"),
-            Kind::SortedSet => (class::ZSET, "zadd", "zrem"),
+            Kind::Hash => (class::HASH, "hdel"),
+            Kind::Set => (class::SET, "srem"),
+            Kind::SortedSet => (class::ZSET, "zrem"),
             Kind::List => return list::apply(ctx, key, written, removed),
             Kind::Stream => {
                 if stream.remove(ctx, key) {
@@ -58,11 +58,7 @@ impl<'d> Difference<'d> {
             Kind::Whole => return written.iter().for_each(|(_, payload)| restore(ctx, key, payload)),
         };
         if !written.is_empty() {
-            put(ctx, key, kind, &written);
-            ctx.changed(key, class, write_event, written.len() as u64);
-            if kind == Kind::Hash {
-                ctx.name_fields(written.iter().map(|(field, _)| field));
-            }
+            write(ctx, key, kind, &written);
         }
         if !removed.is_empty() {
             let is_due =
@@ -139,24 +135,39 @@ pub(crate) fn journal_value(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
     }
 }
 
-/// Stores and journals a string, or elements of a hash, set or sorted set. It raises no event.
-pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: &[(&[u8], Vec<u8>)]) {
+/// Stores and journals a string, or elements of a hash, set or sorted set, and raises the event.
+pub(crate) fn write(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: &[(&[u8], impl AsRef<[u8]>)]) {
+    put(ctx, key, kind, values);
+    let (class, event) = match kind {
+        Kind::Hash => (class::HASH, "hset"),
+        Kind::Set => (class::SET, "sadd"),
+        Kind::SortedSet => (class::ZSET, "zadd"),
+        _ => (class::STRING, "set"),
+    };
+    ctx.changed(key, class, event, values.len() as u64);
+    if kind == Kind::Hash {
+        ctx.name_fields(values.iter().map(|(field, _)| field));
+    }
+}
+
+/// The same without an event.
+pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: &[(&[u8], impl AsRef<[u8]>)]) {
     let limits = &ctx.env.limits;
     match kind {
         Kind::String => {
             for (_, value) in values {
-                ctx.space.set_string(key, value, Expiry::Keep);
-                journal(ctx, "set", key, [&value[..], b"keepttl"]);
+                ctx.space.set_string(key, value.as_ref(), Expiry::Keep);
+                journal(ctx, "set", key, [value.as_ref(), b"keepttl"]);
             }
         }
         Kind::Hash => {
             let hash = ctx.space.edit_or_create::<Hash>(key).expect(KIND_FITS);
             let is_new = hash.is_empty();
-            values.iter().for_each(|(field, value)| _ = hash.set(field, value, limits));
+            values.iter().for_each(|(field, value)| _ = hash.set(field, value.as_ref(), limits));
             if hash.has_own_names() {
                 ctx.space.share_names(key, is_new);
             }
-            journal(ctx, "hset", key, values.iter().flat_map(|(field, value)| [*field, value]));
+            journal(ctx, "hset", key, values.iter().flat_map(|(field, value)| [*field, value.as_ref()]));
         }
         Kind::Set => {
             let set = ctx.space.edit_or_create::<Set>(key).expect(KIND_FITS);
@@ -166,7 +177,7 @@ pub(crate) fn put(ctx: &mut Context<'_, '_>, key: &Key<'_>, kind: Kind, values: 
         }
         Kind::SortedSet => {
             let zset = ctx.space.edit_or_create::<Zset>(key).expect(KIND_FITS);
-            let scores = values.iter().map(|(member, value)| (*member, score_of(value).unwrap_or(0.0)));
+            let scores = values.iter().map(|(member, value)| (*member, score_of(value.as_ref()).unwrap_or(0.0)));
             let scores = scores.inspect(|(member, score)| _ = zset.insert(member, *score, limits));
             let words: Vec<_> = scores.map(|(member, score)| (number::double(score), member)).collect();
             journal(ctx, "zadd", key, words.iter().flat_map(|(score, member)| [score.as_bytes(), member]));
@@ -210,7 +221,7 @@ fn restore(ctx: &mut Context<'_, '_>, key: &Key<'_>, payload: &[u8]) {
 }
 
 pub(super) fn set_string(ctx: &mut Context<'_, '_>, key: &Key<'_>, value: Vec<u8>, is_counter: bool) {
-    put(ctx, key, Kind::String, &[(b"", value)]);
+    put(ctx, key, Kind::String, &[(&b""[..], value)]);
     ctx.changed(key, class::STRING, if is_counter { "incrby" } else { "set" }, 1);
 }
 
@@ -232,7 +243,7 @@ pub(super) fn drop_key(ctx: &mut Context<'_, '_>, key: &Key<'_>) -> bool {
     existed
 }
 
-pub(super) fn set_deadline(ctx: &mut Context<'_, '_>, key: &Key<'_>, deadline: Option<i64>) {
+pub(crate) fn set_deadline(ctx: &mut Context<'_, '_>, key: &Key<'_>, deadline: Option<i64>) {
     let deadline = deadline.map(|at| UnixMillis(at.max(0)));
     if ctx.space.stored(key).is_none_or(|view| view.expire() == deadline) {
         return;

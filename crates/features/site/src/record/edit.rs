@@ -4,16 +4,18 @@ use std::borrow::Cow;
 
 use crate::crdt::{Amount, Cell, Kind, Writer, score_of};
 use command::context::Context;
-use keyspace::{Space, UnixMillis, View};
+use keyspace::shadow::ROOT;
+use keyspace::{Key, Space, UnixMillis, View};
 use resp::value::Value;
 use smallvec::SmallVec;
 use structures::number;
 
 use super::list::ListEdit;
-use crate::editor::Editor;
+use crate::editor::{Editor, Notes};
 use crate::merge::{apply, hash};
+use crate::plain::{self, Place};
 use crate::stream::record::StreamEdit;
-use crate::{inherit, shadow, visible};
+use crate::{Site, inherit, shadow, visible};
 
 /// How far the sum of a float counter may be from the command's result, relative to the result or to 1.
 const ROUNDING: f64 = 1e-9;
@@ -112,6 +114,36 @@ impl Edit<'_> {
                 Edit::WriteFields { fields, .. } | Edit::SetFieldDeadlines(fields) => fields.len() >= before.len,
                 _ => false,
             }
+    }
+
+    /// Records the edit on the [short path](crate::plain), if it is an ordinary write.
+    #[inline]
+    pub fn record_plain(
+        &self,
+        site: &Site,
+        ctx: &mut Context<'_, '_>,
+        key: Key<'_>,
+        (before, existed): (Option<Before>, &[bool]),
+        notes: &mut Notes,
+    ) -> bool {
+        let element = match self {
+            Edit::Replace => None,
+            Edit::Write(names) if names.len() == 1 => Some(&names[0]),
+            _ => return false,
+        };
+        let Some(after) = ctx.space.stored(&key).as_ref().map(Before::of) else { return false };
+        let Some(kind) = after.kind.filter(|_| before.is_none_or(|it| it.kind == after.kind)) else { return false };
+        match (element, before) {
+            (None, _) if kind == Kind::String => {
+                let place = Place { key, kind, name: ROOT, exists: before.is_some() };
+                plain::record(site, ctx, &place, after.deadline.map(|at| at.0), notes)
+            }
+            (Some(element), Some(before)) if inherit::is_kind(kind) && before.deadline == after.deadline => {
+                let place = Place { key, kind, name: &kind.cell_name(element), exists: matches!(existed, [true]) };
+                (place.exists || after.len > before.len) && plain::record(site, ctx, &place, None, notes)
+            }
+            _ => false,
+        }
     }
 
     /// Records the edit. The command has run without an error.
