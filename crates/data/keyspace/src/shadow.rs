@@ -9,17 +9,21 @@
 //!
 //! A key's shard and slot do not depend on its database, so a key and its shadow share a lock. Shadows are ordinary entries, so
 //! snapshots, rollbacks, slot tables and defragmentation handle them like any other. This module does not interpret them; crate
-//! `site` does. A shadow that has only its [`ROOT`] field is stored as a string, any other as a hash.
+//! `site` does. A shadow that has only its [`ROOT`] field is stored as a string, a small one as a `raw` string of packed
+//! fields, and any other as a hash.
 //!
 //! Costs: nothing on a server that is not a site.
 
 mod note;
+mod packed;
 
 use newtypes::Slot;
-use structures::entry::{Payload, PayloadMut};
-use value::{Hash, Item, Limits, Set, Value, Zset};
+use structures::entry::{Entry, Payload, PayloadMut};
+use structures::table::FoundMut;
+use value::{Hash, Item, Limits, RawString, Set, Value, Zset};
 
 pub use self::note::{AUX_FIELD, Fields, Note, NoteWriter};
+use self::packed::Packer;
 use crate::mutation::EMBED_MAX;
 use crate::{DbIndex, Deletion, Expiry, Key, Shard, ShardId, Space, UnixMillis, View};
 
@@ -79,7 +83,8 @@ impl<'s> Shadow<'s> {
     pub fn get(self, name: &[u8]) -> Option<&'s [u8]> {
         match self.0 {
             Payload::Value(Value::Hash(hash)) => bytes_of(hash.get(name)?),
-            _ if name != ROOT => None,
+            Payload::Bytes { bytes, raw: true } => packed::fields(bytes).find(|it| it.0 == name).map(|it| it.1),
+            _ if !name.is_empty() => None,
             Payload::Bytes { bytes, .. } => Some(bytes),
             Payload::Value(Value::Raw(raw)) => Some(raw.as_bytes()),
             Payload::Int(_) | Payload::Value(_) => None,
@@ -90,22 +95,62 @@ impl<'s> Shadow<'s> {
     pub fn elements(self) -> impl Iterator<Item = (&'s [u8], &'s [u8])> {
         let hash = if let Payload::Value(Value::Hash(hash)) = self.0 { Some(hash) } else { None };
         let fields = hash.into_iter().flat_map(Hash::iter);
-        fields.filter_map(|it| bytes_of(it.field).zip(bytes_of(it.value))).filter(|(name, _)| *name != ROOT)
+        let fields = fields.filter_map(|it| bytes_of(it.field).zip(bytes_of(it.value)));
+        packed::fields(self.packed()).chain(fields).filter(|(name, _)| *name != ROOT)
+    }
+
+    /// Empty unless its fields are packed.
+    fn packed(self) -> &'s [u8] {
+        if let Payload::Bytes { bytes, raw: true } = self.0 { bytes } else { &[] }
+    }
+
+    fn fields(self) -> impl Iterator<Item = (&'s [u8], &'s [u8])> {
+        self.get(ROOT).map(|root| (ROOT, root)).into_iter().chain(self.elements())
     }
 
     /// How many fields it has beside the root. `O(1)`.
     pub fn element_count(self) -> usize {
-        let Payload::Value(Value::Hash(hash)) = self.0 else { return 0 };
+        let Payload::Value(Value::Hash(hash)) = self.0 else {
+            return packed::fields(self.packed()).filter(|(name, _)| !name.is_empty()).count();
+        };
         hash.len() - usize::from(hash.contains(ROOT))
     }
 
     /// The notes that recreate it.
     pub fn notes(self, key: &[u8]) -> Vec<Vec<u8>> {
         let mut writer = NoteWriter::new(key);
-        let fields = self.get(ROOT).map(|root| (ROOT, root)).into_iter().chain(self.elements());
-        fields.for_each(|(name, value)| writer.add(name, Some(value)));
+        self.fields().for_each(|(name, value)| writer.add(name, Some(value)));
         writer.finish().collect()
     }
+}
+
+/// Sets a field of a shadow that will have more than a root. Returns its new value if it must become a hash.
+fn set_field(mut found: FoundMut<'_, Entry<Value>>, name: &[u8], value: &[u8], limits: &Limits) -> Option<Value> {
+    let (shadow, mut packer) = (Shadow(found.get().payload()), Packer::new());
+    let packed = match shadow.0 {
+        Payload::Value(Value::Hash(_)) => {
+            if let PayloadMut::Value(Value::Hash(hash)) = found.into_payload_mut() {
+                hash.set(name, value, limits);
+            }
+            return None;
+        }
+        Payload::Bytes { bytes, raw: true } => {
+            let (before, after) = packed::around(bytes, name);
+            packer.extend(before).and_then(|it| it.push(name, value)?.extend(after))
+        }
+        Payload::Bytes { bytes, .. } => packer.push(ROOT, bytes).and_then(|it| it.push(name, value)),
+        _ => None,
+    };
+    match packed {
+        Some(packer) => found.get_mut().set_bytes(packer.bytes(), true).and(None),
+        None => Some(hash_of(shadow.fields().chain([(name, value)]), limits)),
+    }
+}
+
+fn hash_of<'f>(fields: impl Iterator<Item = (&'f [u8], &'f [u8])>, limits: &Limits) -> Value {
+    let mut hash = Hash::new();
+    fields.for_each(|(name, value)| _ = hash.set(name, value, limits));
+    Value::Hash(hash)
 }
 
 /// Names and values never look like integers, so an item that is one is no field.
@@ -165,7 +210,7 @@ impl Space<'_> {
     pub fn set_shadow_field(&mut self, key: &Key<'_>, name: &[u8], value: Option<&[u8]>, limits: &Limits) {
         if value.is_some() {
             self.update_shadow_field(key, name, limits, |_| value);
-        } else if self.shadow(key).is_some() {
+        } else {
             self.in_hidden(shadows_of(self.db), |space| space.remove_field(key, name));
         }
     }
@@ -183,49 +228,60 @@ impl Space<'_> {
         self.in_hidden(shadows_of(self.db), |space| {
             let (table, mut observers) = space.change(key);
             let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else {
-                return update(None).inspect(|new| space.replace_shadow(key, None, (name, new.as_ref()), limits));
+                return update(None).inspect(|new| space.create_shadow(key, name, new.as_ref(), limits));
             };
             let new = update(Some(Shadow(found.get().payload())))?;
             let value = new.as_ref();
             match found.get().payload() {
-                Payload::Value(Value::Hash(_)) => {
-                    if let PayloadMut::Value(Value::Hash(hash)) = found.into_payload_mut() {
-                        hash.set(name, value, limits);
+                Payload::Bytes { bytes, raw: false } if name.is_empty() && value.len() == bytes.len() => {
+                    if let PayloadMut::Bytes { bytes, .. } = found.into_payload_mut() {
+                        bytes.copy_from_slice(value);
                     }
                 }
-                Payload::Bytes { .. } if name.is_empty() && value.len() <= EMBED_MAX => {
+                Payload::Bytes { raw: false, .. } if name.is_empty() && value.len() <= EMBED_MAX => {
                     found.get_mut().set_bytes(value, false);
                 }
-                payload => {
-                    let root = Shadow(payload).get(ROOT).filter(|_| name != ROOT).map(<[u8]>::to_vec);
+                Payload::Bytes { raw: false, .. } | Payload::Value(Value::Raw(_)) if name.is_empty() => {
                     drop(found);
-                    space.replace_shadow(key, root.as_deref(), (name, value), limits);
+                    space.set_string(key, value, Expiry::None);
+                }
+                _ => {
+                    if let Some(hash) = set_field(found, name, value, limits) {
+                        space.insert_value(key, hash, Expiry::None);
+                    }
                 }
             }
             Some(new)
         })
     }
 
-    /// Stores a shadow with one field, and with `root` unless the field is the root.
-    fn replace_shadow(&mut self, key: &Key<'_>, root: Option<&[u8]>, (name, value): (&[u8], &[u8]), limits: &Limits) {
+    fn create_shadow(&mut self, key: &Key<'_>, name: &[u8], value: &[u8], limits: &Limits) {
         if name == ROOT {
-            return self.set_string(key, value, Expiry::None);
+            self.set_string(key, value, Expiry::None);
+        } else if let Some(packer) = Packer::new().push(name, value) {
+            self.set_raw(key, RawString::from_bytes(packer.bytes()), Expiry::None);
+        } else {
+            self.insert_value(key, hash_of([(name, value)].into_iter(), limits), Expiry::None);
         }
-        let mut hash = Hash::new();
-        if let Some(root) = root {
-            hash.set(ROOT, root, limits);
-        }
-        hash.set(name, value, limits);
-        self.insert_value(key, Value::Hash(hash), Expiry::None);
     }
 
     fn remove_field(&mut self, key: &Key<'_>, name: &[u8]) {
-        let Ok(Some(hash)) = self.edit::<Hash>(key) else {
-            if name == ROOT {
-                self.remove(key, Deletion::Sync);
-            }
-            return;
+        let rest = match self.stored(key).map(|view| view.payload()) {
+            Some(Payload::Value(Value::Hash(_))) => return self.remove_from_hash(key, name),
+            Some(Payload::Bytes { bytes, raw: true }) => <[_; 2]>::from(packed::around(bytes, name)).concat(),
+            Some(_) if name == ROOT => Vec::new(),
+            _ => return,
         };
+        let mut fields = packed::fields(&rest);
+        match (fields.next(), fields.next()) {
+            (None, _) => drop(self.remove(key, Deletion::Sync)),
+            (Some((ROOT, root)), None) => self.set_string(key, root, Expiry::None),
+            _ => self.set_raw(key, RawString::from_bytes(&rest), Expiry::None),
+        }
+    }
+
+    fn remove_from_hash(&mut self, key: &Key<'_>, name: &[u8]) {
+        let Ok(Some(hash)) = self.edit::<Hash>(key) else { return };
         hash.remove(name);
         match (hash.len(), hash.get(ROOT)) {
             (0, _) => drop(self.remove(key, Deletion::Sync)),
@@ -235,6 +291,11 @@ impl Space<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Removes the shadow of a key.
+    pub fn remove_shadow(&mut self, key: &Key<'_>) {
+        self.in_hidden(shadows_of(self.db), |space| space.remove(key, Deletion::Lazy));
     }
 
     /// The index of a key.
@@ -287,7 +348,7 @@ impl Space<'_> {
             Note::Update(_, fields) => {
                 fields.clone().for_each(|(name, value)| self.set_shadow_field(&key, name, value, limits));
             }
-            Note::Remove(_) => drop(self.in_hidden(shadows_of(self.db), |space| space.remove(&key, Deletion::Lazy))),
+            Note::Remove(_) => self.remove_shadow(&key),
             Note::State(_) => {}
         }
     }
@@ -299,5 +360,55 @@ impl Space<'_> {
         let result = work(self);
         (self.db, self.wanted) = (selected, wanted);
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+    use smallvec::smallvec;
+
+    use super::*;
+    use crate::ShardMap;
+
+    fn bytes(byte: u8, len: impl Strategy<Value = usize>) -> impl Strategy<Value = Vec<u8>> {
+        len.prop_map(move |len| vec![byte; len])
+    }
+
+    proptest! {
+        #[test]
+        fn a_shadow_is_a_map_in_each_of_its_forms(
+            steps in prop::collection::vec(
+                (
+                    bytes(1, prop_oneof![9 => 0..2usize, 9 => 0..6usize, 1 => 255..257usize]),
+                    prop::option::weighted(0.6, (0..3u8).prop_flat_map(|byte| {
+                        bytes(byte, prop_oneof![9 => 1..3usize, 3 => 240..260usize, 1 => 511..515usize])
+                    })),
+                ),
+                1..60,
+            ),
+        ) {
+            let (map, limits, mut model) = (ShardMap::new(1), Limits::default(), BTreeMap::new());
+            let mut shard = Shard::new(1, map);
+            let space = &mut Space::new(map, smallvec![(ShardId(0), &mut shard)], DbIndex(0), UnixMillis(1));
+            let key = space.key(b"k");
+            for (name, value) in &steps {
+                space.set_shadow_field(&key, name, value.as_deref(), &limits);
+                match value {
+                    Some(value) => model.insert(&name[..], &value[..]),
+                    None => model.remove(&name[..]),
+                };
+                let shadow = space.shadow(&key);
+                prop_assert_eq!(shadow.is_some(), !model.is_empty());
+                let Some(shadow) = shadow else { continue };
+                let mut fields: Vec<_> = shadow.fields().collect();
+                fields.sort_unstable();
+                prop_assert_eq!(fields, Vec::from_iter(model.clone()));
+                prop_assert_eq!(shadow.get(name), value.as_deref());
+                prop_assert_eq!(shadow.element_count(), model.keys().filter(|name| !name.is_empty()).count());
+            }
+        }
     }
 }

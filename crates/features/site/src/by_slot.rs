@@ -54,7 +54,13 @@ impl<T: Copy + PartialEq> BySlot<T> {
 
     /// The value for a key's slot, which is computed only if it matters.
     pub fn of_key(&self, key: &[u8]) -> T {
-        if let [(_, value)] = self.runs[..] { value } else { self.get(Slot::of(key)) }
+        self.get_with(|| Slot::of(key))
+    }
+
+    /// The same for any slot.
+    #[inline]
+    pub(crate) fn get_with(&self, slot: impl FnOnce() -> Slot) -> T {
+        if let [(_, value)] = self.runs[..] { value } else { self.get(slot()) }
     }
 
     /// The value of each run.

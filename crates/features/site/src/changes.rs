@@ -53,6 +53,7 @@ pub(crate) enum Name {
 }
 
 impl Name {
+    #[inline]
     pub fn new(bytes: &[u8]) -> Self {
         let mut short = [0; SHORT];
         match bytes.len() {
@@ -80,7 +81,8 @@ impl Name {
 pub(crate) struct Change {
     pub stamp: Stamp,
     pub db: DbIndex,
-    pub slot: Slot,
+    /// Known only in a cluster. Other servers rarely need it.
+    slot: Option<Slot>,
     /// The node from which this very state came, and which therefore does not need it.
     pub origin: Writer,
     /// `origin` sends it to the other sites itself. See `link/relay.rs`.
@@ -97,11 +99,12 @@ pub(crate) struct Change {
 
 impl Change {
     /// A change that gets `stamp` or a later one.
+    #[inline]
     pub fn new(stamp: Stamp, db: DbIndex, key: Name, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
         Change {
             stamp,
             db,
-            slot: Slot::of(key.bytes()),
+            slot: None,
             origin,
             is_direct: false,
             garbage,
@@ -115,6 +118,14 @@ impl Change {
 
     pub fn key(&self) -> &[u8] {
         self.key.bytes()
+    }
+
+    pub fn slot(&self) -> Slot {
+        self.slot.unwrap_or_else(|| Slot::of(self.key()))
+    }
+
+    pub fn remember_slot(&mut self) {
+        self.slot = Some(self.slot());
     }
 
     /// Empty for the root.
@@ -236,7 +247,14 @@ impl ChangeList {
 
     /// The changes after a stamp.
     pub fn after(&self, stamp: Stamp) -> impl Iterator<Item = &Change> {
-        self.changes.range(self.start_after(stamp)..).filter(|change| !change.is_replaced)
+        self.counted_after(stamp).1
+    }
+
+    /// The same, and how many there are with those that were replaced.
+    #[inline]
+    pub fn counted_after(&self, stamp: Stamp) -> (usize, impl Iterator<Item = &Change>) {
+        let changes = self.changes.range(self.start_after(stamp)..);
+        (changes.len(), changes.filter(|change| !change.is_replaced))
     }
 
     /// About how many there are; exact if none was replaced.
@@ -275,15 +293,38 @@ impl ChangeList {
 
     fn pop(&mut self) -> Option<Change> {
         let change = self.changes.pop_front()?;
-        self.removed = (self.removed + 1) % BLOCK;
-        if self.removed == 0 {
-            self.index.pop_front();
-        }
+        self.note_removed(1);
+        Some(change)
+    }
+
+    /// So many changes have left the front.
+    fn note_removed(&mut self, count: usize) {
+        (0..(self.removed + count) / BLOCK).for_each(|_| _ = self.index.pop_front());
+        self.removed = (self.removed + count) % BLOCK;
         if self.changes.len() < self.changes.capacity() / 4 {
             self.changes.shrink_to(2 * self.changes.len());
             self.index.shrink_to(2 * self.index.len());
         }
-        Some(change)
+    }
+
+    /// Removes the oldest changes while they have no garbage and meet the condition. Returns how many, up to `most`.
+    pub fn drop_while(&mut self, most: usize, mut condition: impl FnMut(&Change) -> bool) -> usize {
+        let (mut dropped, mut replaced) = (0, 0);
+        for change in &self.changes {
+            if change.is_replaced {
+                replaced += 1;
+            } else if dropped < most && change.garbage == Garbage::None && condition(change) {
+                (dropped, self.name_bytes) = (dropped + 1, self.name_bytes - change.bytes as usize);
+            } else {
+                break;
+            }
+        }
+        if dropped + replaced > 0 {
+            self.changes.drain(..dropped + replaced);
+            self.replaced -= replaced;
+            self.note_removed(dropped + replaced);
+        }
+        dropped
     }
 
     /// Removes the oldest change if it meets the condition.
@@ -346,7 +387,8 @@ mod tests {
             let mut list = ChangeList::default();
             let mut stamps: Vec<_> =
                 (0..3 * BLOCK).map(|key| list.push(change(key), Stamp::NEVER, Stamp::NEVER)).collect();
-            (0..settled).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
+            assert_eq!(list.drop_while(settled - settled / 3, |_| true), settled - settled / 3);
+            (0..settled / 3).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
             for _ in 0..4 {
                 for (key, stamp) in stamps.iter_mut().enumerate().rev() {
                     *stamp = list.push(change(key), *stamp, Stamp::NEVER);
@@ -354,6 +396,8 @@ mod tests {
                 assert_eq!(list.len(), 3 * BLOCK, "after {settled} have settled");
                 assert!(stamps.iter().enumerate().all(|(later, stamp)| list.after(*stamp).count() == later));
             }
+            assert_eq!(list.drop_while(usize::MAX, |_| true), 3 * BLOCK);
+            assert_eq!((list.len(), list.memory()), (0, 0));
         }
     }
 }

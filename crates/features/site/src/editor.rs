@@ -13,13 +13,11 @@ use value::Limits;
 
 use crate::changes::{Change, Garbage, Name};
 use crate::inherit::Heirs;
+use crate::scratch::Scratch;
 use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
 pub type Notes = Vec<(DbIndex, Vec<u8>)>;
-
-/// Most roots and cells fit in so many bytes.
-const BUFFER_BYTES: usize = 128;
 
 /// What is to happen to the root when the editor finishes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,7 +50,7 @@ pub(crate) struct Editor<'e> {
     is_logged: bool,
     is_stored: bool,
     note: Option<NoteWriter>,
-    buffer: Vec<u8>,
+    buffer: Scratch,
 }
 
 impl<'e> Editor<'e> {
@@ -74,7 +72,7 @@ impl<'e> Editor<'e> {
             is_logged: true,
             is_stored: false,
             note: None,
-            buffer: Vec::new(),
+            buffer: Scratch::take(),
         }
     }
 
@@ -134,19 +132,14 @@ impl<'e> Editor<'e> {
 
     /// Stores the cell of an element without listing it. An empty one is removed.
     pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
-        self.clear_buffer();
-        cell.encode_as(name, &mut self.buffer);
+        self.buffer.0.clear();
+        cell.encode_as(name, &mut self.buffer.0);
         self.store_buffer(space, name, !cell.state.is_empty());
         live::follow(space, &self.key, name, &cell.state, self.limits);
     }
 
-    fn clear_buffer(&mut self) {
-        self.buffer.clear();
-        self.buffer.reserve(BUFFER_BYTES);
-    }
-
     fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
-        let value = exists.then_some(&self.buffer[..]);
+        let value = exists.then_some(&self.buffer.0[..]);
         space.set_shadow_field(&self.key, name, value, self.limits);
         self.is_stored = true;
         if self.is_logged {
@@ -307,9 +300,9 @@ impl<'e> Editor<'e> {
             self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
         }
         if self.root_state != RootState::Unchanged {
-            self.clear_buffer();
-            self.base.put(&mut self.buffer);
-            self.root.encode(&mut self.buffer);
+            self.buffer.0.clear();
+            self.base.put(&mut self.buffer.0);
+            self.root.encode(&mut self.buffer.0);
             self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
         }
         if let Some(note) = self.note {

@@ -156,9 +156,9 @@ impl Round {
     }
 
     /// Fails if one of its commands has a patch for a value that is not here. Then none of them may run.
+    #[inline]
     pub fn check(space: &Space<'_>, command: &Args<'_>) -> Result<(), Error> {
-        let has_patch = |bytes: &&[u8]| Header::decode(&mut { *bytes }).is_ok_and(|header| header.patch.is_some());
-        let Some(bytes) = command.get(4).filter(has_patch) else { return Ok(()) };
+        let Some(bytes) = command.get(4).filter(|bytes| Header::has_patch(bytes)) else { return Ok(()) };
         let (delta, key) = (Delta::parse(bytes).map_err(|_| MALFORMED)?, space.key(command.at(2)));
         let fits = delta.header.patch.is_some_and(|it| patch::fits(space, &key, &delta.root, &it));
         if fits { Ok(()) } else { Err(PATCH_MISSED) }

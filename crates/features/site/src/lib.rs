@@ -51,6 +51,7 @@ mod record;
 mod refusal;
 mod report;
 mod round;
+mod scratch;
 mod settings;
 mod shadow;
 mod site;

@@ -1,7 +1,9 @@
 //! The short path: records, sends and merges an ordinary write straight from and to its encodings.
 //!
-//! A write is ordinary if it sets one string, field or member, if the key has [one head](crate::crdt::plain), and if
-//! the cell was absent or held only an earlier write of the same writer. Nothing is then cancelled or concurrent.
+//! The key must have a [head with one write](crate::crdt::plain). Nothing is concurrent in these cases:
+//!
+//! - A string, field or member is set, and was absent or held only an earlier write of the same writer.
+//! - A key is deleted that had only one write: a string, or a collection all of whose elements inherit.
 //!
 //! Each function either does exactly what the general path would do, or changes nothing and returns false.
 //! `tests/plain.rs` compares the two.
@@ -11,20 +13,32 @@ use crate::crdt::plain::{Held, Plain, PlainHead};
 use crate::crdt::{Dot, Header, Kind, Stamp, Writer, encode_write};
 use command::context::Context;
 use keyspace::shadow::{NoteWriter, ROOT, Shadow};
-use keyspace::{Key, Space};
+use keyspace::{DbIndex, Key, Space};
 
 use crate::changes::{Change, Garbage, Name};
 use crate::editor::Notes;
 use crate::merge::apply;
 use crate::patches::LONG;
+use crate::scratch::Scratch;
 use crate::shadow::Exporter;
 use crate::{Site, inherit, visible};
 
-/// A string, or an element of a hash, set or sorted set.
+impl Site {
+    /// Only tests turn it off.
+    pub(crate) fn has_short_path(&self) -> bool {
+        #[cfg(test)]
+        if self.short_writes.is_none() {
+            return false;
+        }
+        true
+    }
+}
+
+/// A string, a hash, set or sorted set, or one of their elements.
 pub(crate) struct Place<'p> {
     pub key: Key<'p>,
     pub kind: Kind,
-    /// The name of its cell.
+    /// The name of its cell; [`ROOT`] for the whole key.
     pub name: &'p [u8],
     /// Whether it has a value, before the write.
     pub exists: bool,
@@ -32,22 +46,25 @@ pub(crate) struct Place<'p> {
 
 impl Place<'_> {
     /// `None` unless its cell is plain or absent, and agrees with the value.
-    #[inline]
+    #[inline(always)]
     fn read(&self, shadow: Option<Shadow<'_>>) -> Option<Held> {
         let held = match (self.kind, shadow) {
             (Kind::String, None) => Held::default(),
             (Kind::String, Some(shadow)) => Held::string(shadow.get(ROOT)?)?,
-            (_, shadow) => Held::element(shadow?.get(ROOT)?, shadow?.get(self.name), self.exists)?,
+            (_, None) => return None,
+            (_, Some(shadow)) => match Held::collection(shadow.get(ROOT)?)? {
+                all if self.name.is_empty() => Some(all).filter(|_| shadow.element_count() == 0)?,
+                all => all.element(shadow.get(self.name), self.exists)?,
+            },
         };
         (held.dot.is_some() == self.exists && held.head.is_none_or(|it| it.info.kind == self.kind)).then_some(held)
     }
 }
 
-/// A write that takes the place of a cell.
+/// What happens to a place.
 struct Write {
-    dot: Dot,
-    /// That of a string.
-    deadline: Option<i64>,
+    /// The new write, and the deadline of a string. `None` deletes the key.
+    new: Option<(Dot, Option<i64>)>,
     /// The stamp of the operation, which is not before that of the write.
     now: Stamp,
     origin: Writer,
@@ -64,30 +81,36 @@ fn store(
     write: impl FnOnce(&Held) -> Option<Write>,
 ) -> bool {
     let (key, name) = (&place.key, place.name);
-    #[cfg(test)]
-    let Some(count) = &site.short_writes else { return false };
-    if place.kind != Kind::String && ctx.space.live_set(key).is_some() {
+    if !site.has_short_path() || place.kind != Kind::String && ctx.space.live_set(key).is_some() {
         return false;
     }
-    let (db, garbage) = (ctx.space.db, Garbage::least(ctx.space));
+    let (db, least) = (ctx.space.db, Garbage::least(ctx.space));
     let stored = ctx.space.update_shadow_field(key, name, &ctx.env.limits, |shadow| {
         let held = place.read(shadow)?;
         let write = write(&held)?;
+        let garbage = if write.new.is_some() { least } else { Garbage::Tombstone };
         let mut change = Change::new(write.now, db, Name::new(key.bytes), name, write.origin, garbage);
         change.is_direct = write.is_direct;
-        let (listed, mut bytes) = (site.list(site.map.of(key.hash), change, held.listed), Vec::with_capacity(32));
-        encode_write(&mut bytes, write.dot, write.deadline, listed);
+        let (listed, mut bytes) = (site.list(site.map.of(key.hash), change, held.listed), Scratch::take());
+        match write.new {
+            Some((dot, deadline)) => encode_write(&mut bytes.0, dot, deadline, listed),
+            None => held.encode_deleted(listed, &mut bytes.0),
+        }
         Some(bytes)
     });
     let Some(stored) = stored else { return false };
     if ctx.effects.is_logged() {
-        let mut note = NoteWriter::new(key.bytes);
-        note.add(name, Some(&stored));
-        notes.extend(note.finish().map(|note| (db, note)));
+        add_note(notes, db, key, name, Some(&stored.0));
     }
     #[cfg(test)]
-    count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    site.short_writes.iter().for_each(|count| _ = count.fetch_add(1, std::sync::atomic::Ordering::Relaxed));
     true
+}
+
+fn add_note(notes: &mut Notes, db: DbIndex, key: &Key<'_>, name: &[u8], value: Option<&[u8]>) {
+    let mut note = NoteWriter::new(key.bytes);
+    note.add(name, value);
+    notes.extend(note.finish().map(|note| (db, note)));
 }
 
 /// A command has written a place. `deadline` is that of a string.
@@ -101,38 +124,73 @@ pub(crate) fn record(
     let writer = site.writer();
     store(site, ctx, place, notes, |held| {
         let now = held.dot.is_none_or(|old| old.writer == writer).then(|| site.clock.tick())?;
-        Some(Write { dot: Dot { born: now, writer }, deadline, now, origin: Writer::NONE, is_direct: false })
+        Some(Write { new: Some((Dot { born: now, writer }, deadline)), now, origin: Writer::NONE, is_direct: false })
     })
+}
+
+/// A command has deleted a key of this kind.
+pub(crate) fn record_delete(
+    site: &Site,
+    ctx: &mut Context<'_, '_>,
+    key: Key<'_>,
+    kind: Kind,
+    notes: &mut Notes,
+) -> bool {
+    // Protocol 2 has no key tombstone.
+    (kind == Kind::String || inherit::is_kind(kind) && !site.has_old_peer())
+        && store(site, ctx, &Place { key, kind, name: ROOT, exists: true }, notes, |_| {
+            Some(Write { new: None, now: site.clock.tick(), origin: Writer::NONE, is_direct: false })
+        })
+}
+
+/// Removes the shadow of a key that was deleted before `settled`.
+pub(crate) fn collect(space: &mut Space<'_>, key: &Key<'_>, settled: Stamp, notes: &mut Notes) -> bool {
+    let root = space.shadow(key).filter(|shadow| shadow.element_count() == 0).and_then(|shadow| shadow.get(ROOT));
+    let is_over = root.and_then(Plain::deleted).is_some_and(|(_, at)| at < settled) && space.stored(key).is_none();
+    if is_over {
+        space.remove_shadow(key);
+        add_note(notes, space.db, key, ROOT, None);
+    }
+    is_over
 }
 
 /// Merges a message for the key of `SITE MERGE`, while expired keys are visible.
 pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>, mut message: &[u8], notes: &mut Notes) -> bool {
     let Some(header) = Header::decode(&mut message).ok().filter(Header::is_plain) else { return false };
-    let Ok(Some(Plain { head, name, dot, value })) = Plain::decode(message) else { return false };
-    site.clock.observe(dot.born.max(head.dot.born));
+    let Ok(Some(Plain { head, name, dot, value })) = Plain::decode(header.sender, message) else { return false };
+    site.clock.observe(if value.is_some() { dot.born.max(head.dot.born) } else { head.dot.born });
     header.direct.into_iter().for_each(|sent| site.clock.observe(sent));
     let (key, kind, element, now_ms) = (&ctx.key(2), head.info.kind, element_of(name), ctx.now().0);
     let (is_equal, expiry) = match ctx.space.stored(key) {
-        None if kind == Kind::String => (None, None),
+        None if kind == Kind::String && value.is_some() => (None, None),
         Some(view) if visible::kind(&view) == Some(kind) => {
-            (visible::borrow(&view, kind, element).map(|old| *old == *value), view.expire().map(|at| at.0))
+            let compare = |value: &[u8]| visible::borrow(&view, kind, element).map(|old| *old == *value);
+            (value.map_or(Some(false), compare), view.expire().map(|at| at.0))
         }
         _ => return false,
     };
     let has_passed = |head: PlainHead| head.info.deadline.is_some_and(|at| at < now_ms);
     let is_stored = store(site, ctx, &Place { key: *key, kind, name, exists: is_equal.is_some() }, notes, |held| {
-        let is_ordinary = held.yields_to(dot)
-            && (kind == Kind::String || held.head == Some(head))
-            && !(has_passed(head) || held.head.is_some_and(has_passed))
-            && dot.born <= site.clock.latest()
-            // It would have been deleted here.
-            && !site.ledger.lock().vector.covers(key.bytes, dot);
-        let (now, deadline) = (is_ordinary.then(|| site.clock.tick())?, head.info.deadline);
+        let is_ordinary = match value {
+            _ if has_passed(head) || held.head.is_some_and(has_passed) => false,
+            None => (held.head, held.dot) == (Some(head), Some(dot)),
+            Some(_) => {
+                held.yields_to(dot)
+                    && (kind == Kind::String || held.head == Some(head))
+                    && dot.born <= site.clock.latest()
+                    // Such a write has been deleted here.
+                    && !site.ledger.lock().vector.covers(key.bytes, dot)
+            }
+        };
+        let now = is_ordinary.then(|| site.clock.tick())?;
         let is_direct = header.sender != Writer::NONE && site.is_direct(key.bytes, &header, now);
-        Some(Write { dot, deadline: deadline.filter(|_| kind == Kind::String), now, origin: header.sender, is_direct })
+        let new = value.map(|_| (dot, head.info.deadline.filter(|_| kind == Kind::String)));
+        Some(Write { new, now, origin: header.sender, is_direct })
     });
-    if is_stored && is_equal != Some(true) {
-        apply::write(ctx, key, kind, &[(element, value)]);
+    match value {
+        _ if !is_stored || is_equal == Some(true) => {}
+        Some(value) => apply::write(ctx, key, kind, &[(element, value)]),
+        None => apply::delete(ctx, key),
     }
     if is_stored && expiry != head.info.deadline {
         apply::set_deadline(ctx, key, head.info.deadline);
@@ -147,23 +205,29 @@ fn element_of(name: &[u8]) -> &[u8] {
 impl Exporter<'_> {
     /// Like [`Exporter::encode`] for one name, in a form that only protocol 3 has.
     pub fn encode_plain(&self, space: &Space<'_>, key: &Key<'_>, name: &[u8], out: &mut Vec<u8>) -> bool {
+        let mut put = |plain: Plain<'_>| {
+            out.clear();
+            self.header.encode(out);
+            plain.encode(self.header.sender, out);
+        };
         let mut encode = || {
-            let (view, shadow) = (space.stored(key)?, space.shadow(key));
+            let shadow = space.shadow(key)?;
+            if name.is_empty()
+                && let Some((deleted, _)) = Plain::deleted(shadow.get(ROOT)?)
+            {
+                put(deleted);
+                return Some(());
+            }
+            let view = space.stored(key)?;
             let kind = visible::kind(&view).filter(|kind| match name.first() {
                 None => *kind == Kind::String,
                 Some(first) => *first == *kind as u8 && inherit::is_kind(*kind),
             })?;
-            let value = visible::borrow(&view, kind, element_of(name))?;
-            let Held { head, dot, .. } = Place { key: *key, kind, name, exists: true }.read(shadow)?;
-            let plain = Plain { head: head?, name, dot: dot?, value: &value };
+            let Held { head, dot, .. } = Place { key: *key, kind, name, exists: true }.read(Some(shadow))?;
+            let (head, dot, value) = (head?, dot?, visible::borrow(&view, kind, element_of(name))?);
             let patcher = self.patcher.as_ref().filter(|_| kind == Kind::String && value.len() >= LONG);
-            if patcher.is_some_and(|patcher| patcher.patch(space, key, plain.dot).is_some()) {
-                return None;
-            }
-            out.clear();
-            self.header.encode(out);
-            plain.encode(out);
-            Some(())
+            let is_whole = patcher.is_none_or(|patcher| patcher.patch(space, key, dot).is_none());
+            is_whole.then(|| put(Plain { head, name, dot, value: Some(&value) }))
         };
         self.header.is_plain() && encode().is_some()
     }

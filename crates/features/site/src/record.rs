@@ -73,7 +73,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if ctx.row.fullname == "xreadgroup" {
         keys.iter_mut().for_each(|at| at.flags = KeyFlags::RW);
     }
-    let targets = plan(site, intent, ctx, &keys, (&mut expired, &mut notes));
+    let mut targets = plan(site, intent, ctx, &keys, (&mut expired, &mut notes));
     // An expired key that is only read must stay, because a peer may have extended its deadline.
     let hides = policy != OnExpired::Obey && may_read_expired(ctx, &keys);
     if hides {
@@ -105,25 +105,25 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
         let is_from_client = ctx.reply.mark() != unanswered;
         let has_written = ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname);
         let mut is_changed = !notes.is_empty();
-        for Target { db, key, before, edit, existed, heirs, string } in targets {
-            let edit = match edit {
-                Edit::Remove(fields) if !is_from_client && ctx.row.fullname == "hdel" => Edit::ExpireFields(fields),
-                edit => edit,
-            };
+        for &mut Target { db, key, before, ref mut edit, ref existed, ref mut heirs, ref mut string } in &mut targets {
             // A client also deletes what has expired here, which an extension would otherwise bring back.
             let is_delete = is_from_client && matches!(edit, Edit::Delete | Edit::Remove(_));
             ctx.in_db(db, |ctx| {
                 if !(has_written || is_delete && ctx.space.shadow(&key).is_some()) {
                     return;
                 }
-                if has_written && edit.record_plain(site, ctx, key, (before, &existed), &mut notes) {
+                if has_written && edit.record_plain(site, ctx, key, (before, existed), &mut notes) {
                     is_changed = true;
                     return;
                 }
+                let edit = match std::mem::replace(edit, Edit::Nothing) {
+                    Edit::Remove(fields) if !is_from_client && ctx.row.fullname == "hdel" => Edit::ExpireFields(fields),
+                    edit => edit,
+                };
                 let mut editor = Editor::in_command(site, ctx, key);
-                editor.heirs = heirs;
-                string.into_iter().for_each(|string| string.record(&editor, ctx.space));
-                edit.record(&mut editor, ctx, before, &existed, &reply);
+                editor.heirs = std::mem::take(heirs);
+                string.take().into_iter().for_each(|string| string.record(&editor, ctx.space));
+                edit.record(&mut editor, ctx, before, existed, &reply);
                 is_changed |= editor.finish(ctx.space, &mut notes);
             });
         }

@@ -184,7 +184,10 @@ impl Site {
     }
 
     /// Adds a change to the list of a shard that the caller holds. See [`ChangeList::push`].
-    pub(crate) fn list(&self, shard: ShardId, change: Change, previous: Stamp) -> Stamp {
+    pub(crate) fn list(&self, shard: ShardId, mut change: Change, previous: Stamp) -> Stamp {
+        if self.map.is_by_slot() {
+            change.remember_slot();
+        }
         let delivered = Stamp(self.delivered.load(Ordering::Relaxed));
         let stamp = self.edit_list(shard, |list| list.push(change, previous, delivered));
         self.note_change();

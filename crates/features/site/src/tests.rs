@@ -3,3 +3,4 @@
 mod costs;
 mod histories;
 mod node;
+mod plain;

@@ -18,7 +18,7 @@ use crate::backlog::{Backlog, Spared};
 use crate::changes::{Change, Garbage, Name};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
-use crate::{BySlot, Settings, Site, Unmergeable, check, inherit, shadow, visible};
+use crate::{BySlot, Settings, Site, Unmergeable, check, inherit, plain, shadow, visible};
 
 /// Changes that settle in one hold of a shard.
 const PER_HOLD: usize = 256;
@@ -178,7 +178,7 @@ impl Upkeep {
     fn collect(&mut self, site: &Site, keyspace: &mut dyn Keyspace) -> Progress {
         let Some((settled, shard)) = &mut self.collection else { return Progress::Done };
         // A change of a slot that has left is dropped. If the slot returns, it is scanned.
-        let is_due = |change: &Change| settled.get(change.slot).is_none_or(|settled| change.stamp < settled);
+        let is_due = |change: &Change| settled.get_with(|| change.slot()).is_none_or(|settled| change.stamp < settled);
         let mut due = (*shard..site.lists.len() as u16).map(ShardId);
         let Some(id) = due.find(|id| site.lists[id.index()].lock().oldest().is_some_and(is_due)) else {
             self.collection = None;
@@ -190,15 +190,28 @@ impl Upkeep {
             let current = site.ledger.lock().settled();
             *settled = settled.zip(&current, |then, now| now.map(|now| now.min(then.unwrap_or(Stamp::NEVER))));
             while popped < PER_HOLD {
-                let is_free = |it: &Change| space.shard_ref(id).is_none_or(|shard| !shard.kept.has(site.map, it.key()));
-                let is_due = |it: &Change| settled.get(it.slot).is_none_or(|at| it.stamp < at) && is_free(it);
-                let Some(change) = site.edit_list(id, |list| list.pop_if(is_due)) else { break };
-                self.check.iter_mut().for_each(|scan| scan.note(&change));
+                let Some(kept) = space.shard_ref(id).map(|shard| &shard.kept) else { break };
+                let mut is_due = |it: &Change| {
+                    let is_due =
+                        settled.get_with(|| it.slot()).is_none_or(|at| it.stamp < at) && !kept.has(site.map, it.key());
+                    self.check.iter_mut().filter(|_| is_due).for_each(|scan| scan.note(it));
+                    is_due
+                };
+                let change = site.edit_list(id, |list| {
+                    popped += list.drop_while(PER_HOLD - popped, &mut is_due);
+                    list.pop_if(is_due)
+                });
+                let Some(change) = change else { break };
                 popped += 1;
-                if let Some(settled) = settled.get(change.slot).filter(|_| change.garbage != Garbage::None) {
+                if let Some(settled) = settled.get_with(|| change.slot()).filter(|_| change.garbage != Garbage::None) {
                     space.select(change.db);
                     let Some(change) = self.spared.offer(site, space, change) else { continue };
-                    let mut editor = Editor::open(site, space, space.key(change.key()), &limits);
+                    let (key, is_root) = (space.key(change.key()), change.name() == ROOT);
+                    let is_deleted = is_root && change.garbage == Garbage::Tombstone && site.has_short_path();
+                    if is_deleted && plain::collect(space, &key, settled, notes) {
+                        continue;
+                    }
+                    let mut editor = Editor::open(site, space, key, &limits);
                     collect(&mut editor, space, change.name(), settled);
                     editor.finish(space, notes);
                 }

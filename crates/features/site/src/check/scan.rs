@@ -30,7 +30,7 @@ impl Scan {
 
     /// Must see each change that leaves a list during the scan.
     pub fn note(&mut self, change: &Change) {
-        self.slots[usize::from(change.slot.number())].1 |= change.stamp >= self.request.1.1;
+        self.slots[usize::from(change.slot().number())].1 |= change.stamp >= self.request.1.1;
     }
 
     /// Reads some keys. Returns the result at the end.

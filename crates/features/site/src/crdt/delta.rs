@@ -31,6 +31,11 @@ pub struct Header {
 }
 
 impl Header {
+    /// Whether a message has a valid header with a patch.
+    pub(crate) fn has_patch(mut message: &[u8]) -> bool {
+        message.first() != Some(&1) && Header::decode(&mut message).is_ok_and(|header| header.patch.is_some())
+    }
+
     /// Whether the short form of `plain.rs` may follow it.
     pub(crate) fn is_plain(&self) -> bool {
         self.horizon.is_none() && self.patch.is_none() && self.base.is_none()
@@ -78,7 +83,7 @@ impl<'a> Delta<'a> {
     pub fn parse(mut bytes: &'a [u8]) -> Result<Self, Malformed> {
         let input = &mut bytes;
         let header = Header::decode(input)?;
-        if let Some((root, elements)) = Plain::decode(input)?.map(Plain::expand) {
+        if let Some((root, elements)) = Plain::decode(header.sender, input)?.map(Plain::expand) {
             return require(header.is_plain()).map(|()| Delta { header, root, elements });
         }
         let root = Root::decode(input)?;

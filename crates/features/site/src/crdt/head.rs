@@ -13,7 +13,7 @@ use crate::crdt::{Cancelled, Cell, Cleared, Dot, Stamp, codec};
 
 /// Begins a root that has a key tombstone. Any other begins with its number of writes, and as a number this exceeds
 /// that of all writers.
-const WITH_CLEARED: &[u8] = b"\x80\x80\x80\x80\x20";
+pub(super) const WITH_CLEARED: &[u8] = b"\x80\x80\x80\x80\x20";
 
 /// The types that can be merged. The number is the first byte of an element's name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -143,8 +143,9 @@ impl Feed {
         self.body.weight >= limit
     }
 
+    #[inline]
     fn wants(&mut self, change: &Change, outlet: &Outlet<'_>) -> bool {
-        let flow = outlet.flows.get(change.slot);
+        let flow = outlet.flows.get_with(|| change.slot());
         flow.phase != Phase::Off
             && change.stamp >= flow.base
             && change.origin != outlet.receiver
@@ -161,11 +162,12 @@ impl Feed {
             if !list.has_grown_since(self.cursors[at].0) {
                 continue;
             }
-            let mut changes = list.after(self.cursors[at].0);
+            let (mut count, mut changes) = list.counted_after(self.cursors[at].0);
             let oldest = changes.find(|change| {
                 let is_wanted = self.wants(change, outlet);
                 if !is_wanted {
                     (self.cursors[at], self.has_moved) = ((change.stamp, false), true);
+                    count -= 1;
                 }
                 is_wanted
             });
@@ -173,9 +175,11 @@ impl Feed {
             self.reached = self.reached.min(oldest.stamp);
             if !blocked.contains(&id) {
                 survey.shards.push((id, oldest.stamp));
-                survey.count += list.count_after(self.cursors[at].0);
-                let beyond = changes.take_while(|change| change.stamp <= survey.until).nth(self.stride - 1);
-                survey.until = beyond.map_or(survey.until, |change| Stamp(change.stamp.0 - 1));
+                survey.count += count.min(list.len());
+                if count > self.stride {
+                    let beyond = changes.take_while(|change| change.stamp <= survey.until).nth(self.stride - 1);
+                    survey.until = beyond.map_or(survey.until, |change| Stamp(change.stamp.0 - 1));
+                }
             }
         }
         self.reached = self.reached.min(self.relay.first_open().unwrap_or(Stamp::END));
@@ -185,10 +189,12 @@ impl Feed {
     /// Returns false if it has met a key of a long script.
     fn read_shard(&mut self, id: ShardId, until: Stamp, outlet: &mut Outlet<'_>, space: &mut Space<'_>) -> bool {
         let list = outlet.site.lists[id.index()].lock();
-        let (mut rest, mut changes) = (list.after(self.cursors[id.index()].0).peekable(), SmallVec::<[_; 8]>::new());
-        while changes.len() < PER_HOLD
-            && let Some(change) = rest.next_if(|change| change.stamp <= until)
-        {
+        let (mut changes, mut next) = (SmallVec::<[_; 8]>::new(), None);
+        for change in list.after(self.cursors[id.index()].0) {
+            if changes.len() == PER_HOLD || change.stamp > until {
+                next = Some(change);
+                break;
+            }
             changes.push(change);
         }
         for run in changes.chunk_by(|one, next| (one.db, one.key()) == (next.db, next.key())) {
@@ -205,14 +211,16 @@ impl Feed {
                 source = source.max(Some(source_of(change)));
             }
             if let Some(source) = source {
-                names.sort_unstable();
-                names.dedup();
+                if names.len() > 1 {
+                    names.sort_unstable();
+                    names.dedup();
+                }
                 outlet.add_changes(&mut self.body, space, key, &names, source);
             }
             (self.cursors[id.index()], self.has_moved) = ((run[run.len() - 1].stamp, false), true);
         }
         if let Some(last) = changes.last() {
-            self.cursors[id.index()].1 = rest.peek().is_some_and(|next| next.continues(last));
+            self.cursors[id.index()].1 = next.is_some_and(|next| next.continues(last));
         }
         true
     }

@@ -100,7 +100,9 @@ impl Edit<'_> {
             | Edit::SetFieldDeadlines(names)
                 if inherit::len(view) > 0 =>
             {
-                names.iter().map(|name| visible::contains(view, name)).collect()
+                let mut existed = Existed::new();
+                names.iter().for_each(|name| existed.push(visible::contains(view, name)));
+                existed
             }
             _ => Existed::new(),
         }
@@ -127,6 +129,10 @@ impl Edit<'_> {
         notes: &mut Notes,
     ) -> bool {
         let element = match self {
+            Edit::Delete => {
+                let kind = before.and_then(|before| before.kind).filter(|_| ctx.space.stored(&key).is_none());
+                return kind.is_some_and(|kind| plain::record_delete(site, ctx, key, kind, notes));
+            }
             Edit::Replace => None,
             Edit::Write(names) if names.len() == 1 => Some(&names[0]),
             _ => return false,
@@ -139,7 +145,9 @@ impl Edit<'_> {
                 plain::record(site, ctx, &place, after.deadline.map(|at| at.0), notes)
             }
             (Some(element), Some(before)) if inherit::is_kind(kind) && before.deadline == after.deadline => {
-                let place = Place { key, kind, name: &kind.cell_name(element), exists: matches!(existed, [true]) };
+                let mut name = SmallVec::<[u8; 64]>::from_elem(kind as u8, 1);
+                name.extend_from_slice(element);
+                let place = Place { key, kind, name: &name, exists: matches!(existed, [true]) };
                 (place.exists || after.len > before.len) && plain::record(site, ctx, &place, None, notes)
             }
             _ => false,

@@ -29,6 +29,10 @@ pub const KEY: &[u8] = b"k";
 pub struct Time(AtomicI64);
 
 impl Time {
+    pub fn set(&self, ms: i64) {
+        self.0.store(ms * 1000, Ordering::Relaxed);
+    }
+
     pub fn pass(&self, ms: i64) {
         self.0.fetch_add(ms * 1000, Ordering::Relaxed);
     }
@@ -51,6 +55,10 @@ pub struct Node {
     random: Random,
     /// By receiver: the last change that it has been sent.
     cursors: BTreeMap<Writer, Stamp>,
+    /// Whether its messages have [`Header::direct`].
+    pub marks_direct: bool,
+    /// What its operations have journaled and published.
+    pub trace: Vec<String>,
 }
 
 impl Node {
@@ -61,9 +69,11 @@ impl Node {
         Node {
             site,
             shard: Shard::new(1, map),
-            env: Env::default(),
+            env: Env { notify: u32::MAX, ..Env::default() },
             random: Random::new(seed),
             cursors: BTreeMap::new(),
+            marks_direct: false,
+            trace: Vec::new(),
         }
     }
 
@@ -94,6 +104,8 @@ impl Node {
         if self.site.call(commands::find(row.fullname).unwrap_or(&MERGE).handler, &mut ctx).is_err() {
             return Value::Null;
         }
+        let journal = effects.operation.iter().map(|(db, _, bytes)| (db, bytes.escape_ascii().to_string()));
+        self.trace.push(format!("{} {:?} {:?}", effects.dirty, effects.events, Vec::from_iter(journal)));
         Decoder::new(Default::default()).decode(&reply.bytes.copy_from(0)).unwrap().1.unwrap()
     }
 
@@ -122,12 +134,17 @@ impl Node {
     }
 
     fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
-        let (header, limits) = (Header { sender: self.site.writer(), ..Header::default() }, &Limits::default());
+        let (direct, is_short) = (self.marks_direct.then(|| self.site.clock.latest()), self.site.has_short_path());
+        let (header, limits) = (Header { sender: self.site.writer(), direct, ..Header::default() }, &Limits::default());
         let exporter = Exporter { header, protocol: 3, acknowledged: Stamp::END, patcher: None, max_bytes, limits };
         let (mut space, mut messages) = (self.space(), Vec::new());
         while !names.is_empty() {
             let (key, mut message) = (space.key(KEY), Vec::new());
-            let Some(sent) = exporter.encode(&mut space, &key, names, &mut message).unwrap() else { break };
+            let sent = match names {
+                [name] if is_short && exporter.encode_plain(&space, &key, name, &mut message) => Some(1),
+                _ => exporter.encode(&mut space, &key, names, &mut message).unwrap(),
+            };
+            let Some(sent) = sent else { break };
             messages.push((names[..sent].to_vec(), message));
             names = &names[sent..];
         }
@@ -144,7 +161,7 @@ impl Node {
     pub fn settle(&mut self) {
         let mut upkeep = Upkeep::new(self.site.writer());
         let settings = Settings { backlog_bytes: usize::MAX, ..Settings::default() };
-        let keyspace = &mut OneShard(&mut self.shard, self.site.map);
+        let keyspace = &mut OneShard(&mut self.shard, self.site.map, &mut self.trace);
         while upkeep.work(&self.site, keyspace) == Progress::More {}
         self.site.clock.advance_to(self.site.lists[0].lock().latest());
         upkeep.settle(&self.site, keyspace, &settings);
@@ -162,7 +179,7 @@ impl Node {
     }
 }
 
-struct OneShard<'s>(&'s mut Shard, ShardMap);
+struct OneShard<'s>(&'s mut Shard, ShardMap, &'s mut Vec<String>);
 
 impl Keyspace for OneShard<'_> {
     fn read(&mut self, _: ShardId, work: &mut dyn FnMut(&mut Space<'_>)) {
@@ -178,7 +195,9 @@ impl Keyspace for OneShard<'_> {
     }
 
     fn write(&mut self, _: ShardId, work: &mut dyn FnMut(&mut Space<'_>, &mut Notes)) -> bool {
-        self.read_all(&mut |space| work(space, &mut Notes::new()));
+        let mut notes = Notes::new();
+        self.read_all(&mut |space| work(space, &mut notes));
+        self.2.extend(notes.iter().map(|(_, note)| note.escape_ascii().to_string()));
         true
     }
 

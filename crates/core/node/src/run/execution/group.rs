@@ -136,9 +136,10 @@ impl Executor<'_> {
             may_open,
             how: Circumstances { out_of_memory: self.op.lacks_memory, ..Circumstances::default() },
             may_write: None,
-            goes_by_row: server.features.shadows.is_none()
-                && control.cluster.as_ref().is_none_or(|view| view.jobs().is_empty()),
-            is_unchecked: control.cluster.is_none() && control.users.is_free(client.user),
+            goes_by_row: control.cluster.as_ref().is_none_or(|view| view.jobs().is_empty()),
+            is_unchecked: control.cluster.is_none()
+                && server.features.shadows.is_none()
+                && control.users.is_free(client.user),
         })
     }
 
@@ -219,9 +220,9 @@ struct Admitted {
     how: Circumstances,
     /// Whether no write has to wait; `None` before the first.
     may_write: Option<bool>,
-    /// Only the ACL check and routing depend on a command's arguments.
+    /// Only the ACL check, routing and a site's refusals depend on a command's arguments.
     goes_by_row: bool,
-    /// The user passes every ACL check, and nothing is routed.
+    /// The user passes every ACL check, and nothing is routed or refused.
     is_unchecked: bool,
 }
 
@@ -293,6 +294,9 @@ impl Admitted {
         (id, row): (RowId, &'static Row),
         (next, keys): (&Planned<'_>, &[Key<'_>]),
     ) -> bool {
+        if executor.server.features.shadows.as_ref().is_some_and(|owner| owner.refusal(row, &next.args).is_some()) {
+            return false;
+        }
         if let Some(view) = &control.cluster {
             let Ok(slot) = route::slot_of_keys(executor.server.engine.map, keys) else { return false };
             if let Some(asked) = slot.and_then(Slot::new).map(|slot| route::Asked { slot, flags: row.flags })
