@@ -20,6 +20,9 @@ use structures::packed::size_class;
 /// So many replaced changes are never worth a compaction.
 const FEW: usize = 32;
 
+/// A list that is not empty has room for at least so many changes.
+const LEAST_ROOM: usize = 16;
+
 /// Changes for each entry of the sparse index.
 const BLOCK: usize = 4;
 
@@ -184,6 +187,10 @@ impl ChangeList {
         let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
         change.bytes = (change.name.allocated() + if is_shared { 0 } else { change.key.allocated() }) as u32;
         self.name_bytes += change.bytes as usize;
+        if self.changes.capacity() == 0 {
+            self.changes.reserve_exact(LEAST_ROOM);
+            self.index.reserve_exact(LEAST_ROOM);
+        }
         if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
             self.index.push_back(change.stamp);
         }
@@ -301,9 +308,10 @@ impl ChangeList {
     fn note_removed(&mut self, count: usize) {
         (0..(self.removed + count) / BLOCK).for_each(|_| _ = self.index.pop_front());
         self.removed = (self.removed + count) % BLOCK;
-        if self.changes.len() < self.changes.capacity() / 4 {
-            self.changes.shrink_to(2 * self.changes.len());
-            self.index.shrink_to(2 * self.index.len());
+        let room = if self.changes.is_empty() { 0 } else { LEAST_ROOM.max(2 * self.changes.len()) };
+        if 2 * room < self.changes.capacity() {
+            self.changes.shrink_to(room);
+            self.index.shrink_to(room.div_ceil(BLOCK));
         }
     }
 

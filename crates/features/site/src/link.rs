@@ -174,7 +174,10 @@ impl Links {
         }
         if is_tick {
             self.next_tick_ms = now_ms + TICK_MS;
-            upkeep::measure(site, turn.keyspace);
+            // A primary does so when it settles.
+            if writer == Writer::NONE {
+                upkeep::measure(site, turn.keyspace);
+            }
             upkeep::recheck_unmergeable(site, turn.keyspace);
             let origin = site.ledger.lock().site.clone();
             if origin != self.origin && origin != site.name {

@@ -146,7 +146,7 @@ pub(crate) fn record_delete(
 /// Removes the shadow of a key that was deleted before `settled`.
 pub(crate) fn collect(space: &mut Space<'_>, key: &Key<'_>, settled: Stamp, notes: &mut Notes) -> bool {
     let root = space.shadow(key).filter(|shadow| shadow.element_count() == 0).and_then(|shadow| shadow.get(ROOT));
-    let is_over = root.and_then(Plain::deleted).is_some_and(|(_, at)| at < settled) && space.stored(key).is_none();
+    let is_over = root.and_then(Plain::deleted).is_some_and(|(_, at)| at < settled);
     if is_over {
         space.remove_shadow(key);
         add_note(notes, space.db, key, ROOT, None);
@@ -190,7 +190,7 @@ pub(crate) fn merge(site: &Site, ctx: &mut Context<'_, '_>, mut message: &[u8], 
     match value {
         _ if !is_stored || is_equal == Some(true) => {}
         Some(value) => apply::write(ctx, key, kind, &[(element, value)]),
-        None => apply::delete(ctx, key),
+        None => apply::delete_as(ctx, key, expiry.is_some_and(|at| ctx.now().is_past(at))),
     }
     if is_stored && expiry != head.info.deadline {
         apply::set_deadline(ctx, key, head.info.deadline);

@@ -83,7 +83,7 @@ pub(crate) fn items(mut body: &[u8]) -> impl Iterator<Item = Result<Item<'_>, Ma
 }
 
 /// Appends the parts of one connection. Compression costs more than the rest of sending a write, so it pauses while it
-/// gains little. A part then holds its bytes as one run of literals, which is also an LZ4 block.
+/// saves less than a third. A part then holds its bytes as one run of literals, which is also an LZ4 block.
 #[derive(Default)]
 pub(crate) struct Compressor {
     /// Bytes that are sent as they are before the next attempt, and how many that were after the last one.
@@ -102,7 +102,7 @@ impl Compressor {
             return [&header[..], piece, b"\r\n"].iter().for_each(|bytes| out.extend_from_slice(bytes));
         }
         let part = lz4_flex::block::compress_prepend_size(piece);
-        let is_worth = part.len() <= piece.len() - piece.len() / 4;
+        let is_worth = part.len() <= piece.len() - piece.len() / 3;
         self.pause = if is_worth { 0 } else { (4 * self.pause).clamp(2 * piece.len(), MAX_PAUSE * piece.len()) };
         self.remaining = self.pause;
         encode::arg(out, &part);

@@ -100,10 +100,7 @@ impl Upkeep {
         let (now_ms, now) = (site.clock.monotonic_ms(), site.clock.tick());
         let overflow = self.backlog.overflow(site, settings.backlog_bytes, (now_ms, now));
         // Once each shard has been free, the operations with earlier stamps are journaled.
-        let mut is_quiescent = true;
-        for id in (0..site.map.shards() as u16).map(ShardId) {
-            keyspace.read(id, &mut |space| is_quiescent &= space.shard_ref(id).is_some_and(|it| it.kept.is_empty()));
-        }
+        let is_quiescent = measure(site, keyspace);
         keyspace.write(ShardId(0), &mut |_, notes| {
             let is_settling = site.lists.iter().any(|list| list.lock().len() > 0);
             let mut ledger = site.ledger.lock();
@@ -305,15 +302,17 @@ pub(crate) fn recheck_unmergeable(site: &Site, keyspace: &mut dyn Keyspace) {
     }
 }
 
-/// Estimates the memory of all shadows and indexes.
-pub(crate) fn measure(site: &Site, keyspace: &mut dyn Keyspace) {
-    let mut bytes = 0;
+/// Estimates the memory of all shadows and indexes. It locks each shard, and returns whether no long script kept a key.
+pub(crate) fn measure(site: &Site, keyspace: &mut dyn Keyspace) -> bool {
+    let (mut bytes, mut is_quiescent) = (0, true);
     for id in (0..site.map.shards() as u16).map(ShardId) {
         keyspace.read(id, &mut |space| {
+            is_quiescent &= space.shard_ref(id).is_some_and(|it| it.kept.is_empty());
             let dbs = space.shard_ref(id).into_iter().flat_map(|shard| shard.present());
             let hidden = dbs.filter(|(db, part)| db.0 >= site.databases && !part.is_empty());
             bytes += hidden.map(|(_, part)| part.memory()).sum::<usize>();
         });
     }
     site.shadow_bytes.store(bytes, Ordering::Relaxed);
+    is_quiescent
 }

@@ -4,10 +4,9 @@
 //! In protocol 3, a message about such a state has this after its header. No root begins with 0.
 //!
 //! ```text
-//!   0  flags  head  [created]  [deadline]             value…     a string, whose write is that of the head
-//!   0  flags  head  [created]  [deadline]  dot  name  value…     a field or a member
-//!   0  flags  head  [created]  [deadline]                        a deleted string
-//!   0  flags  head  [created]  [deadline]  dot                   a deleted collection, and its key tombstone
+//!   0  flags  head  [created]  [deadline]               value…     a string
+//!   0  flags  head  [created]  [deadline]  [dot]  name  value…     a field or a member
+//!   0  flags  head  [created]  [deadline]  [dot]                   a deleted key; `dot` is its key tombstone
 //! ```
 //!
 //! `head` and `dot` lack their writers if both are the sender's.
@@ -17,13 +16,15 @@ use structures::varint;
 use crate::crdt::codec::{self, Codec, Malformed, require};
 use crate::crdt::head::{KeyInfo, WITH_CLEARED};
 use crate::crdt::stored::{self, GENERAL, ONE_WRITE, WITH_DEADLINE};
-use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Stored, Writer, score_of};
+use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Writer, score_of};
 
 /// The first byte after the header.
 const PLAIN: u8 = 0;
 
 /// The flags. Their lowest bits are the kind.
-const KIND: u8 = 7;
+const KIND: u8 = 3;
+/// Without it, the dot is that of the head.
+const HAS_DOT: u8 = 4;
 const IS_DELETED: u8 = 8;
 const HAS_DEADLINE: u8 = 16;
 const HAS_CREATED: u8 = 32;
@@ -115,10 +116,25 @@ impl Held {
 
     /// Appends the stored root of the key after a delete. It must be a string or a whole collection.
     pub fn encode_deleted(&self, listed: Stamp, out: &mut Vec<u8>) {
-        if let Some((head, dot)) = self.head.zip(self.dot) {
-            Base { dot: None, listed: self.base_listed }.put(out);
-            Stored { state: Plain { head, name: &[], dot, value: None }.expand().0, listed }.encode(out);
+        let Some((head, dot)) = self.head.zip(self.dot) else { return };
+        let put_only_write = |dot: Dot, out: &mut Vec<u8>| {
+            out.push(1);
+            dot.encode(out);
+            out.push(1);
+        };
+        Base { dot: None, listed: self.base_listed }.put(out);
+        (GENERAL, listed).encode(out);
+        if head.info.kind != Kind::String {
+            out.extend_from_slice(WITH_CLEARED);
+            (1u8, dot).encode(out);
         }
+        put_only_write(head.dot, out);
+        head.info.encode(out);
+        match head.info.kind {
+            Kind::String => put_only_write(dot, out),
+            _ => out.push(0),
+        }
+        out.push(0);
     }
 }
 
@@ -165,6 +181,7 @@ impl<'a> Plain<'a> {
             (created == Some(head.born), head.writer != sender || self.dot.writer != sender);
         let (created, flag) = (created.filter(|_| !is_implicit), |flag, is_set| if is_set { flag } else { 0 });
         let flags = flag(IS_DELETED, self.value.is_none())
+            | flag(HAS_DOT, self.dot != head)
             | flag(HAS_DEADLINE, deadline.is_some())
             | flag(HAS_CREATED, created.is_some())
             | flag(IS_IMPLICIT, is_implicit)
@@ -174,7 +191,7 @@ impl<'a> Plain<'a> {
         put(head, out);
         created.iter().for_each(|created| created.encode(out));
         deadline.iter().for_each(|deadline| deadline.encode(out));
-        if kind != Kind::String {
+        if self.dot != head {
             put(self.dot, out);
         }
         if !self.name.is_empty() {
@@ -192,16 +209,15 @@ impl<'a> Plain<'a> {
             let born = Stamp::decode(input)?;
             Ok(Dot { born, writer: if has(HAS_WRITERS) { Writer::decode(input)? } else { sender } })
         };
-        let kind =
-            *[Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet].get(usize::from(flags & KIND)).ok_or(Malformed)?;
+        let kind = [Kind::String, Kind::Hash, Kind::Set, Kind::SortedSet][usize::from(flags & KIND)];
         let head = take(input)?;
         let created =
             if has(HAS_CREATED) { Some(Stamp::decode(input)?) } else { has(IS_IMPLICIT).then_some(head.born) };
         let deadline = if has(HAS_DEADLINE) { Some(i64::decode(input)?) } else { None };
-        let dot = if kind == Kind::String { head } else { take(input)? };
+        let dot = if has(HAS_DOT) { take(input)? } else { head };
         let name = if kind == Kind::String || has(IS_DELETED) { &[] } else { codec::bytes(input)? };
         require(match kind {
-            Kind::String if created.is_some() => false,
+            Kind::String if created.is_some() || dot != head => false,
             _ if has(IS_DELETED) => rest.is_empty(),
             Kind::String => true,
             _ if name.first() != Some(&(kind as u8)) => false,

@@ -7,7 +7,6 @@ use engine::Engine;
 use engine::background::{Background, Sleeper};
 use engine::id::ExecutorId;
 use engine::lease::{Attempt, Lease, Taken};
-use keyspace::shadow::Note;
 use keyspace::{DbIndex, OnExpired, Shard, ShardId, Space};
 use node::feature::Features;
 use node::handle::{EXECUTOR_TICKETS, Handle};
@@ -127,7 +126,8 @@ impl Keyspace for Shards<'_> {
             }
             let (mut notes, mut operation) = (Notes::new(), journal::Operation::new());
             work(space, &mut notes);
-            let changes = notes.iter().filter(|(_, note)| Note::parse(note).is_some_and(|it| it.key().is_some()));
+            let state = journal::RecordKind::SiteState.prefix().as_bytes();
+            let changes = notes.iter().filter(|(_, note)| !note.starts_with(state));
             server.count_changes(me, changes.count() as u64);
             if !notes.is_empty() && server.journal.is_awake() {
                 notes.iter().for_each(|(db, note)| {

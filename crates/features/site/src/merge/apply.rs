@@ -226,7 +226,13 @@ pub(super) fn set_string(ctx: &mut Context<'_, '_>, key: &Key<'_>, value: Vec<u8
 }
 
 pub(crate) fn delete(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
-    if drop_key(ctx, key) {
+    let has_expired = ctx.space.is_expired(key);
+    delete_as(ctx, key, has_expired);
+}
+
+/// The same for a caller that knows whether the deadline has passed.
+pub(crate) fn delete_as(ctx: &mut Context<'_, '_>, key: &Key<'_>, has_expired: bool) {
+    if drop_key_as(ctx, key, has_expired) {
         journal(ctx, "del", key, []);
     }
 }
@@ -234,6 +240,10 @@ pub(crate) fn delete(ctx: &mut Context<'_, '_>, key: &Key<'_>) {
 /// Removes a key without journaling that. If its deadline has passed, the peer has merely been the first to expire it.
 pub(super) fn drop_key(ctx: &mut Context<'_, '_>, key: &Key<'_>) -> bool {
     let has_expired = ctx.space.is_expired(key);
+    drop_key_as(ctx, key, has_expired)
+}
+
+fn drop_key_as(ctx: &mut Context<'_, '_>, key: &Key<'_>, has_expired: bool) -> bool {
     let existed = ctx.space.remove(key, ctx.deletion());
     if existed {
         let (class, event) = if has_expired { (class::EXPIRED, "expired") } else { (class::GENERIC, "del") };

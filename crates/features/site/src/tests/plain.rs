@@ -204,7 +204,7 @@ proptest! {
 
     #[test]
     fn a_short_message_that_is_accepted_is_valid_in_the_general_form(
-        flags in (0..32u8, 0..5u8).prop_map(|(high, kind)| high << 3 | kind),
+        flags: u8,
         rest in prop::collection::vec(0..4u8, 0..60),
     ) {
         let mut message = Header::default().to_bytes();
