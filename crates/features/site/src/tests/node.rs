@@ -1,7 +1,7 @@
 //! A primary with one shard. The test carries its messages.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use command::context::{Context, Env, Interceptor, Random};
@@ -24,13 +24,14 @@ use crate::{BySlot, Keyspace, Layout, MERGE, Settings, Site, inherit};
 /// The only key.
 pub const KEY: &[u8] = b"k";
 
-/// Shared by all nodes. Each reading takes a microsecond.
+/// Shared by all nodes. Each reading takes a microsecond, until the time is set.
 #[derive(Default)]
-pub struct Time(AtomicI64);
+pub struct Time(AtomicI64, AtomicBool);
 
 impl Time {
     pub fn set(&self, ms: i64) {
         self.0.store(ms * 1000, Ordering::Relaxed);
+        self.1.store(true, Ordering::Relaxed);
     }
 
     pub fn pass(&self, ms: i64) {
@@ -40,13 +41,16 @@ impl Time {
 
 impl engine::Clock for Time {
     fn unix_micros(&self) -> i64 {
-        1_700_000_000_000_000 + self.0.fetch_add(1, Ordering::Relaxed)
+        1_700_000_000_000_000 + self.0.fetch_add((!self.1.load(Ordering::Relaxed)).into(), Ordering::Relaxed)
     }
 
     fn nanos(&self) -> u64 {
         0
     }
 }
+
+/// A message, after the names that it is about.
+type Named = (Vec<Box<[u8]>>, Vec<u8>);
 
 pub struct Node {
     pub site: Site,
@@ -109,8 +113,8 @@ impl Node {
         Decoder::new(Default::default()).decode(&reply.bytes.copy_from(0)).unwrap().1.unwrap()
     }
 
-    /// The messages for the changes that a peer has not been sent, each with the names that it is about.
-    pub fn changes_for(&mut self, receiver: Writer, max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
+    /// The messages for the changes that a peer has not been sent.
+    pub fn changes_for(&mut self, receiver: Writer, max_bytes: usize) -> Vec<Named> {
         let (list, cursor) = (self.site.lists[0].lock(), self.cursors.entry(receiver).or_default());
         let changes = list.after(*cursor).filter(|it| it.origin != receiver && it.key() == KEY);
         let mut names: Vec<Box<[u8]>> = changes.map(|change| change.name().into()).collect();
@@ -126,14 +130,14 @@ impl Node {
     }
 
     /// Those of a full exchange.
-    pub fn everything(&mut self, max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
+    pub fn everything(&mut self, max_bytes: usize) -> Vec<Named> {
         let space = self.space();
         let names = shadow::names(&space, &space.key(KEY));
         drop(space);
         self.messages(&names, max_bytes)
     }
 
-    fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<(Vec<Box<[u8]>>, Vec<u8>)> {
+    fn messages(&mut self, mut names: &[Box<[u8]>], max_bytes: usize) -> Vec<Named> {
         let (direct, is_short) = (self.marks_direct.then(|| self.site.clock.latest()), self.site.has_short_path());
         let (header, limits) = (Header { sender: self.site.writer(), direct, ..Header::default() }, &Limits::default());
         let exporter = Exporter { header, protocol: 3, acknowledged: Stamp::END, patcher: None, max_bytes, limits };

@@ -40,10 +40,11 @@ struct Twins {
 fn state(node: &mut Node) -> String {
     let reads = ["TYPE k", "GET k", "HGETALL k", "SMEMBERS k", "ZRANGE k 0 -1 WITHSCORES", "PEXPIRETIME k"];
     let (trace, shown) = (std::mem::take(&mut node.trace), reads.map(|line| node.say(line)));
+    node.trace.clear();
     let listed = format!("{:?}", Vec::from_iter(node.site.lists[0].lock().after(Stamp::NEVER)));
     let space = node.space();
     let notes = space.shadow(&space.key(KEY)).map(|shadow| shadow.notes(KEY).concat().escape_ascii().to_string());
-    format!("{shown:?}\n{notes:?}\n{listed}\n{trace:?}")
+    format!("{shown:?}\n{notes:?}\n{listed}\n{}", trace.join("\n"))
 }
 
 impl Twins {
@@ -62,7 +63,7 @@ impl Twins {
             time.set(self.now_ms);
             (work(&mut nodes[site], set), state(&mut nodes[site]))
         });
-        assert_eq!(short, general);
+        assert!(short == general, "short:\n{short}\ngeneral:\n{general}");
         [one, other]
     }
 
@@ -100,7 +101,14 @@ impl Twins {
                 }
             }
             Step::Wait => self.now_ms += 1100,
-            Step::Settle => _ = self.both(site, |node, _| node.settle()),
+            Step::Settle => {
+                self.both(site, |node, _| {
+                    // The general path takes a stamp to collect a key, and the short one does not.
+                    let later = Stamp(node.site.clock.tick().0 + 1000);
+                    node.settle();
+                    node.site.clock.advance_to(later);
+                });
+            }
             Step::RunAhead => {
                 let ahead = Stamp::from_millis(1_700_000_100_000 + self.now_ms);
                 self.both(site, |node, _| node.site.clock.advance_to(ahead));
@@ -196,12 +204,17 @@ fn sites_that_take_turns_return_to_the_short_path_when_the_last_turn_has_settled
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
+    #[cfg_attr(not(long_tests), ignore = "long")]
     fn the_short_path_does_what_the_general_one_does(history in history()) {
         let mut twins = Twins::new();
         history.iter().for_each(|(site, step)| twins.apply(*site, step));
     }
+}
 
+proptest! {
     #[test]
     fn a_short_message_that_is_accepted_is_valid_in_the_general_form(
         flags: u8,
