@@ -10,7 +10,7 @@
 
 use crate::crdt::codec::Codec;
 use crate::crdt::plain::{Held, Plain, PlainHead};
-use crate::crdt::{Dot, Header, Kind, Stamp, Writer, encode_write};
+use crate::crdt::{Cell, Dot, Header, Kind, Stamp, Writer, encode_write};
 use command::context::Context;
 use keyspace::shadow::{NoteWriter, ROOT, Shadow};
 use keyspace::{DbIndex, Key, Space};
@@ -226,7 +226,8 @@ impl Exporter<'_> {
             let Held { head, dot, .. } = Place { key: *key, kind, name, exists: true }.read(Some(shadow))?;
             let (head, dot, value) = (head?, dot?, visible::borrow(&view, kind, element_of(name))?);
             let patcher = self.patcher.as_ref().filter(|_| kind == Kind::String && value.len() >= LONG);
-            let is_whole = patcher.is_none_or(|patcher| patcher.patch(space, key, dot).is_none());
+            let is_whole =
+                patcher.is_none_or(|patcher| patcher.patch(space, key, &Cell::of_write(dot, Vec::new())).is_none());
             is_whole.then(|| put(Plain { head, name, dot, value: Some(&value) }))
         };
         self.header.is_plain() && encode().is_some()
