@@ -9,8 +9,8 @@
 //!
 //! A key's shard and slot do not depend on its database, so a key and its shadow share a lock. Shadows are ordinary entries, so
 //! snapshots, rollbacks, slot tables and defragmentation handle them like any other. This module does not interpret them; crate
-//! `site` does. A shadow that has only its [`ROOT`] field is stored as a string, a small one as a `raw` string of packed
-//! fields, and any other as a hash.
+//! `site` does. A shadow that has only its [`ROOT`] field is stored as a string, a small one as a `raw` string of
+//! packed fields, and any other as a hash.
 //!
 //! Costs: nothing on a server that is not a site.
 

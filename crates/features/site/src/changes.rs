@@ -42,7 +42,7 @@ pub(crate) enum Garbage {
 }
 
 impl Garbage {
-    /// The least that a change is listed with. A rollback restores the shadow but not the list, so garbage may come back.
+    /// The least that a change is listed with. A rollback restores the shadow but not the list, so garbage may return.
     pub fn least(space: &Space<'_>) -> Self {
         if space.undo.is_some() { Garbage::Entries } else { Garbage::None }
     }
