@@ -204,17 +204,13 @@ fn sites_that_take_turns_return_to_the_short_path_when_the_last_turn_has_settled
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
-
     #[test]
     #[cfg_attr(not(long_tests), ignore = "long")]
     fn the_short_path_does_what_the_general_one_does(history in history()) {
         let mut twins = Twins::new();
         history.iter().for_each(|(site, step)| twins.apply(*site, step));
     }
-}
 
-proptest! {
     #[test]
     fn a_short_message_that_is_accepted_is_valid_in_the_general_form(
         flags: u8,
