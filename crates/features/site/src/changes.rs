@@ -13,17 +13,24 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::crdt::{Stamp, Writer};
+use keyspace::Space;
 use newtypes::{DbIndex, Slot};
 use structures::packed::size_class;
 
 /// So many replaced changes are never worth a compaction.
 const FEW: usize = 32;
 
+/// A list that is not empty has room for at least so many changes.
+const LEAST_ROOM: usize = 16;
+
 /// Changes for each entry of the sparse index.
 const BLOCK: usize = 4;
 
 /// About what a tombstone takes in its shadow, beside its name.
 const TOMBSTONE_BYTES: usize = 64;
+
+/// The longest name that takes no more room than a reference to it.
+const SHORT: usize = 22;
 
 /// What a cell holds that must be collected when it settles.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -34,54 +41,104 @@ pub(crate) enum Garbage {
     Tombstone,
 }
 
+impl Garbage {
+    /// The least that a change is listed with. A rollback restores the shadow but not the list, so garbage may return.
+    pub fn least(space: &Space<'_>) -> Self {
+        if space.undo.is_some() { Garbage::Entries } else { Garbage::None }
+    }
+}
+
+/// The bytes of a key or of a cell's name. Only long ones are allocated, and their clones share that.
+#[derive(Clone, Debug)]
+pub(crate) enum Name {
+    Short(u8, [u8; SHORT]),
+    Long(Arc<[u8]>),
+}
+
+impl Name {
+    #[inline]
+    pub fn new(bytes: &[u8]) -> Self {
+        let mut short = [0; SHORT];
+        match bytes.len() {
+            0 => {}
+            len @ ..=SHORT => short[..len].copy_from_slice(bytes),
+            _ => return Name::Long(bytes.into()),
+        }
+        Name::Short(bytes.len() as u8, short)
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Name::Short(len, bytes) => &bytes[..usize::from(*len)],
+            Name::Long(bytes) => bytes,
+        }
+    }
+
+    fn allocated(&self) -> usize {
+        if let Name::Long(bytes) = self { size_class(2 * size_of::<usize>() + bytes.len()) } else { 0 }
+    }
+}
+
 /// One changed cell.
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
     pub stamp: Stamp,
     pub db: DbIndex,
-    pub slot: Slot,
+    /// Known only in a cluster. Other servers rarely need it.
+    slot: Option<Slot>,
     /// The node from which this very state came, and which therefore does not need it.
     pub origin: Writer,
     /// `origin` sends it to the other sites itself. See `link/relay.rs`.
     pub is_direct: bool,
     pub garbage: Garbage,
+    /// Its command has changed another cell of the key before.
+    pub is_continuation: bool,
     is_replaced: bool,
     /// The bytes that it adds to the list's estimate.
     bytes: u32,
-    /// Shared by the changes of one operation.
-    key: Arc<[u8]>,
-    name: Box<[u8]>,
+    key: Name,
+    name: Name,
 }
 
 impl Change {
     /// A change that gets `stamp` or a later one.
-    pub fn new(stamp: Stamp, db: DbIndex, key: Arc<[u8]>, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
+    #[inline]
+    pub fn new(stamp: Stamp, db: DbIndex, key: Name, name: &[u8], origin: Writer, garbage: Garbage) -> Self {
         Change {
             stamp,
             db,
-            slot: Slot::of(&key),
+            slot: None,
             origin,
             is_direct: false,
             garbage,
+            is_continuation: false,
             is_replaced: false,
             bytes: 0,
             key,
-            name: name.into(),
+            name: Name::new(name),
         }
     }
 
     pub fn key(&self) -> &[u8] {
-        &self.key
+        self.key.bytes()
+    }
+
+    pub fn slot(&self) -> Slot {
+        self.slot.unwrap_or_else(|| Slot::of(self.key()))
+    }
+
+    pub fn remember_slot(&mut self) {
+        self.slot = Some(self.slot());
     }
 
     /// Empty for the root.
     pub fn name(&self) -> &[u8] {
-        &self.name
+        self.name.bytes()
     }
 
     /// Whether one command has made both changes to one key.
     pub fn continues(&self, other: &Change) -> bool {
-        Arc::ptr_eq(&self.key, &other.key)
+        self.is_continuation && self.key() == other.key()
     }
 
     /// Its estimated memory, with its tombstone.
@@ -90,8 +147,11 @@ impl Change {
     }
 
     fn tombstone_bytes(&self) -> usize {
-        let name = if self.name.is_empty() { self.key.len() } else { self.name.len() };
-        if self.garbage == Garbage::Tombstone { TOMBSTONE_BYTES + name } else { 0 }
+        match (self.garbage, self.name()) {
+            (Garbage::Tombstone, []) => TOMBSTONE_BYTES + self.key().len(),
+            (Garbage::Tombstone, name) => TOMBSTONE_BYTES + name.len(),
+            _ => 0,
+        }
     }
 }
 
@@ -104,6 +164,8 @@ pub(crate) struct ChangeList {
     removed: usize,
     /// Later changes get greater stamps.
     latest: Stamp,
+    /// The stamp of the last change.
+    newest: Stamp,
     replaced: usize,
     tombstones: usize,
     tombstone_bytes: usize,
@@ -120,12 +182,15 @@ impl ChangeList {
         }
         self.tombstone_bytes += change.tombstone_bytes();
         self.latest = change.stamp.max(self.latest.next());
-        change.stamp = self.latest;
+        (change.stamp, self.newest) = (self.latest, self.latest);
         self.tombstones += usize::from(change.garbage == Garbage::Tombstone);
         let is_shared = self.changes.back().is_some_and(|last| change.continues(last));
-        let key = if is_shared { 0 } else { size_class(2 * size_of::<usize>() + change.key.len()) };
-        change.bytes = (change.name.len().next_multiple_of(8) + key) as u32;
+        change.bytes = (change.name.allocated() + if is_shared { 0 } else { change.key.allocated() }) as u32;
         self.name_bytes += change.bytes as usize;
+        if self.changes.capacity() == 0 {
+            self.changes.reserve_exact(LEAST_ROOM);
+            self.index.reserve_exact(LEAST_ROOM);
+        }
         if (self.removed + self.changes.len()).is_multiple_of(BLOCK) {
             self.index.push_back(change.stamp);
         }
@@ -135,7 +200,8 @@ impl ChangeList {
 
     /// Removes the change at `stamp` if it is that of this cell. Returns whether it was direct.
     pub fn remove(&mut self, stamp: Stamp, cell: (DbIndex, &[u8], &[u8])) -> Option<bool> {
-        let block = self.index.partition_point(|first| *first <= stamp).checked_sub(1)?;
+        self.index.front().filter(|first| **first <= stamp)?;
+        let block = self.index.partition_point(|first| *first <= stamp) - 1;
         let mut block = self.changes.range_mut((block * BLOCK).saturating_sub(self.removed)..).take(BLOCK);
         let old = block.find(|change| change.stamp == stamp)?;
         if old.is_replaced || (old.db, old.key(), old.name()) != cell {
@@ -160,7 +226,22 @@ impl ChangeList {
         self.latest = self.latest.max(stamp);
     }
 
+    /// False if there is no change after this stamp.
+    pub fn has_grown_since(&self, stamp: Stamp) -> bool {
+        self.newest > stamp
+    }
+
+    /// Links ask every list several times for each round, and mostly about one of its ends.
+    #[inline(always)]
     fn start_after(&self, stamp: Stamp) -> usize {
+        match self.index.front() {
+            _ if !self.has_grown_since(stamp) => self.changes.len(),
+            Some(first) if *first <= stamp => self.search(stamp),
+            _ => 0,
+        }
+    }
+
+    fn search(&self, stamp: Stamp) -> usize {
         // Most stamps are near the end, where the changes are still in the cache.
         let mut recent = self.changes.iter().rev().take(BLOCK);
         if let Some(newer) = recent.position(|change| change.stamp <= stamp) {
@@ -173,7 +254,14 @@ impl ChangeList {
 
     /// The changes after a stamp.
     pub fn after(&self, stamp: Stamp) -> impl Iterator<Item = &Change> {
-        self.changes.range(self.start_after(stamp)..).filter(|change| !change.is_replaced)
+        self.counted_after(stamp).1
+    }
+
+    /// The same, and how many there are with those that were replaced.
+    #[inline]
+    pub fn counted_after(&self, stamp: Stamp) -> (usize, impl Iterator<Item = &Change>) {
+        let changes = self.changes.range(self.start_after(stamp)..);
+        (changes.len(), changes.filter(|change| !change.is_replaced))
     }
 
     /// About how many there are; exact if none was replaced.
@@ -212,15 +300,39 @@ impl ChangeList {
 
     fn pop(&mut self) -> Option<Change> {
         let change = self.changes.pop_front()?;
-        self.removed = (self.removed + 1) % BLOCK;
-        if self.removed == 0 {
-            self.index.pop_front();
-        }
-        if self.changes.len() < self.changes.capacity() / 4 {
-            self.changes.shrink_to(2 * self.changes.len());
-            self.index.shrink_to(2 * self.index.len());
-        }
+        self.note_removed(1);
         Some(change)
+    }
+
+    /// So many changes have left the front.
+    fn note_removed(&mut self, count: usize) {
+        (0..(self.removed + count) / BLOCK).for_each(|_| _ = self.index.pop_front());
+        self.removed = (self.removed + count) % BLOCK;
+        let room = if self.changes.is_empty() { 0 } else { LEAST_ROOM.max(2 * self.changes.len()) };
+        if 2 * room < self.changes.capacity() {
+            self.changes.shrink_to(room);
+            self.index.shrink_to(room.div_ceil(BLOCK));
+        }
+    }
+
+    /// Removes the oldest changes while they have no garbage and meet the condition. Returns how many, up to `most`.
+    pub fn drop_while(&mut self, most: usize, mut condition: impl FnMut(&Change) -> bool) -> usize {
+        let (mut dropped, mut replaced) = (0, 0);
+        for change in &self.changes {
+            if change.is_replaced {
+                replaced += 1;
+            } else if dropped < most && change.garbage == Garbage::None && condition(change) {
+                (dropped, self.name_bytes) = (dropped + 1, self.name_bytes - change.bytes as usize);
+            } else {
+                break;
+            }
+        }
+        if dropped + replaced > 0 {
+            self.changes.drain(..dropped + replaced);
+            self.replaced -= replaced;
+            self.note_removed(dropped + replaced);
+        }
+        dropped
     }
 
     /// Removes the oldest change if it meets the condition.
@@ -252,7 +364,8 @@ mod tests {
 
     #[test]
     fn a_cell_is_listed_once_however_often_it_changes() {
-        let change = |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), key.into(), b"", Writer::NONE, garbage);
+        let change =
+            |key: &[u8], garbage| Change::new(Stamp(1), DbIndex(0), Name::new(key), b"", Writer::NONE, garbage);
         let mut list = ChangeList::default();
         let mut hot = list.push(change(b"hot", Garbage::Tombstone), Stamp::NEVER, Stamp::NEVER);
         let cold = list.push(change(b"cold", Garbage::Tombstone), hot, Stamp::NEVER);
@@ -268,13 +381,22 @@ mod tests {
 
     #[test]
     fn a_change_is_replaced_wherever_its_block_begins() {
-        let change =
-            |key: usize| Change::new(Stamp(1), DbIndex(0), key.to_be_bytes().into(), b"", Writer::NONE, Garbage::None);
+        let change = |key: usize| {
+            Change::new(
+                Stamp(1),
+                DbIndex(0),
+                Name::new(&key.to_be_bytes().repeat(1 + key % 4)),
+                b"",
+                Writer::NONE,
+                Garbage::None,
+            )
+        };
         for settled in 0..=3 * BLOCK {
             let mut list = ChangeList::default();
             let mut stamps: Vec<_> =
                 (0..3 * BLOCK).map(|key| list.push(change(key), Stamp::NEVER, Stamp::NEVER)).collect();
-            (0..settled).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
+            assert_eq!(list.drop_while(settled - settled / 3, |_| true), settled - settled / 3);
+            (0..settled / 3).for_each(|_| assert!(list.pop_if(|_| true).is_some()));
             for _ in 0..4 {
                 for (key, stamp) in stamps.iter_mut().enumerate().rev() {
                     *stamp = list.push(change(key), *stamp, Stamp::NEVER);
@@ -282,6 +404,8 @@ mod tests {
                 assert_eq!(list.len(), 3 * BLOCK, "after {settled} have settled");
                 assert!(stamps.iter().enumerate().all(|(later, stamp)| list.after(*stamp).count() == later));
             }
+            assert_eq!(list.drop_while(usize::MAX, |_| true), 3 * BLOCK);
+            assert_eq!((list.len(), list.memory()), (0, 0));
         }
     }
 }

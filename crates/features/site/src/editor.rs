@@ -3,17 +3,18 @@
 mod clear;
 
 use std::cell::OnceCell;
-use std::sync::Arc;
 
 use crate::crdt::codec::Codec;
 use crate::crdt::json::is_edit;
 use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
+use command::context::Context;
 use keyspace::shadow::{NoteWriter, ROOT};
 use keyspace::{DbIndex, Key, Space};
 use value::Limits;
 
-use crate::changes::{Change, Garbage};
+use crate::changes::{Change, Garbage, Name};
 use crate::inherit::Heirs;
+use crate::scratch::Scratch;
 use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
@@ -34,7 +35,7 @@ pub(crate) struct Editor<'e> {
     pub site: &'e Site,
     pub key: Key<'e>,
     /// Its name, for the change list.
-    listed_key: OnceCell<Arc<[u8]>>,
+    listed_key: OnceCell<Name>,
     pub limits: &'e Limits,
     /// The operation.
     pub dot: Dot,
@@ -46,11 +47,15 @@ pub(crate) struct Editor<'e> {
     base: Base,
     root_state: RootState,
     is_root_listed: bool,
-    note: NoteWriter,
-    buffer: Vec<u8>,
+    /// False if nothing reads the journal, so that notes are not needed.
+    is_logged: bool,
+    is_stored: bool,
+    note: Option<NoteWriter>,
+    buffer: Scratch,
 }
 
 impl<'e> Editor<'e> {
+    #[inline]
     pub fn open(site: &'e Site, space: &Space<'_>, key: Key<'e>, limits: &'e Limits) -> Self {
         let (root, base) = shadow::root_and_base(space, &key);
         Editor {
@@ -65,9 +70,19 @@ impl<'e> Editor<'e> {
             base,
             root_state: RootState::Unchanged,
             is_root_listed: false,
-            note: NoteWriter::new(key.bytes),
-            buffer: Vec::new(),
+            is_logged: true,
+            is_stored: false,
+            note: None,
+            buffer: Scratch::take(),
         }
+    }
+
+    /// The same within a command.
+    #[inline]
+    pub fn in_command(site: &'e Site, ctx: &Context<'e, '_>, key: Key<'e>) -> Self {
+        let mut editor = Editor::open(site, ctx.space, key, &ctx.env.limits);
+        editor.is_logged = ctx.effects.is_logged();
+        editor
     }
 
     pub fn root(&self) -> &Stored<Root> {
@@ -118,23 +133,26 @@ impl<'e> Editor<'e> {
 
     /// Stores the cell of an element without listing it. An empty one is removed.
     pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
-        self.buffer.clear();
-        cell.encode_as(name, &mut self.buffer);
+        self.buffer.0.clear();
+        cell.encode_as(name, &mut self.buffer.0);
         self.store_buffer(space, name, !cell.state.is_empty());
         live::follow(space, &self.key, name, &cell.state, self.limits);
     }
 
     fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
-        let value = exists.then_some(&self.buffer[..]);
+        let value = exists.then_some(&self.buffer.0[..]);
         space.set_shadow_field(&self.key, name, value, self.limits);
-        self.note.add(name, value);
+        self.is_stored = true;
+        if self.is_logged {
+            self.note.get_or_insert_with(|| NoteWriter::new(self.key.bytes)).add(name, value);
+        }
     }
 
     fn list(&self, space: &Space<'_>, name: &[u8], previous: Stamp, origin: Writer, garbage: Garbage) -> Stamp {
-        // A rollback restores the shadow but not the list, so the garbage may come back.
-        let garbage = if space.undo.is_some() { garbage.max(Garbage::Entries) } else { garbage };
-        let key = self.listed_key.get_or_init(|| self.key.bytes.into()).clone();
-        let mut change = Change::new(self.dot.born, space.db, key, name, origin, garbage);
+        let is_continuation = self.listed_key.get().is_some();
+        let key = self.listed_key.get_or_init(|| Name::new(self.key.bytes)).clone();
+        let mut change = Change::new(self.dot.born, space.db, key, name, origin, garbage.max(Garbage::least(space)));
+        change.is_continuation = is_continuation;
         change.is_direct = self.is_direct && origin != Writer::NONE;
         self.site.list(space.map().of(self.key.hash), change, previous)
     }
@@ -276,8 +294,8 @@ impl<'e> Editor<'e> {
         }
     }
 
-    /// Stores the root, and adds the notes of all changes.
-    pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) {
+    /// Stores the root, and adds the notes of all changes. Returns whether there were any.
+    pub fn finish(mut self, space: &mut Space<'_>, notes: &mut Notes) -> bool {
         if self.base.dot.is_some() && space.stored(&self.key).is_none() {
             self.drop_base();
         }
@@ -286,12 +304,15 @@ impl<'e> Editor<'e> {
             self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
         }
         if self.root_state != RootState::Unchanged {
-            self.buffer.clear();
-            self.base.put(&mut self.buffer);
-            self.root.encode(&mut self.buffer);
+            self.buffer.0.clear();
+            self.base.put(&mut self.buffer.0);
+            self.root.encode(&mut self.buffer.0);
             self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
         }
-        notes.extend(self.note.finish().map(|note| (space.db, note)));
+        if let Some(note) = self.note {
+            notes.extend(note.finish().map(|note| (space.db, note)));
+        }
+        self.is_stored
     }
 }
 

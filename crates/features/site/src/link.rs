@@ -178,7 +178,10 @@ impl Links {
             self.next_tick_ms = now_ms + TICK_MS;
             let shares_reads = settings.evicts_by_reads && writer != Writer::NONE && !settings.peers.is_empty();
             site.reads.tick(shares_reads, site.map, turn.keyspace);
-            upkeep::measure(site, turn.keyspace);
+            // A primary does so when it settles.
+            if writer == Writer::NONE {
+                upkeep::measure(site, turn.keyspace);
+            }
             upkeep::recheck_unmergeable(site, turn.keyspace);
             let origin = site.ledger.lock().site.clone();
             if origin != self.origin && origin != site.name {

@@ -4,3 +4,4 @@ mod costs;
 mod delivery;
 mod histories;
 mod node;
+mod plain;

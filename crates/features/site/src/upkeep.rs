@@ -7,7 +7,6 @@
 //! | Removes settled changes from the lists, and collects their garbage | after that |
 //! | Computes digests | for `SITE CHECK`, here or at a peer |
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::crdt::{Cell, Root, Stamp, Writer};
@@ -16,10 +15,10 @@ use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
 
 use crate::backlog::{Backlog, Spared};
-use crate::changes::{Change, Garbage};
+use crate::changes::{Change, Garbage, Name};
 use crate::editor::{Editor, Notes, garbage_of_cell, garbage_of_root};
 use crate::walk::{Among, Walk};
-use crate::{BySlot, Settings, Site, Unmergeable, check, document, inherit, shadow, visible};
+use crate::{BySlot, Settings, Site, Unmergeable, check, document, inherit, plain, shadow, visible};
 
 /// Changes that settle in one hold of a shard.
 const PER_HOLD: usize = 256;
@@ -101,10 +100,7 @@ impl Upkeep {
         let (now_ms, now) = (site.clock.monotonic_ms(), site.clock.tick());
         let overflow = self.backlog.overflow(site, settings.backlog_bytes, (now_ms, now));
         // Once each shard has been free, the operations with earlier stamps are journaled.
-        let mut is_quiescent = true;
-        for id in (0..site.map.shards() as u16).map(ShardId) {
-            keyspace.read(id, &mut |space| is_quiescent &= space.shard_ref(id).is_some_and(|it| it.kept.is_empty()));
-        }
+        let is_quiescent = measure(site, keyspace);
         keyspace.write(ShardId(0), &mut |_, notes| {
             let is_settling = site.lists.iter().any(|list| list.lock().len() > 0);
             let mut ledger = site.ledger.lock();
@@ -179,7 +175,7 @@ impl Upkeep {
     fn collect(&mut self, site: &Site, keyspace: &mut dyn Keyspace) -> Progress {
         let Some((settled, shard)) = &mut self.collection else { return Progress::Done };
         // A change of a slot that has left is dropped. If the slot returns, it is scanned.
-        let is_due = |change: &Change| settled.get(change.slot).is_none_or(|settled| change.stamp < settled);
+        let is_due = |change: &Change| settled.get_with(|| change.slot()).is_none_or(|settled| change.stamp < settled);
         let mut due = (*shard..site.lists.len() as u16).map(ShardId);
         let Some(id) = due.find(|id| site.lists[id.index()].lock().oldest().is_some_and(is_due)) else {
             self.collection = None;
@@ -191,15 +187,28 @@ impl Upkeep {
             let current = site.ledger.lock().settled();
             *settled = settled.zip(&current, |then, now| now.map(|now| now.min(then.unwrap_or(Stamp::NEVER))));
             while popped < PER_HOLD {
-                let is_due =
-                    |it: &Change| settled.get(it.slot).is_none_or(|at| it.stamp < at) && !is_kept(space, it.key());
-                let Some(change) = site.edit_list(id, |list| list.pop_if(is_due)) else { break };
-                self.check.iter_mut().for_each(|scan| scan.note(&change));
+                let Some(kept) = space.shard_ref(id).map(|shard| &shard.kept) else { break };
+                let mut is_due = |it: &Change| {
+                    let is_due =
+                        settled.get_with(|| it.slot()).is_none_or(|at| it.stamp < at) && !kept.has(site.map, it.key());
+                    self.check.iter_mut().filter(|_| is_due).for_each(|scan| scan.note(it));
+                    is_due
+                };
+                let change = site.edit_list(id, |list| {
+                    popped += list.drop_while(PER_HOLD - popped, &mut is_due);
+                    list.pop_if(is_due)
+                });
+                let Some(change) = change else { break };
                 popped += 1;
-                if let Some(settled) = settled.get(change.slot).filter(|_| change.garbage != Garbage::None) {
+                if let Some(settled) = settled.get_with(|| change.slot()).filter(|_| change.garbage != Garbage::None) {
                     space.select(change.db);
                     let Some(change) = self.spared.offer(site, space, change) else { continue };
-                    let mut editor = Editor::open(site, space, space.key(change.key()), &limits);
+                    let (key, is_root) = (space.key(change.key()), change.name() == ROOT);
+                    let is_deleted = is_root && change.garbage == Garbage::Tombstone && site.has_short_path();
+                    if is_deleted && plain::collect(space, &key, settled, notes) {
+                        continue;
+                    }
+                    let mut editor = Editor::open(site, space, key, &limits);
                     collect(&mut editor, space, change.name(), settled);
                     editor.finish(space, notes);
                 }
@@ -236,9 +245,11 @@ fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
         .filter(|(_, listed, garbage)| *listed >= from || *garbage != Garbage::None)
         .collect();
     cells.sort_unstable_by_key(|(_, listed, _)| *listed);
-    let shared = Arc::<[u8]>::from(key.bytes);
-    for (name, listed, garbage) in cells {
-        let change = Change::new(listed.max(site.clock.tick()), space.db, shared.clone(), name, Writer::NONE, garbage);
+    let shared = Name::new(key.bytes);
+    for (at, (name, listed, garbage)) in cells.into_iter().enumerate() {
+        let stamp = listed.max(site.clock.tick());
+        let mut change = Change::new(stamp, space.db, shared.clone(), name, Writer::NONE, garbage);
+        change.is_continuation = at > 0;
         site.list(space.map().of(key.hash), change, Stamp::NEVER);
     }
 }
@@ -294,15 +305,17 @@ pub(crate) fn recheck_unmergeable(site: &Site, keyspace: &mut dyn Keyspace) {
     }
 }
 
-/// Estimates the memory of all shadows and indexes.
-pub(crate) fn measure(site: &Site, keyspace: &mut dyn Keyspace) {
-    let mut bytes = 0;
+/// Estimates the memory of all shadows and indexes. It locks each shard, and returns whether no long script kept a key.
+pub(crate) fn measure(site: &Site, keyspace: &mut dyn Keyspace) -> bool {
+    let (mut bytes, mut is_quiescent) = (0, true);
     for id in (0..site.map.shards() as u16).map(ShardId) {
         keyspace.read(id, &mut |space| {
+            is_quiescent &= space.shard_ref(id).is_some_and(|it| it.kept.is_empty());
             let dbs = space.shard_ref(id).into_iter().flat_map(|shard| shard.present());
             let hidden = dbs.filter(|(db, part)| db.0 >= site.databases && !part.is_empty());
             bytes += hidden.map(|(_, part)| part.memory()).sum::<usize>();
         });
     }
     site.shadow_bytes.store(bytes, Ordering::Relaxed);
+    is_quiescent
 }

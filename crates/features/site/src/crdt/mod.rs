@@ -28,6 +28,7 @@
 //! | The order of list elements | `position.rs` |
 //! | JSON documents | `json.rs` |
 //! | Encodings: in a shadow; between sites | `stored.rs`; `delta.rs`, `patch.rs` |
+//! | Both encodings of a cell with one write | `plain.rs` |
 //!
 //! This module knows no keyspace, clock or connection.
 
@@ -41,6 +42,7 @@ mod expiry;
 mod head;
 pub(crate) mod json;
 pub mod patch;
+pub(crate) mod plain;
 pub mod position;
 mod register;
 mod stamp;
@@ -56,4 +58,5 @@ pub use delta::{Delta, DeltaWriter, Header};
 pub use expiry::ExpiryMark;
 pub use head::{Head, Kind, Root};
 pub use stamp::{Cancelled, Dot, Stamp, Writer};
+pub(crate) use stored::encode_write;
 pub use stored::{Base, Stored};

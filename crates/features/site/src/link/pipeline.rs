@@ -112,6 +112,7 @@ impl Pending {
 
 pub(super) struct Pipeline {
     output: Vec<u8>,
+    compressor: round::Compressor,
     input: Vec<u8>,
     /// How much of the input is decoded.
     used: usize,
@@ -140,6 +141,7 @@ impl Pipeline {
     pub fn new(now_ms: u64) -> Self {
         Pipeline {
             output: Vec::new(),
+            compressor: round::Compressor::default(),
             input: Vec::new(),
             used: 0,
             decoder: Decoder::new(REPLY_LIMITS),
@@ -235,10 +237,11 @@ impl Pipeline {
         let Some(last) = bytes.len().div_ceil(PART_BYTES).checked_sub(1) else { return };
         for (piece, remaining) in bytes.chunks(PART_BYTES).zip((0..=last as u64).rev()) {
             let numbers = [self.sequence, remaining].map(number::unsigned);
-            encode::command(
-                &mut self.output,
-                &[&b"SITE"[..], b"ROUND", &numbers[0], &numbers[1], &round::compress(piece)],
-            );
+            encode::begin(&mut self.output, 5);
+            for word in [&b"SITE"[..], b"ROUND", &numbers[0], &numbers[1]] {
+                encode::arg(&mut self.output, word);
+            }
+            self.compressor.append(piece, &mut self.output);
             self.sequence += 1;
         }
         (0..last).for_each(|_| self.expect(Pending::Preamble, 0));

@@ -70,7 +70,7 @@ fn round(call: &mut Call<'_, '_>) -> Done {
 fn apply_round(call: &mut Call<'_, '_>) -> Done {
     let (site, args, mut reply) = (primary(call)?, call.args, None);
     if let Some(round) = inbound(call)?.receive(site, &args)? {
-        let Some(failures) = call.run_batch(&round.commands, Round::check)? else {
+        let Some(failures) = call.run_batch(round.commands(), Round::check)? else {
             inbound(call)?.postpone(round);
             return Ok(());
         };
