@@ -153,7 +153,8 @@ impl<'a> Plain<'a> {
     /// Reads a stored root that [`Held::encode_deleted`] could have written, and when it was listed.
     #[inline]
     pub fn deleted(mut root: &[u8]) -> Option<(Self, Stamp)> {
-        let ((_, listed), mut cleared) = (take_listing(&mut root)?, None);
+        // With a base the key exists, because its elements were concurrent with the delete.
+        let ((Base { dot: None, .. }, listed), mut cleared) = (take_listing(&mut root)?, None) else { return None };
         if let Some(rest) = root.strip_prefix(WITH_CLEARED) {
             root = rest;
             expect(&mut root, 1)?;

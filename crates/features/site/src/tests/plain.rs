@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
+use resp::value::Value;
 
 use super::node::{KEY, Node, Time};
 use crate::crdt::codec::Codec;
@@ -201,6 +202,26 @@ fn sites_that_take_turns_return_to_the_short_path_when_the_last_turn_has_settled
             assert_eq!(twins.spread(site, line), SITES, "{line}");
         }
     }
+}
+
+#[test]
+fn a_key_whose_base_arrives_after_a_delete_keeps_its_shadow() {
+    let mut twins = Twins::new();
+    let pass = |twins: &mut Twins, from, to| twins.send(from, to).for_each(|at| twins.deliver(to, at));
+    twins.apply(0, &Step::Say("HSET k f 1 g 2"));
+    pass(&mut twins, 0, 2);
+    // Site 2 leaves the base to site 0, whose link is slow, so site 1 deletes only the field of site 2.
+    twins.send(2, 1);
+    twins.apply(2, &Step::Say("HSET k h 3"));
+    pass(&mut twins, 2, 1);
+    twins.sets.iter().for_each(|(_, nodes)| nodes[1].note_cut(&nodes[2]));
+    twins.apply(1, &Step::Say("DEL k"));
+    pass(&mut twins, 1, 0);
+    pass(&mut twins, 0, 1);
+    twins.apply(1, &Step::Settle);
+    assert_eq!(twins.both(1, |node, _| (node.say("HLEN k"), node.cells()))[0], (Value::Integer(2), Some(0)));
+    twins.spread(0, "DEL k");
+    assert_eq!(twins.both(1, |node, _| node.say("EXISTS k"))[0], Value::Integer(0));
 }
 
 proptest! {
