@@ -29,6 +29,9 @@ const KEPT_BYTES: usize = 32 << 10;
 /// A longer message is not packed. This holds a dense value of each of eight sites.
 const MAX_LEN: usize = 128 << 10;
 
+/// The most bytes that are packed in one body. It is compressed twice, so a few kilobytes could ask for gigabytes.
+const MAX_TOTAL: usize = 64 << 20;
+
 /// Where a body has a message that resembles the last one with this hash of a key.
 pub(crate) type Similar = (u64, Range<usize>);
 
@@ -48,7 +51,7 @@ impl Packer {
     /// `messages` are in ascending order.
     pub fn pack(&mut self, body: &[u8], messages: &[Similar]) -> Vec<u8> {
         let (mut out, mut done) = (vec![PACKED], 0);
-        for (hash, range) in messages.iter().filter(|(_, range)| range.len() <= MAX_LEN) {
+        for (hash, range) in messages.iter().filter(|(_, range)| range.len() <= MAX_LEN && range.end <= MAX_TOTAL) {
             let (message, entry) = (&body[range.clone()], self.entry(*hash));
             let base = std::mem::replace(&mut self.entries[entry].1, kept(message));
             varint::write_bytes(&mut out, &body[done..range.start]);
@@ -79,7 +82,7 @@ impl Unpacker {
     /// The items of a body, which need not be packed. Fails if they exceed `max_bytes`.
     pub fn unpack(&mut self, body: Vec<u8>, max_bytes: usize) -> Result<Vec<u8>, Malformed> {
         let Some(mut input) = body.strip_prefix(&[PACKED]) else { return Ok(body) };
-        let (input, mut out) = (&mut input, Vec::new());
+        let (input, mut out, mut room) = (&mut input, Vec::new(), MAX_TOTAL);
         loop {
             out.extend_from_slice(codec::bytes(input)?);
             require(out.len() <= max_bytes)?;
@@ -88,6 +91,7 @@ impl Unpacker {
             }
             let (entry, (has_base, len)) = <(usize, (bool, usize))>::decode(input)?;
             require(entry < ENTRIES && len <= MAX_LEN)?;
+            room = room.checked_sub(len).ok_or(Malformed)?;
             let base = if has_base { &self.0.get(&entry).ok_or(Malformed)?[..] } else { &[] };
             let message = decompress_with_dict(codec::bytes(input)?, len, base).map_err(|_| Malformed)?;
             out.extend_from_slice(&message);
@@ -122,6 +126,21 @@ mod tests {
             let len = send(&mut packer, &mut unpacker, 1, &value);
             assert!(len < 300, "{len} bytes for one of {count} elements");
         }
+    }
+
+    #[test]
+    fn a_short_body_cannot_ask_for_gigabytes() {
+        let body = |messages| {
+            let mut body = vec![PACKED, 0];
+            for _ in 0..messages {
+                (0usize, (false, MAX_LEN)).encode(&mut body);
+                varint::write_bytes(&mut body, &compress_with_dict(b"message", &[]));
+                body.push(0);
+            }
+            body
+        };
+        let is_accepted = |messages| Unpacker::default().unpack(body(messages), usize::MAX).is_ok();
+        assert_eq!([1, 1000].map(is_accepted), [true, false]);
     }
 
     #[test]
