@@ -13,7 +13,7 @@ use keyspace::{DbIndex, Key, Space};
 use value::Limits;
 
 use crate::changes::{Change, Garbage, Name};
-use crate::inherit::Heirs;
+use crate::inherit::InheritedNames;
 use crate::scratch::Scratch;
 use crate::{Site, live, shadow, visible};
 
@@ -42,7 +42,7 @@ pub(crate) struct Editor<'e> {
     /// See [`Change::is_direct`].
     pub is_direct: bool,
     /// Without them, removing the key puts its base into the key tombstone.
-    pub heirs: Heirs,
+    pub inherited: InheritedNames,
     root: Stored<Root>,
     base: Base,
     root_state: RootState,
@@ -65,7 +65,7 @@ impl<'e> Editor<'e> {
             limits,
             dot: Dot { born: site.clock.tick(), writer: site.writer() },
             is_direct: false,
-            heirs: Heirs::default(),
+            inherited: InheritedNames::default(),
             root,
             base,
             root_state: RootState::Unchanged,
@@ -209,7 +209,7 @@ impl<'e> Editor<'e> {
 
     /// The key was removed after its deadline. That is final only if no peer can have extended it.
     pub fn expire_key(&mut self, space: &mut Space<'_>) {
-        self.store_heirs(space);
+        self.store_inherited(space);
         let head = &self.root.state.head;
         // A base is left only if the deadline was final when the value went.
         let is_provisional = self.base.dot.is_none() && self.site.may_be_extended(head.deadline());

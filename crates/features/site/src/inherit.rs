@@ -71,17 +71,17 @@ pub(crate) fn names(space: &Space<'_>, key: &Key<'_>) -> Vec<Vec<u8>> {
 
 /// The names of the inherited elements of a key whose value is about to go, where they will need cells of their own.
 #[derive(Default)]
-pub(crate) struct Heirs(pub Option<Vec<Vec<u8>>>);
+pub(crate) struct InheritedNames(pub Option<Vec<Vec<u8>>>);
 
-impl Heirs {
+impl InheritedNames {
     /// Protocol 2 has no key tombstone.
     pub fn before_delete(site: &Site, space: &Space<'_>, key: &Key<'_>) -> Self {
-        Heirs(site.has_old_peer().then(|| names(space, key)))
+        InheritedNames(site.has_old_peer().then(|| names(space, key)))
     }
 
     /// Only a cell can have an expiry mark.
     pub fn before_expiry(site: &Site, space: &Space<'_>, key: &Key<'_>) -> Self {
         let deadline = || space.stored(key)?.expire().map(|at| at.0);
-        Heirs((site.has_old_peer() || site.may_be_extended(deadline())).then(|| names(space, key)))
+        InheritedNames((site.has_old_peer() || site.may_be_extended(deadline())).then(|| names(space, key)))
     }
 }

@@ -22,7 +22,7 @@ use structures::number;
 use self::elements::Receive;
 use self::origin::origin;
 use crate::editor::{Editor, Notes};
-use crate::inherit::{self, Heirs};
+use crate::inherit::{self, InheritedNames};
 use crate::{Site, plain, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
@@ -105,7 +105,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     let revived = is_late_there.then(|| root.head.deadline()).or(is_late_here.then(|| own.deadline()));
     let is_over = is_late_there || own.expires_before(&root.head, now_ms) || own.is_revived_by(&root.head, now_ms);
     if patch.is_none() && is_over && ctx.space.stored(&key).is_some() {
-        editor.heirs = Heirs::before_expiry(site, ctx.space, &key);
+        editor.inherited = InheritedNames::before_expiry(site, ctx.space, &key);
         apply::delete(ctx, &key);
         editor.expire_key(ctx.space);
     }
@@ -124,7 +124,7 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     match ctx.space.stored(&key).map(|view| visible::kind(&view)) {
         Some(old) if is_emptied && old != Some(Kind::String) => apply::delete(ctx, &key),
         Some(old) if old != Some(kind) => {
-            editor.heirs = Heirs::before_delete(site, ctx.space, &key);
+            editor.inherited = InheritedNames::before_delete(site, ctx.space, &key);
             apply::delete(ctx, &key);
             editor.cancel_elements(ctx.space);
             root.cleared.merge(&editor.root().state.cleared);

@@ -27,7 +27,7 @@ use self::intent::{Intent, Request};
 use self::ranges::StringEdit;
 use crate::Site;
 use crate::editor::{Editor, Notes};
-use crate::inherit::Heirs;
+use crate::inherit::InheritedNames;
 use crate::merge::apply;
 
 /// A key that the command may write.
@@ -37,7 +37,7 @@ struct Target<'a> {
     before: Option<Before>,
     edit: Edit<'a>,
     existed: Existed,
-    heirs: Heirs,
+    inherited: InheritedNames,
     string: Option<Box<StringEdit>>,
 }
 
@@ -102,13 +102,14 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if hides && ctx.effects.dirty > 0 {
         targets.iter().for_each(|target| ctx.in_db(target.db, |ctx| apply::journal_value(ctx, &target.key)));
     }
-    record_expired(site, ctx, expired, Heirs::default(), &mut notes);
+    record_expired(site, ctx, expired, InheritedNames::default(), &mut notes);
     if done.is_ok() {
         // Active expiry and eviction run `DEL` and `HDEL` with handlers that do not reply.
         let is_from_client = ctx.reply.mark() != unanswered;
         let has_written = ctx.effects.dirty > 0 || intent::writes_if_equal(ctx.row.fullname);
         let mut is_changed = !notes.is_empty();
-        for &mut Target { db, key, before, ref mut edit, ref existed, ref mut heirs, ref mut string } in &mut targets {
+        for target in &mut targets {
+            let &mut Target { db, key, before, ref mut edit, ref existed, ref mut inherited, ref mut string } = target;
             // A client also deletes what has expired here, which an extension would otherwise bring back.
             let is_delete = is_from_client && matches!(edit, Edit::Delete | Edit::Remove(_));
             ctx.in_db(db, |ctx| {
@@ -124,7 +125,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
                     edit => edit,
                 };
                 let mut editor = Editor::in_command(site, ctx, key);
-                editor.heirs = std::mem::take(heirs);
+                editor.inherited = std::mem::take(inherited);
                 string.take().into_iter().for_each(|string| string.record(&editor, ctx.space));
                 edit.record(&mut editor, ctx, before, existed, &reply);
                 is_changed |= editor.finish(ctx.space, &mut notes);
@@ -172,7 +173,7 @@ fn plan<'a>(
         ctx.in_db(db, |ctx| {
             let (mut view, mut expiring) = (ctx.space.stored(&key), None);
             if view.as_ref().is_some_and(|view| view.is_expired(ctx.now())) {
-                expiring = Some(Heirs::before_expiry(site, ctx.space, &key));
+                expiring = Some(InheritedNames::before_expiry(site, ctx.space, &key));
                 view = ctx.space.peek(&key);
             }
             let before = view.as_ref().map(Before::of);
@@ -180,25 +181,32 @@ fn plan<'a>(
             let edit = intent(&Request { args, nth, view: view.as_ref() });
             let existed = view.as_ref().map(|view| edit.existing(view)).unwrap_or_default();
             let may_drop = before.is_some_and(|before| edit.may_drop_elements(before));
-            let heirs = if may_drop { Heirs::before_delete(site, ctx.space, &key) } else { Heirs::default() };
-            targets.push(Target { db, key, before, string, edit, existed, heirs });
-            if let Some(heirs) = expiring {
-                *expired = record_expired(site, ctx, *expired, heirs, notes);
+            let inherited =
+                if may_drop { InheritedNames::before_delete(site, ctx.space, &key) } else { Default::default() };
+            targets.push(Target { db, key, before, string, edit, existed, inherited });
+            if let Some(inherited) = expiring {
+                *expired = record_expired(site, ctx, *expired, inherited, notes);
             }
         });
     }
     targets
 }
 
-/// Records the expiry of the keys from index `from` on, and returns how many there are. `heirs` are those of the last.
-fn record_expired(site: &Site, ctx: &mut Context<'_, '_>, from: usize, mut heirs: Heirs, notes: &mut Notes) -> usize {
+/// Records the expiry of the keys from index `from` on, and returns how many there are. `inherited` is of the last.
+fn record_expired(
+    site: &Site,
+    ctx: &mut Context<'_, '_>,
+    from: usize,
+    mut inherited: InheritedNames,
+    notes: &mut Notes,
+) -> usize {
     let limits = &ctx.env.limits;
     for at in from..ctx.space.expired.len() {
         let (db, name) = ctx.space.expired[at].clone();
         ctx.in_db(db, |ctx| {
             let mut editor = Editor::open(site, ctx.space, ctx.space.key(&name), limits);
             if at + 1 == ctx.space.expired.len() {
-                editor.heirs = std::mem::take(&mut heirs);
+                editor.inherited = std::mem::take(&mut inherited);
             }
             editor.expire_key(ctx.space);
             editor.finish(ctx.space, notes);

@@ -167,9 +167,9 @@ fn limit_horizon(horizon: Option<Stamp>, listed: Stamp, entries: impl FnOnce(&dy
 #[derive(Debug)]
 pub(crate) struct NeedsUpgrade;
 
-/// Whether protocol 2 has no encoding for a message with this root and these elements. Such a state is not written
-/// while [`Site::has_old_peer`](crate::Site::has_old_peer), but a peer can join late or be downgraded.
-fn needs_protocol_3(root: &Root, _names: &[impl AsRef<[u8]>]) -> bool {
+/// Whether protocol 2 has no encoding for this root. Such a state is not written while
+/// [`Site::has_old_peer`](crate::Site::has_old_peer), but a peer can join late or be downgraded.
+fn needs_protocol_3(root: &Root) -> bool {
     !root.cleared.is_empty()
 }
 
@@ -217,7 +217,7 @@ impl Exporter<'_> {
     ) -> Result<Option<usize>, NeedsUpgrade> {
         let (Stored { state: mut root, listed }, base) = root_and_base(space, key);
         let Some(kind) = root.head.kind() else { return Ok(None) };
-        if self.protocol < 3 && needs_protocol_3(&root, names) {
+        if self.protocol < 3 && needs_protocol_3(&root) {
             return Err(NeedsUpgrade);
         }
         if listed < self.acknowledged && names.first().is_none_or(|name| name.as_ref() != ROOT) {

@@ -53,7 +53,7 @@ impl Editor<'_> {
 
     /// All elements were removed.
     pub fn cancel_elements(&mut self, space: &mut Space<'_>) {
-        self.store_heirs(space);
+        self.store_inherited(space);
         if let Some(base) = self.base.dot.take() {
             self.edit_root().cleared.add(base);
         }
@@ -122,8 +122,8 @@ impl Editor<'_> {
     }
 
     /// Gives cells to the elements that were named before the value went. The caller cancels or expires them.
-    pub(super) fn store_heirs(&mut self, space: &mut Space<'_>) {
-        if let Some((names, cell)) = self.heirs.0.take().zip(self.base.cell()) {
+    pub(super) fn store_inherited(&mut self, space: &mut Space<'_>) {
+        if let Some((names, cell)) = self.inherited.0.take().zip(self.base.cell()) {
             names.iter().for_each(|name| self.store_cell(space, name, &cell));
             self.drop_base();
         }
