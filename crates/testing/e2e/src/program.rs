@@ -183,9 +183,9 @@ pub fn absent(why: &str) {
     let _ = writeln!(std::io::stderr(), "{test}: skipped: {why}");
 }
 
-/// The source of 0.4.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
+/// The source of 0.5.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
 pub fn released() -> &'static Path {
-    const COMMIT: &str = "bfcf7580";
+    const COMMIT: &str = "4f008190";
     const BUILD: &str = r#"mkdir -p "$1" && git archive "$0" | tar -x -C "$1" && cd "$1" &&
         cargo build --locked --target-dir target --config profile.dev.opt-level=0 --config profile.dev.debug=false -p rubellite -p operator"#;
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();

@@ -247,7 +247,7 @@ def lease() -> None:
 
 
 def upgrade() -> None:
-    """From 0.4.0: first the chart and the operator, which restarts no pod, and then the image."""
+    """From 0.5.0: first the chart and the operator, which restarts no pod, and then the image."""
     run("helm", "uninstall", "rubellite", *OPERATOR, "--wait", "--ignore-not-found")
     install_operator(RELEASED_IMAGE, WORK / "released/utils/kubernetes/chart")
     db, issuer = fresh("upgrade"), Issuer()
@@ -256,10 +256,14 @@ def upgrade() -> None:
     spec = {**SMALL, "config": {"durability": "replicated", "threads": 1}, "podTemplate": {"metadata": {"labels": {"team": "shop"}}}}
     db.create(topology="sentinel", storage={"size": "1Gi"}, tls={"secretName": "tls"}, **spec)
     db.settle()
-    before = db.processes()
+
+    def holders() -> set[str]:
+        return set(db.kubectl("get", "leases", "-o", "jsonpath={.items[*].spec.holderIdentity}").split())
+
+    before, old_holders = db.processes(), until("the old operator", holders)
     with db.writing("upgrading the operator"):
         install_operator(IMAGE, CHART, "--reuse-values")
-        until("the new operator", lambda: db.condition("Reconciling")["reason"])
+        until("the new operator", lambda: holders() - old_holders)
     assert db.processes() == before
     with db.writing("replacing pods of the old image"):
         db.kubectl("delete", "pod", db.primary())
