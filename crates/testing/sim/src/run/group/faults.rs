@@ -207,11 +207,31 @@ impl World<'_> {
         group.requests.borrow_mut().change = Some((list_of(&next), group.listed.clone()));
         (group.next, group.used) = (Some(next.clone()), group.used + usize::from(adds));
         self.u.trace.say(self.u.now, || format!("the operator wants the members {next:?}"));
+        let any = *self.u.random.pick(&self.group.listed);
+        let lost = if self.u.random.chance(500) { self.chosen.0 } else { any };
+        let others = Vec::from_iter(self.group.listed.iter().copied().filter(|pid| *pid != lost));
+        self.group.change_interruption = self.u.random.chance(400).then(|| (*self.u.random.pick(&others), lost));
         if adds {
             self.deploy(spare, &next);
             let delay = self.u.random.below(3_000_000);
             self.u.later(delay, Event::Start { pid: spare });
         }
+    }
+
+    /// Loses a host while a new list is on its way through the group.
+    pub(super) fn interrupt_change(&mut self, pid: Pid) {
+        let Some((_, lost)) = self.group.change_interruption.filter(|(informed, _)| *informed == pid) else { return };
+        let is_informed = self.group.next.as_ref().is_some_and(|next| self.list_at(pid) == Some(list_of(next)));
+        if is_informed && self.u.now < self.faults_end && self.group.listed.contains(&lost) {
+            self.group.change_interruption = None;
+            self.lose_host(lost);
+        }
+    }
+
+    /// The list in a running server's configuration.
+    fn list_at(&self, pid: Pid) -> Option<String> {
+        let server = self.processes[pid.index()].server()?;
+        server.server.control.load().config.group.list.as_ref().map(ToString::to_string)
     }
 
     /// A growing server accepts a new list before there is a roster to carry it. The operator then gives it to the
@@ -222,16 +242,14 @@ impl World<'_> {
         }
         let wanted = list_of(&self.group.listed);
         for pid in self.group.listed.clone() {
-            let server = self.processes[pid.index()].server();
-            let list = server.and_then(|it| it.server.control.load().config.group.list.clone());
-            if list.is_some_and(|list| list.to_string() != wanted) {
+            if self.list_at(pid).is_some_and(|list| list != wanted) {
                 self.order(pid, &["CONFIG", "SETLOCAL", "group", &wanted]);
             }
         }
     }
 
     /// A list must keep the primary, so the operator stops one that is to go. Half of the removed hosts are switched
-    /// off.
+    /// off at once, although the roster may still have their copy and their seat.
     pub(super) fn continue_change(&mut self) {
         let Some(next) = self.group.next.clone() else { return };
         let removed = self.group.listed.iter().copied().find(|pid| !next.contains(pid));

@@ -76,6 +76,8 @@ pub(super) struct Group {
     grown_in: Option<u32>,
     /// Another host is lost as soon as that process has switched `durability` on.
     is_growth_interrupted: bool,
+    /// As soon as the first host has the list that is being set, the second is lost.
+    change_interruption: Option<(Pid, Pid)>,
     /// The first roster group that could commit.
     id: Option<GroupId>,
     requests: Rc<RefCell<Requests>>,
@@ -225,6 +227,7 @@ impl World<'_> {
         if server.durability.is_on() && self.group.first_holder == Some(pid) {
             self.interrupt_growth(pid);
         }
+        self.interrupt_change(pid);
         let id = server.durability.with(|state, _| {
             state.member.roster().filter(|roster| state.member.leads() && roster.members.len() > 1).map(|it| it.group)
         });
@@ -361,6 +364,9 @@ impl World<'_> {
 
     /// Switches a host off for good.
     fn retire(&mut self, pid: Pid) {
+        let copy = self.copy_id(pid);
+        self.group.lost_copies.extend(copy);
+        self.group.lost_witnesses.extend(self.group.witnesses.remove(&pid));
         self.processes[pid.index()].stop(true, &mut self.u);
         self.group.deployed.remove(&pid);
         self.group.requests.borrow_mut().floors.remove(&pid);

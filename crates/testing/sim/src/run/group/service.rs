@@ -1,8 +1,8 @@
 //! When a group must serve without an operator.
 //!
 //! Only a fault can excuse it: the newest roster must name a witness or a copy that was wiped or restored, or whose
-//! host is still lost. Once all hosts are back, the operator forces the best copy of a group that is excused, and that
-//! copy must have every write.
+//! host is still lost or was switched off. Once all hosts are back, the operator forces the best copy of a group that
+//! is excused, and that copy must have every write.
 
 use roster::Roster;
 
@@ -65,10 +65,8 @@ impl World<'_> {
 
     fn excuse_under(&self, roster: &Roster) -> Option<&'static str> {
         let group = &self.group;
-        let present: Vec<Pid> = group.listed.iter().copied().filter(|pid| !group.absent.contains(pid)).collect();
-        let present = || {
-            present.iter().copied().chain(group.next.iter().flatten().copied().filter(|it| !group.listed.contains(it)))
-        };
+        // A removed host counts until it is switched off.
+        let present = || group.deployed.difference(&group.absent).copied();
 
         let seated = |pid: Pid| group.witnesses.get(&pid).filter(|id| has_seat(roster, id));
         let has_lost_seat = group.lost_witnesses.iter().any(|id| has_seat(roster, id))
