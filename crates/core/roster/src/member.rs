@@ -452,7 +452,7 @@ impl Member {
         self.shard
     }
 
-    /// A Sentinel calls. It knows `electorate` Sentinels in its group, itself included.
+    /// A Sentinel calls. It knows `electorate` Sentinels in its group, itself included. With 0 it gives up its seat.
     pub fn add_sentinel(&mut self, now: u64, name: &str, electorate: usize) {
         self.peers.add_sentinel(now, name, electorate);
     }

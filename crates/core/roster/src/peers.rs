@@ -42,6 +42,8 @@ struct Peer {
     request: Option<Request>,
     /// How many Sentinels it knows, itself included.
     electorate: usize,
+    /// This Sentinel wants no seat, which it shows by an electorate of 0.
+    is_retiring: bool,
     /// This Sentinel has closed its connection since its last call.
     is_disconnected: bool,
     /// This node is a primary that is to have a seat, so it is asked as often as a witness.
@@ -94,7 +96,7 @@ impl Peers {
         self.peers.retain(|_, peer| peer.answer.as_ref().is_some_and(|it| now.saturating_sub(it.at) <= FORGET_MS));
         if self.peers.len() < MOST_SENTINELS || self.peers.contains_key(name) {
             let peer = self.peers.entry(name.to_owned()).or_default();
-            (peer.electorate, peer.is_disconnected) = (electorate, false);
+            (peer.electorate, peer.is_retiring, peer.is_disconnected) = (electorate, electorate == 0, false);
         }
     }
 
@@ -294,6 +296,10 @@ impl Peers {
             candidates.retain(|seat| !is_disconnected(seat));
         }
         candidates.append(&mut spares);
+        let stays = |seat: &Seat| self.peers.get(&seat.name).is_none_or(|peer| !peer.is_retiring);
+        if candidates.iter().filter(|seat| stays(seat) && self.is_up(now, seat)).count() >= LEAST_WITNESSES {
+            candidates.retain(stays);
+        }
         let mut seats = self.place(&candidates);
         for seat in gone {
             if seats.len() < LEAST_WITNESSES && seats.iter().all(|other| other.name != seat.name) {

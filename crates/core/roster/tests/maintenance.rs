@@ -160,10 +160,11 @@ fn primary() -> Member {
     Member::new(None, &Found::default(), settings, true, 1, 0)
 }
 
-/// The names of the seated Sentinels after these have called. `records` has one record for each Sentinel.
+/// The names of the seated Sentinels after these have called. `records` has one record for each Sentinel. The one named
+/// "r" is retiring.
 fn seats_after_calls(member: &mut Member, records: &mut Witnesses, now: u64, names: [&str; 3]) -> String {
     for name in names.repeat(10) {
-        member.add_sentinel(now, name, 3);
+        member.add_sentinel(now, name, if name == "r" { 0 } else { 3 });
         let request = member.take_request(name);
         member.hear(Moment { now, end: 0 }, name, records.answer(name, request.as_ref()));
     }
@@ -183,6 +184,14 @@ fn a_new_sentinel_takes_the_seat_of_one_that_has_disconnected() {
     member.sentinel_disconnected("a");
     assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["b", "c", "d"]), "bcd");
     assert_eq!(seats_after_calls(&mut member, &mut records, 0, ["c", "d", "e"]), "bcde");
+}
+
+#[test]
+fn a_retiring_sentinel_gives_up_its_seat_once_three_others_answer() {
+    let (mut member, mut records) = (primary(), Witnesses::new(1));
+    for (names, seats) in [(["a", "b", "r"], "abr"), (["a", "b", "c"], "abc"), (["a", "b", "r"], "abc")] {
+        assert_eq!(seats_after_calls(&mut member, &mut records, 0, names), seats);
+    }
 }
 
 #[test]

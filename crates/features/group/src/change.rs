@@ -21,7 +21,7 @@ pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoin
         _ if kept < new.majority() => {
             Err(format!("only {kept} of the {} members would be in sync. Add fewer at a time", new.members.len()))
         }
-        // The Sentinels of removed members stop at once, and the others have to record that.
+        // The removed hosts may be switched off at once, and the others have to record that.
         _ if kept < old.majority() => {
             Err(format!("only {kept} of the {} members would stay in sync. Remove fewer at a time", old.members.len()))
         }

@@ -6,7 +6,8 @@
 //!      │ └───────────────────────────── no leader ───────────────────────── Member ◄──── Joining
 //!      └── a member leads the newest roster ──────────────────────────────────────────────────▲
 //!
-//!   any state ── the list omits it ──► Removed          any state ── the list is empty ──► Dissolving ──► no member
+//!   any state ── the list omits it ──► Leaving ── the roster has neither its copy nor its seat ──► Removed
+//!   any state ── the list is empty ──► Dissolving ──► no member
 //! ```
 //!
 //! Invariants
@@ -14,6 +15,7 @@
 //! 2. A server with data follows the leader of a roster only if they are that group's, or a copy of a member's.
 //! 3. A member serves only once it has led, has followed the leader, or had served before it became a member.
 //! 4. A Sentinel runs only after its server has found itself at the address that its directory remembers.
+//! 5. A member that the list omits asks to be dropped from the roster only while all listed members have joined.
 //!
 //! Times are monotonic milliseconds.
 
@@ -46,8 +48,8 @@ pub struct Own {
     pub roster_group: Option<GroupId>,
     /// Its copy is in that roster.
     pub is_in_sync: bool,
-    /// Its Sentinel is a witness of that roster.
-    pub has_seat: bool,
+    /// The names of the witnesses of that roster, and of a newer one that its Sentinel knows.
+    pub seats: Vec<String>,
     /// Its group port is closed, because it cannot connect to the leader's.
     pub cannot_relay: bool,
     /// `durability replicated` is set.
@@ -87,6 +89,8 @@ pub struct Decision {
     pub waits: bool,
     /// It takes no part in the roster: it was removed, or may have another member's directory.
     pub is_excluded: bool,
+    /// Its copy and its Sentinel ask to be dropped from the roster.
+    pub is_retiring: bool,
     pub may_found: bool,
     /// The founder's run ID. A full sync from that process is accepted whatever its replication IDs are.
     pub founder: Option<String>,
@@ -151,7 +155,8 @@ impl Member {
         };
         let newer = self.newer.iter().flat_map(|(_, newer)| &newer.members);
         let upstream = self.role.0.iter().filter(|_| self.membership().is_none());
-        let wanted = Vec::from_iter(list.members.iter().chain(newer).chain(upstream).cloned());
+        let own = self.membership().and_then(|stored| stored.address.as_ref());
+        let wanted = Vec::from_iter(list.members.iter().chain(newer).chain(upstream).chain(own).cloned());
         self.polls.due(now, &wanted, period_ms, self.role.1)
     }
 
@@ -188,6 +193,7 @@ impl Member {
             self.remember(&list, own, &it);
             self.settle_durability(own, &mut it);
             it.waits = !self.has_served || it.is_excluded;
+            it.is_retiring |= it.is_excluded;
         }
         it.step.take_if(|_| own.is_busy);
         if self.state.0 != it.status.state {
@@ -243,7 +249,7 @@ impl Member {
         let stored = self.membership().and_then(|stored| stored.address.clone());
         let is_taken = |address: &Endpoint| self.reports(now, list).any(|peer| peer.0.is(address) && !is_own(&peer));
         let confirmed = self.address.clone().filter(|address| list.has(address));
-        let has_heard_all = list.members.iter().all(|address| self.polls.answer(now, address).is_some());
+        let has_heard_all = list.members.iter().chain(&stored).all(|address| self.polls.answer(now, address).is_some());
         let listed = stored.clone().filter(|address| list.has(address));
         it.address = match (&found[..], listed) {
             _ if confirmed.is_some() => confirmed,
@@ -255,8 +261,9 @@ impl Member {
                 None
             }
             ([address], None) => Some(address.clone()),
-            // The new list may spell its address in another way.
-            ([], None) if !has_heard_all => self.address.clone(),
+            // The new list may spell its address in another way, and a server that is loading knows no roster yet.
+            ([], None) if !has_heard_all || own.report.is_loading => self.address.clone(),
+            ([], None) if stored.as_ref().is_some_and(|address| self.is_needed(now, list, address, own)) => stored,
             ([], None) if stored.is_some() => {
                 it.step = own.report.upstream.as_ref().filter(|_| !own.is_in_sync).map(|_| Step::Detach);
                 (it.status.state, it.is_excluded) = (State::Removed, true);
@@ -274,6 +281,21 @@ impl Member {
             }
         }
         self.address.clone_from(&it.address);
+    }
+
+    /// Whether the group may depend on this server, which was the member at an address that the list omits.
+    fn is_needed(&self, now: u64, list: &GroupList, address: &Endpoint, own: &Own) -> bool {
+        let Some(roster) = own.report.roster else { return false };
+        let is_there = self.address.as_ref().is_some_and(|confirmed| confirmed.is(address))
+            || matches!(self.polls.answer(now, address), Some(Answer::Report(it)) if it.run_id == own.report.run_id);
+        let id = self.membership().and_then(Stored::sentinel_id);
+        let has_seat = id.is_some_and(|id| own.seats.iter().any(|seat| seat.starts_with(id)));
+        // A failover can undo a change that was not committed.
+        let is_listed_by_leader = self.reports(now, list).any(|(_, it)| {
+            let is_newest = it.roster.is_some_and(|theirs| theirs.group == roster.group && theirs.rank >= roster.rank);
+            it.leads && is_newest && it.list.has(address)
+        });
+        is_there && (own.is_in_sync || has_seat || is_listed_by_leader)
     }
 
     fn note_silence(&self, now: u64, address: &Endpoint, status: &mut Status) {
@@ -303,7 +325,9 @@ impl Member {
                 // `locate` has noted this server's own.
                 Some(twin) if twin.is(me.0) => {}
                 Some(twin) => status.note(Reason::ListedTwice, [twin, address.clone()]),
-                None if !report.list.has(me.0) => status.note(Reason::NotListed, [address.clone()]),
+                None if !report.list.has(me.0) && !report.list.is(list) => {
+                    status.note(Reason::NotListed, [address.clone()])
+                }
                 None if is_foreign => status.note(Reason::OtherData, [address.clone()]),
                 None => peers.push((address, report)),
             }
@@ -327,14 +351,16 @@ impl Member {
         let peers = self.peers(now, list, (address, &own.report), &mut it.status);
         let sentinel_id = |report: &Report| report.sentinel.as_ref().map(|sentinel| sentinel.id.clone());
         it.members = peers.iter().map(|(address, report)| (Endpoint::clone(address), sentinel_id(report))).collect();
-        let is_complete = peers.len() >= if is_weak(Rule::Found) { list.majority() } else { list.members.len() };
+        let is_leaving = !list.has(address);
+        let listed = &peers[usize::from(is_leaving)..];
+        let is_complete = listed.len() >= if is_weak(Rule::Found) { list.majority() } else { list.members.len() };
         let with_roster = Vec::from_iter(peers.iter().filter_map(|(address, it)| Some((*address, it.roster?))));
         match with_roster.first() {
             Some((_, first)) if with_roster.iter().any(|(_, roster)| roster.group != first.group) => {
                 it.status.note(Reason::OtherData, with_roster.iter().map(|(address, _)| Endpoint::clone(address)));
             }
             Some((_, first)) => self.follow(first.group, list, &peers, own, it),
-            None if own.report.is_dissolving => {}
+            None if own.report.is_dissolving || is_leaving => {}
             None if is_complete && peers.iter().all(|(_, it)| it.list.is(list) && !it.is_loading) => {
                 Member::found(list, &peers, it);
             }
@@ -342,6 +368,14 @@ impl Member {
                 let differing = peers.iter().filter(|(_, it)| !it.list.is(list) && it.version < own.report.version);
                 differing.for_each(|(address, _)| it.status.note(Reason::ListsDiffer, [Endpoint::clone(address)]));
             }
+        }
+        if is_leaving {
+            it.status.state = State::Leaving;
+            it.is_retiring = is_complete
+                && listed.iter().all(|(_, it)| it.has_joined && it.list.is(list))
+                && listed.iter().any(|(_, it)| it.leads);
+            // A full sync would be of no use.
+            it.step.take_if(|_| it.is_retiring);
         }
         let is_agreed = is_complete && peers.iter().all(|(_, it)| it.is_dissolving);
         if is_agreed && own.report.leads && own.report.is_current && own.is_replicated {
@@ -388,7 +422,7 @@ impl Member {
         }
         it.status.state = match it.status.primary {
             None => State::Waiting,
-            Some(_) if report.is_current && own.is_in_sync && own.has_seat => State::Member,
+            Some(_) if report.has_joined => State::Member,
             Some(_) => State::Joining,
         };
         if it.status.primary.is_none() || report.leads && !report.is_current {

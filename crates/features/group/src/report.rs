@@ -75,6 +75,8 @@ pub struct Report {
     pub leads: bool,
     /// It commits, or is linked to the leader.
     pub is_current: bool,
+    /// It is current, and has its copy and its seat in the roster.
+    pub has_joined: bool,
     pub sentinel: Option<SentinelReport>,
 }
 
@@ -112,6 +114,7 @@ impl Report {
             roster: optional(item("roster"), roster)?,
             leads: is_set("leads"),
             is_current: is_set("current"),
+            has_joined: is_set("joined"),
             sentinel: optional(item("sentinel"), sentinel)?,
         })
     }
@@ -164,6 +167,7 @@ impl fmt::Display for Report {
             ("refusing", self.is_refusing),
             ("leads", self.leads),
             ("current", self.is_current),
+            ("joined", self.has_joined),
             ("watching", self.sentinel.as_ref().is_some_and(|sentinel| sentinel.is_watching)),
         ];
         flags.iter().filter(|(_, is_set)| *is_set).try_for_each(|(name, _)| write!(f, ",{name}=1"))

@@ -13,6 +13,8 @@ pub enum State {
     /// It has a leader, and lacks its copy or its seat.
     Joining,
     Member,
+    /// The list omits it, and it works as a member until the listed ones have taken its place in the roster.
+    Leaving,
     Removed,
     Dissolving,
     /// It has the list from the shared configuration, and is no member.
@@ -54,6 +56,7 @@ impl State {
             State::Founding => "founding",
             State::Joining => "joining",
             State::Member => "member",
+            State::Leaving => "leaving",
             State::Removed => "removed",
             State::Dissolving => "dissolving",
             State::Unlisted => "unlisted",

@@ -52,6 +52,11 @@ impl Stored {
         }
     }
 
+    /// The ID of its Sentinel, which need not be running.
+    pub(crate) fn sentinel_id(&self) -> Option<&str> {
+        self.sentinel.iter().find_map(|line| line.strip_prefix("sentinel myid "))
+    }
+
     /// The whole file.
     pub fn encode(&self) -> String {
         let quoted = |bytes: &Vec<u8>| {

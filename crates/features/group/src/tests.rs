@@ -32,6 +32,7 @@ fn blank(host: &str) -> Report {
         roster: None,
         leads: false,
         is_current: false,
+        has_joined: false,
         sentinel: Some(SentinelReport { id: host.repeat(40), view: None, is_watching: false }),
     }
 }
@@ -52,7 +53,7 @@ fn attached(host: &str, primary: &str) -> Report {
 fn serving(host: &str, primary: &str, version: u64) -> Report {
     let roster = Some(KnownRoster { group: GroupId::named(b"shop"), rank: (1, version) });
     let (lineage, leads) = (roster.map(|roster| roster.group), host == primary);
-    Report { roster, lineage, leads, holds: Holds::Data, is_current: true, ..attached(host, primary) }
+    Report { roster, lineage, leads, holds: Holds::Data, is_current: true, has_joined: true, ..attached(host, primary) }
 }
 
 fn own(report: &Report) -> Own {
@@ -61,7 +62,7 @@ fn own(report: &Report) -> Own {
         is_busy: false,
         roster_group: report.roster.map(|roster| roster.group),
         is_in_sync: report.roster.is_some(),
-        has_seat: report.roster.is_some(),
+        seats: Vec::new(),
         cannot_relay: false,
         is_replicated: true,
         is_switched_off: false,
@@ -146,7 +147,7 @@ fn the_first_roster_needs_every_replica_and_sentinel() {
 
 #[test]
 fn wiped_members_found_nothing_beside_a_roster() {
-    let survivor = Report { is_current: false, is_linked: false, ..serving("c", "a", 3) };
+    let survivor = Report { is_current: false, has_joined: false, is_linked: false, ..serving("c", "a", 3) };
     assert_waits(first(&[blank("a"), blank("b"), survivor]), Reason::NoPrimary, &[]);
     let joining = first(&[blank("a"), serving("b", "b", 3)]);
     assert_eq!((joining.step, joining.status.state), (Some(Step::Follow(at("b"))), State::Joining));
@@ -242,8 +243,69 @@ fn a_copied_directory_takes_no_part() {
 #[test]
 fn a_member_that_was_away_learns_of_its_removal() {
     let leader = Report { list: list("a b d"), version: 1, ..serving("a", "a", 4) };
-    let it = decide(&mut started(Some("c")), &own(&serving("c", "b", 3)), &[leader]);
+    let dropped = Own { is_in_sync: false, ..own(&serving("c", "b", 3)) };
+    let it = decide(&mut started(Some("c")), &dropped, &[leader]);
     assert_eq!((it.status.state, it.address, it.waits), (State::Removed, None, true));
+}
+
+/// A member that has the list in which `d` replaces `c`.
+fn changed(host: &str, primary: &str, version: u64) -> Report {
+    Report { list: list("a b d"), version: 1, ..serving(host, primary, version) }
+}
+
+/// `c` after a restart, so its Sentinel is not running.
+fn replaced() -> Member {
+    let sentinel = vec![format!("sentinel myid {}", "c".repeat(40))];
+    Member::new(Some(Stored { address: Some(at("c")), sentinel, ..Stored::new(list("a b d")) }))
+}
+
+#[test]
+fn an_omitted_member_stays_while_the_roster_has_its_copy_or_its_seat() {
+    for (is_in_sync, seat, stays) in [(true, "d", true), (false, "c", true), (false, "d", false)] {
+        let report = Report { sentinel: None, ..changed("c", "a", 3) };
+        let own = Own { is_in_sync, seats: vec![format!("{}-0", seat.repeat(40))], ..own(&report) };
+        let it = decide(&mut replaced(), &own, &[changed("b", "a", 3)]);
+        let expected = match stays {
+            true => (State::Leaving, Some(at("c")), None, false),
+            false => (State::Removed, None, Some(Step::Detach), true),
+        };
+        assert_eq!((it.status.state, it.address, it.step, it.is_retiring), expected);
+        assert_eq!((it.view.is_some(), it.is_excluded), (stays, !stays));
+    }
+}
+
+#[test]
+fn an_omitted_member_retires_only_while_all_listed_members_have_joined() {
+    let (mut member, own, mut now) = (replaced(), own(&changed("c", "a", 3)), 0);
+    let [a, b, d] = ["a", "b", "d"].map(|host| changed(host, "a", 3));
+    for (others, is_retiring) in [
+        (vec![a.clone(), b.clone()], false),
+        (vec![a.clone(), b.clone(), Report { has_joined: false, ..d.clone() }], false),
+        (vec![a.clone(), b, d.clone()], true),
+        (vec![a, d], false),
+    ] {
+        now += 10_000;
+        let it = decide_from(now, &mut member, &own, &others);
+        assert_eq!((it.status.state, it.is_retiring), (State::Leaving, is_retiring), "at {now}");
+    }
+}
+
+#[test]
+fn an_omitted_member_follows_a_new_leader_that_needs_it() {
+    let step = |own: &Own, others: &[Report]| decide(&mut replaced(), own, others).step;
+    let (in_sync, follow) = (own(&changed("c", "a", 3)), Some(Step::Follow(at("b"))));
+    assert_eq!(step(&in_sync, &[changed("b", "b", 4)]), follow);
+    assert_eq!(step(&in_sync, &["a", "b", "d"].map(|host| changed(host, "b", 4))), None);
+    // The change has not reached `b`.
+    let dropped = Own { is_in_sync: false, ..in_sync };
+    assert_eq!(step(&dropped, &[serving("b", "b", 4)]), follow);
+    assert_eq!(step(&dropped, &[serving("b", "b", 2)]), Some(Step::Detach));
+}
+
+#[test]
+fn a_copy_of_an_omitted_members_directory_takes_no_part() {
+    let it = decide(&mut replaced(), &own(&changed("e", "a", 3)), &[changed("b", "a", 3)]);
+    assert_eq!((it.address, it.is_excluded), (None, true));
 }
 
 #[test]

@@ -306,7 +306,9 @@ impl Sentinel {
             self.check_dead(id, out);
             self.check_objectively_down(id, out);
             if !self.awaits_roster(id)
-                && (self.start_failover_if_needed(id, out) || self.replace_stopping_primary(id, out))
+                && (self.start_failover_if_needed(id, out)
+                    || self.replace_stopping_primary(id, out)
+                    || self.replace_leaving_primary(id, out))
             {
                 self.ask_others(id, true, out);
             }

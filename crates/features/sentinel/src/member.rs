@@ -9,6 +9,7 @@
 //! | A primary with keys outside the roster | Gets no orders: its own state machine decides whether it may lose them |
 //! | A listed server without a roster | Gets no orders unless it answers as a member: it may be another group's |
 //! | Unlisted servers and Sentinels | Are forgotten when they are down, and a server also once it is promoted |
+//! | Its own server is unlisted | It asks for a failover if that server leads, and gives up its seat when it retires |
 //! | Timers | Shorter, because the roster makes a needless failover harmless |
 
 use config::{Endpoint, GroupList, SENTINEL_PORT_OFFSET};
@@ -17,6 +18,7 @@ use roster::{Record, Roster};
 
 use crate::address::Addr;
 use crate::event::{Now, Outbox};
+use crate::failover::Mode;
 use crate::info::fields;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
 use crate::machine::Sentinel;
@@ -45,7 +47,7 @@ pub struct View {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
     pub list: GroupList,
-    /// The listed address of its own server.
+    /// The address of its own server. The list omits it while that is leaving.
     pub address: Endpoint,
     pub down_after_ms: u32,
     /// `member-password`.
@@ -54,6 +56,8 @@ pub struct Membership {
     pub view: Option<View>,
     /// The members that have answered as such, each with the ID of its Sentinel.
     pub members: Vec<(Endpoint, Option<String>)>,
+    /// The listed members no longer need it as a witness.
+    pub is_retiring: bool,
 }
 
 /// What it reports to its server.
@@ -195,12 +199,39 @@ impl Sentinel {
         address.is_some() && address == self.listed(self.primary_of(id))
     }
 
-    /// The member that a server is, or that a Sentinel belongs to.
+    pub(crate) fn is_retiring(&self) -> bool {
+        self.member.as_ref().is_some_and(|member| member.given.is_retiring)
+    }
+
+    /// Whether this is a member's Sentinel, and its list omits that server.
+    pub(crate) fn is_unlisted(&self, server: &Instance) -> bool {
+        self.member.as_ref().is_some_and(|it| self.listed(server).is_none_or(|address| !it.given.list.has(address)))
+    }
+
+    /// Starts a failover if its own server leads although it is leaving. True if it did.
+    pub(crate) fn replace_leaving_primary(&mut self, id: GroupId, out: &mut Outbox) -> bool {
+        let (failover, primary) = (&self.group(id).failover, self.primary_of(id));
+        let is_due = self.is_unlisted(primary)
+            && self.is_beside_primary(id, None)
+            && field(primary, b"durability_state") == Some(b"leading")
+            && !failover.in_progress()
+            && failover.started_at.is_none_or(|at| self.now - at > RETRY_MS)
+            && failover.not_before.is_none_or(|at| self.now >= at)
+            && self.candidate(id, false).is_some();
+        if is_due {
+            self.log(LogLevel::Notice, text!(self.described(primary.id), " is leaving the group, and hands over"), out);
+            self.start_failover(id, Mode::Coordinated, out);
+        }
+        is_due
+    }
+
+    /// The member that a server is, or that a Sentinel belongs to. Its own counts even if it is leaving.
     fn listed(&self, instance: &Instance) -> Option<&Endpoint> {
         let offset = if instance.is_sentinel() { SENTINEL_PORT_OFFSET } else { 0 };
         let port = instance.addr.port.checked_sub(offset)?;
-        let members = &self.member.as_ref()?.given.list.members;
-        members.iter().find(|member| member.port == port && self.names.is_at(&instance.addr, &member.host))
+        let given = &self.member.as_ref()?.given;
+        let mut members = given.list.members.iter().chain([&given.address]);
+        members.find(|member| member.port == port && self.names.is_at(&instance.addr, &member.host))
     }
 
     /// Brings the instances of the group in line with the list and the roster.

@@ -9,7 +9,7 @@
 //!   best is         who has taken over already (the primary's last word was that it follows it),
 //!                   a replica that follows before one that serves as a primary (which a planned failover never takes),
 //!                   a history of this group before any other, then the lowest priority, the newest history,
-//!                   the highest offset, the smallest run ID
+//!                   the highest offset, a listed member, the smallest run ID
 //! ```
 //!
 //! *Empty* is a server that shows a history which no primary of the group has had, or none of the stream that one has
@@ -220,11 +220,12 @@ impl Sentinel {
                     group.succession.verdict.is_lost() && place.is_none(),
                     group.succession.verdict == Verdict::Stale && primary.data.lacks(&replica.data).is_none(),
                     is_stray(replica),
-                    planned && !replica.primary_link_up,
+                    planned && (!replica.primary_link_up || self.is_unlisted(replica)),
                     place.is_none(),
                     replica.priority,
                     Reverse(place),
                     Reverse(replica.offset),
+                    self.is_unlisted(replica),
                     replica.runid.is_none(),
                     replica.runid.as_ref().map(|id| id.to_ascii_lowercase()),
                 )

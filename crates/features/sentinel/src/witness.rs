@@ -253,7 +253,7 @@ impl Sentinel {
             self.instance_mut(id).calls.is_wanted = true;
             return;
         }
-        let sentinels = self.group(group).sentinels.len() + 1;
+        let sentinels = if self.is_retiring() { 0 } else { self.group(group).sentinels.len() + 1 };
         let me = text!(self.myid, "-", name[..8]);
         let mut args =
             vec![self.renamed(id, "DURABILITY"), b"WITNESS".to_vec(), me, text!(sentinels), record.into_bytes()];

@@ -18,6 +18,7 @@ fn membership(numbers: &[u8], primary: u8) -> Membership {
         password: None,
         view: Some(View { primary: at(primary), epoch: 0 }),
         members: numbers.iter().map(|number| (at(*number), None)).collect(),
+        is_retiring: false,
     }
 }
 
@@ -88,4 +89,18 @@ fn an_empty_server_at_a_listed_address_gets_orders_only_as_a_member() {
     assert!(universe.servers[&server_at(3)].orders.is_empty(), "{}", universe.story());
     universe.set_membership(0, &membership(&[1, 2, 3], 1));
     universe.run_until(60_000, |it| it.server(3).primary == Some(server_at(1)));
+}
+
+#[test]
+fn a_primary_that_is_leaving_is_replaced_by_its_own_sentinel() {
+    for (own, listed, is_replaced) in [(1, [1, 2, 3], false), (2, [2, 3, 4], false), (1, [2, 3, 4], true)] {
+        let mut universe = started();
+        for (number, state) in [(1, "leading"), (2, "following"), (3, "following")] {
+            universe.server(number).extra_info =
+                format!("durability_state:{state}\r\ndurability_version:3\r\ndurability_member:1\r\n");
+        }
+        universe.set_membership(0, &Membership { address: at(own), ..membership(&listed, 1) });
+        universe.run(20_000);
+        assert_eq!(universe.any_heard("+try-failover", 0), is_replaced, "{}", universe.story());
+    }
 }

@@ -196,6 +196,7 @@ impl Group {
             password: config.security.member_password.clone(),
             view: decision.view.clone(),
             members: decision.members.clone(),
+            is_retiring: decision.is_retiring,
         });
         inner.logins = Some((config.clone(), control.users.clone()));
         inner.report = decision.list.clone().map(|list| Report { list, ..own.report });

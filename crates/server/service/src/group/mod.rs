@@ -125,7 +125,7 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     if group.with(|member| member.take_dead_link()) {
         server.replication.close_link();
     }
-    server.durability.with(|state, _| state.is_retiring = decision.is_excluded);
+    server.durability.with(|state, _| state.is_retiring = decision.is_retiring);
     group_port::set_listed(server, is_member && !decision.is_excluded);
     Some(decision)
 }

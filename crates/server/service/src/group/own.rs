@@ -45,6 +45,9 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         .iter()
         .flat_map(|status| &status.witnesses)
         .any(|(seat, is_up)| *is_up && sentinel.as_ref().is_some_and(|sentinel| seat.name.starts_with(&sentinel.id)));
+    let is_current = standing == Standing::Leading || is_linked && standing == Standing::Following;
+    let newer_roster = newer.and(sentinel.as_ref()).and_then(|it| it.roster.as_ref());
+    let seats = roster.into_iter().chain(newer_roster).flat_map(|it| &it.witnesses).map(|it| it.name.clone()).collect();
     let has_data = server.engine.counts().values().any(|count| count.keys > 0)
         || !server.functions.codes().is_empty()
         || server.features.catalog.as_ref().is_some_and(|catalog| !catalog.save().records.is_empty());
@@ -70,7 +73,8 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_refusing: server.watched.with(|monitored| monitored.distrusts_primary()),
         roster: newer.or(own_roster),
         leads,
-        is_current: standing == Standing::Leading || is_linked && standing == Standing::Following,
+        is_current,
+        has_joined: is_current && is_in_sync && has_seat,
         sentinel: sentinel.map(|it| SentinelReport { id: it.id, view: it.view, is_watching: it.is_watching }),
     };
     let is_stopping = server.life.shutdown.progress().is_some();
@@ -80,7 +84,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_busy: control.recovering || is_taking_over || is_handing_over || is_stopping,
         roster_group: own_roster.map(|roster| roster.group),
         is_in_sync,
-        has_seat,
+        seats,
         cannot_relay: crate::group_port::cannot_relay(server),
         is_replicated: config.replication.durability == Durability::Replicated,
         is_switched_off,

@@ -283,7 +283,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("group_address", "The listed address at which this server has found itself."),
         ("group_port group_sentinel_port", "Its other two ports."),
         ("group_primary", "The address of the leader; empty if none is known."),
-        ("group_state", "`waiting`, `founding`, `joining`, `member`, `removed`, `dissolving` or `unlisted`; see [Groups](group.md#states)."),
+        ("group_state", "`waiting`, `founding`, `joining`, `member`, `leaving`, `removed`, `dissolving` or `unlisted`; see [Groups](group.md#states)."),
         ("group_reason group_waiting_for", "`none`, or [what is wrong](group.md#reasons), and the addresses that it concerns."),
         ("group_weakened", "The directives that protect less than the defaults of a group."),
         ("group_relayed_clients", "Connections that the group port relays to the leader."),

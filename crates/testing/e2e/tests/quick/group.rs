@@ -140,13 +140,15 @@ fn one_command_replaces_a_member() {
     assert_refused(&mut leader.connect(), "CONFIG SET durability async", "group");
     let list = members::list(&[leader, kept, &new]);
     set_list(leader, &list);
+    old.wait_for_info("group_state", "leaving");
+    assert!(Connection::open_at(members::sentinel(old)).is_ok());
+    new.add_arguments(&["--group", &list]);
+    new.boot();
     old.wait_for_info("group_state", "removed");
     assert!(old.read("GET key").is_error());
     for address in [front(old), members::sentinel(old)] {
         wait::until("its ports to close", || Connection::open_at(address).is_err());
     }
-    new.add_arguments(&["--group", &list]);
-    new.boot();
     let _removed = std::mem::replace(&mut group.servers[(primary + 2) % 3], new);
     assert_has(&group.servers[group.settle()], "key");
 }

@@ -147,6 +147,7 @@ fn waiting(picture: &Picture) -> Vec<Case> {
         let (state, reason) = (info.get("group_state")?, info.text("group_reason"));
         let remedy = match (state, reason) {
             ("unlisted", _) => return None,
+            ("leaving", _) => "Keep it running until all listed members have joined, and its state is removed.",
             ("removed", _) => "Stop it. To let it return, list it again with CONFIG SET group.",
             (_, "none" | "lists-differ") if lists_differ => {
                 let fact = format!("lists-differ: it lists {}", shown(&info.text("group_members").replace(',', " ")));
