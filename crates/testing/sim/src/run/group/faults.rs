@@ -76,9 +76,7 @@ impl World<'_> {
         if is_last || !self.group.listed.contains(&pid) {
             return false;
         }
-        let (copy, witness) = (self.copy_id(pid), self.witness_id(pid));
-        self.group.lost_copies.extend(copy);
-        self.group.lost_witnesses.extend(witness.into_iter().chain(self.group.witnesses.remove(&pid)));
+        self.lose_ids(pid);
         self.processes[pid.index()].stop(true, &mut self.u);
         true
     }

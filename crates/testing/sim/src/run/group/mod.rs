@@ -57,7 +57,9 @@ pub(super) struct Group {
     used: usize,
     /// Hosts that stay down until the others have shown whether they can serve.
     absent: BTreeSet<Pid>,
-    /// The IDs that a host had when its directory was wiped or restored.
+    /// The host of each copy ID. After a full sync, it still answers for its former one (rule 13).
+    copy_hosts: BTreeMap<CopyId, Pid>,
+    /// The IDs that a host answered for when its directory was wiped or restored.
     lost_copies: BTreeSet<CopyId>,
     lost_witnesses: BTreeSet<String>,
     /// The witness ID that each host had last.
@@ -209,6 +211,8 @@ impl World<'_> {
 
     /// Something has happened to a process. Starts or ends its Sentinel as the server wishes.
     pub(super) fn watch_member(&mut self, pid: Pid) -> Result<(), String> {
+        let copy = self.copy_id(pid);
+        self.group.copy_hosts.extend(copy.map(|copy| (copy, pid)));
         let process = &mut self.processes[pid.index()];
         let Some(server) = process.server().filter(|it| !it.has_ended()).map(|it| it.server) else {
             return self.group.requests.borrow_mut().violation.take().map_or(Ok(()), Err);
@@ -362,11 +366,17 @@ impl World<'_> {
         Ok(())
     }
 
+    /// A host's directory is gone.
+    fn lose_ids(&mut self, pid: Pid) {
+        let (copy, witness) = (self.copy_id(pid), self.witness_id(pid));
+        let earlier = self.group.copy_hosts.iter().filter(|(_, host)| **host == pid).map(|(copy, _)| *copy);
+        self.group.lost_copies.extend(earlier.chain(copy));
+        self.group.lost_witnesses.extend(witness.into_iter().chain(self.group.witnesses.remove(&pid)));
+    }
+
     /// Switches a host off for good.
     fn retire(&mut self, pid: Pid) {
-        let copy = self.copy_id(pid);
-        self.group.lost_copies.extend(copy);
-        self.group.lost_witnesses.extend(self.group.witnesses.remove(&pid));
+        self.lose_ids(pid);
         self.processes[pid.index()].stop(true, &mut self.u);
         self.group.deployed.remove(&pid);
         self.group.requests.borrow_mut().floors.remove(&pid);

@@ -80,8 +80,8 @@ impl World<'_> {
             return (!group.absent.is_empty()).then_some("founding needs every member");
         }
         let listed = |pid: Pid| self.copy_id(pid).filter(|copy| roster.members.contains(copy));
-        let has_lost_copy = roster.members.iter().any(|copy| group.lost_copies.contains(copy))
-            || group.absent.iter().any(|pid| listed(*pid).is_some());
+        let is_absent = |copy| group.copy_hosts.get(copy).is_some_and(|host| group.absent.contains(host));
+        let has_lost_copy = roster.members.iter().any(|copy| group.lost_copies.contains(copy) || is_absent(copy));
         let is_intact = |pid: &Pid| listed(*pid).is_some_and(|copy| !group.lost_copies.contains(&copy));
         let is_verified = |pid: Pid| {
             let server = self.processes[pid.index()].server();
