@@ -37,10 +37,10 @@ pub fn check_growing(new: &GroupList, address: &Endpoint) -> Result<(), String> 
     }
 }
 
-/// Checks that the witnesses can still decide without the members that `new` omits. A seat may also belong to a Sentinel
-/// that was wiped a moment ago. `seats` has the address of each one's member, or `None` if it does not answer.
-pub fn check_seats(new: &GroupList, seats: &[Option<Endpoint>]) -> Result<(), String> {
-    let kept = seats.iter().flatten().filter(|address| new.has(address)).count();
+/// Checks that the witnesses can still decide without the members that `new` omits. `seats` shows whether each one
+/// answers, and the address of its member. A server that an undone change has added is no member, and may have a seat.
+pub fn check_seats(new: &GroupList, seats: &[(bool, Option<Endpoint>)]) -> Result<(), String> {
+    let kept = seats.iter().filter(|(is_up, owner)| *is_up && owner.as_ref().is_none_or(|it| new.has(it))).count();
     match kept > seats.len() / 2 {
         true => Ok(()),
         false => {

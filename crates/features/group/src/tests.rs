@@ -360,9 +360,10 @@ fn a_change_keeps_the_primary_and_both_majorities() {
     assert!(check("a b c d e", Some("a b f"), "a b c d e").contains("Remove fewer"));
     assert!(check("a b c", None, "a b").contains("c:1 is not in sync"));
 
-    let seats = |lost| Vec::from_iter(list("a b c").members.into_iter().map(Some).chain(vec![None; lost]));
-    assert_eq!(crate::check_seats(&list("b c d"), &seats(0)), Ok(()));
-    assert!(crate::check_seats(&list("b c d"), &seats(1)).is_err_and(|why| why.contains("2 of the 4 witnesses")));
+    let seats = |is_up| [(true, Some(at("a"))), (true, Some(at("b"))), (true, Some(at("c"))), (is_up, None)];
+    assert_eq!(check_seats(&list("b c d"), &seats(false)[..3]), Ok(()));
+    assert_eq!(check_seats(&list("b c d"), &seats(true)), Ok(()));
+    assert!(check_seats(&list("b c d"), &seats(false)).is_err_and(|why| why.contains("2 of the 4 witnesses")));
 }
 
 #[test]

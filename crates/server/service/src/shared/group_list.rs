@@ -86,7 +86,7 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
     group::check_change(&old, new.as_ref(), &in_sync).map_err(|why| refused(&why))?;
     let (members, seats) = (member.last().0.members, status.witnesses.iter());
     let owner = |name: &str| members.iter().find(|(_, id)| id.as_ref().is_some_and(|id| name.starts_with(id.as_str())));
-    let seats = seats.map(|(seat, is_up)| owner(&seat.name).filter(|_| *is_up).map(|(address, _)| address.clone()));
+    let seats = seats.map(|(seat, is_up)| (*is_up, owner(&seat.name).map(|(address, _)| address.clone())));
     new.map_or(Ok(()), |new| group::check_seats(&new, &Vec::from_iter(seats))).map_err(|why| refused(&why))
 }
 
