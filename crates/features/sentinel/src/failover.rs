@@ -476,7 +476,15 @@ impl Sentinel {
     fn detect_end(&mut self, id: GroupId, out: &mut Outbox) {
         let group = self.group(id);
         let primary = group.primary;
-        let Some(promoted) = group.failover.promoted.filter(|id| !self.instance(*id).s_down) else { return };
+        let Some(promoted) = group.failover.promoted else { return };
+        if self.instance(promoted).s_down {
+            // The other members have switched to it, and need this vote to replace it.
+            if self.member.is_some() {
+                self.notify(LogLevel::Warning, "+failover-end", primary, "", out);
+                self.enter(id, State::UpdateConfig);
+            }
+            return;
+        }
         let replicas: Vec<InstanceId> = group.replicas.values().copied().collect();
         let is_left = |replica: &&InstanceId| {
             let replica = self.instance(**replica);

@@ -273,7 +273,8 @@ impl Sentinel {
     }
 
     fn follow_config(&mut self, group: GroupId, from: InstanceId, primary: Addr, epoch: u64, out: &mut Outbox) {
-        if self.group(group).config_epoch >= epoch {
+        let own = self.group(group).config_epoch;
+        if own > epoch || own == epoch && !self.yields_to(group, &primary) {
             return;
         }
         if self.is_taken_by_another(group, &primary, out) {

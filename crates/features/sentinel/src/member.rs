@@ -283,6 +283,15 @@ impl Sentinel {
         }
     }
 
+    /// Whether to monitor the primary that another Sentinel names in the same epoch. That happens if a leader fails
+    /// before all have adopted it, and no quorum would find either down. Any common choice allows a failover.
+    pub(crate) fn yields_to(&self, id: GroupId, theirs: &Addr) -> bool {
+        let own = self.primary_of(id);
+        let is_stuck = own.s_down && !self.group(id).failover.in_progress() && !self.awaits_roster(id);
+        let is_higher = !own.addr.same(theirs) && (&theirs.host, theirs.port) > (&own.addr.host, own.addr.port);
+        self.member.is_some() && is_stuck && is_higher
+    }
+
     /// A server that leads the newest roster without an election, as after `DURABILITY FORCE` or `FAILOVER`.
     fn unannounced_leader(&self, id: GroupId) -> Option<Addr> {
         let (group, primary) = (self.group(id), self.primary_of(id));

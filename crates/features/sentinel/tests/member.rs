@@ -30,6 +30,16 @@ fn started() -> Universe {
     universe
 }
 
+fn with_roster() -> Universe {
+    let mut universe = started();
+    for (number, state) in [(1, "leading"), (2, "following"), (3, "following")] {
+        universe.server(number).extra_info =
+            format!("durability_state:{state}\r\ndurability_version:3\r\ndurability_member:1\r\n");
+    }
+    universe.run(11_000);
+    universe
+}
+
 #[test]
 fn the_quorum_and_the_timeout_follow_the_membership() {
     let mut universe = started();
@@ -94,13 +104,33 @@ fn an_empty_server_at_a_listed_address_gets_orders_only_as_a_member() {
 #[test]
 fn a_primary_that_is_leaving_is_replaced_by_its_own_sentinel() {
     for (own, listed, is_replaced) in [(1, [1, 2, 3], false), (2, [2, 3, 4], false), (1, [2, 3, 4], true)] {
-        let mut universe = started();
-        for (number, state) in [(1, "leading"), (2, "following"), (3, "following")] {
-            universe.server(number).extra_info =
-                format!("durability_state:{state}\r\ndurability_version:3\r\ndurability_member:1\r\n");
-        }
+        let mut universe = with_roster();
         universe.set_membership(0, &Membership { address: at(own), ..membership(&listed, 1) });
         universe.run(20_000);
         assert_eq!(universe.any_heard("+try-failover", 0), is_replaced, "{}", universe.story());
     }
+}
+
+#[test]
+fn sentinels_that_have_lost_different_primaries_of_one_epoch_agree_on_one() {
+    let mut universe = with_roster();
+    for (killed, named, expected) in [(3, 2, 1), (1, 2, 2), (2, 1, 2)] {
+        universe.kill(killed);
+        universe.run(5_000);
+        universe.hello(0, &format!("10.0.0.3,26379,{},0,shop,10.0.0.{named},6379,0", "c".repeat(40)));
+        assert_eq!(universe.primary_of(0, "shop"), Some(format!("10.0.0.{expected}")), "{}", universe.story());
+    }
+}
+
+#[test]
+fn a_failover_ends_if_the_promoted_member_fails() {
+    let mut universe = with_roster();
+    (universe.server(2).priority, universe.server(3).loses_orders) = (1, 100);
+    universe.kill(1);
+    universe.run(3_000);
+    assert!(universe.sentinel(0, "FAILOVER shop").is_ok());
+    universe.run_until(10_000, |it| it.any_heard("+promoted-slave", 0));
+    universe.kill(2);
+    assert!(!universe.any_heard("+switch-master", 0));
+    universe.run_until(5_000, |it| it.any_heard("+switch-master", 0));
 }
