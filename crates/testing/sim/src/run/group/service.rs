@@ -92,10 +92,16 @@ impl World<'_> {
         (has_lost_copy && !can_lead).then_some("no majority of the roster's copies is left, and no verified one")
     }
 
+    /// False for a server that has been removed, or has never been a member.
+    fn has_sentinel(&self, pid: Pid) -> bool {
+        self.processes[pid.index()].sentinel.is_some()
+    }
+
     fn force_best_copy(&mut self) -> Result<(), String> {
-        let mut servers: Vec<Pid> = self.group.listed.clone();
+        // A server that is being added or removed may have the best copy, and `DURABILITY FORCE` would name it.
+        let mut servers = Vec::from_iter(self.group.deployed.iter().copied().filter(|pid| self.has_sentinel(*pid)));
         // Of equal copies the last is chosen, and a primary needs no failover.
-        servers.sort_by_key(|pid| self.leader() == Some(*pid));
+        servers.sort_by_key(|pid| (self.group.listed.contains(pid), self.leader() == Some(*pid)));
         let pid = self.choose_for_recovery(&servers)?.ok_or("the copies cannot be ranked")?;
         if self.lacks(pid).is_some() {
             return Err("the members have destroyed the last complete copy".to_owned());
