@@ -50,6 +50,8 @@ pub(crate) struct Editor<'e> {
     /// False if nothing reads the journal, so that notes are not needed.
     is_logged: bool,
     is_stored: bool,
+    /// The whole shadow was removed before the changes in `note`.
+    must_log_removal: bool,
     note: Option<NoteWriter>,
     buffer: Scratch,
 }
@@ -72,6 +74,7 @@ impl<'e> Editor<'e> {
             is_root_listed: false,
             is_logged: true,
             is_stored: false,
+            must_log_removal: false,
             note: None,
             buffer: Scratch::take(),
         }
@@ -308,6 +311,9 @@ impl<'e> Editor<'e> {
             self.base.put(&mut self.buffer.0);
             self.root.encode(&mut self.buffer.0);
             self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
+        }
+        if self.must_log_removal {
+            notes.extend(shadow::removal_notes(self.key.bytes).map(|note| (space.db, note)));
         }
         if let Some(note) = self.note {
             notes.extend(note.finish().map(|note| (space.db, note)));

@@ -64,6 +64,16 @@ pub(crate) fn cell_count(space: &Space<'_>, key: &Key<'_>) -> usize {
     space.shadow(key).map_or(0, Shadow::element_count)
 }
 
+/// The notes that remove a shadow with all its cells, while its key stays on this node.
+///
+/// Release 0.5.0 needs the second, because the first removes only the root there. A former primary follows an upgraded
+/// one until it is restarted, and would keep the cells. The first tells later releases that the key has not migrated.
+pub(crate) fn removal_notes(key: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<> {
+    let mut update = keyspace::shadow::NoteWriter::new(key);
+    update.add(ROOT, None);
+    update.finish().chain([Note::removal(key)])
+}
+
 /// Applies a note from a journal. An update that begins by removing the root removes all cells too.
 pub(crate) fn apply_note(space: &mut Space<'_>, note: &Note<'_>, limits: &Limits) {
     if let Note::Update(key, fields) = note

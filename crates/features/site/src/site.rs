@@ -312,7 +312,8 @@ impl Site {
         match note {
             Note::State(state) => self.restore(Some(state)),
             // The primary has reset the slot when it began to migrate. A replica may not have heard of that.
-            Note::Remove(key) if self.writer() == Writer::NONE => {
+            // If the shadow is gone already, this is one of the `shadow::removal_notes`.
+            Note::Remove(key) if self.writer() == Writer::NONE && space.shadow(&space.key(key)).is_some() => {
                 self.ledger.lock().reset(&BySlot::only(Slot::of(key)))
             }
             Note::Remove(_) | Note::Update(..) => {}

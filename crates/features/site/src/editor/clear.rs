@@ -9,7 +9,7 @@
 use crate::crdt::json::{BASE, Step, is_edit, steps};
 use crate::crdt::{Cell, Cleared, Dot, Kind, Stamp, Writer};
 use keyspace::Space;
-use keyspace::shadow::{Note, NoteWriter, ROOT};
+use keyspace::shadow::{Note, ROOT};
 
 use super::Editor;
 use crate::changes::Garbage;
@@ -166,10 +166,7 @@ impl Editor<'_> {
             self.unlist(space, shadow::cells(space, &self.key).map(|(name, cell)| (name, cell.listed)));
         }
         space.apply_note(&Note::Remove(self.key.bytes), self.limits);
-        // See `shadow::apply_note`.
-        if self.is_logged {
-            self.note.insert(NoteWriter::new(self.key.bytes)).add(ROOT, None);
-        }
+        (self.note, self.must_log_removal) = (None, self.is_logged);
         self.store_root();
     }
 

@@ -1,9 +1,10 @@
-//! Bases and key tombstones when a peer is absent or old, or a change is left to a third site.
+//! Bases and key tombstones when a peer is absent, a peer or replica is old, or a change is left to a third site.
 
 use std::sync::Arc;
 
-use keyspace::shadow::ROOT;
+use keyspace::shadow::{Note, ROOT};
 use resp::value::Value;
+use value::Limits;
 
 use super::node::{KEY, Node};
 use crate::crdt::Root;
@@ -63,4 +64,27 @@ fn an_emptied_key_has_no_base_to_become_a_tombstone_that_an_old_peer_cannot_merg
     a.say("SET k v");
     let space = a.space();
     assert!(shadow::read::<Root>(&space, &space.key(KEY), ROOT).state.cleared.is_empty());
+}
+
+#[test]
+fn a_key_tombstone_removes_the_cells_on_an_old_replica_and_is_no_migration_on_a_new_one() {
+    let (time, limits) = (Arc::default(), Limits::default());
+    let [mut primary, mut old, mut new] = [1, 2, 3].map(|seed| Node::new(&time, seed));
+    for line in ["SADD k x y", "SADD k w", "SREM k x", "DEL k", "SADD k x z"] {
+        primary.say(line);
+    }
+    let site = Node::new(&time, 4).site;
+    site.set_layout(None);
+    let generation = site.ledger.lock().generation;
+    for note in &primary.notes {
+        let note = Note::parse(note).unwrap();
+        // Release 0.5.0 sets and removes just the fields that an update names.
+        old.space().apply_note(&note, &limits);
+        site.apply_note(&mut new.space(), &note, &limits);
+    }
+    assert_eq!([primary.cells(), old.cells(), new.cells()], [Some(0); 3]);
+    assert_eq!(site.ledger.lock().generation, generation);
+
+    site.apply_note(&mut new.space(), &Note::Remove(KEY), &limits);
+    assert_eq!((new.cells(), site.ledger.lock().generation), (None, generation + 1));
 }

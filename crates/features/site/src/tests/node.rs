@@ -63,6 +63,8 @@ pub struct Node {
     pub marks_direct: bool,
     /// What its operations have journaled and published.
     pub trace: Vec<String>,
+    /// The notes that its commands have journaled.
+    pub notes: Vec<Vec<u8>>,
 }
 
 impl Node {
@@ -78,6 +80,7 @@ impl Node {
             cursors: BTreeMap::new(),
             marks_direct: false,
             trace: Vec::new(),
+            notes: Vec::new(),
         }
     }
 
@@ -107,6 +110,12 @@ impl Node {
         let mut ctx = Context { row, args, space, reply, effects, env: &self.env, random: &mut self.random };
         if self.site.call(commands::find(row.fullname).unwrap_or(&MERGE).handler, &mut ctx).is_err() {
             return Value::Null;
+        }
+        for (_, _, bytes) in effects.operation.iter() {
+            let Ok((_, Some(Value::Array(words)))) = Decoder::new(Default::default()).decode(&bytes) else { panic!() };
+            if words[0].as_bytes() == Some(&b"PING"[..]) {
+                self.notes.extend(words[1].as_bytes().map(<[u8]>::to_vec));
+            }
         }
         let journal = effects.operation.iter().map(|(db, _, bytes)| (db, bytes.escape_ascii().to_string()));
         self.trace.push(format!("{} {:?} {:?}", effects.dirty, effects.events, Vec::from_iter(journal)));
