@@ -97,6 +97,8 @@ pub(crate) struct Ledger {
     pub vector: VersionVector,
     /// The peers of which a node may speak an earlier protocol.
     old_peers: BTreeSet<String>,
+    /// The peers that see such a node in this site. It could be promoted, and must then understand its shadows.
+    reporting_old_node: BTreeSet<String>,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
     pub refill: Refill,
@@ -130,8 +132,9 @@ impl Ledger {
         self.configured.iter().any(|peer| peer == name)
     }
 
+    /// Whether a node of any site, this one included, may speak an earlier protocol.
     pub fn has_old_peer(&self) -> bool {
-        self.configured.iter().any(|name| self.is_old(name))
+        self.configured.iter().any(|name| self.is_old(name) || self.reporting_old_node.contains(name))
     }
 
     pub fn is_old(&self, peer: &str) -> bool {
@@ -268,6 +271,11 @@ impl Ledger {
 
     /// Accepts the claims of a peer's heartbeat, where they are still valid.
     pub fn hear(&mut self, peer: &str, beat: &Beat) {
+        if beat.has_old_node.0 == Some(true) {
+            self.reporting_old_node.insert(peer.to_owned());
+        } else {
+            self.reporting_old_node.remove(peer);
+        }
         let Some(contacts) = self.peers.get_mut(peer).filter(|_| beat.receiver == self.writer) else { return };
         let claims = beat.claims.zip(&self.own, |claim, own| claim.filter(|_| own.role == Role::Stable));
         let is_news = |it: Contact, claim: Option<Claim>| {

@@ -160,6 +160,21 @@ pub(crate) struct Beat {
     pub check: Option<(Stamp, Stamp)>,
     /// Keys that the sender's clients have read. Protocol 2 lacks them.
     pub reads: Tail<Batch>,
+    /// A node of the receiver's own site speaks protocol 2. Only present after `reads`.
+    pub has_old_node: Tail<bool>,
 }
 
-codec!(Beat { dot, receiver, basis, claims, is_settling, unix_ms, vector, generation, receipts, check, reads });
+codec!(Beat {
+    dot,
+    receiver,
+    basis,
+    claims,
+    is_settling,
+    unix_ms,
+    vector,
+    generation,
+    receipts,
+    check,
+    reads,
+    has_old_node
+});

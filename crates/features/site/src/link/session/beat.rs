@@ -32,6 +32,7 @@ impl Session {
         let is_complete = is_complete && moment.is_some();
         let takes_reads = self.pipeline.protocol >= 3 && self.is_sending();
         let reads = turn.site.reads.next_batch(&mut self.reads_sent, &self.owned.map(|it| it && takes_reads));
+        let has_old_node = (self.pipeline.protocol >= 3 && ledger.is_old(peer)).then_some(true);
         let beat = Box::new(Beat {
             dot: Dot { born, writer: turn.writer },
             receiver: self.receiver,
@@ -43,7 +44,8 @@ impl Session {
             generation: ledger.generation,
             receipts: receipts(peer, turn),
             check: turn.site.checks.lock().request(peer).filter(|(id, _)| self.is_sending() && *id != self.checked),
-            reads: Tail(reads),
+            reads: Tail(reads.or_else(|| has_old_node.map(|_| Default::default()))),
+            has_old_node: Tail(has_old_node),
         });
         let message = beat.to_bytes();
         self.pipeline

@@ -193,3 +193,31 @@ fn verify(server: &Server, counts: [(usize, usize); 2]) {
     found.sort();
     assert_eq!(found, left);
 }
+
+/// In a rolling upgrade, the former primary follows the upgraded one until it is restarted.
+#[test]
+fn a_replica_that_is_not_upgraded_yet_can_still_be_promoted() {
+    let site = |program: Program, name| Server::prepare(&program, &["--site-name", name]);
+    let [mut eu, mut us] = NAMES.map(|name| site(Program::ours(), name));
+    let mut old = site(Program::released(), "eu");
+    let peers = format!("us=127.0.0.1:{}", us.port());
+    us.add_arguments(&["--site-peers", &format!("eu=127.0.0.1:{},127.0.0.1:{}", eu.port(), old.port())]);
+    eu.add_arguments(&["--site-peers", &peers]);
+    old.add_arguments(&["--site-peers", &peers, "--replicaof", "127.0.0.1", &eu.port().to_string()]);
+    [&mut eu, &mut us, &mut old].into_iter().for_each(Server::boot);
+    old.wait_for_info("master_link_status", "up");
+    wait::until("the peer to meet the replica", || us.info("site_peer_eu").contains("protocol=2"));
+    assert_eq!(words(&us, "SITE WAIT 0"), "1");
+
+    let client = &mut eu.connect();
+    for line in [r#"JSON.SET doc $ '{"n":1}'"#, "JSON.SET doc $.n 2", "SADD set x y", "RPUSH list x", "DEL list"] {
+        run(client, line);
+    }
+    client.expect("WAIT 1 0", "(integer) 1");
+    drop(eu);
+    old.connect().expect("REPLICAOF NO ONE", "OK");
+    run(&mut old.connect(), "SREM set x");
+    assert_eq!(words(&old, "SITE WAIT 0"), "1");
+    assert_eq!((words(&us, "JSON.GET doc .n"), words(&us, "SMEMBERS set")), ("2".to_owned(), "y".to_owned()));
+    dataset::assert_equal(&old, &us);
+}
