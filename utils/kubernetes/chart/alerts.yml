@@ -21,12 +21,13 @@ groups:
       - alert: RubelliteGroupMemberMissing
         expr: >-
           (redis_durability_copies{job="rubellite"} < redis_group_members{job="rubellite"}
-          or redis_durability_witnesses_up{job="rubellite"} < redis_group_members{job="rubellite"})
+          or redis_durability_witnesses_up{job="rubellite"} < redis_group_members{job="rubellite"}
+          or redis_group_reason_none{job="rubellite"} == 0)
           and redis_durability_leading{job="rubellite"} == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Only {{ $value }} members of the group {{ $labels.group }} are in sync and can vote"
+          summary: "A member of the group {{ $labels.group }} is missing, out of sync or cannot vote"
           description: Another failure may stop the group. rubellite doctor names the member and the remedy.
 
       - alert: RubelliteGroupWeakened
