@@ -190,13 +190,14 @@ fn a_replica_that_was_taken_for_a_clone_of_itself_resumes_too() -> Verdict {
 
 #[test]
 fn no_copy_resumes_unless_it_is_known_to_have_the_data_of_an_intact_member() -> Verdict {
-    for case in ["no intact member", "diverged", "rolled back", "member down"] {
+    for case in ["no intact member", "diverged", "rolled back", "unranked", "member down"] {
         let mut model = Model::group(1, 3)?;
         surplus_without_a_copy_id(&mut model, &[1, 2], false)?;
         match case {
             "no intact member" => model.call(0, |member, at| member.discard_copy(at.now))?,
             "diverged" => model.call(1, |member, _| member.note_divergence())?,
             "rolled back" => model.call(1, |member, at| member.rolled_back(at.now))?,
+            "unranked" => model.call(1, |member, at| assert!(member.replace_data(at.now)))?,
             _ => model.crash(2),
         }
         model.run(30 * TIMEOUT)?;

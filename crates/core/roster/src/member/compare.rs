@@ -213,7 +213,10 @@ impl Member {
     /// majority (rule 22).
     pub(super) fn has_compared_majority(&self, now: u64, comparison: &Comparison) -> bool {
         let intact = comparison.intact + usize::from(is_weak(Rule::Majority));
-        let is_enough = |it: &Roster| intact > it.members.len() / 2 || comparison.awaited.is_disjoint(&it.members);
+        let is_enough = |it: &Roster| {
+            let is_dispensable = |copy: &CopyId| !it.members.contains(copy) && !comparison.surplus.contains_key(copy);
+            intact > it.members.len() / 2 || comparison.awaited.iter().all(is_dispensable)
+        };
         self.settings.is_group
             && self.roster().is_some_and(is_enough)
             && now.saturating_sub(self.state_since) >= SILENCE_MS
@@ -312,9 +315,10 @@ impl Member {
             marks.dropping.clear();
         }
         marks.former = marks.proposed.take().filter(|copy| roster.members.contains(copy)).or(marks.former);
-        marks
-            .former
-            .take_if(|former| *former == me || roster.members.contains(&me) && !roster.members.contains(former));
+        // A clone's former ID belongs to a server that still runs.
+        let is_anothers = marks.former == marks.rejected || marks.former == Some(roster.primary);
+        let is_over = |former: &CopyId| is_anothers || !roster.members.contains(former);
+        marks.former.take_if(|former| *former == me || roster.members.contains(&me) && is_over(former));
         marks.rejected.take_if(|copy| marks.former != Some(*copy));
         if roster.members.len() > 1 || roster.primary != me {
             marks.floor = None;

@@ -294,6 +294,13 @@ impl Member {
         let Some((address, best)) = best.map(|(address, it)| (address.to_owned(), it.clone())) else {
             return self.explain("the copies cannot be ranked, so the group waits for DURABILITY FORCE");
         };
+        let may_have_more = |it: &Report| {
+            let is_unranked = !stands_for_member(it, &roster) && it.info.offset > best.info.offset;
+            is_unranked && roster.members.iter().any(|copy| answers_for(it, *copy, &roster))
+        };
+        if grounds == Grounds::IntactMember && self.reports(at.now).any(|(_, it)| may_have_more(it)) {
+            return self.explain("a copy with more data cannot be ranked, so the group waits for DURABILITY FORCE");
+        }
         let found = format!("all members are back, and {address} has the best copy");
         if !best.may_resume {
             self.explain(&format!("{found}. Its settings keep it from resuming, so run DURABILITY FORCE there"));
