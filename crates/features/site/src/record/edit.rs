@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::crdt::{Amount, Cell, Kind, Writer, score_of};
+use crate::crdt::{Amount, Cell, Kind, Root, Writer, score_of};
 use command::context::Context;
 use keyspace::shadow::ROOT;
 use keyspace::{Key, Space, UnixMillis, View};
@@ -180,6 +180,10 @@ impl Edit<'_> {
         let (dot, deadline) = (editor.dot, after.and_then(|after| after.deadline).map(|at| at.0));
         match (before, after) {
             (_, None) => editor.cancel_root(),
+            // A new head would cancel the extension, and with it what the peer is about to send back.
+            (None, Some(_)) if deadline.is_none() && awaits_extended_value(editor, ctx, kind) => {
+                apply::set_deadline(ctx, &editor.key, editor.root().state.head.deadline());
+            }
             (None, Some(_)) if deadline.is_none() => {
                 editor.edit_root().head.create_implicitly(dot, kind);
             }
@@ -250,6 +254,16 @@ impl Edit<'_> {
 
 fn zip<'n>(names: &'n [Name<'_>], existed: &'n [bool]) -> impl Iterator<Item = (&'n [u8], bool)> {
     names.iter().map(|name| &**name).zip(existed.iter().copied().chain(std::iter::repeat(false)))
+}
+
+/// Whether the key was dropped after a deadline, and a peer's extension has arrived since, but not yet the value.
+fn awaits_extended_value(editor: &Editor<'_>, ctx: &Context<'_, '_>, kind: Kind) -> bool {
+    let Root { head, string, .. } = &editor.root().state;
+    let is_extended = |cell: &Cell| cell.expired().is_some_and(|(mark, _)| head.extends(mark));
+    head.is_live()
+        && head.kind() == Some(kind)
+        && head.deadline().is_none_or(|at| at > ctx.now().0)
+        && (is_extended(string) || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| is_extended(&cell.state)))
 }
 
 fn exists(editor: &Editor<'_>, space: &Space<'_>, element: &[u8]) -> bool {

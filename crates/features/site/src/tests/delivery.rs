@@ -88,3 +88,24 @@ fn a_key_tombstone_removes_the_cells_on_an_old_replica_and_is_no_migration_on_a_
     site.apply_note(&mut new.space(), &Note::Remove(KEY), &limits);
     assert_eq!((new.cells(), site.ledger.lock().generation), (None, generation + 1));
 }
+
+#[test]
+fn a_write_between_an_extension_and_the_return_of_the_value_keeps_both() {
+    let time = Arc::default();
+    let [mut a, mut b] = [1, 2].map(|seed| Node::new(&time, seed));
+    a.say("HSET k f v");
+    a.say("PEXPIRE k 100");
+    send_all(&mut a, &mut b);
+    b.say("PEXPIRE k 900000");
+    time.pass(200);
+    // This drops the expired key.
+    a.say("HDEL k absent");
+    b.changes_for(a.site.writer(), usize::MAX).iter().for_each(|(_, message)| a.merge(message));
+    assert_eq!(a.say("HSET k g v"), Value::Integer(1));
+    send_all(&mut a, &mut b);
+    send_all(&mut b, &mut a);
+    for node in [&mut a, &mut b] {
+        assert_eq!(node.say("HDEL k f"), Value::Integer(1));
+        assert_eq!(node.say("PERSIST k"), Value::Integer(1));
+    }
+}
