@@ -15,6 +15,7 @@ mod change;
 pub mod driver;
 mod founder;
 mod member;
+mod newer;
 mod polls;
 mod report;
 mod status;

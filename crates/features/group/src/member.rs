@@ -25,6 +25,7 @@ use roster::weaken::{Rule, is_weak};
 use sentinel::member::View;
 
 use crate::founder::{self, Peer};
+use crate::newer::NewerList;
 use crate::polls::{Answer, Polls};
 use crate::report::{Holds, Report};
 use crate::status::{Reason, State, Status};
@@ -107,8 +108,7 @@ pub struct Member {
     polls: Polls,
     /// The address at which this process has found itself.
     address: Option<Endpoint>,
-    /// The list of a member with a later shared configuration, and the version of that.
-    newer: Option<(u64, GroupList)>,
+    newer: NewerList,
     /// The members whose running Sentinel this one's cannot reach, and since when.
     unreached: Vec<(Endpoint, u64)>,
     /// Invariant 3.
@@ -153,10 +153,10 @@ impl Member {
             (_, since) if now < since + EAGER_FOR_MS => POLL_EAGER_MS,
             _ => POLL_WAITING_MS,
         };
-        let newer = self.newer.iter().flat_map(|(_, newer)| &newer.members);
         let upstream = self.role.0.iter().filter(|_| self.membership().is_none());
         let own = self.membership().and_then(|stored| stored.address.as_ref());
-        let wanted = Vec::from_iter(list.members.iter().chain(newer).chain(upstream).chain(own).cloned());
+        let wanted = list.members.iter().chain(self.newer.sources()).chain(upstream).chain(own);
+        let wanted = Vec::from_iter(wanted.cloned());
         self.polls.due(now, &wanted, period_ms, self.role.1)
     }
 
@@ -176,8 +176,7 @@ impl Member {
             (self.role, self.upstream_run) = ((own.report.upstream.clone(), now), None);
         }
         self.watch_upstream(now, &own.report);
-        self.note_newer_list(now, &own.report);
-        let list = self.newer.as_ref().map_or(&own.report.list, |(_, list)| list).clone();
+        let list = self.newer.update(now, &self.polls, self.address.as_ref(), &own.report);
         let mut it = Decision::default();
         self.locate(now, &list, own, &mut it);
         match it.address.clone() {
@@ -190,7 +189,7 @@ impl Member {
             None => {}
         }
         if self.membership().is_some() {
-            self.remember(&list, own, &it);
+            self.remember(own, &it);
             self.settle_durability(own, &mut it);
             it.waits = !self.has_served || it.is_excluded;
             it.is_retiring |= it.is_excluded;
@@ -220,26 +219,7 @@ impl Member {
     }
 
     fn reports<'a>(&'a self, now: u64, list: &'a GroupList) -> impl Iterator<Item = Peer<'a>> {
-        list.members.iter().filter_map(move |address| match self.polls.answer(now, address)? {
-            Answer::Report(report) => Some((address, &**report)),
-            _ => None,
-        })
-    }
-
-    /// A member that was away or wiped may have missed a change of the list, and cannot get it without its leader.
-    fn note_newer_list(&mut self, now: u64, own: &Report) {
-        let is_informed = |(_, it): &Peer<'_>| {
-            let is_ours = match (own.roster, it.roster) {
-                (Some(own), Some(theirs)) => own.group == theirs.group,
-                (None, Some(_)) => self.address.as_ref().is_some_and(|address| it.list.has(address)),
-                (_, None) => false,
-            };
-            is_ours && it.is_current && it.list.name == own.list.name && it.run_id != own.run_id
-        };
-        let lists = self.newer.iter().map(|(_, list)| list).chain([&own.list]);
-        let informed = lists.flat_map(|list| self.reports(now, list)).filter(is_informed);
-        let newest = informed.map(|(_, it)| it).max_by_key(|it| it.version).map(|it| (it.version, it.list.clone()));
-        self.newer = newest.or(self.newer.take()).filter(|(version, _)| *version > own.version);
+        list.members.iter().filter_map(move |address| Some((address, self.polls.report(now, address)?)))
     }
 
     /// Finds this server among the listed addresses.
@@ -287,7 +267,7 @@ impl Member {
     fn is_needed(&self, now: u64, list: &GroupList, address: &Endpoint, own: &Own) -> bool {
         let Some(roster) = own.report.roster else { return false };
         let is_there = self.address.as_ref().is_some_and(|confirmed| confirmed.is(address))
-            || matches!(self.polls.answer(now, address), Some(Answer::Report(it)) if it.run_id == own.report.run_id);
+            || self.polls.report(now, address).is_some_and(|it| it.run_id == own.report.run_id);
         let id = self.membership().and_then(Stored::sentinel_id);
         let has_seat = id.is_some_and(|id| own.seats.iter().any(|seat| seat.starts_with(id)));
         // A failover can undo a change that was not committed.
@@ -355,14 +335,15 @@ impl Member {
         let listed = &peers[usize::from(is_leaving)..];
         let is_complete = listed.len() >= if is_weak(Rule::Found) { list.majority() } else { list.members.len() };
         let with_roster = Vec::from_iter(peers.iter().filter_map(|(address, it)| Some((*address, it.roster?))));
+        let agrees = |(_, it): &Peer<'_>| it.list.is(list) && !it.is_loading;
         match with_roster.first() {
             Some((_, first)) if with_roster.iter().any(|(_, roster)| roster.group != first.group) => {
                 it.status.note(Reason::OtherData, with_roster.iter().map(|(address, _)| Endpoint::clone(address)));
             }
             Some((_, first)) => self.follow(first.group, list, &peers, own, it),
             None if own.report.is_dissolving || is_leaving => {}
-            None if is_complete && peers.iter().all(|(_, it)| it.list.is(list) && !it.is_loading) => {
-                Member::found(list, &peers, it);
+            None if is_complete && !own.report.is_loading && peers[1..].iter().all(agrees) => {
+                Member::found(list, &peers, it)
             }
             None => {
                 let differing = peers.iter().filter(|(_, it)| !it.list.is(list) && it.version < own.report.version);
@@ -486,9 +467,9 @@ impl Member {
         }
     }
 
-    fn remember(&mut self, list: &GroupList, own: &Own, it: &Decision) {
+    fn remember(&mut self, own: &Own, it: &Decision) {
         let Some(stored) = &mut self.stored else { return };
-        stored.list.clone_from(list);
+        stored.list.clone_from(self.newer.lasting(&own.report));
         stored.address = it.address.clone().or(stored.address.take());
         if own.is_in_sync || own.report.is_current {
             (stored.lineage, self.has_served) = (own.roster_group, true);

@@ -63,6 +63,14 @@ impl Polls {
         if is_overdue { Some(&Answer::Unreachable) } else { poll.last.as_ref().map(|(_, answer)| answer) }
     }
 
+    /// That answer, if it is a report.
+    pub fn report(&self, now: u64, address: &Endpoint) -> Option<&Report> {
+        match self.answer(now, address)? {
+            Answer::Report(report) => Some(report),
+            _ => None,
+        }
+    }
+
     /// Whether the last answer of an address, if it is polled at all, was requested at that time or later.
     pub fn is_answered_since(&self, address: &Endpoint, since: u64) -> bool {
         self.find(address).is_none_or(|poll| poll.last.as_ref().is_some_and(|(at, _)| *at >= since))

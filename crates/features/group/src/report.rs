@@ -58,6 +58,8 @@ pub struct Report {
     /// `group` has been set to nothing. `list` is the last one.
     pub is_dissolving: bool,
     pub is_loading: bool,
+    /// It has served on its own, and does so until the first roster.
+    pub is_standalone: bool,
     pub holds: Holds,
     /// The roster group whose data it has had.
     pub lineage: Option<GroupId>,
@@ -104,6 +106,7 @@ impl Report {
             version: item("version")?.parse().ok()?,
             is_dissolving: is_set("dissolving"),
             is_loading: is_set("loading"),
+            is_standalone: is_set("standalone"),
             holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
@@ -163,6 +166,7 @@ impl fmt::Display for Report {
         let flags = [
             ("dissolving", self.is_dissolving),
             ("loading", self.is_loading),
+            ("standalone", self.is_standalone),
             ("linked", self.is_linked),
             ("refusing", self.is_refusing),
             ("leads", self.leads),

@@ -22,6 +22,7 @@ fn blank(host: &str) -> Report {
         version: 0,
         is_dissolving: false,
         is_loading: false,
+        is_standalone: false,
         holds: Holds::Nothing,
         lineage: None,
         offset: 0,
@@ -81,7 +82,7 @@ fn decide(member: &mut Member, own: &Own, others: &[Report]) -> Decision {
 fn decide_from(start: u64, member: &mut Member, own: &Own, others: &[Report]) -> Decision {
     let mut decision = Decision::default();
     for now in [start, start + 1_000, start + 2_000] {
-        for address in member.due(now, &own.report.list) {
+        for address in member.due(now, decision.list.as_ref().unwrap_or(&own.report.list)) {
             let report = others.iter().chain([&own.report]).find(|it| it.run_id.as_bytes().starts_with(&address.host));
             member.answered(&address, report.map_or(Answer::Unreachable, |it| Answer::Report(Box::new(it.clone()))));
         }
@@ -248,6 +249,53 @@ fn a_member_that_was_away_learns_of_its_removal() {
     assert_eq!((it.status.state, it.address, it.waits), (State::Removed, None, true));
 }
 
+#[test]
+fn a_member_that_has_missed_two_replacements_learns_the_list_from_the_leader_that_its_sentinel_knows() {
+    let restored = Report { is_current: false, sentinel: attached("a", "d").sentinel, ..serving("a", "a", 3) };
+    let leader = Report { list: list("a d e"), version: 2, ..serving("d", "d", 9) };
+    let beside = |leader| decide(&mut started(Some("a")), &own(&restored), &[leader]);
+    let it = beside(leader.clone());
+    assert_eq!((it.list, it.step), (Some(list("a d e")), Some(Step::Follow(at("d")))));
+    for (name, generation) in [("other", 1), ("shop", 0)] {
+        let roster = Some(KnownRoster { group: GroupId::named(name.as_bytes()), rank: (generation, 9) });
+        assert_eq!(beside(Report { roster, ..leader.clone() }).list, Some(list("a b c")), "{name}");
+    }
+}
+
+/// The single server `a`, after a change of its list.
+fn growing(hosts: &str) -> Report {
+    Report { list: list(hosts), version: 1, is_standalone: true, ..with_data("a") }
+}
+
+#[test]
+fn a_list_that_a_growing_server_has_changed_counts_before_it_is_replicated() {
+    let informed = |report| Report { list: list("a b c d"), version: 1, ..report };
+    let others = [growing("a b c d"), informed(attached("c", "a")), Report { version: 0, ..informed(blank("d")) }];
+    let (mut member, own) = (started(None), own(&blank("b")));
+    let it = decide(&mut member, &own, &others);
+    assert_eq!((it.list, it.step), (Some(list("a b c d")), Some(Step::Follow(at("a")))));
+    assert_eq!(member.membership().map(|stored| &stored.list), Some(&list("a b c")));
+    assert_eq!(decide_from(10_000, &mut member, &own, &others[1..]).list, Some(list("a b c")));
+}
+
+#[test]
+fn no_list_is_taken_before_the_first_roster_if_that_could_leave_data_behind() {
+    let in_effect = |reports: &[Report]| first(reports).list.expect("it has a list");
+    assert_eq!(in_effect(&[blank("b"), growing("a b d"), blank("c")]), list("a b d"));
+    let survivor = Report { is_current: false, ..serving("c", "a", 3) };
+    for reports in [
+        vec![blank("b"), growing("a b d")],
+        vec![blank("b"), growing("a b d"), survivor],
+        vec![blank("b"), growing("a b d"), Report { is_loading: true, ..blank("c") }],
+        vec![with_data("b"), growing("a b d"), blank("c")],
+        // A restored member, and a promoted standby.
+        vec![blank("b"), Report { is_standalone: false, ..growing("a b d") }, blank("c")],
+        vec![blank("b"), growing("b c d"), blank("c")],
+    ] {
+        assert_eq!(in_effect(&reports), list("a b c"), "{reports:?}");
+    }
+}
+
 /// A member that has the list in which `d` replaces `c`.
 fn changed(host: &str, primary: &str, version: u64) -> Report {
     Report { list: list("a b d"), version: 1, ..serving(host, primary, version) }
@@ -404,7 +452,7 @@ fn a_list_keeps_the_name_that_the_witnesses_use() {
 
 #[test]
 fn reports_and_files_are_read_as_written() {
-    for report in [blank("a"), serving("b", "a", 3)] {
+    for report in [Report { is_standalone: true, ..blank("a") }, serving("b", "a", 3)] {
         assert_eq!(Report::parse(&format!("{report},future=1")), Some(report));
     }
     let stored = Stored {

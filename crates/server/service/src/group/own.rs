@@ -59,6 +59,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         version,
         is_dissolving: config.group.list.is_none(),
         is_loading: control.loading,
+        is_standalone,
         holds: match () {
             () if has_data => Holds::Data,
             () if is_standalone => Holds::Clients,
