@@ -106,6 +106,28 @@ fn a_primary_that_fails_during_a_drop_does_not_need_that_replica() -> Verdict {
 }
 
 #[test]
+fn a_primary_that_fails_during_a_drop_waits_if_only_that_replica_has_a_write() -> Verdict {
+    // With fewer than three members left, the primary would step down at once.
+    let mut model = Model::group(1, 4)?;
+    model.servers[1..3].iter_mut().for_each(|server| server.has_aof = false);
+    model.run(100)?;
+    let [Image(stream, _), first, second] = [0, 1, 2].map(|n| model.image(n));
+    assert!(commits(&mut model, 0, 200)?);
+    model.shut_down(3)?;
+    let Image(_, file) = model.image(0);
+    model.run(100)?;
+    assert_eq!(copies(&model, 0), 3);
+    // All three members answer without the write. Two have lost their copy IDs, so no majority is intact.
+    power_failure(&mut model, &[3])?;
+    model.start_from(0, Image(stream, file))?;
+    model.start_from(1, first)?;
+    model.start_from(2, second)?;
+    model.run(30 * TIMEOUT)?;
+    assert_eq!((model.standing(0), model.has_all(3)), (AWAITING, true));
+    Ok(())
+}
+
+#[test]
 fn an_uncommitted_surplus_that_cannot_take_over_does_not_stop_a_majority() -> Verdict {
     for is_lost_later in [false, true] {
         let mut model = Model::group(1, 3)?;

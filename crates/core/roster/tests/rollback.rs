@@ -133,6 +133,43 @@ fn two_rolled_back_copies_do_not_verify_each_other() {
     });
 }
 
+/// Server 2 has started from a copy of the directory of replica 1, and has joined under a new copy ID.
+fn with_clone(has_proof: bool) -> Result<Model, String> {
+    let mut model = settled(3, 3, 1)?;
+    model.servers[1].has_aof = has_proof;
+    model.run(100)?;
+    model.start_from(2, model.image(1))?;
+    model.run(3 * TIMEOUT)?;
+    assert!(model.servers.iter().all(|server| server.member.is_member()));
+    assert_eq!(copies(&model, 0), 3);
+    Ok(model)
+}
+
+#[test]
+fn a_clone_that_has_joined_does_not_answer_for_its_original() -> Verdict {
+    let mut model = with_clone(true)?;
+    let images = [0, 2].map(|n| (n, model.image(n)));
+    assert!(commits(&mut model, 0, 200)?);
+    model.crash(1);
+    images.into_iter().try_for_each(|(n, image)| model.start_from(n, image))?;
+    model.run(10 * TIMEOUT)?;
+    assert_eq!(model.standing(0), Standing::Stalled(Reason::AwaitingMembers));
+    replica_returns(&mut model, Reason::Behind)
+}
+
+#[test]
+fn a_clone_keeps_its_new_copy_id_when_its_original_is_promoted() -> Verdict {
+    // Without a proof it takes that ID at its start, so no leader rejects it.
+    let mut model = with_clone(false)?;
+    let copy = model.servers[2].member.stored().copy;
+    model.promote(1, true)?;
+    [0, 2].into_iter().try_for_each(|n| model.follow(n, 1))?;
+    model.run(TIMEOUT)?;
+    assert_eq!(model.servers[2].member.stored().copy, copy);
+    assert!(commits(&mut model, 1, 200)?);
+    Ok(())
+}
+
 #[test]
 fn a_replica_whose_former_id_is_a_member_does_not_sync_from_a_rolled_back_replica() -> Verdict {
     let mut model = settled(3, 3, 1)?;
