@@ -143,9 +143,12 @@ impl World<'_> {
         }
     }
 
-    /// A host loses power and stays down, unless that would leave no majority.
+    /// A host loses power and stays down, unless that would leave no majority. A change of the list may be in effect
+    /// before the operator has its reply, so both lists count.
     fn lose_host(&mut self, pid: Pid) {
-        if 2 * (self.group.absent.len() + 1) < self.group.listed.len() {
+        let group = &self.group;
+        let fewest = group.next.as_ref().map_or(usize::MAX, Vec::len).min(group.listed.len());
+        if 2 * (group.absent.len() + 1) < fewest {
             self.u.trace.say(self.u.now, || format!("host {} is lost", pid.0));
             self.group.absent.insert(pid);
             self.processes[pid.index()].stop(false, &mut self.u);
