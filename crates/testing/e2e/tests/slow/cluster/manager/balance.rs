@@ -107,8 +107,9 @@ fn an_interrupted_run_is_finished_by_the_next() {
         let hold = |on: u8| scene.servers[0].connect().expect(&format!("DEBUG SLOTMIGRATION PREVENT-PAUSE {on}"), "OK");
         hold(1);
         let mut child = scene.command(&scene.ours(), &words).stdout(Stdio::piped()).spawn().unwrap();
-        wait::until("a move has begun", || {
-            !scene.servers[0].run("CLUSTER GETSLOTMIGRATIONS").items().is_empty() || scene.slots(0) < 4096
+        // The plan may first give this shard idle slots, and an import is not held.
+        wait::until("an export has begun", || {
+            scene.servers[0].run("CLUSTER GETSLOTMIGRATIONS").to_string().contains("EXPORT") || scene.slots(0) < 4096
         });
         child.kill().unwrap();
         child.wait().unwrap();
