@@ -4,7 +4,7 @@
 //! that a scenario sets is an [`Override`], which some runs drop or move towards the default. Only a scenario's *subject* is fixed.
 //!
 //! Invariants
-//! 1. Of any [`ALL_DEFAULTS`] consecutive seeds, one drops every override.
+//! 1. Of any `ALL_DEFAULTS` consecutive seeds, one drops every override.
 //! 2. A scenario's times suit the values that it states. A run with longer timers gets that [`Extra`] time, and no more.
 
 use crate::directive::{Override, Owner};

@@ -54,7 +54,7 @@ const COMMANDS: &[(char, &[&str])] = &[
 const ON_ANY_TYPE: &[&str] =
     &["DEL K", "PEXPIRE K N00", "EXPIRE K N000", "PERSIST K", "RENAME K J", "COPY K J REPLACE"];
 
-/// What the clients of all sites have done to [`TOTAL`], to [`LOG`] and to the three parts of [`DOCUMENT`].
+/// What the clients of all sites have done to [`TOTAL`], to [`LOG`] and to the three parts of `DOCUMENT`.
 #[derive(Default)]
 pub struct Tally {
     /// Additions that were acknowledged.
