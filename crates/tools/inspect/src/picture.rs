@@ -92,9 +92,10 @@ pub fn order(address: &Address) -> (String, u16) {
 }
 
 impl Picture {
-    /// Those that hold data and answer.
+    /// Those that hold data and answer. A removed member of a group is no part of the deployment.
     pub fn data(&self) -> impl Iterator<Item = &Server> {
-        self.servers.iter().filter(|server| !server.info.is_empty() && server.holds_data())
+        let takes_part = |server: &&Server| server.holds_data() && !server.info.is("group_state", "removed");
+        self.servers.iter().filter(|server| !server.info.is_empty()).filter(takes_part)
     }
 
     pub fn sentinels(&self) -> impl Iterator<Item = &Server> {

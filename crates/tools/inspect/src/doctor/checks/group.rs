@@ -170,7 +170,7 @@ fn waiting(picture: &Picture) -> Vec<Case> {
             None => case,
         })
     };
-    picture.data().filter_map(case).collect()
+    picture.servers.iter().filter(|server| server.holds_data()).filter_map(case).collect()
 }
 
 fn remedy(reason: &str) -> &'static str {
