@@ -19,7 +19,8 @@ pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoin
             Err(format!("the list must contain the primary, {primary}. Run SENTINEL FAILOVER first"))
         }
         _ if kept < new.majority() => {
-            Err(format!("only {kept} of the {} members would be in sync. Add fewer at a time", new.members.len()))
+            let remedy = "Add fewer at a time, and first start or replace a member that is down";
+            Err(format!("only {kept} of the {} members would be in sync. {remedy}", new.members.len()))
         }
         // The removed hosts may be switched off at once, and the others have to record that.
         _ if kept < old.majority() => {
@@ -29,7 +30,7 @@ pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoin
     }
 }
 
-/// Checks a new list on a single server that is still waiting for its first roster. Only it has all the writes.
+/// Checks a new list on a single or restored server that is waiting for its first roster. Only it has all the writes.
 pub fn check_growing(new: &GroupList, address: &Endpoint) -> Result<(), String> {
     match new.has(address) {
         true => Ok(()),

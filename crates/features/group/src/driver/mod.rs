@@ -307,6 +307,9 @@ impl Feature for Group {
         let is_exempt = inner.member.membership().is_none_or(|stored| stored.is_standalone);
         let Decision { status, waits, .. } = &inner.decision;
         let is_ready = is_exempt || status.state == State::Member || status.state == State::Dissolving && !*waits;
-        (!is_ready).then_some("this member lacks its primary, its in-sync copy or its witness seat; see INFO group")
+        (!is_ready).then_some(match status.state {
+            State::Leaving | State::Removed => "the group's list no longer has this server; see INFO group",
+            _ => "this member lacks its primary, its in-sync copy or its witness seat; see INFO group",
+        })
     }
 }
