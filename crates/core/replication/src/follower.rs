@@ -385,6 +385,11 @@ impl<'s, L: Local> Follower<'s, L> {
         if declines {
             args.extend([&b"STOPPING"[..], b"1"]);
         }
+        // The primary would take a member that the list omits for a standby.
+        let config = self.local.config();
+        if config.member_address().zip(config.group.list.as_ref()).is_some_and(|(own, list)| !list.has(own)) {
+            args.extend([&b"MEMBER"[..], b"1"]);
+        }
         args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));
         send(line, &args)
     }

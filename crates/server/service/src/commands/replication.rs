@@ -117,7 +117,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
-                let declines = (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(b"stopping"));
+                let has_flag = |flag: &[u8]| (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(flag));
+                let declines = has_flag(b"stopping");
                 let config = &call.executor.present().config;
                 let list = config.member_address().and(config.group.list.as_ref());
                 let sender = server.replication.with(|state| {
@@ -134,10 +135,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         // A copy without the shared users must not be able to take over.
                         let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
                         server.durability.with(|state, at| {
-                            // A group adds only the copies that it lists.
+                            // A group adds only the copies that it lists, and those of members that are leaving.
                             let is_member =
                                 |ack: &Ack| state.member.roster().is_some_and(|it| it.members.contains(&ack.copy));
-                            let ack = ack.filter(|ack| is_listed || is_member(ack));
+                            let ack = ack.filter(|ack| is_listed || is_member(ack) || has_flag(b"member"));
                             state.acknowledged(at, client, ack);
                         });
                     }

@@ -2,6 +2,7 @@
 
 use config::{Config, Endpoint, GroupList};
 use group::driver::{self, Group};
+use group::{Holds, Report};
 use node::control::Control;
 use node::server::Server;
 use platform::event_loop::{self, Exemption};
@@ -64,18 +65,18 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
         .durability
         .with(|state, at| state.status(at))
         .filter(|it| it.roster.as_ref().is_some_and(|it| it.is_active));
-    let is_standalone = member.with(|it| it.membership().is_some_and(|stored| stored.is_standalone));
     let (address, status) = match (control.config.member_address(), status) {
         (Some(address), Some(status)) => (address, status),
         // It has the data, so any list that keeps it may replace a wrong one.
-        (address, None) if is_standalone || new.is_none() => {
+        (address, None) if is_sole_source(server) || new.is_none() => {
             let checked = new.as_ref().zip(address).map_or(Ok(()), |(new, it)| group::check_growing(new, it));
             return checked.map_err(|why| refused(&why));
         }
         // It may have been wiped, and a member that the list omits may have the only copy.
         _ => {
             return Err(refused(
-                "this member has not joined it. To correct a wrong list, use CONFIG SETLOCAL on each member",
+                "this member has not joined it. To correct a wrong list, run this on the member with the data, or \
+                 change the files",
             ));
         }
     };
@@ -103,11 +104,24 @@ pub(super) fn check_entered(server: &Server, control: &Control) -> Result<(), Er
 }
 
 /// `CONFIG SETLOCAL` may only give a member other addresses.
-pub(super) fn check_override(server: &Server, new: Option<&GroupList>) -> Result<(), Error> {
-    match (list_of_member(server), new) {
-        (Some(old), Some(new)) => check_name(&old, Some(new)),
-        _ => Err(refused("use CONFIG SET to make or dissolve a group")),
+pub(super) fn check_override(server: &Server, control: &Control, new: Option<&GroupList>) -> Result<(), Error> {
+    let Some((old, new)) = list_of_member(server).zip(new) else {
+        return Err(refused("use CONFIG SET to make or dissolve a group"));
+    };
+    let is_shared = SharedConfig::of(server).is_some_and(|shared| shared.value().settings.contains_key(NAME));
+    if is_shared && is_sole_source(server) && control.config.member_address().is_none_or(|own| new.has(own)) {
+        return Err(refused("the other members will take this server's stored list, so use CONFIG SET"));
     }
+    check_name(&old, Some(new))
+}
+
+/// Whether this member brings the data into a group that has not formed: a single server, or a restored backup.
+fn is_sole_source(server: &Server) -> bool {
+    let Some(member) = server.features.get::<Group>() else { return false };
+    let is_restored =
+        |it: Report| it.holds == Holds::Data && it.upstream.is_none() && it.roster.is_none() && it.lineage.is_none();
+    member.with(|it| it.membership().is_some_and(|stored| stored.is_standalone))
+        || member.last().1.is_some_and(is_restored)
 }
 
 fn list_of_member(server: &Server) -> Option<GroupList> {

@@ -39,7 +39,7 @@ pub(crate) fn set_local(call: &mut Call<'_, '_>) -> Done {
         login::protect_member(server, &control, call.client)?;
     }
     if update.touches("group") {
-        super::group_list::check_override(server, update.config.group.list.as_ref())?;
+        super::group_list::check_override(server, &control, update.config.group.list.as_ref())?;
     }
     let (lasting, mut overridden) = (control.lasting_config(), control.overridden.clone());
     for directive in &update.changed {

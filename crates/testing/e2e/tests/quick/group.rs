@@ -155,6 +155,49 @@ fn one_command_replaces_a_member() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_leaving_member_returns_to_the_in_sync_set_until_its_successor_has_joined() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let (mut group, new) = (Builder::ours().members(3), Builder::ours().plan_member(3));
+    let primary = group.primary();
+    let [kept, old] = [1, 2].map(|offset| (primary + offset) % 3);
+    set_list(&group.servers[primary], &members::list(&[&group.servers[primary], &group.servers[kept], &new]));
+    group.servers[old].wait_for_info("group_state", "leaving");
+    group.servers[old].shut_down("");
+    group.servers[primary].wait_for_info("durability_copies", "2");
+    group.servers[old].boot();
+    group.servers[primary].wait_for_info("durability_copies", "3");
+    group.servers[old].wait_for_info("group_state", "leaving");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn one_command_gives_a_restored_member_its_new_list() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let former = Builder::ours().members(3);
+    let source = &former.servers[former.primary()];
+    set_list(source, &former.list());
+    write(source, "saved");
+    source.connect().expect("SAVE", "OK");
+    let mut group = Builder::ours().plan_members(3);
+    for file in ["dump.rdb", "shared.state"] {
+        fs::copy(source.file(file), group.servers[1].file(file)).unwrap();
+    }
+    group.servers.iter_mut().for_each(Server::boot);
+    let (restored, list) = (&group.servers[1], group.list());
+    restored.wait_for_info("group_reason", "not-listed");
+    // The others would take the old list from it.
+    assert_refused(&mut restored.connect(), &format!("CONFIG SETLOCAL group '{list}'"), "use CONFIG SET");
+    assert_refused(&mut group.servers[0].connect(), &format!("CONFIG SET group '{list}'"), "has not joined");
+    wait::until("the change", || !restored.connect().run(&format!("CONFIG SET group '{list}'")).is_error());
+    assert_has(&group.servers[group.settle()], "saved");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_backup_founds_a_group_unless_another_member_has_data_too() {
     if !is_rubellite("groups") {
         return;
