@@ -23,6 +23,11 @@ pub fn is_member(info: &Fields) -> bool {
     info.get("group_state").is_some_and(|state| !matches!(state, "unlisted" | "removed"))
 }
 
+/// Whether a server was a member, and can be switched off.
+pub fn is_removed(info: &Fields) -> bool {
+    info.is("group_state", "removed")
+}
+
 /// Whether this is the `INFO` of a member's Sentinel port.
 pub fn is_embedded_sentinel(info: &Fields) -> bool {
     info.get("group_server_run_id").is_some()

@@ -94,8 +94,7 @@ pub fn order(address: &Address) -> (String, u16) {
 impl Picture {
     /// Those that hold data and answer. A removed member of a group is no part of the deployment.
     pub fn data(&self) -> impl Iterator<Item = &Server> {
-        let takes_part = |server: &&Server| server.holds_data() && !server.info.is("group_state", "removed");
-        self.servers.iter().filter(|server| !server.info.is_empty()).filter(takes_part)
+        self.servers.iter().filter(|it| !it.info.is_empty() && it.holds_data() && !group::is_removed(&it.info))
     }
 
     pub fn sentinels(&self) -> impl Iterator<Item = &Server> {
@@ -381,6 +380,7 @@ impl Server {
         match self.kind().unwrap_or(Kind::Primary) {
             _ if self.info.is_empty() => "away",
             Kind::Primary if self.info.is("serving_reason", "group-waiting") => "waiting",
+            Kind::Primary if group::is_removed(&self.info) => "removed",
             kind => kind.name(),
         }
     }

@@ -3,14 +3,14 @@
 use client::Address;
 
 use super::table::{Line, Style};
-use crate::durability;
 use crate::picture::Server;
 use crate::text::shown;
+use crate::{durability, group};
 
 /// At most `most` lines, the most urgent first, and then an empty one. None if no primary is in the mode.
 pub fn lines<'a>(servers: impl Iterator<Item = &'a Server>, most: usize) -> Vec<Line> {
     let (mut stalled, mut degraded, mut healthy) = (Vec::new(), Vec::new(), Vec::new());
-    for server in servers.filter(|server| durability::is_primary(&server.info)) {
+    for server in servers.filter(|server| durability::is_primary(&server.info) && !group::is_removed(&server.info)) {
         let (info, address) = (&server.info, shown(&server.address.to_string()));
         if let Some(stall) = durability::stall(info) {
             stalled.push(Line::new(Style::Alarm, format!(" {address}  writes stalled: {}", stall.cause)));

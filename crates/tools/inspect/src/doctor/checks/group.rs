@@ -33,6 +33,13 @@ pub const CHECKS: &[Check] = &[
         look: Look::Cases(|picture| only(is_serving(picture), waiting(picture))),
     },
     Check {
+        name: "group-member-removed",
+        gravity: Warning,
+        title: "A server that was removed from its group is still running",
+        why: "It serves no data to clients that use its address.",
+        look: Look::Cases(removed),
+    },
+    Check {
         name: "group-port-fails",
         gravity: Warning,
         title: "A member's group port or Sentinel port does not lead to the primary",
@@ -148,7 +155,6 @@ fn waiting(picture: &Picture) -> Vec<Case> {
         let remedy = match (state, reason) {
             ("unlisted", _) => return None,
             ("leaving", _) => "Keep it running until all listed members have joined, and its state is removed.",
-            ("removed", _) => "Stop it. To let it return, list it again with CONFIG SET group.",
             (_, "none" | "lists-differ") if lists_differ => {
                 let fact = format!("lists-differ: it lists {}", shown(&info.text("group_members").replace(',', " ")));
                 return Some(at(server, fact).say(remedy("lists-differ")));
@@ -170,7 +176,15 @@ fn waiting(picture: &Picture) -> Vec<Case> {
             None => case,
         })
     };
-    picture.servers.iter().filter(|server| server.holds_data()).filter_map(case).collect()
+    picture.data().filter_map(case).collect()
+}
+
+fn removed(picture: &Picture) -> Vec<Case> {
+    let case = |server: &Server| {
+        at(server, format!("the members are {}", names(group::list(&server.info))))
+            .say("Stop it. To let it return, list it again with CONFIG SET group.")
+    };
+    picture.servers.iter().filter(|server| group::is_removed(&server.info)).map(case).collect()
 }
 
 fn remedy(reason: &str) -> &'static str {

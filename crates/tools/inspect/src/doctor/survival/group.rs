@@ -115,6 +115,7 @@ impl<'p> Group<'p> {
         let finder = Finder::new(picture);
         let is_primary = |server: &&Server| match server.kind() {
             Some(_) if server.is_member() => server.leads_group(),
+            Some(_) if crate::group::is_removed(&server.info) => false,
             Some(kind) => kind == Kind::Primary && !server.is_in_cluster(),
             None => picture.monitors(server).next().is_some(),
         };

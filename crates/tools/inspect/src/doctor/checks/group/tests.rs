@@ -52,6 +52,7 @@ pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
     let mut replaced = all("");
     let removed = "group_state:removed group_reason:not-listed durability_reason:not-member shared_config_status:down";
     replaced.servers.push(member("d", &format!("{WAITS} durability_version:3 {removed}")));
+    replaced.servers[3].ips.push([10, 0, 0, 4].into());
     let founding = format!("{WAITS} {MISSES_C}");
     vec![
         (without_c(Failure::NotListening), "group-member-down", "\"c:1\", fact: \"Connection refused"),
@@ -66,7 +67,7 @@ pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
         (all(&format!("{WAITS} group_reason:several-with-data group_waiting_for:a:1,b:1")), "group-down", "(a:1, b:1)"),
         (differing, "group-down", "it lists a:1 c:1 d:1"),
         (picture([member("a", DROPPED), member("b", ""), stranger]), "group-member-waits", "other-data (a:1)"),
-        (replaced, "group-member-waits", "Stop it."),
+        (replaced, "group-member-removed", "Stop it."),
         (firewalled, "group-port-fails", "b:10001: timed out"),
         (misled, "group-port-fails", "does not lead to a:1"),
         (all("group_weakened:appendfsync"), "group-weakened", "CONFIG SET appendfsync always"),
