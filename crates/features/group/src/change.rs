@@ -30,7 +30,7 @@ pub fn check_change(old: &GroupList, new: Option<&GroupList>, in_sync: &[Endpoin
     }
 }
 
-/// Checks a new list on a single or restored server that is waiting for its first roster. Only it has all the writes.
+/// Checks a new list on a single or restored server that is waiting for its first roster.
 pub fn check_growing(new: &GroupList, address: &Endpoint) -> Result<(), String> {
     match new.has(address) {
         true => Ok(()),

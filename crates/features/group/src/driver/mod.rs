@@ -308,7 +308,7 @@ impl Feature for Group {
         let Decision { status, waits, .. } = &inner.decision;
         let is_ready = is_exempt || status.state == State::Member || status.state == State::Dissolving && !*waits;
         (!is_ready).then_some(match status.state {
-            State::Leaving | State::Removed => "the group's list no longer has this server; see INFO group",
+            State::Leaving => "the group's list no longer has this server; see INFO group",
             _ => "this member lacks its primary, its in-sync copy or its witness seat; see INFO group",
         })
     }

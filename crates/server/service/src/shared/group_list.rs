@@ -1,8 +1,8 @@
 //! Checks a new value of `group`, however it is set.
 
 use config::{Config, Endpoint, GroupList};
+use group::Report;
 use group::driver::{self, Group};
-use group::{Holds, Report};
 use node::control::Control;
 use node::server::Server;
 use platform::event_loop::{self, Exemption};
@@ -67,16 +67,13 @@ pub(super) fn check_offer(server: &Server, control: &Control, own: &Value, offer
         .filter(|it| it.roster.as_ref().is_some_and(|it| it.is_active));
     let (address, status) = match (control.config.member_address(), status) {
         (Some(address), Some(status)) => (address, status),
-        // It has the data, so any list that keeps it may replace a wrong one.
-        (address, None) if is_sole_source(server) || new.is_none() => {
+        (address, None) if new.as_ref().is_none_or(|new| may_correct(server, new)) => {
             let checked = new.as_ref().zip(address).map_or(Ok(()), |(new, it)| group::check_growing(new, it));
             return checked.map_err(|why| refused(&why));
         }
-        // It may have been wiped, and a member that the list omits may have the only copy.
         _ => {
             return Err(refused(
-                "this member has not joined it. To correct a wrong list, run this on the member with the data, or \
-                 change the files",
+                "this member has not joined it. Correct a wrong list in the files of each member, and restart them",
             ));
         }
     };
@@ -108,20 +105,28 @@ pub(super) fn check_override(server: &Server, control: &Control, new: Option<&Gr
     let Some((old, new)) = list_of_member(server).zip(new) else {
         return Err(refused("use CONFIG SET to make or dissolve a group"));
     };
-    let is_shared = SharedConfig::of(server).is_some_and(|shared| shared.value().settings.contains_key(NAME));
-    if is_shared && is_sole_source(server) && control.config.member_address().is_none_or(|own| new.has(own)) {
+    let keeps_it = control.config.member_address().is_none_or(|own| new.has(own));
+    if has_shared_list(server) && may_correct(server, new) && keeps_it {
         return Err(refused("the other members will take this server's stored list, so use CONFIG SET"));
     }
     check_name(&old, Some(new))
 }
 
-/// Whether this member brings the data into a group that has not formed: a single server, or a restored backup.
-fn is_sole_source(server: &Server) -> bool {
+/// Whether a member without a roster may put this list into the shared configuration.
+///
+/// A growing server has all the data, so any list may replace a wrong one. Another member may have been wiped, and one
+/// that the list omits may have the only copy. So it can only return to the list of its files, as after a restore with
+/// an old `shared.state`.
+fn may_correct(server: &Server, new: &GroupList) -> bool {
     let Some(member) = server.features.get::<Group>() else { return false };
-    let is_restored =
-        |it: Report| it.holds == Holds::Data && it.upstream.is_none() && it.roster.is_none() && it.lineage.is_none();
+    let is_in_files = server.files.stored.lock().config.group.list.as_ref().is_some_and(|list| list.is(new));
+    let is_unfounded = |it: Report| it.upstream.is_none() && it.roster.is_none() && it.lineage.is_none();
     member.with(|it| it.membership().is_some_and(|stored| stored.is_standalone))
-        || member.last().1.is_some_and(is_restored)
+        || is_in_files && has_shared_list(server) && member.last().1.is_some_and(is_unfounded)
+}
+
+fn has_shared_list(server: &Server) -> bool {
+    SharedConfig::of(server).is_some_and(|shared| shared.value().settings.contains_key(NAME))
 }
 
 fn list_of_member(server: &Server) -> Option<GroupList> {

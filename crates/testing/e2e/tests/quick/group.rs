@@ -192,6 +192,8 @@ fn one_command_gives_a_restored_member_its_new_list() {
     // The others would take the old list from it.
     assert_refused(&mut restored.connect(), &format!("CONFIG SETLOCAL group '{list}'"), "use CONFIG SET");
     assert_refused(&mut group.servers[0].connect(), &format!("CONFIG SET group '{list}'"), "has not joined");
+    let other = members::list(&[restored, &former.servers[0], &former.servers[1]]);
+    assert_refused(&mut restored.connect(), &format!("CONFIG SET group '{other}'"), "has not joined");
     wait::until("the change", || !restored.connect().run(&format!("CONFIG SET group '{list}'")).is_error());
     assert_has(&group.servers[group.settle()], "saved");
 }
