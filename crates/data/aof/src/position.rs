@@ -22,6 +22,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The length of the file.
 pub const LEN: usize = 512;
 
+/// The whole file of an AOF that was replicated in the deployment from which it was copied. Its position is unknown.
+pub const COPIED: &[u8] = b"copied\n";
+
 /// How many checkpoints fit.
 const MAX_CHECKPOINTS: usize = 4;
 

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use aof::position::{self, Position};
 use runtime::files;
 use sha2::{Digest, Sha256};
 
@@ -55,6 +56,7 @@ pub fn take_over(directory: &Path, former: &str, own: &str, is_cluster: bool) ->
     }
     eprintln!("The volume is a copy of that of {former}, and gets a new identity");
     identity::reset_directory(directory, is_cluster, false).map_err(Error::Identity)?;
+    mark_replicated_aof(directory)?;
     let current = directory.join("nodes.conf");
     for path in [statefile::NODES_PREVIOUS.beside(&current), current] {
         let Some(text) = read_optional(&path)? else { continue };
@@ -65,6 +67,17 @@ pub fn take_over(directory: &Path, former: &str, own: &str, is_cluster: bool) ->
         }
     }
     Ok(())
+}
+
+/// Without its position file, a primary's AOF would pass for one that began empty and was never replicated. The copied
+/// replicas would then refuse to sync from it, although none of them can replace it.
+fn mark_replicated_aof(directory: &Path) -> Result<(), Error> {
+    let path = statefile::POSITION.beside(&directory.join("appendonlydir/appendonly.aof"));
+    let former = read_optional(&statefile::FORMER.beside(&path))?;
+    match former.is_some_and(|former| Position::parse(&former).is_none_or(|position| !position.is_local)) {
+        true => files::replace(&path, position::COPIED).map_err(Error::of(&path)),
+        false => Ok(()),
+    }
 }
 
 /// A line of `nodes.conf` without IP address or checksum. The nodes find each other by their host names.
@@ -142,6 +155,21 @@ mod tests {
             let read = |name| fs::read_to_string(directory.path().join(name)).ok();
             assert_eq!([read("nodes.conf"), read("nodes.conf.previous")], [(); 2].map(|()| Some(expected.clone())));
             assert_eq!([read("durability-1.state"), read("archive.id")], [None, None]);
+        }
+    }
+
+    #[test]
+    fn a_copied_aof_loses_its_position_but_stays_replicated() {
+        for is_local in [false, true] {
+            let directory = tempfile::tempdir().unwrap();
+            let path = directory.path().join("appendonlydir/appendonly.aof.position");
+            let (id, stream) = ([b'a'; 40], Default::default());
+            let position = Position { id, second: None, stream, before: None, checkpoints: Vec::new(), is_local };
+            fs::create_dir(path.parent().unwrap()).and_then(|()| fs::write(&path, position.to_bytes())).unwrap();
+            for _ in 0..2 {
+                take_over(directory.path(), FORMER, OWN, false).unwrap();
+                assert_eq!(fs::read(&path).ok().as_deref(), (!is_local).then_some(position::COPIED));
+            }
         }
     }
 

@@ -40,6 +40,8 @@ pub struct Found {
     pub digest: Digest,
     /// Whether there is a position file, other than that of an AOF that was never replicated.
     pub has_file: bool,
+    /// That file is [`position::COPIED`], so a missing position is no sign of damage.
+    pub is_copied: bool,
     /// The position, if a checkpoint matches.
     pub recovered: Option<Recovered>,
     /// The replication ID and offset at which the last increment ends, if it was cut before all checkpoints. No
@@ -76,10 +78,9 @@ pub fn find<E: From<DiskError>>(
 ) -> Result<Found, E> {
     let path = |name: &[u8]| dir.join(disk::path(name));
     let file = disk.open(&path(&names.position())).ok().flatten();
-    let position = file.as_ref().and_then(|file| {
-        let mut bytes = [0; position::LEN];
-        file.read_at(0, &mut bytes).ok().and_then(|n| Position::parse(&bytes[..n]))
-    });
+    let mut bytes = [0; position::LEN];
+    let len = file.as_ref().and_then(|file| file.read_at(0, &mut bytes).ok()).unwrap_or(0);
+    let (position, is_copied) = (Position::parse(&bytes[..len]), &bytes[..len] == position::COPIED);
     let mut checkpoints = position.as_ref().map(|position| position.checkpoints.clone()).unwrap_or_default();
     checkpoints.sort_by_key(|checkpoint| checkpoint.len);
     let base = manifest.base().map(|base| digest::of_base(disk, &path(&base.name), base.name.ends_with(b".rdb")));
@@ -104,7 +105,7 @@ pub fn find<E: From<DiskError>>(
     {
         cut = recover(disk, std::slice::from_ref(last), &position, *first, 0, pause)?.map(|it| it.position());
     }
-    Ok(Found { digest, has_file, recovered, cut })
+    Ok(Found { digest, has_file, is_copied, recovered, cut })
 }
 
 /// Gives `each` a file piece by piece.

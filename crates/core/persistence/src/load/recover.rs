@@ -109,7 +109,7 @@ fn continue_log(
     config: &Config,
 ) -> Result<Recovery, LoadError> {
     let (journal, platform) = (&reader.persistence.journal, reader.platform);
-    let Found { digest, has_file, recovered, cut } = found;
+    let Found { digest, has_file, is_copied, recovered, cut } = found;
     let is_as_written = !reader.is_incomplete && !reader.importer.was_flushed();
     reader.cut = cut.filter(|_| is_as_written);
     let new_id = replication_id(&*platform.host);
@@ -125,7 +125,7 @@ fn continue_log(
             recovered.install(journal, is_replica, new_id);
         }
         None => {
-            if has_file {
+            if has_file && !is_copied {
                 platform.notice(log_text::aof::POSITION_UNUSABLE);
                 if !reader.server.is_replica() {
                     recovery = Recovery::Altered;

@@ -248,4 +248,10 @@ fn an_aof_that_began_empty_counts_as_empty_until_it_is_replicated() {
     settle(&primary, &replica);
     primary.kill_and_restart();
     assert_eq!(primary.info("master_repl_origin"), "loaded");
+    // As in a pod whose volume was copied from another deployment.
+    drop(replica);
+    primary.kill();
+    std::fs::write(primary.file("appendonlydir/appendonly.aof.position"), "copied\n").unwrap();
+    primary.boot();
+    assert_eq!(primary.info("master_repl_origin"), "untracked");
 }
