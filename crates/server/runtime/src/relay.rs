@@ -9,11 +9,11 @@
 //! so no call is spent on finding that out.
 //!
 //! Invariants
-//! 1. A connection holds at most [`CHUNK`] bytes per direction, and no buffer while both sides keep up.
+//! 1. A connection holds at most `CHUNK` bytes per direction, and no buffer while both sides keep up.
 //! 2. In one turn a connection moves at most one chunk per direction, so a large transfer delays no other.
 //! 3. A client is not read before its connection to the server is established. Until then it can be given back.
 //! 4. The end of a client's input is passed on, and its replies still arrive. The end of the server's closes both.
-//! 5. Once the server has closed, a client that takes no byte for [`LINGER`] is closed without the rest.
+//! 5. Once the server has closed, a client that takes no byte for `LINGER` is closed without the rest.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::{IpAddr, Shutdown, SocketAddr};

@@ -1,6 +1,6 @@
 //! How the wait of a suspended request is scheduled, and how it ends. `session::Wait` lists the reasons.
 //!
-//! A request either runs again ([`Worker::run_again`]), or has blocked and only needs its reply. Then the client's
+//! A request either runs again (`Worker::run_again`), or has blocked and only needs its reply. Then the client's
 //! further input runs.
 
 use std::cmp::Reverse;

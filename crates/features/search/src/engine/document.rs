@@ -30,7 +30,7 @@ const BAD_VECTOR: Reason = "Invalid vector: wrong size, or a component that is n
 #[derive(Clone)]
 pub struct Document(pub(crate) Result<Content, (FieldId, Reason)>);
 
-/// When a document expires, as [`WHOLE_KEY`], and each indexed field that has a TTL.
+/// When a document expires, as `WHOLE_KEY`, and each indexed field that has a TTL.
 #[derive(Clone)]
 pub struct Deadlines(pub(crate) Vec<(FieldId, i64)>);
 
