@@ -379,8 +379,8 @@ impl Server {
     pub fn role(&self) -> &'static str {
         match self.kind().unwrap_or(Kind::Primary) {
             _ if self.info.is_empty() => "away",
-            Kind::Primary if self.info.is("serving_reason", "group-waiting") => "waiting",
             Kind::Primary if group::is_removed(&self.info) => "removed",
+            Kind::Primary if self.info.is("serving_reason", "group-waiting") => "waiting",
             kind => kind.name(),
         }
     }
