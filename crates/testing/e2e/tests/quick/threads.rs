@@ -9,22 +9,26 @@ fn a_long_command_gets_a_thread_of_its_own() {
     if !e2e::Program::ours().is_rubellite() {
         return e2e::absent("event loops that change threads");
     }
-    // INFO is refused while a script runs.
     let metrics = e2e::ports::claim();
     let server =
         Server::start(&["--threads", "2", "--busy-reply-threshold", "1", "--metrics-port", &metrics.to_string()]);
+    // Not INFO: it is refused while a script runs, and in a debug build it is slow enough to keep the threads apart.
+    let wait_for_threads = |count: u32| {
+        let line = format!("threads_in_use {count}\n");
+        wait::until(&line, || http::get(metrics, "/metrics").contains(&line));
+    };
     // Each goes to the loop with the fewest connections, so both loops have some.
     let mut clients: Vec<_> = (0..4).map(|_| server.connect()).collect();
-    server.wait_for_info("threads_in_use", "1");
+    wait_for_threads(1);
     let mut spinner = server.connect();
     spinner.send(&["DEBUG", "SPIN", "600000"]).unwrap();
     for client in &mut clients {
         wait::until("BUSY", || client.run("GET key").is_error());
     }
-    wait::until("a second thread", || http::get(metrics, "/metrics").contains("threads_in_use 2\n"));
+    wait_for_threads(2);
     clients[0].expect("SCRIPT KILL", "OK");
     assert!(spinner.receive().unwrap().is_error());
-    server.wait_for_info("threads_in_use", "1");
+    wait_for_threads(1);
 
     server.connect().expect("CONFIG SET io-threads-always-active yes", "OK");
     server.wait_for_info("threads_in_use", "2");
