@@ -8,10 +8,10 @@ use super::{failures, restarts};
 use crate::operations::checks::health;
 use crate::operations::checks::status::Prediction;
 use crate::operations::deployment::{Domain, Kind, Level, Node};
-use crate::operations::finding::{Check, Checked, ensure, eventually};
+use crate::operations::finding::{Checked, ensure, eventually};
 use crate::operations::scene::Scene;
 
-/// How long beyond the failure timeout the clients must stay without service to confirm an outage.
+/// An outage is confirmed if a client is without service in the second half of this time, which follows the failure timeout.
 const OUTAGE: Duration = Duration::from_secs(12);
 
 /// Makes one domain a single point of failure and loses it. Then repairs that as `doctor` says, and loses a domain with a primary.
@@ -73,11 +73,17 @@ fn expect_outage(scene: &mut Scene, domain: Domain) -> Checked {
     println!("      doctor predicts an outage without {domain}");
     let victims = scene.nodes.select(|node| domain.contains(node));
     failures::fail(scene, Kind::Server, &victims, Node::freeze)?;
-    let (since, start) = (scene.workload.position(), Instant::now());
-    eventually(|| {
-        let is_over = start.elapsed() > scene.nodes.setup.failure_timeout() + OUTAGE;
-        if is_over { Ok(()) } else { Err(Check::Status.failed("the outage is not confirmed yet")) }
-    })?;
+    let (start, timeout) = (Instant::now(), scene.nodes.setup.failure_timeout());
+    let wait_until = |elapsed: Duration| {
+        eventually(|| {
+            ensure!(Status, start.elapsed() > elapsed, "the outage is not confirmed yet");
+            Ok(())
+        })
+    };
+    // The remaining shards of a cluster serve their keys until they notice the failure.
+    wait_until(timeout + OUTAGE / 2)?;
+    let since = scene.workload.position();
+    wait_until(timeout + OUTAGE)?;
     let is_served = scene.workload.has_progressed(Kind::Server, &since).is_ok();
     ensure!(Status, !is_served, "doctor predicted an outage without {domain}, but every client is served");
     failures::start(scene, &victims);
