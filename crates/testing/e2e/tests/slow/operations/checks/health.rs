@@ -28,6 +28,12 @@ pub fn is_healthy(deployment: &Deployment) -> Checked {
             primary
                 .shows("durability", &format!("durability_state:leading durability_copies:{}", 1 + replicas.len()))?;
             replicas.iter().try_for_each(|id| deployment[*id].shows("durability", "durability_member:1"))?;
+            if deployment.is_group() {
+                // A member that is stopped while it leaves has a vote for three more seconds, and counts as a failure.
+                let count = 1 + replicas.len();
+                primary
+                    .shows("durability", &format!("durability_witnesses:{count} durability_witnesses_up:{count}"))?;
+            }
         }
         if deployment.setup.has(Feature::Archive) {
             primary.shows("archive", "archive_state:archiving archive_last_status:ok")?;
