@@ -170,6 +170,11 @@ impl Balance {
         self.is_light && now >= self.alert_until && !self.seen.iter().flatten().any(is_long)
     }
 
+    /// How much longer merges are delayed, if they are. When that ends the threads may merge without any new work.
+    pub(super) fn merge_delay(&self, now: Duration) -> Option<Duration> {
+        (now < self.no_merge_before && self.in_use().len() > 1).then(|| self.no_merge_before - now)
+    }
+
     /// The slowest command that has ended since the last check `took` so long.
     pub(super) fn note_command(&mut self, now: Duration, took: Duration) {
         if took < STALL {

@@ -32,12 +32,16 @@ impl Bell {
         self.state.store(AWAKE, SeqCst);
     }
 
-    /// Sleeps until the bell rings for [`Sleep::Park`], if `is_idle`. No ring after that call is lost.
-    pub(super) fn park(&self, is_idle: impl FnOnce() -> bool) {
+    /// If `is_idle`, sleeps until the bell rings for [`Sleep::Park`] or `limit` has passed. No ring after that call is lost.
+    pub(super) fn park(&self, limit: Option<Duration>, is_idle: impl FnOnce() -> bool) {
         let mut lock = self.lock.lock();
         self.state.store(Sleep::Park as u8, SeqCst);
         if is_idle() {
-            self.rung.wait_while(&mut lock, |()| self.state.load(SeqCst) != AWAKE);
+            let is_asleep = |(): &mut ()| self.state.load(SeqCst) != AWAKE;
+            match limit {
+                Some(limit) => _ = self.rung.wait_while_for(&mut lock, is_asleep, limit),
+                None => self.rung.wait_while(&mut lock, is_asleep),
+            }
         }
         self.state.store(AWAKE, SeqCst);
     }

@@ -10,9 +10,10 @@ fn a_long_command_gets_a_thread_of_its_own() {
         return e2e::absent("event loops that change threads");
     }
     let metrics = e2e::ports::claim();
+    // After a command of 10 ms the threads stay apart for a second, so they have to merge on an idle server.
     let server =
-        Server::start(&["--threads", "2", "--busy-reply-threshold", "1", "--metrics-port", &metrics.to_string()]);
-    // Not INFO: it is refused while a script runs, and in a debug build it is slow enough to keep the threads apart.
+        Server::start(&["--threads", "2", "--busy-reply-threshold", "10", "--metrics-port", &metrics.to_string()]);
+    // Not INFO: it is refused while a script runs, and it is load itself.
     let wait_for_threads = |count: u32| {
         let line = format!("threads_in_use {count}\n");
         wait::until(&line, || http::get(metrics, "/metrics").contains(&line));

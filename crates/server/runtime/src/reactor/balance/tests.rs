@@ -202,6 +202,17 @@ fn threads_stay_apart_after_long_or_frequent_slow_commands_only() {
 }
 
 #[test]
+fn separated_threads_merge_when_the_reported_delay_ends() {
+    let mut balance = Balance::new(2, 3);
+    balance.note_command(ms(0), ms(10));
+    assert_eq!(balance.merge_delay(ms(0)), None, "one thread");
+    check(&mut balance, 2, serving(1), 10);
+    check(&mut balance, 4, None, 10);
+    assert_eq!([400, 1000].map(|now| balance.merge_delay(ms(now))), [Some(ms(600)), None]);
+    assert_eq!(run(&mut balance, 980..1020, &[0.0; 2], 2.0), [2, 1]);
+}
+
+#[test]
 fn checks_are_rare_only_under_light_load_without_slow_commands() {
     let mut balance = Balance::new(2, 3);
     check(&mut balance, 2, serving(7), 10);

@@ -37,10 +37,11 @@ impl<H> Pool<H> {
         let mut balance = Balance::new(self.loops.len(), self.threads.len());
         let mut start = self.sample(&balance, workload);
         let (mut placement, mut last_busy, mut is_parking) = (workload.report(1), 0, false);
+        let mut merge_delay = None;
         while !self.is_over.load(SeqCst) {
             if is_parking {
                 let is_idle = |thread: &Thread| thread.began.load(SeqCst) == IDLE;
-                self.bell.park(|| self.threads.iter().all(is_idle) && !self.is_over.load(SeqCst));
+                self.bell.park(merge_delay, || self.threads.iter().all(is_idle) && !self.is_over.load(SeqCst));
             } else if placement == Placement::Adaptive && balance.is_calm(now()) {
                 self.bell.doze(WINDOW);
             } else {
@@ -75,6 +76,7 @@ impl<H> Pool<H> {
                 Placement::Spread => in_use == self.loops.len(),
                 Placement::Shuffle => false,
             };
+            merge_delay = balance.merge_delay(now);
             // The work that has ended a park may not be counted yet.
             is_parking = std::mem::replace(&mut last_busy, busy) == busy && is_settled && !is_parking;
         }
