@@ -106,14 +106,22 @@ fn start() -> [Site; 2] {
     servers.map(|server| Site { server: Mutex::new(server), steps: 0.into(), deleted: 0.into() })
 }
 
+/// Waits until `count` exceeds `limit`. Each increment has its own deadline, so a stall fails and a slow machine does not.
+fn wait_for_count(what: &str, count: &AtomicUsize, limit: usize) {
+    for reached in count.load(SeqCst)..=limit {
+        wait::until(|| format!("more than {reached} {what}"), || count.load(SeqCst) > reached);
+    }
+}
+
 fn upgrade(sites: &[Site; 2]) {
-    let write_on = |what: &str| {
+    let write_on = |when: &str| {
         let before = sites.each_ref().map(|it| (it.steps.load(SeqCst), it.deleted.load(SeqCst)));
         for (site, (steps, deleted)) in sites.iter().zip(before) {
-            wait::until(what, || site.steps.load(SeqCst) > steps + STEPS && site.deleted.load(SeqCst) > deleted + 20);
+            wait_for_count(&format!("steps {when}"), &site.steps, steps + STEPS);
+            wait_for_count(&format!("deletes {when}"), &site.deleted, deleted + 20);
         }
     };
-    write_on("writes before the upgrade");
+    write_on("before the upgrade");
     for (at, site) in sites.iter().enumerate() {
         let mut server = site.server.lock().unwrap();
         let old_source = server.info("rubellite_source_id");
@@ -126,7 +134,7 @@ fn upgrade(sites: &[Site; 2]) {
         server.boot();
         assert_ne!(server.info("rubellite_source_id"), old_source);
         drop(server);
-        write_on("writes after a restart");
+        write_on("after a restart");
         let is_as_expected = |link: String| link.starts_with("link=up") && link.contains("protocol=2") == (at == 0);
         wait::until(|| sites[0].link(1), || is_as_expected(sites[0].link(1)));
     }
