@@ -41,7 +41,9 @@ impl fmt::Display for Error {
                 write!(f, "the volume is that of {host}. Restore each volume for the pod of the same shard and number")
             }
             Error::Identity(error) => write!(f, "cannot give the copied volume a new identity: {error}"),
-            Error::PrimaryIsDown(host) => write!(f, "the volume is empty, and the primary {host} does not answer"),
+            Error::PrimaryIsDown(host) => {
+                write!(f, "the volume is empty, and the primary {host} does not answer or is loading")
+            }
             Error::DataLost => f.write_str("the volume is empty, and no other pod or archive has its data"),
             Error::Restore(error) => write!(f, "cannot restore: {error}"),
             Error::VolumeInUse => f.write_str("cannot restore: the volume has other data"),

@@ -56,11 +56,12 @@ pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String
         }
         Err(silence) => silence == Silence::Unknown || settings.has_volumes_in_use,
     };
+    let can_sync = |info: Fields| info.is("role", "master") && !info.is("loading", "1");
     if primary == own {
         if let Some(host) = settings.servers().filter(|host| *host != own).find(may_have_data) {
             return Err(Error::ReplicaMayHaveData(host.clone()));
         }
-    } else if settings.had_data() && !info(&primary, ask).is_ok_and(|info| info.is("role", "master")) {
+    } else if settings.primary_may_have_data() && !info(&primary, ask).is_ok_and(can_sync) {
         return Err(Error::PrimaryIsDown(primary));
     }
     Ok(primary)
@@ -135,6 +136,25 @@ mod tests {
         assert!(!starts("a", true, ("", "")) && !starts("a", false, ("b", "")));
         assert!(!starts("a", false, ("b", "db0:keys=1")));
         assert!(starts("b", true, ("a", "role:master")) && !starts("b", true, ("", "")));
+    }
+
+    #[test]
+    fn an_empty_replica_waits_for_a_primary_that_may_start_with_data() {
+        let starts = |fields: &str, primary| {
+            let json = format!(
+                r#"{{"group":"g","port":1,"user":"u","tls":false,"cluster":false,"sentinels":["s"],"shards":[["a","b"]],
+                    "has_volumes_in_use":false,"had_data":false{fields}}}"#
+            );
+            for_server(&serde_json::from_str(&json).unwrap(), "b", &pods(&[("s", "a 0"), primary])).is_ok()
+        };
+        let down = ("", "");
+        for fields in [r#","is_new":true"#, r#","archive":"s3://a""#] {
+            assert!(!starts(fields, down) && starts(fields, ("a", "role:master")), "{fields}");
+            assert!(!starts(fields, ("a", "role:master\r\nloading:1")), "{fields}");
+            assert!(starts(&format!(r#"{fields},"may_start_empty":true"#), down), "{fields}");
+            assert!(starts(&format!(r#"{fields},"follow":"replicaof source 1""#), ("a", "role:slave")), "{fields}");
+        }
+        assert!(starts("", down), "a cache continues empty");
     }
 
     #[test]

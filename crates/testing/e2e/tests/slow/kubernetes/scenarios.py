@@ -294,6 +294,12 @@ def rotation(db: Deployment) -> None:
     db.delete()
 
 
+def init_result(db: Deployment, pod: str) -> Any:
+    """How the pod's init container has last ended, if it has."""
+    statuses = db.pods()[pod]["status"].get("initContainerStatuses", [])
+    return next((it[state]["terminated"] for it in statuses for state in ("state", "lastState") if "terminated" in it[state]), None)
+
+
 def restore(db: Deployment) -> None:
     db.together(s3.start)
     db.put_secret("s3", s3.ENVIRONMENT)
@@ -314,6 +320,10 @@ def restore(db: Deployment) -> None:
     old.delete()
     new.create(**DURABLE, archive={"url": f"{url}-new", "credentialsSecret": "s3"}, restoreFrom={"url": url, "time": "2020-01-01T00:00:00Z"})
     new.reports("PodFailing", "cannot restore")
+    if new.topology == "sentinel":
+        # The Sentinels would promote an empty replica that runs.
+        init = until("the replica's init container to end", lambda: init_result(new, "new-shard-0-1"))
+        assert "does not answer" in init.get("message", ""), init
     assert new.condition("Ready")["reason"] == "Creating"
     new.patch(restoreFrom={"time": moment})
     new.settle()
