@@ -154,6 +154,8 @@ mod tests {
             assert!(starts(&format!(r#"{fields},"may_start_empty":true"#), down), "{fields}");
             assert!(starts(&format!(r#"{fields},"follow":"replicaof source 1""#), ("a", "role:slave")), "{fields}");
         }
+        // That consent is for the deployment's own archive, and the backup is still restored.
+        assert!(!starts(r#","may_start_empty":true,"restore":{"url":"s3://b","shards":1}"#, down));
         assert!(starts("", down), "a cache continues empty");
     }
 

@@ -44,7 +44,8 @@ impl Settings {
     /// Whether a primary that is down may start with data, so that no empty replica may replace it. During a migration the first
     /// server is a replica itself, and no server can be promoted.
     pub fn primary_may_have_data(&self) -> bool {
-        self.had_data() || (self.is_new || self.archive.is_some()) && !self.may_start_empty && self.follow.is_none()
+        let may_bring_data = (self.is_new || self.archive.is_some()) && !self.may_start_empty && self.follow.is_none();
+        self.had_data() || self.restore.is_some() || may_bring_data
     }
 
     pub fn follows(&self, host: &str) -> Option<&str> {
