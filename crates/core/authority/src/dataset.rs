@@ -26,6 +26,8 @@ pub struct Dataset {
     pub end: u64,
     pub keys: u64,
     pub origin: Origin,
+    /// It is known to have no AOF, save points or archive. Redis and Valkey do not report their save points.
+    pub is_cache: bool,
     /// The other fields are not final yet.
     pub loading: bool,
     /// It is a primary that holds writes until its role is confirmed.
@@ -44,6 +46,7 @@ impl Dataset {
         let mut it = Dataset::default();
         let (mut origin, mut has_aof, mut has_loaded) = (None, false, false);
         let (mut has_expired, mut has_written) = (false, false);
+        let (mut may_save, mut has_archive) = (true, false);
         let number = |text: &[u8]| resp::integer::parse(text).and_then(|n| u64::try_from(n).ok());
         for (name, value) in fields(info) {
             match name {
@@ -56,6 +59,8 @@ impl Dataset {
                 b"master_repl_offset" => it.end = number(value).unwrap_or(0),
                 b"loading" => it.loading = value == b"1",
                 b"aof_enabled" => has_aof = value == b"1",
+                b"rdb_enabled" => may_save = value != b"0",
+                b"archive_state" => has_archive = true,
                 b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
                 b"rdb_last_load_keys_expired" => has_expired = value != b"0",
                 b"rdb_changes_since_last_save" | b"rdb_saves" => has_written |= value != b"0",
@@ -74,6 +79,7 @@ impl Dataset {
                 _ => {}
             }
         }
+        it.is_cache = !has_aof && !may_save && !has_archive;
         it.has_only_expired = has_expired && !has_written && !has_aof;
         it.origin = origin.unwrap_or(guesses::origin(has_aof, it.keys, has_loaded));
         it

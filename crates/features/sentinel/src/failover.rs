@@ -291,8 +291,9 @@ impl Sentinel {
             Candidates::Waiting => return,
             Candidates::Chosen(chosen) => chosen,
             Candidates::OnlyEmpty => {
-                let what = "No reachable replica has this group's data: waiting for the primary to return";
-                self.log(LogLevel::Warning, what.into(), out);
+                let what = "No reachable replica has this group's data: waiting for the primary to return. To \
+                            discard its data instead, run SENTINEL FAILOVER ";
+                self.log(LogLevel::Warning, text!(what, self.group(id).name, " FORCE"), out);
                 None
             }
         };

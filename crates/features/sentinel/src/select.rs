@@ -12,12 +12,10 @@
 //!                   the highest offset, a listed member, the smallest run ID
 //! ```
 //!
-//! *Empty* is a server that shows a history which no primary of the group has had, or none of the stream that one has
-//! written: it has started anew, or a sync has emptied it and has not ended. The original promotes it when nobody else is
-//! in reach; should the primary come back then, with all its data, it is made a copy of the empty one. Here such a server is
-//! left out until the primary has been down for twice the failover timeout, which is when a second attempt is made. Then it
-//! is chosen for want of a better one: a group whose servers have all lost their data is to have a primary again, and a
-//! cache whose only full copy is gone is to be filled. Who cannot wait asks for `SENTINEL FAILOVER <name> FORCE`.
+//! An *empty* server has a history that no primary of the group has had, or none of that history's stream: it is new, or a full
+//! sync has flushed it and has not ended. Redis Sentinel promotes it if there is no other replica, and a primary that then returns
+//! loses its data in a full sync. Here the group waits for its primary, or for `SENTINEL FAILOVER <name> FORCE`. If the primary is
+//! known to have nothing to lose, as in a cache, it waits only for twice the failover timeout: until the second attempt.
 //!
 //! Offsets count bytes of one history, so they are compared within one only: a replica that has never synced with this
 //! primary may show a large offset of another life.
@@ -83,8 +81,10 @@ impl Sentinel {
         if full.is_some() || planned {
             return Candidates::Chosen(full);
         }
-        let any = self.best(id, planned, heard());
-        if any.is_some() && !self.takes_an_empty_one(id) { Candidates::OnlyEmpty } else { Candidates::Chosen(any) }
+        match self.best(id, planned, heard()) {
+            Some(empty) if !self.may_promote_empty(id, self.instance(empty)) => Candidates::OnlyEmpty,
+            any => Candidates::Chosen(any),
+        }
     }
 
     /// The replica that would be promoted by what is known now; with `empty`, one that is empty too.
@@ -112,14 +112,16 @@ impl Sentinel {
     pub(crate) fn has_last_replica_at_primary(&self, id: GroupId, chosen: Option<InstanceId>) -> bool {
         let (group, server) = (self.group(id), self.primary_of(id));
         let is_orphan = server.role_reported == Role::Replica && !server.primary_link_up && server.priority != 0;
+        // Then no successor has newer data, even if this Sentinel does not know the history.
+        let follows_empty = || self.reachable(id).any(|other| self.follows(server, other) && self.is_empty(id, other));
         // If it has restarted there, it cannot be told from the primary.
         let verdict = group.succession.verdict;
         (verdict == Verdict::Stranger || verdict.serves() && !self.is_durable(id))
             && is_orphan
             && server.data.keys > 0
-            && place_in(&group.chain, &server.data.history).is_some()
+            && (place_in(&group.chain, &server.data.history).is_some() || verdict.serves() && follows_empty())
             && self.takes_orders(server.id)
-            && self.takes_an_empty_one(id)
+            && self.is_primary_overdue(id)
             && chosen.is_none_or(|chosen| self.is_empty(id, self.instance(chosen)))
     }
 
@@ -145,16 +147,36 @@ impl Sentinel {
         let is_outside = sharing < 2 && !has_reloaded && !beats_primary && group.is_outside(&server.data.history);
         // A Sentinel that has just started knows no history, but hellos alone advance the offset of a replica that has synced.
         let has_never_synced = group.chain.is_empty() && server.data.keys == 0 && end <= NOTHING;
-        (group.has_emptied(newest, end) || has_never_synced) && !is_fed || is_outside
+        // They also advance that of a server that has restarted as an empty primary, and of its replicas.
+        let has_started_over = (server.data.keys == 0 || is_stray(server) && server.data.origin == Origin::Empty)
+            && !beats_primary
+            && server.data.fork.is_none_or(|fork| fork <= NOTHING)
+            && group.place_in_chain(&server.data.history).is_none()
+            && !self.follows(server, self.primary_of(id));
+        (group.has_emptied(newest, end) || has_never_synced) && !is_fed || is_outside || has_started_over
     }
 
-    /// Whether the primary has been waited for long enough.
-    fn takes_an_empty_one(&self, id: GroupId) -> bool {
-        let group = self.group(id);
-        let primary = self.instance(group.primary);
+    /// Whether an empty replica may replace the primary, whose stored data a full sync would then erase.
+    fn may_promote_empty(&self, id: GroupId, replica: &Instance) -> bool {
+        let (group, primary) = (self.group(id), self.primary_of(id));
+        // The replica's settings count too, because the last INFO from the primary's address may be another server's.
+        let is_cache = primary.data.is_cache && replica.data.is_cache;
+        let is_current = primary.info_refresh.is_some_and(|at| self.now - at <= self.periods.info * 2)
+            && !self.link(primary.id).disconnected()
+            && group.succession.verdict.serves();
+        let has_nothing_to_lose = is_current
+            && primary.role_reported == Role::Replica
+            && (primary.data.keys == 0 || primary.primary_link_up && self.follows(primary, replica));
+        // Its link has been up, so it only looks empty: this Sentinel has missed the primary's last replication ID.
+        let has_synced = replica.data.keys > 0 && self.follows(replica, primary) && replica.primary_link_down_ms > 0;
+        group.failover.plan.insists || self.is_primary_overdue(id) && (is_cache || has_nothing_to_lose || has_synced)
+    }
+
+    /// Whether the primary has been down for twice the failover timeout.
+    fn is_primary_overdue(&self, id: GroupId) -> bool {
+        let primary = self.primary_of(id);
         let since = primary.s_down_since.filter(|_| primary.s_down);
-        let long = since.is_some_and(|since| self.now - since >= group.failover_timeout.saturating_mul(2));
-        group.failover.plan.insists || long
+        since.is_some_and(|since| self.now - since >= self.group(id).failover_timeout.saturating_mul(2))
     }
 
     /// Replicas that could serve, whatever their last INFO said of their data.

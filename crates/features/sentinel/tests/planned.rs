@@ -331,9 +331,14 @@ fn an_order_that_went_down_with_its_connection_is_given_again() {
     assert_eq!(it.server(1).orders, ["failover"]);
 }
 
+const AOF: &str = "aof_enabled:1\r\nrdb_enabled:0\r\n";
+const CACHE: &str = "aof_enabled:0\r\nrdb_enabled:0\r\n";
+
 /// A primary and one replica, which dies first and comes back with nothing; then the primary dies.
-fn only_an_empty_replica(seed: u64) -> Universe {
+/// The texts are further lines of their INFO.
+fn only_an_empty_replica(seed: u64, [primary, replica]: [&str; 2]) -> Universe {
     let mut it = Universe::new(3, FILE, seed).with_servers(1);
+    it.server(1).extra_info = primary.to_owned();
     it.start_all();
     it.settle("mymaster");
     it.kill(2);
@@ -342,13 +347,14 @@ fn only_an_empty_replica(seed: u64) -> Universe {
     let mut fresh = Server::replica(2, server_at(1));
     fresh.history = vec!["e".repeat(40)];
     fresh.offset = 1;
+    fresh.extra_info = replica.to_owned();
     it.servers.insert(server_at(2), fresh);
     it
 }
 
 #[test]
 fn a_server_that_came_back_with_nothing_is_not_promoted_while_the_primary_may_return() {
-    let mut it = only_an_empty_replica(72);
+    let mut it = only_an_empty_replica(72, [CACHE; 2]);
     // Before the next attempt is due: one that is under way when the primary returns goes on, with a replica that has its data again.
     it.run(40_000);
     assert!(it.any_heard("-failover-abort-no-good-slave", 0), "{}", it.story());
@@ -364,13 +370,78 @@ fn a_server_that_came_back_with_nothing_is_not_promoted_while_the_primary_may_re
 }
 
 #[test]
+fn an_empty_replica_never_replaces_a_primary_that_may_have_stored_data() {
+    let valkey = "aof_enabled:0\r\n";
+    for stored in [AOF, "rdb_enabled:1\r\n", "rdb_enabled:0\r\narchive_state:standby\r\n", valkey] {
+        for info in [[stored, CACHE], [CACHE, stored]] {
+            let mut it = only_an_empty_replica(76, info);
+            it.run(400_000);
+            assert!(it.server(2).orders.is_empty(), "{info:?}: {}", it.story());
+        }
+    }
+}
+
+#[test]
+fn restarted_sentinels_promote_no_empty_server() {
+    for (primary, offset, keys) in [(Some(server_at(1)), 1, 0), (None, 500, 0), (None, 500, 1)] {
+        let mut it = only_an_empty_replica(78, [AOF, CACHE]);
+        (0..3).for_each(|node| it.crash(node));
+        (it.server(2).primary, it.server(2).offset, it.server(2).keys) = (primary, offset, keys);
+        it.start_all();
+        it.run(400_000);
+        assert!(
+            it.any_heard("-failover-abort-no-good-slave", 0) && !it.any_heard("+switch-master", 0),
+            "{}",
+            it.story()
+        );
+    }
+}
+
+#[test]
+fn a_primary_that_returns_with_its_data_as_a_replica_of_an_empty_server_is_promoted() {
+    let mut it = only_an_empty_replica(81, [AOF; 2]);
+    (0..3).for_each(|node| it.crash(node));
+    (it.server(1).primary, it.server(1).keys) = (Some(server_at(2)), 300);
+    it.restart(1);
+    it.start_all();
+    it.run_until(400_000, |it| it.server(2).keys == 300);
+    assert!(it.server(1).primary.is_none(), "{}", it.story());
+}
+
+#[test]
+fn a_replica_of_an_empty_server_is_empty() {
+    let mut it = settled(79);
+    (1..=3).for_each(|number| it.kill(number));
+    (2..=3).for_each(|number| it.server(number).restart_empty());
+    (it.server(2).offset, it.server(3).primary) = (500, Some(server_at(2)));
+    it.run(400_000);
+    assert!(it.any_heard("-failover-abort-no-good-slave", 0) && !it.any_heard("+switch-master", 0), "{}", it.story());
+}
+
+#[test]
+fn a_replica_that_has_synced_under_an_unseen_id_is_promoted() {
+    let mut it = only_an_empty_replica(80, [AOF, "master_link_down_since_seconds:1\r\n"]);
+    (it.server(2).keys, it.server(2).offset) = (10, 500);
+    it.await_switch("mymaster", 2, 400_000);
+}
+
+#[test]
+fn an_empty_replica_replaces_a_primary_that_has_returned_as_an_empty_replica() {
+    let mut it = only_an_empty_replica(77, [AOF; 2]);
+    it.run(20_000);
+    it.server(1).restart_empty();
+    it.server(1).primary = Some(server_at(2));
+    it.await_switch("mymaster", 2, 400_000);
+}
+
+#[test]
 fn a_group_that_has_lost_everything_is_served_again() {
-    let mut it = only_an_empty_replica(73);
+    let mut it = only_an_empty_replica(73, [CACHE; 2]);
     it.run(100_000);
     assert!(!it.any_heard("+switch-master", 0), "{}", it.story());
     it.await_switch("mymaster", 2, 200_000);
     // Or as soon as somebody wants it.
-    let mut it = only_an_empty_replica(74);
+    let mut it = only_an_empty_replica(74, [AOF; 2]);
     it.run(20_000);
     assert!(it.sentinel(0, "failover mymaster").as_error().is_some_and(|error| error.starts_with(b"NOGOODSLAVE")));
     assert!(it.sentinel(0, "failover mymaster force").is_ok());

@@ -114,6 +114,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "Number and names of the keys that the last snapshot's format could not store."),
         ("rdb_last_bgsave_time_sec rdb_current_bgsave_time_sec",
             "Duration of the last and of the running snapshot; -1 if there is none."),
+        ("rdb_enabled", "1 if `save` has save points."),
         ("rdb_saves", "Snapshots since startup."),
         ("rdb_last_cow_size aof_last_cow_size",
             "Bytes copied on write during the last snapshot and the last AOF rewrite."),

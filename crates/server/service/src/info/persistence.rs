@@ -35,6 +35,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     }
     page.field("rdb_last_bgsave_time_sec", saving.last_seconds);
     page.field("rdb_current_bgsave_time_sec", snapshot.map_or(-1, |current| now - current.since));
+    page.flag("rdb_enabled", !page.control.config.snapshot.save.is_empty());
     page.field("rdb_saves", saving.saves);
     page.field("rdb_last_cow_size", saving.last_copied);
     page.field("rdb_last_load_keys_expired", progress.last_expired);

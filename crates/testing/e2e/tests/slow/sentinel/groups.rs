@@ -106,6 +106,35 @@ fn a_primary_that_returns_without_its_files_follows_its_replica() {
 }
 
 #[test]
+fn a_primary_that_fails_before_the_first_sync_keeps_its_snapshot() {
+    if !Program::ours().is_rubellite() {
+        return absent("Redis Sentinel promotes an empty replica");
+    }
+    let builder = Builder::ours()
+        .config("save 3600 1\nrepl-diskless-sync-delay 3600")
+        .failure_timeout_ms(2_000)
+        .sentinel_config("sentinel failover-timeout myprimary 3000");
+    let mut primary = builder.server();
+    primary.connect().expect("SET before 1", "OK");
+    primary.connect().expect("SAVE", "OK");
+    let replica = builder.server();
+    replica.connect().expect(&format!("REPLICAOF 127.0.0.1 {}", primary.port()), "OK");
+    primary.wait_for_info("connected_slaves", "1");
+    let sentinel = builder.sentinel_of(&primary, 1);
+    wait::until("the Sentinel to know the replica", || field(&sentinel, "num-slaves") == "1");
+    primary.kill();
+    // In a cache, the second attempt promotes the replica.
+    wait::until("three attempts", || {
+        assert_eq!(replica.info("role"), "slave");
+        sentinel.log().matches("run SENTINEL FAILOVER myprimary FORCE").count() >= 3
+    });
+    primary.boot();
+    primary.connect().expect("CONFIG SET repl-diskless-sync-delay 0", "OK");
+    replica.wait_for_sync();
+    replica.connect().expect("GET before", "\"1\"");
+}
+
+#[test]
 fn a_primary_that_was_paused_and_replaced_acknowledges_no_write() {
     let Some(group) = start(&Program::ours(), 2_000, "") else { return };
     let mut client = group.servers[0].connect();
