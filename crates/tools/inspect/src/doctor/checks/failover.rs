@@ -14,6 +14,8 @@ const NO_QUORUM: &str =
 const NO_MAJORITY: &str = "Primary down, and no majority of primaries is reachable for a failover. Restart the failed \
                            primaries, or run CLUSTER FAILOVER TAKEOVER on a replica.";
 const NO_CANDIDATE: &str = "Primary down, and no reachable replica is eligible for promotion. Restart the primary.";
+const NO_DATA: &str = "Primary down, and no eligible replica has synced with it. Restart the primary. SENTINEL FAILOVER \
+                       <name> FORCE would continue without its data.";
 const MANUAL: &str =
     "Primary down, and there is no automatic failover. Restart it, or promote a replica with REPLICAOF NO ONE.";
 const NO_MEMBER: &str = "Primary down, and no reachable replica is in the in-sync set. Restart the primary. DURABILITY \
@@ -67,11 +69,14 @@ pub fn of_monitored(picture: &Picture, entry: &Fields) -> Option<&'static str> {
     if !has_flag(entry, &["s_down", "o_down"]) && !is_unreachable(picture, &primary) {
         return None;
     }
+    let eligible = || replicas(picture, &primary).filter(|replica| !replica.info.is("slave_priority", "0"));
     Some(if entry.get("usable").is_some_and(|verdict| verdict != "yes") {
         NO_QUORUM
-    } else if replicas(picture, &primary).all(|replica| replica.info.is("slave_priority", "0")) {
+    } else if eligible().next().is_none() {
         let is_durable = replicas(picture, &primary).any(|replica| durability::is_on(&replica.info));
         if is_durable && !is_unreachable(picture, &primary) { NO_LEADER } else { NO_CANDIDATE }
+    } else if is_unreachable(picture, &primary) && eligible().all(has_never_synced) {
+        NO_DATA
     } else {
         PENDING
     })
@@ -101,7 +106,7 @@ fn in_cluster(picture: &Picture, primary: &Address) -> &'static str {
         IN_PROGRESS
     } else if reachable * 2 <= voters.len() {
         NO_MAJORITY
-    } else if replicas(picture, primary).all(is_opted_out) {
+    } else if replicas(picture, primary).all(|replica| is_opted_out(replica) || has_never_synced(replica)) {
         NO_CANDIDATE
     } else {
         PENDING
@@ -110,6 +115,10 @@ fn in_cluster(picture: &Picture, primary: &Address) -> &'static str {
 
 fn replicas<'p>(picture: &'p Picture, primary: &'p Address) -> impl Iterator<Item = &'p Server> {
     picture.data().filter(move |server| server.is_replica() && server.info.primary().as_ref() == Some(primary))
+}
+
+fn has_never_synced(replica: &Server) -> bool {
+    replica.info.keys() == 0 && replica.info.int("slave_repl_offset").is_some_and(|offset| offset <= 1)
 }
 
 /// A server that rejects the password is up, and does not count.
