@@ -41,7 +41,8 @@ fn info(host: &str, ask: Ask<'_>) -> Result<Fields, Silence> {
 }
 
 /// The primary of an empty server, which may be itself. It must not serve while another pod may have the data: as the primary it
-/// stays down until a replica is promoted, and as a replica until it can sync, or else the Sentinels would promote it in the end.
+/// stays down until a replica is promoted. As a replica it waits until it can sync, because Sentinels promote an empty replica in a
+/// cache that starts from a backup, and up to 0.5.0 in any group.
 pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String, Error> {
     if settings.sentinels.is_empty() {
         return Ok(own.to_owned());
@@ -61,7 +62,7 @@ pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String
         if let Some(host) = settings.servers().filter(|host| *host != own).find(may_have_data) {
             return Err(Error::ReplicaMayHaveData(host.clone()));
         }
-    } else if settings.primary_may_have_data() && !info(&primary, ask).is_ok_and(can_sync) {
+    } else if (settings.had_data() || settings.restore.is_some()) && !info(&primary, ask).is_ok_and(can_sync) {
         return Err(Error::PrimaryIsDown(primary));
     }
     Ok(primary)
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_replica_waits_for_a_primary_that_may_start_with_data() {
+    fn an_empty_replica_waits_for_a_primary_that_restores_a_backup() {
         let starts = |fields: &str, primary| {
             let json = format!(
                 r#"{{"group":"g","port":1,"user":"u","tls":false,"cluster":false,"sentinels":["s"],"shards":[["a","b"]],
@@ -148,14 +149,9 @@ mod tests {
             for_server(&serde_json::from_str(&json).unwrap(), "b", &pods(&[("s", "a 0"), primary])).is_ok()
         };
         let down = ("", "");
-        for fields in [r#","is_new":true"#, r#","archive":"s3://a""#] {
-            assert!(!starts(fields, down) && starts(fields, ("a", "role:master")), "{fields}");
-            assert!(!starts(fields, ("a", "role:master\r\nloading:1")), "{fields}");
-            assert!(starts(&format!(r#"{fields},"may_start_empty":true"#), down), "{fields}");
-            assert!(starts(&format!(r#"{fields},"follow":"replicaof source 1""#), ("a", "role:slave")), "{fields}");
-        }
-        // That consent is for the deployment's own archive, and the backup is still restored.
-        assert!(!starts(r#","may_start_empty":true,"restore":{"url":"s3://b","shards":1}"#, down));
+        let restore = r#","may_start_empty":true,"restore":{"url":"s3://b","shards":1}"#;
+        assert!(!starts(restore, down) && !starts(restore, ("a", "role:master\r\nloading:1")));
+        assert!(starts(restore, ("a", "role:master")));
         assert!(starts("", down), "a cache continues empty");
     }
 

@@ -18,9 +18,6 @@ pub struct Settings {
     pub has_volumes_in_use: bool,
     /// See [`Settings::had_data`].
     pub had_data: Option<bool>,
-    /// The deployment has never served. Its first primary may bring data, from a backup or on its volume.
-    #[serde(default)]
-    pub is_new: bool,
     /// A person has accepted a start without the data.
     #[serde(default)]
     pub may_start_empty: bool,
@@ -39,13 +36,6 @@ impl Settings {
     /// Whether the deployment has ever had data on volumes, and no person has accepted their loss. The operator of 0.4.0 does not say.
     pub fn had_data(&self) -> bool {
         self.had_data.unwrap_or(self.has_volumes_in_use)
-    }
-
-    /// Whether a primary that is down may start with data, so that no empty replica may replace it. During a migration the first
-    /// server is a replica itself, and no server can be promoted.
-    pub fn primary_may_have_data(&self) -> bool {
-        let may_bring_data = (self.is_new || self.archive.is_some()) && !self.may_start_empty && self.follow.is_none();
-        self.had_data() || self.restore.is_some() || may_bring_data
     }
 
     pub fn follows(&self, host: &str) -> Option<&str> {

@@ -188,7 +188,6 @@ impl<'a> Desired<'a> {
             "shards": (0..spec.shard_count()).map(Group::Shard).map(hosts).collect::<Vec<_>>(),
             "has_volumes_in_use": has_volumes_in_use,
             "had_data": state.had_volumes && !observed.may_start_empty(),
-            "is_new": state.origin.is_none(),
             "may_start_empty": observed.may_start_empty(),
             "archive": spec.archive.as_ref().filter(|_| state.init_secret(spec) == spec.archive_secret()).map(|it| &it.url),
             "follow": following.as_ref().map(|it| &it.lines),

@@ -76,13 +76,6 @@ fn a_backup_is_restored_once_even_if_the_resource_is_recreated() {
 }
 
 #[test]
-fn a_deployment_is_new_until_it_has_served() {
-    let is_new =
-        |mut model: Model| serde_json::from_str::<Value>(&file(&mut model, "pod.json")).unwrap()["is_new"].take();
-    assert_eq!([Model::new, Model::settled].map(|model| is_new(model(json!({"topology": "sentinel"})))), [true, false]);
-}
-
-#[test]
 fn a_new_default_image_changes_no_object() {
     let mut model = Model::settled(json!({"topology": "cluster"}));
     assert_eq!(built(&mut model, "first"), built(&mut model, "second"));

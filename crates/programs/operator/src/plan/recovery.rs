@@ -29,12 +29,12 @@ fn is_blank(observed: &Observed, group: Group, name: &str) -> bool {
     !has_marked_claim && observed.member(name).is_none_or(|it| it.pod.node.is_empty() || it.pod.is_initializing)
 }
 
-/// The servers of a shard that answer; none if another pod could hide data.
+/// The servers of a shard that could become its primary; none if another pod could hide data.
 fn copies(observed: &Observed, group: Group) -> impl Iterator<Item = &Member> {
     let has_loaded = |name: &str| observed.member(name).is_some_and(|it| it.report.info.is("loading", "0"));
     let mut pods = observed.expected().filter(|(of, _)| *of == group);
     let is_known = pods.all(|(_, name)| has_loaded(&name) || is_blank(observed, group, &name));
-    observed.of(group).filter(move |member| is_known && member.answers())
+    observed.of(group).filter(move |member| is_known && member.answers() && !awaits_first_sync(observed, member))
 }
 
 fn best<'a>(copies: impl Iterator<Item = &'a Member>) -> Option<&'a Member> {
@@ -58,6 +58,16 @@ fn quiet_seconds(observed: &Observed) -> u64 {
 
 fn is_electable(member: &Member) -> bool {
     !member.report.info.is("slave_priority", "0")
+}
+
+/// Whether this is an empty replica of a Sentinel group whose primary has yet to start. That pod may be restoring a backup, and it
+/// does not wait for the promotion of such a replica.
+fn awaits_first_sync(observed: &Observed, member: &Member) -> bool {
+    let is_starting = |name: &str| !observed.member(name).is_some_and(Member::answers);
+    member.node().is_none()
+        && member.report.info.keys() == 0
+        && observed.claim(member).is_none_or(|claim| claim.origin.is_none())
+        && member.report.info.get("master_host").is_some_and(|primary| is_starting(pod_of(primary)))
 }
 
 fn is_durable(member: &Member) -> bool {
@@ -135,7 +145,8 @@ pub fn lost_volumes(spec: &Spec, observed: &Observed) -> Option<Next> {
         observed.servers().find_map(|it| it.pod.failure.as_ref().filter(|text| text.contains("cannot restore")));
     let is_lost = has_lost_volumes(observed) && !observed.servers().any(|it| it.report.info.is("loading", "1"));
     let may_restore = spec.archive.is_some() && spec.topology != Topology::Cluster && failure.is_none();
-    let started = observed.servers().find(|it| is_lost && (it.pod.is_initializing && !may_restore || it.answers()))?;
+    let started =
+        observed.servers().find(|it| is_lost && (it.pod.is_initializing && !may_restore || it.is_primary()))?;
     Some(Next::Blocked(Cause::ShardLost.with(format!(
         "no volume has the data any more. Restore a backup, or continue without them: kubectl annotate pvc {} {}=true{}",
         observed.claim(started)?.name,

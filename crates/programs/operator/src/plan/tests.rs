@@ -280,6 +280,25 @@ fn a_replica_that_new_sentinels_do_not_elect_is_promoted() {
 }
 
 #[test]
+fn an_empty_replica_waits_while_its_primary_restores_the_archive() {
+    for storage in [json!(null), json!({"size": "1Gi"})] {
+        let mut model =
+            Model::settled(json!({"topology": "sentinel", "storage": storage, "archive": {"url": "s3://backups"}}));
+        model.lose_volume("db-shard-0-0");
+        model.waiting = vec!["db-shard-0-0"];
+        model.run();
+        model.observed.claims.iter_mut().for_each(|claim| claim.origin = None);
+        for member in model.observed.members.iter_mut().filter(|member| member.answers()) {
+            member.report.info.set("uptime_in_seconds", 100);
+            member.report.info.set("master_link_down_since_seconds", -1);
+            member.report.info.set("db0", "keys=0");
+        }
+        assert!(matches!(planned(&mut model), Next::Wait(_)), "{storage}");
+        assert_eq!(health::failure(&model.observed), None, "{storage}");
+    }
+}
+
+#[test]
 fn a_durable_group_without_its_witnesses_asks_a_person() {
     let mut model = stored("sentinel");
     model.lose_volume("db-shard-0-0");

@@ -144,6 +144,48 @@ def lost_witnesses() -> None:
         db.settle()
 
 
+def unsynced_replica() -> None:
+    """The primary stays away while its only replica waits for the first sync. It returns with its volume, or from its archive."""
+    s3.start()
+    archive = {"url": f"s3://backups/{secrets.token_hex(4)}", "credentialsSecret": "s3"}
+    primary, replica = "db-shard-0-0", "db-shard-0-1"
+
+    def logs(db: Deployment) -> str:
+        return "".join(db.kubectl("logs", pod) for pod in db.pods("sentinel"))
+
+    def has_waited(db: Deployment) -> bool:
+        assert db.ask(replica, "ROLE")[0] == "slave"
+        # In a cache, the second attempt promotes the replica.
+        return logs(db).count("No reachable replica has this group's data") >= 3
+
+    with namespace("stored") as stored, namespace("archived") as archived:
+        archived.put_secret("s3", s3.ENVIRONMENT)
+        for db, spec in (stored, STORED), (archived, {**SMALL, "archive": archive}):
+            fill(db, topology="sentinel", **spec)
+            db.patch(config={"repl-diskless-sync-delay": 3600})
+            db.settle()
+            assert db.primary() == primary
+            lose(db, replica)
+        assert archived.ask(primary, "ARCHIVE", "FLUSH") == "OK"
+        for db in stored, archived:
+            until("the new replica", lambda db=db: "wait_bgsave" in db.ask(primary, "INFO", "replication"))
+        kubectl("cordon", "-l", "kubernetes.io/hostname")
+        try:
+            for db in stored, archived:
+                db.kubectl("delete", "pod", primary, "--grace-period=1")
+            for db in stored, archived:
+                db.patch(config={"repl-diskless-sync-delay": None})
+            for db in stored, archived:
+                until("three attempts at a failover", lambda db=db: has_waited(db))
+                assert db.condition("Ready")["reason"] == "Unavailable"
+                assert db.condition("Degraded")["reason"] not in ("RecoveryNeeded", "ShardLost")
+        finally:
+            kubectl("uncordon", "-l", "kubernetes.io/hostname")
+        for db in stored, archived:
+            serves_keys(db)
+            db.settle()
+
+
 def lost_primaries() -> None:
     with namespace("cluster") as db:
         fill(db, topology="cluster", **SMALL)
@@ -424,6 +466,7 @@ ALL = [
     copied_cluster,
     lost_sentinels,
     lost_witnesses,
+    unsynced_replica,
     lost_primaries,
     lost_volume,
     own_claim,

@@ -321,7 +321,7 @@ def restore(db: Deployment) -> None:
     new.create(**DURABLE, archive={"url": f"{url}-new", "credentialsSecret": "s3"}, restoreFrom={"url": url, "time": "2020-01-01T00:00:00Z"})
     new.reports("PodFailing", "cannot restore")
     if new.topology == "sentinel":
-        # The Sentinels would promote an empty replica that runs.
+        # In a cache, the Sentinels would promote an empty replica that runs.
         init = until("the replica's init container to end", lambda: init_result(new, "new-shard-0-1"))
         assert "does not answer" in init.get("message", ""), init
     assert new.condition("Ready")["reason"] == "Creating"
