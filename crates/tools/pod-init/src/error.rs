@@ -16,6 +16,7 @@ pub enum Error {
     NoSentinelMajority,
     NoPrimary,
     PrimaryIsDown(String),
+    CopiedPrimaryIsDown(String),
     ReplicaMayHaveData(String),
     DataLost,
 }
@@ -43,6 +44,9 @@ impl fmt::Display for Error {
             Error::Identity(error) => write!(f, "cannot give the copied volume a new identity: {error}"),
             Error::PrimaryIsDown(host) => {
                 write!(f, "the volume is empty, and the primary {host} does not answer or is loading")
+            }
+            Error::CopiedPrimaryIsDown(host) => {
+                write!(f, "the volume is a copy, and the primary {host} has not loaded its own yet")
             }
             Error::DataLost => f.write_str("the volume is empty, and no other pod or archive has its data"),
             Error::Restore(error) => write!(f, "cannot restore: {error}"),

@@ -87,7 +87,7 @@ fn run(host: &str, mount: &Path, directory: &Path, offline: Offline) -> Result<(
     let path = directory.join(CONFIG);
     let previous = read_previous(&path)?;
     let mut lines = match &previous {
-        Some(text) => learned(text, host, &settings, directory)?,
+        Some(text) => learned(text, host, &settings, mount, directory)?,
         None if is_sentinel => retry(|| with_peers(host, mount, primary::for_sentinel))?,
         None => first_start(host, mount, directory, offline)?,
     };
@@ -142,7 +142,7 @@ fn read_previous(path: &Path) -> Result<Option<String>, Error> {
 }
 
 /// The lines to keep of the previous configuration, which may be that of another deployment.
-fn learned(text: &str, host: &str, settings: &Settings, directory: &Path) -> Result<Vec<String>, Error> {
+fn learned(text: &str, host: &str, settings: &Settings, mount: &Path, directory: &Path) -> Result<Vec<String>, Error> {
     let announced = text.lines().rev().find_map(|line| ANNOUNCE.iter().find_map(|start| line.strip_prefix(start)));
     let former = announced.map(|name| name.trim().trim_matches('"')).filter(|name| *name != host);
     if let Some(former) = former {
@@ -150,7 +150,13 @@ fn learned(text: &str, host: &str, settings: &Settings, directory: &Path) -> Res
     }
     let has_id = |line: &str| line.starts_with("sentinel myid ") || line.starts_with("sentinel known-sentinel ");
     let is_kept = |line: &&str| LEARNED.iter().any(|it| line.starts_with(it)) && !(former.is_some() && has_id(line));
-    Ok(text.lines().filter(is_kept).map(|line| copied::local_line(line, host, &settings.group)).collect())
+    let lines: Vec<_> =
+        text.lines().filter(is_kept).map(|line| copied::local_line(line, host, &settings.group)).collect();
+    let followed = lines.iter().find_map(|line| line.strip_prefix("replicaof ")?.split(' ').next());
+    if let Some(followed) = followed.filter(|_| former.is_some() && !settings.sentinels.is_empty()) {
+        retry(|| with_peers(host, mount, |settings, ask| primary::for_copied_replica(settings, host, followed, ask)))?;
+    }
+    Ok(lines)
 }
 
 /// A volume never gets fewer databases, because its AOF would replay the writes of a missing one into another.

@@ -1,4 +1,4 @@
-//! How a pod with an empty volume finds the primary of its Sentinel group.
+//! How a pod with an empty or copied volume finds the primary of its Sentinel group.
 
 use std::collections::BTreeSet;
 
@@ -66,6 +66,18 @@ pub fn for_server(settings: &Settings, own: &str, ask: Ask<'_>) -> Result<String
         return Err(Error::PrimaryIsDown(primary));
     }
     Ok(primary)
+}
+
+/// A copied replica of `followed` starts after a primary that has a volume. Their copies share no replication history, so after a
+/// failover the Sentinels would take that primary for a server of another group.
+pub fn for_copied_replica(settings: &Settings, own: &str, followed: &str, ask: Ask<'_>) -> Result<(), Error> {
+    let opinions = opinions(settings, ask);
+    let primary = opinions.last().map_or(followed, |newest| newest.text("ip")).to_owned();
+    let is_awaited = primary != own && settings.volumes_in_use.contains(&primary);
+    match is_awaited && !info(&primary, ask).is_ok_and(|info| info.is("loading", "0")) {
+        true => Err(Error::CopiedPrimaryIsDown(primary)),
+        false => Ok(()),
+    }
 }
 
 /// The first lines of a Sentinel. They list the replicas, because a primary that is down cannot introduce them, and the Sentinels
@@ -153,6 +165,17 @@ mod tests {
         assert!(!starts(restore, down) && !starts(restore, ("a", "role:master\r\nloading:1")));
         assert!(starts(restore, ("a", "role:master")));
         assert!(starts("", down), "a cache continues empty");
+    }
+
+    #[test]
+    fn a_copied_replica_waits_only_for_a_primary_that_has_a_volume() {
+        let starts = |volumes: &str, pod| {
+            let settings = Settings { volumes_in_use: volumes.split(' ').map(String::from).collect(), ..group(true) };
+            for_copied_replica(&settings, "b", "a", &pods(&[pod])).is_ok()
+        };
+        assert!(!starts("a b", ("", "")) && !starts("a b", ("a", "loading:1")));
+        assert!(starts("a b", ("a", "loading:0")) && starts("b", ("", "")));
+        assert!(starts("a b", ("s0", "b 1")), "the volumes were copied during a failover");
     }
 
     #[test]

@@ -16,6 +16,9 @@ pub struct Settings {
     pub shards: Vec<Vec<String>>,
     /// Whether a pod that is down may still have data on its volume.
     pub has_volumes_in_use: bool,
+    /// The host names of the servers whose volumes have data.
+    #[serde(default)]
+    pub volumes_in_use: Vec<String>,
     /// See [`Settings::had_data`].
     pub had_data: Option<bool>,
     /// A person has accepted a start without the data.

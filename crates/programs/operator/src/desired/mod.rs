@@ -181,12 +181,15 @@ impl<'a> Desired<'a> {
         sets.retain(|group, _| trials.held.is_empty() || exists(*group));
         sets.extend(observed.sets.iter().filter(|(group, _)| trials.held.contains(group)));
         let hosts = |group| names.hosts(group, sets.get(&group).copied().unwrap_or(0));
+        let in_use = observed.live_claims().filter(|claim| claim.origin.is_some());
+        let volumes_in_use: Vec<_> = in_use.map(|claim| names.host(&names.pod(claim.group, claim.ordinal))).collect();
         let pod = json!({
             "group": names.resource, "port": PORT, "user": SYSTEM_USER, "tls": spec.tls.is_some(),
             "cluster": spec.topology == Topology::Cluster,
             "sentinels": hosts(Group::Sentinels),
             "shards": (0..spec.shard_count()).map(Group::Shard).map(hosts).collect::<Vec<_>>(),
             "has_volumes_in_use": has_volumes_in_use,
+            "volumes_in_use": volumes_in_use,
             "had_data": state.had_volumes && !observed.may_start_empty(),
             "may_start_empty": observed.may_start_empty(),
             "archive": spec.archive.as_ref().filter(|_| state.init_secret(spec) == spec.archive_secret()).map(|it| &it.url),

@@ -100,10 +100,21 @@ def copied_namespace(topology: str) -> None:
             original, copy = (WORK.parent / "volumes" / f"{name}-{uid}" for uid in uids)
             until("the volume", copy.exists)
             run("cp", "-aT", original, copy)
+            if name == f"data-{live.primary()}":
+                config = copy / "rubellite.conf"
+        if topology == "sentinel":
+            # The primary's init container fails on this link, so that it starts last.
+            held = config.rename(config.with_name("held"))
+            config.symlink_to(".")
         with live.writing("starting a copy"):
             copy_objects(live, staging, "statefulsets deployments")
             until("the copied pods", lambda: [pod for pod in staging.pods().values() if "podIP" in pod["status"]])
             staging.create(topology=topology, **DURABLE)
+            if topology == "sentinel":
+                (replica,) = set(live.pods()) - {live.primary()}
+                logs = ["kubectl", "-n", staging.topology, "logs", replica, "-c", "init"]
+                until("the replica to wait", lambda: b"has not loaded its own" in subprocess.run(logs, capture_output=True).stdout, 180)
+                held.replace(config)
             serves_keys(staging)
             staging.connect()("SET", "who", "staging")
             assert live.connect()("GET", "who") is None
