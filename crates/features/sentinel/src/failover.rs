@@ -93,6 +93,8 @@ pub(crate) struct Failover {
     pub requirement: Requirement,
     /// The last attempt found nobody to promote.
     lacked: bool,
+    /// The last attempt found only empty replicas. If one of them then syncs, the primary is back.
+    found_only_empty: bool,
     /// The last election had no known winner.
     repeats: bool,
     delay_logged: Option<Ms>,
@@ -172,10 +174,12 @@ impl Sentinel {
         let has_found = group.failover.lacked && self.now - group.failover.state_since > FIND_AGAIN;
         // A primary that has just returned makes its replicas fit again a moment before its SDOWN ends.
         let primary = self.instance(group.primary);
+        let is_fed = |replica: &Instance| replica.primary_link_up && self.follows(replica, primary);
+        let has_fed = group.failover.found_only_empty && self.reachable(id).any(is_fed);
         let is_back = primary.role_reported == Role::Primary
             && !group.succession.verdict.is_lost()
             && !self.cannot_lead(primary)
-            && primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping);
+            && (has_fed || primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping));
         let has_current = || self.reachable(id).any(|replica| self.requirement(id).is_met_by(replica));
         let has_successor = || self.candidate(id, false).is_some() && has_current() || self.has_leading_replica(id);
         if has_found && !is_back && (has_successor() || self.is_stranded(primary)) {
@@ -294,6 +298,7 @@ impl Sentinel {
                 let what = "No reachable replica has this group's data: waiting for the primary to return. To \
                             discard its data instead, run SENTINEL FAILOVER ";
                 self.log(LogLevel::Warning, text!(what, self.group(id).name, " FORCE"), out);
+                self.group_mut(id).failover.found_only_empty = true;
                 None
             }
         };

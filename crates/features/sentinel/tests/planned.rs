@@ -382,6 +382,18 @@ fn an_empty_replica_never_replaces_a_primary_that_may_have_stored_data() {
 }
 
 #[test]
+fn a_primary_that_syncs_its_empty_replica_before_the_sentinels_reach_it_stays_the_primary() {
+    let mut it = only_an_empty_replica(82, [AOF; 2]);
+    it.run(40_000);
+    (0..3).for_each(|node| it.cut(crate::universe::sentinel_at(node), server_at(1)));
+    it.restart(1);
+    it.run(4_000);
+    it.heal();
+    it.run(200_000);
+    assert!(!it.any_heard("+switch-master", 0), "{}", it.story());
+}
+
+#[test]
 fn restarted_sentinels_promote_no_empty_server() {
     for (primary, offset, keys) in [(Some(server_at(1)), 1, 0), (None, 500, 0), (None, 500, 1)] {
         let mut it = only_an_empty_replica(78, [AOF, CACHE]);
