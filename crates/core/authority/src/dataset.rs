@@ -26,7 +26,7 @@ pub struct Dataset {
     pub end: u64,
     pub keys: u64,
     pub origin: Origin,
-    /// It is known to have no AOF, save points or archive. Redis and Valkey do not report their save points.
+    /// It is known to have no AOF, snapshot, save points or archive. Redis and Valkey do not report their save points.
     pub is_cache: bool,
     /// The other fields are not final yet.
     pub loading: bool,
@@ -45,7 +45,7 @@ impl Dataset {
     pub fn parse(info: &[u8]) -> Dataset {
         let mut it = Dataset::default();
         let (mut origin, mut has_aof, mut has_loaded) = (None, false, false);
-        let (mut has_expired, mut has_written) = (false, false);
+        let (mut has_expired, mut has_written, mut has_saved) = (false, false, false);
         let (mut may_save, mut has_archive) = (true, false);
         let number = |text: &[u8]| resp::integer::parse(text).and_then(|n| u64::try_from(n).ok());
         for (name, value) in fields(info) {
@@ -63,7 +63,8 @@ impl Dataset {
                 b"archive_state" => has_archive = true,
                 b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
                 b"rdb_last_load_keys_expired" => has_expired = value != b"0",
-                b"rdb_changes_since_last_save" | b"rdb_saves" => has_written |= value != b"0",
+                b"rdb_changes_since_last_save" => has_written = value != b"0",
+                b"rdb_saves" => has_saved = value != b"0",
                 b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
                 b"master_repl_origin" => {
                     let all = [Origin::Empty, Origin::Loaded, Origin::Untracked, Origin::Unverified];
@@ -79,8 +80,9 @@ impl Dataset {
                 _ => {}
             }
         }
-        it.is_cache = !has_aof && !may_save && !has_archive;
-        it.has_only_expired = has_expired && !has_written && !has_aof;
+        let has_snapshot = has_saved || origin == Some(Origin::Loaded);
+        it.is_cache = !has_aof && !has_snapshot && !may_save && !has_archive;
+        it.has_only_expired = has_expired && !has_written && !has_saved && !has_aof;
         it.origin = origin.unwrap_or(guesses::origin(has_aof, it.keys, has_loaded));
         it
     }

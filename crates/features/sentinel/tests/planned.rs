@@ -372,7 +372,9 @@ fn a_server_that_came_back_with_nothing_is_not_promoted_while_the_primary_may_re
 #[test]
 fn an_empty_replica_never_replaces_a_primary_that_may_have_stored_data() {
     let valkey = "aof_enabled:0\r\n";
-    for stored in [AOF, "rdb_enabled:1\r\n", "rdb_enabled:0\r\narchive_state:standby\r\n", valkey] {
+    let [archived, saved, loaded] =
+        ["archive_state:standby", "rdb_saves:1", "master_repl_origin:loaded"].map(|line| format!("{CACHE}{line}\r\n"));
+    for stored in [AOF, "rdb_enabled:1\r\n", &archived, &saved, &loaded, valkey] {
         for info in [[stored, CACHE], [CACHE, stored]] {
             let mut it = only_an_empty_replica(76, info);
             it.run(400_000);
