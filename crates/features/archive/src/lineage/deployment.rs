@@ -1,8 +1,9 @@
 //! Keeps a server from writing to another deployment's archive.
 //!
-//! A server belongs to an archive if its `archive.id` file names it, or if the archive has a history that it continues, or a shard of
-//! its cluster. That does not yet make it the writer.
+//! A server belongs to an archive if its `archive.id` file names it, or if the archive has a history that it continues, a shard of
+//! its cluster, or the candidacy of its former primary. That does not yet make it the writer.
 
+use super::candidacy::Candidacy;
 use crate::feed::Run;
 use crate::format::{self, FORMAT, Format, VERSION};
 use crate::{Error, Situation, Store, catalog, listing};
@@ -18,7 +19,7 @@ pub(crate) fn join(store: &dyn Store, situation: &Situation, run: &Run, known: O
                 return Ok(true);
             }
         }
-        Ok::<_, Error>(false)
+        Candidacy::inherited(store, &situation.shard, run).map(|found| found.is_some())
     };
     let found = match Format::read(store) {
         Err(Error::NoArchive) if situation.is_primary => {

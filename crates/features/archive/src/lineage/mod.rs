@@ -5,11 +5,13 @@
 //!               deployment.rs      rules.rs                      this file             claim.rs                 tenure.rs
 //! ```
 
+mod candidacy;
 pub(crate) mod claim;
 mod deployment;
 mod rules;
 mod tenure;
 
+use self::candidacy::Candidacy;
 use self::claim::{Claim, Reason};
 use self::rules::Candidate;
 pub(crate) use self::tenure::Tenure;
@@ -29,10 +31,11 @@ struct Tip {
 
 /// A writer that a candidate is waiting for.
 struct Watch {
-    /// Its epoch and the time of its newest log.
-    seen: (u64, i64),
+    seen: Candidacy,
     /// Monotonic.
     since: i64,
+    /// Whether the store has `seen`.
+    is_recorded: bool,
 }
 
 /// What a server knows of its own right to an archive.
@@ -196,20 +199,27 @@ impl Lineage {
         }
         let shared = candidate.shared_with(writer);
         let tip = tip(store, &situation.shard, writer)?;
-        candidate.continues(writer, &tip.note).map_err(Error::Refused)?;
+        let seen = Candidacy { epoch: writer.epoch, until: tip.log.until };
+        if let Err(refusal) = candidate.continues(writer, &tip.note)
+            && Candidacy::inherited(store, &situation.shard, run)? != Some(seen)
+        {
+            return Err(Error::Refused(refusal));
+        }
         let is_own = candidate.has_directory_of(writer);
         let is_in_place = is_own && (writer.epoch == 0 || self.ticket.place == self.loaded.place);
-        let seen = (writer.epoch, tip.log.until);
         if watch.as_ref().is_some_and(|watch| watch.seen != seen) && tip.note.next_ms > 0 {
             return Err(self.concede(run, Refusal::WriterIsRunning));
         }
         if tip.note.next_ms > 0 && !is_in_place {
-            let since = watch.map_or(situation.monotonic, |watch| watch.since);
+            let since = watch.as_ref().map_or(situation.monotonic, |watch| watch.since);
             let watched = situation.monotonic - since;
             let silence = watched.max(situation.now.saturating_sub(tip.log.until));
             let remaining = (i64::from(tip.note.next_ms) + GRACE_MS - silence).max(WATCH_MS - watched);
             if remaining > 0 {
-                self.watch = Some(Watch { seen, since });
+                // A clone with read-only credentials must still find out that the writer is running.
+                let is_recorded =
+                    watch.is_some_and(|watch| watch.is_recorded) || seen.record(store, &situation.shard, run).is_ok();
+                self.watch = Some(Watch { seen, since, is_recorded });
                 // Its files now continue under this ID, should it restart while it waits.
                 if !self.ticket.histories.contains(&run.id) {
                     self.ticket.histories.push(run.id.clone());

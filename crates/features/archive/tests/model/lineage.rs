@@ -225,6 +225,39 @@ fn a_restore_replaces_a_lost_server_but_not_an_idle_one() {
     assert_eq!((earlier.refusal(), bench.follows(Point::Latest)), (Some(Refusal::Older), Ok(4)));
 }
 
+/// A replica that has had a full sync from a restored primary, and is promoted while that waits for the writer.
+fn successor_of_a_restore(bench: &Bench, writer: &Server) -> Server {
+    let mut restored = bench.restored(2, true, writer.node.journal.end().0);
+    bench.run(2, [&mut restored]);
+    assert!(matches!(restored.refusal(), Some(Refusal::Waiting { .. })));
+    let mut replica = bench.replica(&restored, &Files::default());
+    replica.promote(3);
+    replica.write();
+    replica
+}
+
+#[test]
+fn a_failover_just_after_a_restore_continues_the_archive() {
+    let (bench, first) = Bench::new();
+    let stopped = first.node.archiver.status().until;
+    let mut promoted = successor_of_a_restore(&bench, &first);
+    bench.run(2, [&mut promoted]);
+    assert!(matches!(promoted.refusal(), Some(Refusal::Waiting { .. })), "{:?}", promoted.error);
+    bench.run(40, [&mut promoted]);
+    assert!(promoted.is_writer());
+    assert_eq!([Point::Time(stopped), Point::Latest].map(|point| bench.follows(point)), [Ok(1), Ok(3)]);
+}
+
+#[test]
+fn a_failover_in_a_clone_does_not_replace_a_writer_that_has_run_since() {
+    let (bench, mut first) = Bench::new();
+    let mut promoted = successor_of_a_restore(&bench, &first);
+    bench.run(30, [&mut first]);
+    bench.run(1000, [&mut promoted]);
+    assert!(promoted.error.is_some());
+    assert_eq!((bench.follows(Point::Latest), bench.count("/claims/")), (Ok(1), 1));
+}
+
 #[test]
 fn a_running_writer_overrules_a_clone_that_looks_like_its_restart() {
     let (bench, mut first) = Bench::new();
