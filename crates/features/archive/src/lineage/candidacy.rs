@@ -26,9 +26,10 @@ impl Candidacy {
         format::put_json(store, &key(shard, &run.id), &self)
     }
 
-    /// The record of the last primary that this server has replicated from and that has one.
+    /// The record of the nearest ancestor of this history that has one.
     pub fn inherited(store: &dyn Store, shard: &str, run: &Run) -> Result<Option<Candidacy>, Error> {
-        run.followed()
+        run.origin
+            .parents
             .iter()
             .find_map(|parent| format::read_json(store, &key(shard, &parent.id)).transpose())
             .transpose()

@@ -1,7 +1,7 @@
 //! Keeps a server from writing to another deployment's archive.
 //!
 //! A server belongs to an archive if its `archive.id` file names it, or if the archive has a history that it continues, a shard of
-//! its cluster, or the candidacy of its former primary. That does not yet make it the writer.
+//! its cluster, or the candidacy of an ancestor. That does not yet make it the writer.
 
 use super::candidacy::Candidacy;
 use crate::feed::Run;

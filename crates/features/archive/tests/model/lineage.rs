@@ -249,6 +249,17 @@ fn a_failover_just_after_a_restore_continues_the_archive() {
 }
 
 #[test]
+fn the_successor_of_a_restore_may_restart_while_it_waits() {
+    let (bench, first) = Bench::new();
+    let mut promoted = successor_of_a_restore(&bench, &first);
+    bench.run(2, [&mut promoted]);
+    let position = promoted.save();
+    let mut restarted = bench.start(4, &promoted.node.files, position, "elsewhere");
+    bench.run(40, [&mut restarted]);
+    assert_eq!((restarted.error, bench.follows(Point::Latest)), (None, Ok(4)));
+}
+
+#[test]
 fn a_failover_in_a_clone_does_not_replace_a_writer_that_has_run_since() {
     let (bench, mut first) = Bench::new();
     let mut promoted = successor_of_a_restore(&bench, &first);
