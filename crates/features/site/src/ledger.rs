@@ -213,6 +213,12 @@ impl Ledger {
         dot.writer == self.writer && self.own.of_key(key).is_intact() || self.vector.covers(key, dot)
     }
 
+    /// Whether entries that another writer has made in a key before `dot` may still arrive.
+    pub fn awaits_entries_before(&self, key: &[u8], dot: Dot) -> bool {
+        // The vector forgets old writers.
+        dot.writer != self.writer && dot.born >= self.own.of_key(key).settled && !self.vector.covers(key, dot)
+    }
+
     /// No operation is in progress, and later ones will have later stamps.
     pub fn note_quiescence(&mut self, now: Stamp) {
         self.vector.advance(Dot { born: now, writer: self.writer }, &self.intact());

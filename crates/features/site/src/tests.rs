@@ -2,6 +2,7 @@
 
 mod costs;
 mod delivery;
+mod extensions;
 mod histories;
 mod node;
 mod plain;

@@ -129,6 +129,13 @@ impl Head {
         self.0.live().next().is_some()
     }
 
+    /// The live writes that state a deadline, and the earlier writes since the creation of their key.
+    pub(crate) fn deadline_history(&self) -> impl Iterator<Item = Dot> {
+        let stating = || self.0.live().filter(|write| write.states_deadline());
+        let dots = self.0.all().iter().map(|write| write.dot);
+        dots.filter(move |dot| stating().any(|write| (write.created()..=write.dot.born).contains(&dot.born)))
+    }
+
     /// The key is created or overwritten.
     pub fn create(&mut self, dot: Dot, kind: Kind, deadline: Option<i64>) {
         self.0.write(dot, KeyInfo { kind, created: None, deadline });

@@ -180,8 +180,8 @@ impl Edit<'_> {
         let (dot, deadline) = (editor.dot, after.and_then(|after| after.deadline).map(|at| at.0));
         match (before, after) {
             (_, None) => editor.cancel_root(),
-            // A new head would cancel the extension, and with it what the peer is about to send back.
-            (None, Some(_)) if deadline.is_none() && awaits_extended_value(editor, ctx, kind) => {
+            // A new head would cancel the TTL of that value, or the extension that protects it.
+            (None, Some(_)) if deadline.is_none() && awaits_value(editor, ctx, kind) => {
                 apply::set_deadline(ctx, &editor.key, editor.root().state.head.deadline());
             }
             (None, Some(_)) if deadline.is_none() => {
@@ -256,14 +256,19 @@ fn zip<'n>(names: &'n [Name<'_>], existed: &'n [bool]) -> impl Iterator<Item = (
     names.iter().map(|name| &**name).zip(existed.iter().copied().chain(std::iter::repeat(false)))
 }
 
-/// Whether the key was dropped after a deadline, and a peer's extension has arrived since, but not yet the value.
-fn awaits_extended_value(editor: &Editor<'_>, ctx: &Context<'_, '_>, kind: Kind) -> bool {
+/// Whether the key was absent because its deadline has arrived before its value. The value has expired here and a peer
+/// has extended it, or the changes of the site that wrote it are late.
+fn awaits_value(editor: &Editor<'_>, ctx: &Context<'_, '_>, kind: Kind) -> bool {
     let Root { head, string, .. } = &editor.root().state;
     let is_extended = |cell: &Cell| cell.expired().is_some_and(|(mark, _)| head.extends(mark));
+    // A string travels with its head.
+    let is_late = |dot| kind != Kind::String && editor.site.ledger.lock().awaits_entries_before(editor.key.bytes, dot);
     head.is_live()
         && head.kind() == Some(kind)
         && head.deadline().is_none_or(|at| at > ctx.now().0)
-        && (is_extended(string) || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| is_extended(&cell.state)))
+        && (head.deadline_history().any(is_late)
+            || is_extended(string)
+            || shadow::cells(ctx.space, &editor.key).any(|(_, cell)| is_extended(&cell.state)))
 }
 
 fn exists(editor: &Editor<'_>, space: &Space<'_>, element: &[u8]) -> bool {

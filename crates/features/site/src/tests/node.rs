@@ -15,6 +15,7 @@ use resp::value::{Decoder, Value};
 use smallvec::smallvec;
 use value::Limits;
 
+use crate::changes::Change;
 use crate::crdt::{Dot, Header, Stamp, Writer};
 use crate::editor::Notes;
 use crate::shadow::{self, Exporter};
@@ -124,8 +125,17 @@ impl Node {
 
     /// The messages for the changes that a peer has not been sent.
     pub fn changes_for(&mut self, receiver: Writer, max_bytes: usize) -> Vec<Named> {
+        self.changes_if(receiver, max_bytes, |_| true)
+    }
+
+    /// The same without those that a third site sends itself.
+    pub fn own_changes_for(&mut self, receiver: Writer) -> Vec<Named> {
+        self.changes_if(receiver, usize::MAX, |change| !change.is_direct)
+    }
+
+    fn changes_if(&mut self, receiver: Writer, max_bytes: usize, is_wanted: fn(&Change) -> bool) -> Vec<Named> {
         let (list, cursor) = (self.site.lists[0].lock(), self.cursors.entry(receiver).or_default());
-        let changes = list.after(*cursor).filter(|it| it.origin != receiver && it.key() == KEY);
+        let changes = list.after(*cursor).filter(|it| it.origin != receiver && it.key() == KEY && is_wanted(it));
         let mut names: Vec<Box<[u8]>> = changes.map(|change| change.name().into()).collect();
         *cursor = list.latest();
         drop(list);

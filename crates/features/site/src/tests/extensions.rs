@@ -1,0 +1,155 @@
+//! An extended TTL can reach a site before the elements that it protects: they have expired there, or come from a third
+//! site. Clients that create the key meanwhile must not cancel the extension.
+
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use resp::value::Value;
+
+use super::node::{Node, Time};
+
+/// For each type: adds an element, and removes it.
+const TYPES: [(&str, &str); 4] =
+    [("HSET k $ v", "HDEL k $"), ("SADD k $", "SREM k $"), ("ZADD k 1 $", "ZREM k $"), ("RPUSH k $", "LREM k 0 $")];
+
+const CREATOR: usize = 0;
+const EXTENDER: usize = 1;
+const THIRD: usize = 2;
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// Of another element than the extended one.
+    Add(usize),
+    Remove(usize),
+    /// A round without the changes that came from the remaining site.
+    SendOwn(usize, usize),
+    SendAll(usize, usize),
+    PassFirstDeadline,
+}
+
+use Step::*;
+
+fn step() -> impl Strategy<Value = Step> {
+    let link = || (0..3usize, 1..3usize).prop_map(|(from, distance)| (from, (from + distance) % 3));
+    prop_oneof![
+        3 => (0..3usize).prop_map(Add),
+        // Elsewhere it could empty the key, which deletes it with its TTL.
+        1 => Just(Remove(EXTENDER)),
+        4 => link().prop_map(|(from, to)| SendOwn(from, to)),
+        1 => link().prop_map(|(from, to)| SendAll(from, to)),
+        1 => Just(PassFirstDeadline),
+    ]
+}
+
+struct Sites {
+    time: Arc<Time>,
+    nodes: [Node; 3],
+    commands: (&'static str, &'static str),
+}
+
+impl Sites {
+    fn new(commands: (&'static str, &'static str)) -> Self {
+        let time = Arc::default();
+        let mut sites = Sites { nodes: [1, 2, 3].map(|seed| Node::new(&time, seed)), time, commands };
+        sites.nodes.iter_mut().for_each(|node| node.marks_direct = true);
+        sites
+    }
+
+    /// The creator has added `f` with a short TTL. Only the extender has received it, and has extended it.
+    fn extended(commands: (&'static str, &'static str)) -> Self {
+        let mut sites = Sites::new(commands);
+        sites.nodes[CREATOR].say(&commands.0.replace('$', "f"));
+        sites.nodes[CREATOR].say("PEXPIRE k 100");
+        sites.run(&[SendAll(CREATOR, EXTENDER)]);
+        assert_eq!(sites.nodes[EXTENDER].say("EXPIRE k 3600"), Value::Integer(1));
+        sites
+    }
+
+    fn run(&mut self, steps: &[Step]) {
+        for step in steps {
+            match *step {
+                Add(site) => _ = self.nodes[site].say(&self.commands.0.replace('$', "g")),
+                Remove(site) => _ = self.nodes[site].say(&self.commands.1.replace('$', "g")),
+                PassFirstDeadline => self.time.pass(2000),
+                SendOwn(from, to) | SendAll(from, to) => {
+                    let [from, to] = self.nodes.get_disjoint_mut([from, to]).unwrap();
+                    let messages = match step {
+                        SendOwn(..) => from.own_changes_for(to.site.writer()),
+                        _ => from.everything(usize::MAX),
+                    };
+                    messages.iter().for_each(|(_, message)| to.merge(message));
+                    to.note_cut(from);
+                }
+            }
+        }
+    }
+
+    fn converge(&mut self) {
+        self.run(&[SendAll(0, 2), SendAll(2, 1), SendAll(1, 0)].repeat(3));
+    }
+}
+
+fn assert_extension_survives(steps: &[Step]) {
+    for commands in TYPES {
+        let mut sites = Sites::extended(commands);
+        let deadline = sites.nodes[EXTENDER].say("PEXPIRETIME k");
+        sites.run(steps);
+        sites.run(&[PassFirstDeadline]);
+        // This drops the expired key.
+        sites.nodes[CREATOR].say(&commands.1.replace('$', "absent"));
+        sites.converge();
+        for node in &mut sites.nodes {
+            let found = [node.say("PEXPIRETIME k"), node.say(&commands.1.replace('$', "f"))];
+            assert_eq!(found, [deadline.clone(), Value::Integer(1)], "{commands:?}");
+        }
+    }
+}
+
+#[test]
+fn a_third_site_that_creates_the_key_keeps_the_extension() {
+    assert_extension_survives(&[SendOwn(EXTENDER, THIRD), Add(THIRD)]);
+}
+
+#[test]
+fn a_third_site_that_creates_the_key_keeps_a_relayed_ttl() {
+    let mut sites = Sites::new(TYPES[0]);
+    sites.nodes[CREATOR].say("HSET k f v");
+    sites.nodes[CREATOR].say("EXPIRE k 50");
+    sites.run(&[SendAll(CREATOR, EXTENDER), Add(EXTENDER), Remove(EXTENDER), SendOwn(EXTENDER, THIRD), Add(THIRD)]);
+    sites.converge();
+    assert_eq!(sites.nodes.map(|mut node| node.say("TTL k")), [50; 3].map(Value::Integer));
+}
+
+#[test]
+fn a_new_key_does_not_get_the_ttl_of_a_deleted_one() {
+    for (site, delete) in [(CREATOR, "DEL k"), (CREATOR, "HDEL k f"), (THIRD, "DEL k"), (THIRD, "HDEL k f")] {
+        for is_concurrent in [false, true] {
+            let mut sites = Sites::extended(TYPES[0]);
+            sites.run(&[SendAll(CREATOR, THIRD)]);
+            if !is_concurrent {
+                sites.run(&[SendAll(EXTENDER, site)]);
+            }
+            sites.nodes[site].say(delete);
+            sites.run(&[SendAll(EXTENDER, site), Add(site)]);
+            sites.converge();
+            assert_eq!(sites.nodes.map(|mut node| node.say("TTL k")), [-1; 3].map(Value::Integer), "{site} {delete}");
+        }
+    }
+}
+
+#[test]
+fn a_new_key_does_not_get_the_ttl_of_an_emptied_one_while_a_link_lags() {
+    let mut sites = Sites::extended(TYPES[0]);
+    sites.run(&[SendAll(EXTENDER, THIRD)]);
+    assert_eq!(sites.nodes[THIRD].say("HDEL k f"), Value::Integer(1));
+    sites.run(&[Add(THIRD)]);
+    sites.converge();
+    assert_eq!(sites.nodes.map(|mut node| node.say("TTL k")), [-1; 3].map(Value::Integer));
+}
+
+proptest! {
+    #[test]
+    fn writes_to_other_elements_keep_the_extension(steps in prop::collection::vec(step(), 1..16)) {
+        assert_extension_survives(&steps);
+    }
+}
