@@ -162,7 +162,7 @@ impl Cell {
         if let Some(theirs) = &other.attributes {
             self.attributes.get_or_insert_default().merge(theirs);
         }
-        self.mark = self.mark.max(other.mark);
+        self.mark = ExpiryMark::merged(self.mark, other.mark);
         self.drop_unused_mark();
     }
 

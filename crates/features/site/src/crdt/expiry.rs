@@ -17,9 +17,10 @@
 //! live entry, so its state differs from what it has received, and it sends the value back as any other correction.
 
 use crate::crdt::attributes::Attributes;
+use crate::crdt::codec::{Codec, Malformed, require};
 use crate::crdt::head::KeyInfo;
 use crate::crdt::register::{Register, Write};
-use crate::crdt::{Cell, Dot, Head, Root, Stamp, codec};
+use crate::crdt::{Cell, Dot, Head, Kind, Root, Stamp};
 
 /// Within this time a deadline reaches every site whose link is up.
 const DELIVERY_MS: i64 = 1000;
@@ -31,11 +32,32 @@ pub struct ExpiryMark {
     pub(crate) at: Stamp,
     /// It was that of the field, and not that of the key.
     is_of_field: bool,
+    /// For a collection: when the last deadline that the expiring site knew was set.
+    last_set: Option<Stamp>,
 }
 
-codec!(ExpiryMark { at, is_of_field });
+impl Codec for ExpiryMark {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.at.encode(out);
+        out.push(u8::from(self.is_of_field) | u8::from(self.last_set.is_some()) << 1);
+        self.last_set.iter().for_each(|stamp| stamp.encode(out));
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, Malformed> {
+        let (at, flags) = <(Stamp, u8)>::decode(input)?;
+        require(flags < 4)?;
+        let last_set = (flags & 2 != 0).then(|| Stamp::decode(input)).transpose()?;
+        Ok(ExpiryMark { at, is_of_field: flags & 1 != 0, last_set })
+    }
+}
 
 impl ExpiryMark {
+    /// The later deadline, with all that either site knew.
+    pub(super) fn merged(one: Option<Self>, other: Option<Self>) -> Option<Self> {
+        let last_set = one.and_then(|mark| mark.last_set).max(other.and_then(|mark| mark.last_set));
+        one.max(other).map(|mark| ExpiryMark { last_set, ..mark })
+    }
+
     fn is_before(self, deadline: Option<i64>) -> bool {
         deadline.is_none_or(|deadline| deadline > self.at.millis())
     }
@@ -60,12 +82,20 @@ impl Head {
     /// The mark for the cells of the key when it expires; `None` if it has no deadline.
     pub fn expiry_mark(&self) -> Option<ExpiryMark> {
         let at = Stamp::from_millis(self.deadline()?).max(self.leader()?.created());
-        Some(ExpiryMark { at, is_of_field: false })
+        let stated = self.0.all().iter().filter(|write| write.states_deadline()).map(|write| write.dot.born);
+        let last_set = stated.max().filter(|_| self.kind() != Some(Kind::String));
+        Some(ExpiryMark { at, is_of_field: false, last_set })
     }
 
     /// Whether the key that has expired with this mark has a later deadline from a site that did not see it expire.
+    ///
+    /// A site that deletes or empties the key cancels that write, but not the elements that it lacks. So a cancelled
+    /// write counts too, if it has followed all deadlines that the expiring site knew.
     pub fn extends(&self, mark: ExpiryMark) -> bool {
-        let mut of_that_key = self.0.live().filter(|write| write.states_deadline() && write.created() <= mark.at);
+        let mut of_that_key = self.0.all().iter().filter(|write| match write.is_cancelled {
+            false => write.states_deadline() && write.created() <= mark.at,
+            true => mark.last_set.is_some_and(|set| (write.created()..write.dot.born).contains(&set)),
+        });
         !mark.is_of_field && of_that_key.any(|write| mark.is_before(write.content.deadline))
     }
 
@@ -146,7 +176,7 @@ impl Cell {
     /// The key has expired.
     pub fn expire(&mut self, mark: ExpiryMark) {
         if self.is_live() {
-            self.mark = self.mark.max(Some(mark));
+            self.mark = ExpiryMark::merged(self.mark, Some(mark));
             self.writes.expire();
             self.counter.expire(Stamp::END);
             self.change_deadlines(Register::expire);
@@ -156,7 +186,7 @@ impl Cell {
     /// The field has expired.
     pub fn expire_field(&mut self) {
         let at = Stamp::from_millis(self.deadline().unwrap_or(0)).max(self.latest());
-        self.expire(ExpiryMark { at, is_of_field: true });
+        self.expire(ExpiryMark { at, is_of_field: true, last_set: None });
     }
 
     /// If it has expired entries: their mark, and the oldest of them.

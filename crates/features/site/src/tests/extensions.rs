@@ -1,5 +1,5 @@
 //! An extended TTL can reach a site before the elements that it protects: they have expired there, or come from a third
-//! site. Clients that create the key meanwhile must not cancel the extension.
+//! site. Clients that create or empty the key meanwhile must not make those elements expire.
 
 use std::sync::Arc;
 
@@ -33,8 +33,7 @@ fn step() -> impl Strategy<Value = Step> {
     let link = || (0..3usize, 1..3usize).prop_map(|(from, distance)| (from, (from + distance) % 3));
     prop_oneof![
         3 => (0..3usize).prop_map(Add),
-        // Elsewhere it could empty the key, which deletes it with its TTL.
-        1 => Just(Remove(EXTENDER)),
+        2 => (0..3usize).prop_map(Remove),
         4 => link().prop_map(|(from, to)| SendOwn(from, to)),
         1 => link().prop_map(|(from, to)| SendAll(from, to)),
         1 => Just(PassFirstDeadline),
@@ -90,6 +89,8 @@ impl Sites {
 }
 
 fn assert_extension_survives(steps: &[Step]) {
+    // Emptying the key deletes its TTL, and `f` can then become part of a new key that has none.
+    let may_empty = steps.iter().any(|step| matches!(step, Remove(CREATOR | THIRD)));
     for commands in TYPES {
         let mut sites = Sites::extended(commands);
         let deadline = sites.nodes[EXTENDER].say("PEXPIRETIME k");
@@ -99,8 +100,9 @@ fn assert_extension_survives(steps: &[Step]) {
         sites.nodes[CREATOR].say(&commands.1.replace('$', "absent"));
         sites.converge();
         for node in &mut sites.nodes {
-            let found = [node.say("PEXPIRETIME k"), node.say(&commands.1.replace('$', "f"))];
-            assert_eq!(found, [deadline.clone(), Value::Integer(1)], "{commands:?}");
+            let found = node.say("PEXPIRETIME k");
+            assert!(found == deadline || may_empty && found == Value::Integer(-1), "{commands:?}: {found:?}");
+            assert_eq!(node.say(&commands.1.replace('$', "f")), Value::Integer(1), "{commands:?}");
         }
     }
 }
@@ -108,6 +110,29 @@ fn assert_extension_survives(steps: &[Step]) {
 #[test]
 fn a_third_site_that_creates_the_key_keeps_the_extension() {
     assert_extension_survives(&[SendOwn(EXTENDER, THIRD), Add(THIRD)]);
+}
+
+#[test]
+fn a_third_site_that_empties_the_key_keeps_the_extended_elements() {
+    assert_extension_survives(&[SendOwn(EXTENDER, THIRD), Add(THIRD), Remove(THIRD)]);
+}
+
+#[test]
+fn a_site_that_empties_the_key_after_its_expiry_keeps_the_extended_elements() {
+    assert_extension_survives(&[PassFirstDeadline, Add(CREATOR), SendOwn(EXTENDER, CREATOR), Remove(CREATOR)]);
+}
+
+#[test]
+fn an_extension_that_was_shortened_restores_nothing() {
+    for site in [CREATOR, THIRD] {
+        let mut sites = Sites::extended(TYPES[0]);
+        sites.run(&[SendAll(EXTENDER, site)]);
+        sites.nodes[site].say("PEXPIRE k 10");
+        // Creating the key again replaces the short deadline in the head.
+        sites.run(&[PassFirstDeadline, Add(CREATOR), Add(THIRD)]);
+        sites.converge();
+        assert_eq!(sites.nodes.map(|mut node| node.say("HEXISTS k f")), [0; 3].map(Value::Integer), "{site}");
+    }
 }
 
 #[test]

@@ -25,8 +25,8 @@ struct Form {
 const FORMS: &[Form] = &[
     Form { create: "SET K v PX T", probe: "EXISTS K", extend: "EXPIRE K 3600", disturb: "DELIFEQ K w" },
     Form { create: "HSET K f v; PEXPIRE K T", probe: "HEXISTS K f", extend: "EXPIRE K 3600", disturb: "HSET K g v" },
-    Form { create: "SADD K a; PEXPIRE K T", probe: "SISMEMBER K a", extend: "PERSIST K", disturb: "SREM K b" },
-    Form { create: "RPUSH K a; PEXPIRE K T", probe: "LLEN K", extend: "EXPIRE K 3600", disturb: "LREM K 0 b" },
+    Form { create: "SADD K a; PEXPIRE K T", probe: "SISMEMBER K a", extend: "PERSIST K", disturb: "SADD K b; SREM K b" },
+    Form { create: "RPUSH K a; PEXPIRE K T", probe: "LLEN K", extend: "EXPIRE K 3600", disturb: "RPUSH K b; LREM K 0 b" },
     Form { create: "HSETEX K PX T FIELDS 1 f v", probe: "HEXISTS K f",
            extend: "HEXPIRE K 3600 FIELDS 1 f", disturb: "HSET K g v" },
 ];
