@@ -204,8 +204,8 @@ impl<'e> Editor<'e> {
     pub fn cancel_root(&mut self) {
         let Root { head, string, .. } = &self.root.state;
         if head.is_live() || string.is_cancellable() {
-            let root = self.edit_root();
-            root.head.cancel();
+            let (dot, root) = (self.dot, self.edit_root());
+            root.head.delete(dot);
             root.string.cancel();
         }
     }

@@ -104,7 +104,13 @@ impl Head {
     pub fn expires_before(&self, rival: &Head, now_ms: i64) -> bool {
         let Some(deadline) = self.deadline().filter(|deadline| *deadline < now_ms) else { return false };
         let is_separate = |write: &Write<KeyInfo>| write.created().millis() > deadline || !write.states_deadline();
-        rival.is_live() && rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot))
+        if rival.is_live() {
+            return rival.0.live().all(|write| is_separate(write) && !self.0.knows(write.dot));
+        }
+        // The rival was deleted again. What has expired must not become its survivor, which would have no deadline.
+        rival
+            .leader()
+            .is_some_and(|it| !it.states_deadline() && it.created().millis() > deadline && !self.0.knows(it.dot))
     }
 
     /// Whether the deadline has passed without the site of `unaware` knowing, and would also end that site's key when

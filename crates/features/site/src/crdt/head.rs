@@ -156,7 +156,18 @@ impl Head {
         }
     }
 
-    /// The key is deleted.
+    /// The key is deleted. Surviving elements get the deadline of the latest write, so that is stated again if the
+    /// latest is a concurrent creation without one.
+    pub(crate) fn delete(&mut self, dot: Dot) {
+        let pending = self.deadline().filter(|at| *at > dot.born.millis() && self.kind() != Some(Kind::String));
+        let latest = || self.0.all().iter().max_by_key(|write| write.dot);
+        if pending.is_some() && latest().is_some_and(|write| !write.states_deadline()) {
+            self.set_deadline(dot, pending);
+        }
+        self.cancel();
+    }
+
+    /// Cancels all writes.
     pub fn cancel(&mut self) {
         self.0.cancel_if(|_| true);
     }

@@ -89,8 +89,9 @@ impl Sites {
 }
 
 fn assert_extension_survives(steps: &[Step]) {
-    // Emptying the key deletes its TTL, and `f` can then become part of a new key that has none.
-    let may_empty = steps.iter().any(|step| matches!(step, Remove(CREATOR | THIRD)));
+    // If one write is removed again and another creates the key, `f` becomes part of a new key that has no TTL.
+    let may_recreate = steps.iter().any(|step| matches!(step, Remove(CREATOR | THIRD)))
+        && steps.iter().filter(|step| matches!(step, Add(_))).count() > 1;
     for commands in TYPES {
         let mut sites = Sites::extended(commands);
         let deadline = sites.nodes[EXTENDER].say("PEXPIRETIME k");
@@ -101,7 +102,7 @@ fn assert_extension_survives(steps: &[Step]) {
         sites.converge();
         for node in &mut sites.nodes {
             let found = node.say("PEXPIRETIME k");
-            assert!(found == deadline || may_empty && found == Value::Integer(-1), "{commands:?}: {found:?}");
+            assert!(found == deadline || may_recreate && found == Value::Integer(-1), "{commands:?}: {found:?}");
             assert_eq!(node.say(&commands.1.replace('$', "f")), Value::Integer(1), "{commands:?}");
         }
     }
@@ -170,6 +171,16 @@ fn a_new_key_does_not_get_the_ttl_of_an_emptied_one_while_a_link_lags() {
     sites.run(&[Add(THIRD)]);
     sites.converge();
     assert_eq!(sites.nodes.map(|mut node| node.say("TTL k")), [-1; 3].map(Value::Integer));
+}
+
+#[test]
+fn an_expired_element_that_arrives_after_the_key_was_created_and_emptied_stays_hidden() {
+    let mut sites = Sites::new(TYPES[0]);
+    sites.nodes[CREATOR].say("HSET k f v");
+    sites.nodes[CREATOR].say("PEXPIRE k 100");
+    sites.run(&[SendAll(CREATOR, EXTENDER), Add(EXTENDER), Remove(EXTENDER), SendOwn(EXTENDER, THIRD)]);
+    sites.run(&[PassFirstDeadline, Add(THIRD), Remove(THIRD), SendAll(CREATOR, THIRD)]);
+    assert_eq!(sites.nodes[THIRD].say("EXISTS k"), Value::Integer(0));
 }
 
 proptest! {
