@@ -229,15 +229,23 @@ impl Node<'static> {
         Self::with_threads(config, 1, 1)
     }
 
+    /// The same with these files in its directory.
+    pub fn with_files(config: &str, files: &[(&str, &[u8])]) -> Self {
+        let disk = MemoryDisk::default();
+        files.iter().for_each(|(path, bytes)| disk.put(path, bytes));
+        let (server, machine) = build(config, 1, 1, disk);
+        Node::on(Box::leak(Box::new(server)), machine)
+    }
+
     /// So many threads over so many shards. `config` is the text of a configuration file.
     pub fn with_threads(config: &str, threads: usize, shards: usize) -> Self {
-        let (server, machine) = build(config, threads, shards);
+        let (server, machine) = build(config, threads, shards, MemoryDisk::default());
         Node::on(Box::leak(Box::new(server)), machine)
     }
 
     /// The same for the time of `work`; afterwards nothing is left of it.
     pub fn lend(config: &str, threads: usize, shards: usize, work: impl FnOnce(Node<'_>)) {
-        let (server, machine) = build(config, threads, shards);
+        let (server, machine) = build(config, threads, shards, MemoryDisk::default());
         work(Node::on(&server, machine));
     }
 }
@@ -254,9 +262,9 @@ pub fn config(text: &str) -> Config {
     config::load(text.as_bytes(), config::Mode::Server, &mut NoFiles).expect("a good configuration").config
 }
 
-fn build(config: &str, threads: usize, shards: usize) -> (Server, Machine) {
+fn build(config: &str, threads: usize, shards: usize, disk: MemoryDisk) -> (Server, Machine) {
     let clock = Arc::new(TestClock(AtomicI64::new(START_MS), AtomicI64::new(0)));
-    let (notes, disk) = (Arc::new(Notes::default()), MemoryDisk::default());
+    let notes = Arc::new(Notes::default());
     let with_file = ProcessFacts { config_file: Some(CONFIG_FILE.into()), ..ProcessFacts::default() };
     let facts = [ProcessFacts::default(), with_file];
     let host = Arc::new(TestHost { notes: notes.clone(), disk: disk.clone(), facts });

@@ -92,6 +92,8 @@ impl<'c, 's> Files<'c, 's> {
         let lock = Lock::PerPiece(sleeper, executor.new_attempt(OwnTask::Load));
         let mut files = Files { executor, replay: Replay::default(), lock };
         files.take_lock();
+        // The role in `nodes.conf` must apply first: loading as a primary journals expiries and changes the replication ID.
+        crate::cluster_actions::carry_out(files.executor);
         files
     }
 

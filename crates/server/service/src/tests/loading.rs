@@ -127,6 +127,22 @@ fn expired_keys_are_journaled_in_the_order_of_the_file() {
     assert!(journal.pieces.concat().ends_with(&expected));
 }
 
+/// Journaling their expiry would raise its offset, so that it could replace a primary that has more writes.
+#[test]
+fn a_cluster_replica_loads_expired_keys_and_keeps_its_position() {
+    let (me, primary) = ("1".repeat(40), "2".repeat(40));
+    let nodes = format!(
+        "{me} 127.0.0.1:6379@16379 myself,slave {primary} 0 0 1 connected\n\
+         {primary} 127.0.0.1:6380@16380 master - 0 0 1 connected 0-16383\n\
+         vars currentEpoch 1 lastVoteEpoch 0\n"
+    );
+    let dump = strings(1, [("k".to_owned(), "v".to_owned(), Some(START_MS - 1))].into_iter());
+    let node = Node::with_files("cluster-enabled yes", &[("nodes.conf", nodes.as_bytes()), ("dump.rdb", &dump)]);
+    crate::drive::assemble::recover(node.server, 1).expect("good files");
+    let journal = &node.server.journal;
+    assert_eq!((journal.history().id.to_string(), journal.end().0), ("a".repeat(40), 0));
+}
+
 #[test]
 fn an_announced_number_of_keys_costs_no_memory() {
     let memory = |announced| {
