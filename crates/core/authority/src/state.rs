@@ -237,7 +237,7 @@ impl Authority {
     /// as a replica without a full sync.
     #[inline]
     pub fn allows_own_writes(&self) -> bool {
-        !self.awaits_confirmation() && self.data == Verdict::Open
+        !self.awaits_confirmation() && !self.is_recovering() && self.data == Verdict::Open
     }
 
     /// Whether this is a primary under `durability replicated`, whose replies wait for their commit.

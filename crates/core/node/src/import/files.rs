@@ -46,6 +46,10 @@ impl Context for Loading<'_> {
         self.0.control.load().is_replica()
     }
 
+    fn has_unverified_data(&self) -> bool {
+        self.0.control.load().cluster.as_ref().is_some_and(|view| view.state().has_unverified_data)
+    }
+
     fn access_clock(&self, now: UnixMillis) -> AccessClock {
         self.0.engine.access_clock(now)
     }

@@ -127,20 +127,35 @@ fn expired_keys_are_journaled_in_the_order_of_the_file() {
     assert!(journal.pieces.concat().ends_with(&expected));
 }
 
-/// Journaling their expiry would raise its offset, so that it could replace a primary that has more writes.
-#[test]
-fn a_cluster_replica_loads_expired_keys_and_keeps_its_position() {
-    let (me, primary) = ("1".repeat(40), "2".repeat(40));
+/// One of the two nodes of a shard, after loading an expired key. Journaling its expiry would raise the node's offset, so
+/// that it could prevail over the other although that has more writes.
+fn restarted_cluster_node(role: &str) -> Node<'static> {
+    let (replica, primary) = ("1".repeat(40), "2".repeat(40));
     let nodes = format!(
-        "{me} 127.0.0.1:6379@16379 myself,slave {primary} 0 0 1 connected\n\
-         {primary} 127.0.0.1:6380@16380 master - 0 0 1 connected 0-16383\n\
+        "{replica} 127.0.0.1:6379@16379 slave {primary} 0 0 1 connected\n\
+         {primary} 127.0.0.2:6379@16379 master - 0 0 1 connected 0-16383\n\
          vars currentEpoch 1 lastVoteEpoch 0\n"
     );
+    let nodes = nodes.replace(role, &format!("myself,{role}"));
     let dump = strings(1, [("k".to_owned(), "v".to_owned(), Some(START_MS - 1))].into_iter());
     let node = Node::with_files("cluster-enabled yes", &[("nodes.conf", nodes.as_bytes()), ("dump.rdb", &dump)]);
     crate::drive::assemble::recover(node.server, 1).expect("good files");
-    let journal = &node.server.journal;
+    node
+}
+
+#[test]
+fn a_cluster_replica_loads_expired_keys_and_keeps_its_position() {
+    let journal = &restarted_cluster_node("slave").server.journal;
     assert_eq!((journal.history().id.to_string(), journal.end().0), ("a".repeat(40), 0));
+}
+
+#[test]
+fn a_cluster_primary_expires_nothing_before_it_has_compared_offsets() {
+    let mut node = restarted_cluster_node("master");
+    let client = node.connect();
+    node.say(client, "SCAN 0");
+    node::expiry::Expirer::new(node.server, 1).cycle(1_000_000);
+    assert_eq!(node.server.journal.end().0, 0);
 }
 
 #[test]
