@@ -96,9 +96,12 @@ impl<'c, 's> Files<'c, 's> {
         let lock = Lock::PerPiece(sleeper, executor.new_attempt(OwnTask::Load));
         let mut files = Files { executor, replay: Replay::default(), lock };
         files.take_lock();
-        // The role in `nodes.conf` must apply first: loading as a primary journals expiries and changes the replication ID.
-        crate::cluster_actions::carry_out(files.executor);
         files
+    }
+
+    /// Its executor, which holds the global lock.
+    pub fn executor(&mut self) -> &mut Executor<'s> {
+        self.executor
     }
 
     fn take_lock(&mut self) {

@@ -23,6 +23,8 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     }
     let (recovery, has_whole_aof, cut) = {
         let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
+        // The role in `nodes.conf` must apply first: loading as a primary journals expiries and changes the replication ID.
+        node::cluster_actions::carry_out(files.executor());
         let mut reader = Reader::new(&loading, &mut files);
         (reader.recover(), reader.found_whole_aof(), reader.found_cut())
     };
