@@ -156,6 +156,21 @@ impl Watch {
         self.owners[tag].map(|owner| owner.pid)
     }
 
+    /// An owner that restarts as a replica crashed before it had saved and announced its promotion. Its slots belong to the
+    /// remaining claim with the highest epoch.
+    fn undo_unsaved_promotion(&mut self, replica: Pid) {
+        for (owner, (_, slot)) in self.owners.iter_mut().zip(&self.tags) {
+            if owner.is_some_and(|owner| owner.pid == replica) {
+                let claims = self.seen.iter().enumerate().filter_map(|(n, seen)| {
+                    let me = seen.view.as_ref().filter(|view| view.me().is_primary && view.is_mine(*slot))?.me();
+                    let pid = Pid(n as u16);
+                    Some(Owner { epoch: me.config_epoch.0, pid, life: seen.life, shard: me.shard, source: None })
+                });
+                *owner = claims.max_by_key(|claim| claim.epoch).or(*owner);
+            }
+        }
+    }
+
     /// The owner of some slot that clients use.
     pub fn some_owner(&self, draw: u64) -> Option<Pid> {
         self.owner(draw as usize % self.tags.len())
@@ -382,7 +397,10 @@ impl World<'_> {
         let Some(watch) = &mut self.cluster else { return };
         watch.seen[pid.index()] = Seen { life, view: Some(view.clone()) };
         let was_wiped = watch.wiped.remove(&pid);
-        if life == 1 || !view.me().is_primary {
+        if !view.me().is_primary {
+            return watch.undo_unsaved_promotion(pid);
+        }
+        if life == 1 {
             return;
         }
         let shard = view.me().shard;
