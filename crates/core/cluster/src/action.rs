@@ -106,7 +106,7 @@ pub enum Action {
     /// Send a packet. Broadcasts share the bytes.
     Send { link: LinkId, bytes: Bytes },
     /// Become a replica of this server, or follow it at its new address. With `resync` its history is not ours: the
-    /// data are replaced whole; otherwise a partial resync may be tried.
+    /// data are replaced whole; otherwise a partial resync may be tried. `ip` is empty while the address is unknown.
     Follow { ip: Vec<u8>, port: u16, resync: bool },
     /// Stop being a replica. Keys in slots that are not ours are then to be told by [`crate::Cluster::adopt`].
     Lead,

@@ -192,7 +192,8 @@ impl Cluster {
             (&address.ip, if self.config.tls_replication { address.tls_port } else { address.port })
         });
         match target {
-            Some((ip, port)) if !ip.is_empty() && port != 0 => {
+            // The role applies even without an address: a primary would expire keys, and so raise its offset.
+            Some((ip, port)) if !ip.is_empty() && port != 0 || self.followed.target.is_none() => {
                 let followed = self.followed.target.as_ref().map(|(ip, port)| (ip, *port));
                 if self.followed.renewed || followed != target {
                     t.out.push(Action::Follow { ip: ip.clone(), port, resync: self.followed.resync });
@@ -200,7 +201,7 @@ impl Cluster {
                     self.followed = Followed { target, resync: false, renewed: false };
                 }
             }
-            // Its address will be heard of.
+            // Keep the former address until gossip brings a new one.
             Some(_) => {}
             None if me.is_primary() && self.followed != Followed::default() => {
                 self.followed = Followed::default();

@@ -129,11 +129,11 @@ fn expired_keys_are_journaled_in_the_order_of_the_file() {
 
 /// One of the two nodes of a shard, after loading an expired key. Journaling its expiry would raise the node's offset, so
 /// that it could prevail over the other although that has more writes.
-fn restarted_cluster_node(role: &str) -> Node<'static> {
+fn restarted_cluster_node(role: &str, primary_address_and_flags: &str) -> Node<'static> {
     let (replica, primary) = ("1".repeat(40), "2".repeat(40));
     let nodes = format!(
         "{replica} 127.0.0.1:6379@16379 slave {primary} 0 0 1 connected\n\
-         {primary} 127.0.0.2:6379@16379 master - 0 0 1 connected 0-16383\n\
+         {primary} {primary_address_and_flags} - 0 0 1 connected 0-16383\n\
          vars currentEpoch 1 lastVoteEpoch 0\n"
     );
     let nodes = nodes.replace(role, &format!("myself,{role}"));
@@ -145,13 +145,17 @@ fn restarted_cluster_node(role: &str) -> Node<'static> {
 
 #[test]
 fn a_cluster_replica_loads_expired_keys_and_keeps_its_position() {
-    let journal = &restarted_cluster_node("slave").server.journal;
-    assert_eq!((journal.history().id.to_string(), journal.end().0), ("a".repeat(40), 0));
+    for primary in ["127.0.0.2:6379@16379 master", ":0@0 master,noaddr"] {
+        let server = restarted_cluster_node("slave", primary).server;
+        node::expiry::Expirer::new(server, 1).cycle(1_000_000);
+        let position = (server.journal.history().id.to_string(), server.journal.end().0);
+        assert_eq!(position, ("a".repeat(40), 0), "{primary}");
+    }
 }
 
 #[test]
 fn a_cluster_primary_expires_nothing_before_it_has_compared_offsets() {
-    let mut node = restarted_cluster_node("master");
+    let mut node = restarted_cluster_node("master", "127.0.0.2:6379@16379 master");
     let client = node.connect();
     node.say(client, "SCAN 0");
     node::expiry::Expirer::new(node.server, 1).cycle(1_000_000);
