@@ -13,7 +13,7 @@ use inspect::text::several;
 
 use crate::deployment::Kind;
 use crate::error::{Error, Result};
-use crate::place::copy::Compare;
+use crate::place::copy::{Compare, Start};
 use crate::place::doors::{self, Door, Who};
 use crate::place::seat::{self, Exchange, Seated};
 use crate::recipe::Pair;
@@ -166,6 +166,9 @@ pub fn before_apply(work: &mut Work, force: bool) -> Result<()> {
     work.screen.tell(&format!("{} takes over with its {keys}; any later writes to {} are lost", pair.name(), pair.old));
     if work.record.kind == Kind::Grow {
         grow::before_takeover(work, &pair, &doors)?;
+    } else {
+        // An interrupted start must not resume: it would wait at the port that the server is about to leave.
+        work.record.set_state(&Start(pair.clone()).name(), State::Done)?;
     }
     work.record.set_state(&Compare(pair.clone()).name(), State::Done)?;
     let (step, is_dead) = (switch(&work.record, &pair), old.is_none());

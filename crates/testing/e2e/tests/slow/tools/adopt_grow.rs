@@ -376,6 +376,12 @@ fn a_follower_keeps_the_data_of_a_lost_source_and_takes_over_when_forced() {
         let mut tool = Folder::command(&folder.path(), &words).stdout(Stdio::null()).spawn().unwrap();
         wait::until("the request for a sync", || old.info("connected_slaves") == "1");
         tool.kill().and_then(|()| tool.wait()).unwrap();
+        if more.is_empty() {
+            // The earliest state that the kill can leave: the replica runs, but its start is not recorded as done.
+            let file = folder.path().join("adoption");
+            let record = std::fs::read_to_string(&file).unwrap();
+            std::fs::write(file, record.split("done start-1\n").next().unwrap()).unwrap();
+        }
         for port in [port, old.port()] {
             Connection::open(port).unwrap().expect("CONFIG SET repl-diskless-sync-delay 0", "OK");
         }
