@@ -130,6 +130,14 @@ groups:
           summary: "{{ $labels.instance }} has no link to site {{ $labels.peer }}"
           description: The sites drift apart, and tombstones stay in memory. See the reason in INFO sites.
 
+      - alert: RubelliteServerImpaired
+        expr: redis_durability_impaired{job="rubellite"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.replica $labels.instance }} is impaired: {{ $labels.reason }}"
+          description: The other copies go on without it if they can, so the next failure may stop writes. rubellite doctor gives the remedy.
+
       - alert: RubelliteTooFewCopies
         expr: redis_durability_copies{job="rubellite"} < 2 and redis_durability_leading{job="rubellite"} == 1
         for: 1m

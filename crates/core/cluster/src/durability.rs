@@ -21,6 +21,10 @@ const WITNESS: u8 = 1;
 const ACTIVE: u8 = 1 << 1;
 const MEMBER: u8 = 1 << 2;
 const DEPOSED: u8 = 1 << 3;
+// Bit 4 is `header::STOPPING`.
+const LOADING: u8 = 1 << 5;
+const TAKING_OVER: u8 = 1 << 6;
+const IMPAIRED: u8 = 1 << 7;
 /// How many messages wait for the driver. The protocol repeats what is dropped.
 const MOST_WAITING: usize = 4096;
 
@@ -32,12 +36,24 @@ pub struct Participation {
     pub is_member: bool,
     /// It is a primary that cannot lead.
     pub is_deposed: bool,
+    /// It has restarted in the mode, and is loading its data.
+    pub is_loading: bool,
+    /// It is a primary that waits for the witnesses or the other members before it leads.
+    pub is_taking_over: bool,
+    /// Its disk or its clock has a fault.
+    pub is_impaired: bool,
 }
 
 impl Participation {
     pub(crate) fn to_byte(self) -> u8 {
         let bit = |is_set: bool, bit: u8| if is_set { bit } else { 0 };
-        WITNESS | bit(self.is_active, ACTIVE) | bit(self.is_member, MEMBER) | bit(self.is_deposed, DEPOSED)
+        WITNESS
+            | bit(self.is_active, ACTIVE)
+            | bit(self.is_member, MEMBER)
+            | bit(self.is_deposed, DEPOSED)
+            | bit(self.is_loading, LOADING)
+            | bit(self.is_taking_over, TAKING_OVER)
+            | bit(self.is_impaired, IMPAIRED)
     }
 
     /// `None` for a node without the feature.
@@ -47,6 +63,9 @@ impl Participation {
             is_active: has(ACTIVE),
             is_member: has(MEMBER),
             is_deposed: has(DEPOSED),
+            is_loading: has(LOADING),
+            is_taking_over: has(TAKING_OVER),
+            is_impaired: has(IMPAIRED),
         })
     }
 }
@@ -66,6 +85,8 @@ pub(crate) struct Durability {
     candidacy: Option<Candidacy>,
     /// The epoch of the election that the last candidacy came from.
     elected_in: Option<Epoch>,
+    /// The restarted primary that this replica does not wait for.
+    overdue_primary: Option<NodeId>,
 }
 
 impl Durability {
@@ -86,10 +107,26 @@ impl Cluster {
         let before = std::mem::replace(&mut self.durability.own, part);
         if before != part {
             self.turn(now, out, |cluster, _| {
-                cluster.todo.broadcast |= (before.is_active, before.is_deposed) != (part.is_active, part.is_deposed);
+                cluster.todo.broadcast |= Participation { is_member: part.is_member, ..before } != part;
                 cluster.todo.state = true;
             });
         }
+    }
+
+    /// This replica's primary, and how that last said it takes part.
+    pub fn primary_participation(&self) -> Option<(NodeId, Participation)> {
+        let primary = &self.nodes[self.my_primary()?];
+        Some((primary.id, primary.participation?))
+    }
+
+    /// Makes this replica stand for election in place of a restarted primary, or withdraws that. Returns whether it is a change.
+    pub fn set_overdue_primary(&mut self, primary: Option<NodeId>) -> bool {
+        std::mem::replace(&mut self.durability.overdue_primary, primary) != primary
+    }
+
+    /// Whether a replica may be promoted without an operator's command.
+    pub fn is_failover_candidate(&self, replica: &NodeId) -> bool {
+        self.nodes.find(replica).is_some_and(|key| self.may_stand(key))
     }
 
     /// Sends a message of the protocol, if the node is connected and understands it.
@@ -155,12 +192,12 @@ impl Cluster {
         }
     }
 
-    fn participation_of(&self, key: Key) -> Participation {
+    pub(crate) fn participation_of(&self, key: Key) -> Participation {
         if key == self.nodes.me { self.durability.own } else { self.nodes[key].participation.unwrap_or_default() }
     }
 
     pub(crate) fn is_deposed(&self, primary: Key) -> bool {
-        self.participation_of(primary).is_deposed
+        self.participation_of(primary).is_deposed || self.durability.overdue_primary == Some(self.nodes[primary].id)
     }
 
     /// Whether a replica's shard has a roster that does not list it.

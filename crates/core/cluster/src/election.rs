@@ -233,14 +233,15 @@ impl Cluster {
         }
     }
 
-    /// How many replicas of the same primary have newer data (or as new data and a smaller name).
+    /// How many replicas of the same primary come first: by health, then by newer data, then by a smaller name.
     fn replica_rank(&self) -> usize {
         let me = self.nodes.myself();
         let Some(primary) = me.replica_of else { return 0 };
-        let mine = (std::cmp::Reverse(self.replication.offset), me.id);
+        let mine = (self.durability.own.is_impaired, std::cmp::Reverse(self.replication.offset), me.id);
         let better = |key: &&Key| {
             let node = &self.nodes[**key];
-            **key != self.nodes.me && self.may_stand(**key) && (std::cmp::Reverse(node.offset), node.id) < mine
+            let theirs = (self.participation_of(**key).is_impaired, std::cmp::Reverse(node.offset), node.id);
+            **key != self.nodes.me && self.may_stand(**key) && theirs < mine
         };
         self.nodes[primary].replicas.iter().filter(better).count()
     }

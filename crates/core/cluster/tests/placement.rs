@@ -147,7 +147,7 @@ fn any_node_can_postpone_a_failover() {
 fn a_replica_outside_the_roster_does_not_take_over() {
     let mut net = crowded(4);
     let join = |net: &mut Net, at, is_member| {
-        let part = cluster::Participation { is_active: true, is_member, is_deposed: false };
+        let part = cluster::Participation { is_active: true, is_member, ..Default::default() };
         net.ask(at, |cluster, now, out| cluster.participate(now, part, out));
     };
     join(&mut net, 0, true);

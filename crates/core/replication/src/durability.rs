@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 use roster::weaken::{Rule, is_weak};
 use roster::{
-    Ack, Claim, Contents, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status,
-    Stored, Upstream,
+    Ack, Claim, Contents, CopyId, Found, Greeting, Health, Impairment, Member, Moment, Proof, Record, Refusal,
+    Settings, Standing, Status, Stored, Upstream,
 };
 
 use self::member_file::MemberFile;
@@ -65,6 +65,8 @@ pub struct State {
     pub rewrites_config: bool,
     /// This replica was removed from its group. It asks to be dropped instead of acknowledging.
     pub is_retiring: bool,
+    /// This primary is impaired, and asks to be replaced.
+    pub wants_failover: bool,
     settings: Settings,
     file: FileState,
     is_primary: bool,
@@ -203,6 +205,7 @@ impl Durability {
             member,
             rewrites_config: false,
             is_retiring: false,
+            wants_failover: false,
             settings,
             file: FileState { place: place_of(config), ..FileState::default() },
             is_primary,
@@ -628,6 +631,21 @@ impl State {
         if let Some(copy) = self.replicas.get(&client).and_then(|it| it.copy) {
             self.member.excuse(copy);
         }
+    }
+
+    /// A replica has sent its measurements.
+    pub fn health_reported(&mut self, now: u64, client: u64, health: Health) {
+        if let Some(copy) = self.replicas.get(&client).and_then(|it| it.copy) {
+            self.member.health_reported(now, copy, health);
+        }
+    }
+
+    /// Why a replica cannot do its part.
+    pub fn impairment_of(&self, now: u64, client: u64) -> Option<Impairment> {
+        let connection = self.replicas.get(&client)?;
+        // It sends no acknowledgement during a full sync.
+        let is_expected = |it: &Impairment| *it == Impairment::Silent && connection.announced_at.is_none();
+        self.member.impairment_of(now, connection.copy?).filter(|it| !is_expected(it))
     }
 
     /// The last acknowledgement of a client.

@@ -380,6 +380,7 @@ impl<'s, L: Local> Follower<'s, L> {
         let end = self.journal.end().to_string();
         let fsynced = self.local.durable_offset().map(|offset| offset.to_string());
         let ack = self.local.roster_ack().map(|ack| ack.to_string());
+        let health = self.local.health().map(|health| health.to_string());
         let mut args = vec![&b"REPLCONF"[..], b"ACK", end.as_bytes()];
         args.extend(fsynced.iter().flat_map(|offset| [&b"FACK"[..], offset.as_bytes()]));
         if declines {
@@ -390,6 +391,7 @@ impl<'s, L: Local> Follower<'s, L> {
         if config.member_address().zip(config.group.list.as_ref()).is_some_and(|(own, list)| !list.has(own)) {
             args.extend([&b"MEMBER"[..], b"1"]);
         }
+        args.extend(health.iter().flat_map(|health| [&b"HEALTH"[..], health.as_bytes()]));
         args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));
         send(line, &args)
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   newcomer ── nearly level ──► awaited ── has a byte appended since ──► proposed ── decided ──► member
-//!   member ── owes an acknowledgement for a timeout, or leaves ──► removal proposed ── decided ──► no longer awaited
+//!   member ── is late, leaves, or has a slow disk ──► removal proposed ── decided ──► no longer awaited
 //! ```
 //!
 //! Invariant: the awaited copies include the members of the decided roster and of the open proposal (rules 3 and 4).
@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::str::FromStr;
 
+use crate::health::{HealthTable, Impairment};
 use crate::id::{CopyId, Reign};
 use crate::member::Moment;
 use crate::roster::{MOST_MEMBERS, Roster};
@@ -21,6 +22,10 @@ use crate::weaken::{Rule, is_weak};
 const MOST_COPIES: usize = 4 * MOST_MEMBERS;
 /// How many marks wait for their commit. Later ones are not needed for safety.
 const MOST_MARKS: usize = 64;
+/// How long a group keeps a member that shuts down. If all are being stopped, the leader's signal arrives within this time.
+const LEAVE_GRACE_MS: u64 = 300;
+/// An acknowledgement can wait for a running fsync, for its own, and for the two of a state file.
+const FSYNCS_PER_ACK: u64 = 4;
 
 /// A replica's statement that its copy holds the stream of a reign up to an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,7 +66,10 @@ struct Progress {
     delay: Option<u64>,
     /// This primary has kept it from acknowledging since the last tick.
     is_excused: bool,
-    is_leaving: bool,
+    /// How much longer than the timeout it may take, because no faster disk could replace it.
+    allowance_ms: u64,
+    /// It has announced its shutdown, and is late from this time on.
+    leaves_at: Option<u64>,
     has_resigned: bool,
     /// It is the new ID of a copy that has resigned.
     is_successor: bool,
@@ -92,6 +100,9 @@ pub(crate) struct Leader {
     pub reseat_at: Option<u64>,
     /// The copies whose resignation that still needs.
     pub asked_to_resign: BTreeSet<CopyId>,
+    pub health: HealthTable,
+    /// This leader is shutting down or cannot store writes, so its own copy does not justify a drop.
+    pub is_leaving: bool,
     /// `None` once they have all ended. Until then nothing is committed.
     leases: Option<Leases>,
     copies: BTreeMap<CopyId, Progress>,
@@ -132,6 +143,8 @@ impl Leader {
             wants_heartbeat: true,
             reseat_at: None,
             asked_to_resign: BTreeSet::new(),
+            health: HealthTable::default(),
+            is_leaving: false,
             leases,
             copies: failed.map(late).into_iter().collect(),
             end: at.end,
@@ -205,7 +218,8 @@ impl Leader {
         }
         match ack.notice {
             Some(Notice::Leaving) => {
-                self.copies.entry(ack.copy).and_modify(|progress| progress.is_leaving = true);
+                let leaves_at = at.now + if terms.is_group { LEAVE_GRACE_MS } else { 0 };
+                self.copies.entry(ack.copy).and_modify(|progress| _ = progress.leaves_at.get_or_insert(leaves_at));
                 return;
             }
             Some(Notice::Resigned(former)) => _ = self.copies.entry(former).and_modify(|it| it.has_resigned = true),
@@ -217,17 +231,23 @@ impl Leader {
         }
         let progress = self.copies.entry(ack.copy).or_default();
         (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
-        (progress.is_leaving, progress.can_resign) = (false, has_claim);
+        (progress.leaves_at, progress.can_resign) = (None, has_claim);
         progress.is_successor |= ack.notice.is_some();
         // A distant replica is never level. It is as near as it gets when its delay has stopped falling.
         let is_steady = progress.owes.take_if(|owed| owed.end <= progress.offset).is_some_and(|owed| {
             let delay = at.now.saturating_sub(owed.now);
-            progress.delay.replace(delay).is_some_and(|before| before <= delay) && delay <= terms.timeout() / 4 * 3
+            progress.delay.replace(delay).is_some_and(|before| before <= delay)
+                && delay <= terms.timeout() / 4 * 3 + progress.allowance_ms
         });
-        let is_level = (progress.offset >= self.last_tick.end || is_steady) && at.now >= progress.barred_until
-            || is_weak(Rule::Add);
+        if is_member {
+            return;
+        }
+        let is_level = progress.offset >= self.last_tick.end || is_steady;
+        let is_barred = at.now < progress.barred_until
+            || self.health.impairment(at.now, ack.copy).is_some_and(Impairment::delays_commits);
+        let may_join = is_level && (!is_barred || self.lacks_copies(at.now, terms)) || is_weak(Rule::Add);
         let is_free = self.newcomer.is_none() && terms.proposal.is_none() && terms.roster.members.len() < MOST_MEMBERS;
-        if !is_member && is_level && is_free && self.is_established() && self.asked_to_resign.is_empty() {
+        if may_join && is_free && self.is_established() && self.asked_to_resign.is_empty() {
             self.newcomer = Some(Newcomer { copy: ack.copy, target: None });
             self.wants_heartbeat = true;
         }
@@ -306,7 +326,13 @@ impl Leader {
         for copy in &awaited {
             self.copies.entry(*copy).or_default();
         }
-        for progress in self.copies.values_mut() {
+        self.health.tick(at.now, if was_paused { 0 } else { at.now.saturating_sub(last.now) }, timeout);
+        let (own_fsync_ms, lacks_copies) =
+            (self.health.fsync_ms(terms.roster.primary), self.lacks_copies(at.now, terms));
+        for (copy, progress) in &mut self.copies {
+            let is_needed = lacks_copies && !terms.roster.members.contains(copy);
+            let fsync_ms = own_fsync_ms.max(self.health.fsync_ms(*copy).filter(|_| is_needed));
+            progress.allowance_ms = FSYNCS_PER_ACK * u64::from(fsync_ms.unwrap_or(0));
             progress.owes.take_if(|_| was_paused);
             if std::mem::take(&mut progress.is_excused)
                 && let Some(owed) = &mut progress.owes
@@ -330,14 +356,23 @@ impl Leader {
     }
 
     pub fn is_late(&self, now: u64, copy: CopyId, timeout: u64) -> bool {
-        let is_overdue = |owed: Moment| now.saturating_sub(owed.now) >= timeout;
-        self.copies.get(&copy).is_some_and(|it| it.is_leaving || it.has_resigned || it.owes.is_some_and(is_overdue))
+        self.copies.get(&copy).is_some_and(|it| {
+            let is_overdue = |owed: Moment| now.saturating_sub(owed.now) >= timeout + it.allowance_ms;
+            it.leaves_at.is_some_and(|at| now >= at) || it.has_resigned || it.owes.is_some_and(is_overdue)
+        })
+    }
+
+    /// Whether too few members are in time to commit. Any copy is then better than none.
+    pub fn lacks_copies(&self, now: u64, terms: Terms<'_>) -> bool {
+        let in_time = terms.roster.members.iter().filter(|copy| !self.is_late(now, **copy, terms.timeout()));
+        in_time.count() < terms.min_copies
     }
 
     /// Keeps a slow replica from stalling the writers again at once.
     fn bar(&mut self, now: u64, copy: CopyId, timeout: u64) {
-        if let Some(progress) = self.copies.get_mut(&copy).filter(|progress| !progress.is_leaving) {
+        if let Some(progress) = self.copies.get_mut(&copy).filter(|progress| progress.leaves_at.is_none()) {
             (progress.barred_until, progress.owes) = (now + 2 * timeout, None);
+            self.health.set_dropped(copy, true);
         }
     }
 
@@ -346,16 +381,22 @@ impl Leader {
         let is_late = |copy: &&CopyId| self.is_late(now, **copy, terms.timeout());
         let is_ready = |newcomer: &Newcomer| {
             let has_passed = |copy: CopyId| newcomer.target.is_some_and(|target| self.offset_of(copy) > Some(target));
-            // A silent member may be the newcomer's former copy ID, which would count against a majority (rule 26).
+            // A silent member may be the newcomer's former copy ID, which a comparison would wait for (rule 26).
             let is_settled = |copy: &CopyId| *copy == terms.roster.primary || has_passed(*copy) || is_late(&copy);
-            is_weak(Rule::Add)
-                || has_passed(newcomer.copy) && (!terms.is_group || terms.roster.members.iter().all(is_settled))
+            is_weak(Rule::Add) || has_passed(newcomer.copy) && terms.roster.members.iter().all(is_settled)
         };
         let newcomer = self.newcomer.filter(is_ready).map(|newcomer| newcomer.copy);
         let spare = (terms.roster.members.len() + usize::from(newcomer.is_some())).saturating_sub(terms.min_copies);
-        let late: Vec<&CopyId> = terms.roster.members.iter().filter(is_late).take(spare).collect();
-        let kept = terms.roster.members.iter().filter(|copy| !late.contains(copy)).copied();
-        (newcomer.is_some() || !late.is_empty()).then(|| kept.chain(newcomer).collect())
+        let others = || terms.roster.members.iter().filter(|copy| **copy != terms.roster.primary);
+        let slow = others().filter(|copy| self.health.is_slow(**copy) && !is_late(copy));
+        let mut dropped = Vec::from_iter(others().filter(is_late).chain(slow).take(spare));
+        // If the others cannot go on alone, a drop gains nothing, and leaves fewer copies that can resume.
+        let stays = |copy: &&CopyId| !is_late(copy) && self.copies.get(copy).is_some_and(|it| it.leaves_at.is_none());
+        if self.is_leaving && newcomer.is_none() && others().filter(stays).count() < terms.min_copies {
+            dropped.clear();
+        }
+        let kept = terms.roster.members.iter().filter(|copy| !dropped.contains(copy)).copied();
+        (newcomer.is_some() || !dropped.is_empty()).then(|| kept.chain(newcomer).collect())
     }
 
     /// A version of this reign is decided.
@@ -366,6 +407,7 @@ impl Leader {
         for copy in before.members.difference(&roster.members) {
             self.bar(now, *copy, roster.timeout_ms.into());
         }
+        roster.members.iter().for_each(|copy| self.health.set_dropped(*copy, false));
     }
 }
 

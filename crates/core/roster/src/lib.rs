@@ -20,12 +20,14 @@
 //! | Rule 11: lost witnesses | `member/reseat.rs` |
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
 //! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `stamps.rs`, `member/recover.rs` |
+//! | Rule 27: replacing a server that cannot do its part | `health.rs`, `startup.rs`, `member/replace.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
 
 #![forbid(unsafe_code)]
 
 mod greeting;
+mod health;
 mod history;
 mod id;
 mod leader;
@@ -36,12 +38,14 @@ mod proposer;
 mod rank;
 mod roster;
 mod stamps;
+mod startup;
 mod stored;
 mod text;
 pub mod weaken;
 mod witness;
 
 pub use greeting::{Claim, Greeting};
+pub use health::{Health, Impairment};
 pub use history::History;
 pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
 pub use leader::Ack;
@@ -51,6 +55,7 @@ pub use member::{Member, Moment, Promotion, Settings};
 pub use placement::Place;
 pub use rank::{Contents, CopyInfo, LeaderEpoch, Report, best_copy};
 pub use roster::{Announcement, Roster, Seat};
+pub use startup::{Phase, StartupWatch};
 pub use stored::{Found, Marks, Proof, Stored};
 pub use text::{Malformed, is_name};
 pub use witness::{Record, Request, Witnesses};

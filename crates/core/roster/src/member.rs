@@ -25,12 +25,14 @@ mod compare;
 pub(crate) mod follow;
 mod learn;
 mod recover;
+mod replace;
 mod reseat;
 pub(crate) mod status;
 
 use newtypes::LogLevel;
 use structures::random::Random;
 
+use crate::health::Impairment;
 use crate::history::History;
 use crate::id::{CopyId, GroupId, ProcessId, Reign};
 use crate::leader::{Ack, Leader, Leases, Terms};
@@ -68,7 +70,7 @@ pub struct Settings {
     pub recovers: bool,
     /// As a replica it may be promoted without a command.
     pub is_electable: bool,
-    /// The server is a member of a `group`, where rules 22 to 26 apply.
+    /// The server is a member of a `group`, where rules 22 to 25 apply.
     pub is_group: bool,
 }
 
@@ -162,6 +164,10 @@ pub struct Member {
     /// The mode was switched off during this reign. A directive that was off at the start does not count.
     wants_off: bool,
     drops: u64,
+    /// The impairment that this server has detected itself.
+    fault: Option<Impairment>,
+    /// The time of the first tick.
+    loaded_at: Option<u64>,
     log: Vec<(LogLevel, String)>,
 }
 
@@ -207,6 +213,8 @@ impl Member {
             wants_announcement: false,
             wants_off: false,
             drops: 0,
+            fault: None,
+            loaded_at: None,
             log: Vec::new(),
         };
         member.load_history(found);
@@ -376,6 +384,7 @@ impl Member {
 
     /// The periodic work, about ten times a second.
     pub fn tick(&mut self, at: Moment) {
+        self.loaded_at.get_or_insert(at.now);
         if self.can_receive_data() {
             self.data_end = at.end;
         }

@@ -1,5 +1,6 @@
 mod files;
 mod groups;
+mod health;
 mod maintenance;
 mod model;
 mod recovery;

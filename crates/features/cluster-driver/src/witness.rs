@@ -7,12 +7,13 @@
 use std::sync::Arc;
 
 use cluster::{NodeId, Participation, View};
+use config::directives::replication::Durability;
 use node::cluster::ClusterNode;
 use node::cluster_actions::BusHandle;
 use parking_lot::Mutex;
 use platform::LogLevel;
 use replication::durability::WitnessFile;
-use roster::{GroupId, Promotion, Record, Report, Request, Witnesses};
+use roster::{GroupId, Phase, Promotion, Record, Report, Request, Standing, StartupWatch, Witnesses};
 
 /// The protocol repeats requests that are dropped.
 const MOST_WAITING: usize = 4096;
@@ -31,6 +32,8 @@ pub(super) struct Witness {
     /// Added to the time in a poll, so that the answer to a poll of an earlier process is not taken for a recent one.
     salt: Option<u64>,
     next_report_at: u64,
+    /// This replica's primary, and its progress after restarts.
+    startup: Option<(NodeId, StartupWatch)>,
 }
 
 #[derive(Default)]
@@ -96,7 +99,8 @@ impl Witness {
         }
         self.poll(server, &view, polls, &mut outgoing);
         self.report(server, &view, group, &mut outgoing);
-        let is_deposed = server.control.load().authority.is_deposed();
+        self.watch_primary(server, node);
+        let control = server.control.load();
         let part = server.durability.with(|state, at| {
             match candidacy.map(|candidacy| state.member.take_over(at, candidacy.is_planned)) {
                 Some(Promotion::Refused(reason)) => {
@@ -107,14 +111,39 @@ impl Witness {
             Participation {
                 is_active: state.member.roster().is_some(),
                 is_member: state.member.is_member(),
-                is_deposed,
+                is_deposed: control.authority.is_deposed(),
+                is_loading: false,
+                is_taking_over: state.member.roster().is_some() && state.standing(at.now) == Standing::TakingOver,
+                is_impaired: state.member.impairment(at.now).is_some(),
             }
         });
+        let is_loading = control.loading && control.config.replication.durability == Durability::Replicated;
         let now = node.now();
         node.with(|machine, out| {
-            machine.participate(now, part.unwrap_or_default(), out);
+            machine.participate(now, part.unwrap_or(Participation { is_loading, ..Participation::default() }), out);
             outgoing.iter().for_each(|(to, message)| machine.send_durability(now, to, message.as_bytes(), out));
         });
+    }
+
+    /// Starts an election if this replica's primary has restarted and takes too long to lead again.
+    fn watch_primary(&mut self, server: &BusHandle<'_>, node: &ClusterNode) {
+        let (now, primary) = (server.monotonic_ms(), node.ask(|machine| machine.primary_participation()));
+        self.startup.take_if(|(known, _)| primary.is_none_or(|(id, _)| id != *known));
+        let failure = primary.and_then(|(id, part)| {
+            let (_, watch) = self.startup.get_or_insert_with(|| (id, StartupWatch::default()));
+            let phase = match part {
+                Participation { is_loading: true, .. } => Phase::Loading,
+                Participation { is_taking_over: true, .. } => Phase::TakingOver,
+                _ => Phase::Started,
+            };
+            watch.observe(now, phase);
+            let why = watch.failure(now)?;
+            server.durability.with(|state, at| state.member.can_replace_primary(at.now))?.then_some((id, why))
+        });
+        let is_new = node.with(|machine, _| machine.set_overdue_primary(failure.map(|(id, _)| id)));
+        if let Some((id, why)) = failure.filter(|_| is_new) {
+            server.host.log(LogLevel::Warning, &format!("Durability: primary {id} counts as down: it {why}"));
+        }
     }
 
     /// Answers the polls with which leaders renew their read leases, and sends this server's own if they are due. A poll that finds

@@ -110,8 +110,9 @@ impl Sentinel {
                 self.log(LogLevel::Warning, text!(self.described(id), what), out);
             }
             if deposed {
-                let what = " counts as down: it cannot lead under the durability roster of its group";
-                self.log(LogLevel::Warning, text!(self.described(id), what), out);
+                let why = self.startup_failure(self.instance(id).group);
+                let why = why.unwrap_or("cannot lead under the durability roster of its group");
+                self.log(LogLevel::Warning, text!(self.described(id), " counts as down: it ", why), out);
                 self.draw_first_candidate(self.instance(id).group);
             }
             self.set_s_down(id);

@@ -66,7 +66,7 @@ pub(crate) struct Plan {
     /// It has said yes.
     accepted: bool,
     /// By then it must be done.
-    by: Option<Ms>,
+    pub by: Option<Ms>,
     /// Not before then the primary is told again.
     again_at: Option<Ms>,
     /// To whom it was to hand over before it was gone.

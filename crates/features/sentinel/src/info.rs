@@ -24,7 +24,7 @@ pub(crate) struct Report {
     pub guard: Guard,
     /// It is a replica that refuses a full sync from the server at its primary's address.
     pub refuses: bool,
-    /// It is a primary that asks for a failover because it is shutting down.
+    /// It is a primary that asks for a failover because it is shutting down or impaired.
     pub is_stopping: bool,
     pub data: Dataset,
 }
@@ -70,7 +70,7 @@ impl Report {
             b"master_sync_refused" if replica => self.refuses = value == b"1",
             b"replica_announced" if replica => self.announced = number(value).map(|n| n != 0),
             b"master_failover_state" => self.hands_over = Some(value != b"no-failover"),
-            b"shutdown_wants_failover" => self.is_stopping = value == b"1",
+            b"shutdown_wants_failover" | b"durability_wants_failover" => self.is_stopping |= value == b"1",
             b"sentinel_guard" => {
                 self.guard = match value {
                     b"ready" => Guard::Ready,

@@ -50,7 +50,9 @@ impl Sentinel {
         if !instance.is_sentinel() {
             let primary = self.instance(group.primary);
             let primary_link = self.link(group.primary);
+            let is_starting = group.succession.startup.is_starting();
             let in_doubt = group.succession.verdict != Verdict::Verified
+                || is_starting
                 || primary.guard == Guard::Stale
                 || primary_link.auth_error.is_some();
             let of_replica = primary.o_down
@@ -74,6 +76,7 @@ impl Sentinel {
             let due = match instance.info_refresh {
                 None => true,
                 Some(last) if instance.promoted && group.failover.waits_for_promotion() => now - last > WATCHFUL,
+                Some(last) if instance.is_primary() && is_starting && !instance.s_down => now - last > WATCHFUL,
                 Some(last) if is_urgent => now - last > self.periods.info.min(URGENT),
                 Some(last) => now - last > if watched { self.periods.info.min(1_000) } else { self.periods.info },
             };

@@ -8,7 +8,7 @@
 //!                   in an early failover: it has the primary's last reported offset
 //!   best is         who has taken over already (the primary's last word was that it follows it),
 //!                   a replica that follows before one that serves as a primary (which a planned failover never takes),
-//!                   a history of this group before any other, then the lowest priority, the newest history,
+//!                   a history of this group before any other, then one that is not impaired, the lowest priority, the newest history,
 //!                   the highest offset, a listed member, the smallest run ID
 //! ```
 //!
@@ -30,6 +30,7 @@ use crate::event::Outbox;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, NOTHING, Role, place_in};
 use crate::machine::Sentinel;
 use crate::succession::Verdict;
+use crate::witness::is_impaired;
 use std::cmp::Reverse;
 
 /// How long candidates have to answer the INFO before the choice.
@@ -244,7 +245,7 @@ impl Sentinel {
                     is_stray(replica),
                     planned && (!replica.primary_link_up || self.is_unlisted(replica)),
                     place.is_none(),
-                    replica.priority,
+                    (is_impaired(replica), replica.priority),
                     Reverse(place),
                     Reverse(replica.offset),
                     self.is_unlisted(replica),

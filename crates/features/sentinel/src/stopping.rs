@@ -1,4 +1,4 @@
-//! A primary that is shutting down asks to be replaced first.
+//! A primary that is shutting down or impaired asks to be replaced.
 //!
 //! ```text
 //!   primary                                        Sentinel
@@ -6,6 +6,8 @@
 //!                                           ◄───── INFO
 //!   shutdown_wants_failover:1 ───────────────────► when it is its turn: a coordinated failover
 //! ```
+//!
+//! An impaired primary shows `durability_wants_failover:1` instead.
 //!
 //! All Sentinels hear the request at once. They take turns in the order of their IDs, so that the vote is not split, and one that has
 //! voted lately leaves the failover to its candidate. A coordinated failover needs a majority and loses no write.
@@ -28,12 +30,19 @@ const ATTEMPT: Ms = 5_000;
 const VALID: Ms = 1_000;
 const ASK_AGAIN: Ms = 200;
 
+/// How long the handover of an impaired primary may pause writes. No operator has asked for it, and no exit will end it.
+const IMPAIRED_LIMIT: Ms = 15_000;
+
 impl Sentinel {
     /// A server has published [`crate::STOPPING`]. Any client could have, so only its INFO is believed.
     pub(crate) fn hear_stopping(&mut self, id: InstanceId, out: &mut Outbox) {
         let server = self.instance(id);
         let is_fresh = server.stopping_since.is_some() && server.info_refresh > Some(self.now - ASK_AGAIN);
         if server.is_primary() && server.info_asked.is_none() && !is_fresh {
+            // The replicas' last INFO may be from before they became members.
+            if server.stopping_since.is_none() {
+                self.ask_candidates(server.group, out);
+            }
             self.send_info(id, out);
         }
     }
@@ -59,8 +68,11 @@ impl Sentinel {
         if !is_due || self.candidate(id, false).is_none() {
             return false;
         }
-        self.log(LogLevel::Notice, text!(self.described(primary.id), " is shutting down and asks for a failover"), out);
+        let is_impaired = crate::witness::is_impaired(primary);
+        let why = if is_impaired { " is impaired" } else { " is shutting down" };
+        self.log(LogLevel::Notice, text!(self.described(primary.id), why, " and asks for a failover"), out);
         self.start_failover(id, Mode::Coordinated, out);
+        self.group_mut(id).failover.plan.by = is_impaired.then_some(self.now + IMPAIRED_LIMIT);
         true
     }
 }

@@ -75,6 +75,8 @@ pub(crate) struct Succession {
     chain: Vec<Vec<u8>>,
     /// A process has started empty here since the last verified one, so an AOF holds only what was written after that.
     was_wiped: bool,
+    /// Its progress towards leading a durability roster.
+    pub startup: roster::StartupWatch,
 }
 
 impl Succession {

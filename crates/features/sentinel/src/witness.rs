@@ -17,13 +17,14 @@
 
 use newtypes::{HostPort, LogLevel};
 use resp::Value;
-use roster::{Record, Report, Request, Witnesses};
+use roster::{Phase, Record, Report, Request, Witnesses};
 
 use crate::event::{Action, ConnId, Outbox};
 use crate::info::fields;
 use crate::instance::{GroupId, Instance, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
+use crate::member::field;
 use crate::succession::Verdict;
 use crate::text::text;
 
@@ -73,8 +74,12 @@ impl Part {
 
 /// A number in a server's last INFO.
 fn reported<T: TryFrom<i64>>(server: &Instance, wanted: &[u8]) -> Option<T> {
-    let (_, value) = fields(server.info.as_deref()?).find(|(name, _)| *name == wanted)?;
-    T::try_from(resp::integer::parse(value)?).ok()
+    T::try_from(resp::integer::parse(field(server, wanted)?)?).ok()
+}
+
+/// Whether a server's last INFO reports a fault of its disk or clock.
+pub(crate) fn is_impaired(server: &Instance) -> bool {
+    field(server, b"durability_impairment").is_some_and(|name| name != b"none")
 }
 
 /// How many witnesses answer a server, if its last INFO says that they are no majority.
@@ -184,6 +189,12 @@ impl Sentinel {
         (up <= seats.len() / 2).then_some(up).or_else(|| reported_shortage(primary).filter(|_| !primary.s_down))
     }
 
+    /// Why a restarted primary is replaced instead of awaited. That needs a member that can commit without it.
+    pub(crate) fn startup_failure(&self, id: GroupId) -> Option<&'static str> {
+        let can_take_over = |replica: &Instance| reported::<u8>(replica, b"durability_can_take_over") == Some(1);
+        self.group(id).succession.startup.failure(self.now as u64).filter(|_| self.alive(id).any(can_take_over))
+    }
+
     /// Whether a primary is known to be unable to lead its group.
     pub(crate) fn cannot_lead(&self, primary: &Instance) -> bool {
         let Calls { part, since, .. } = &primary.calls;
@@ -194,6 +205,7 @@ impl Sentinel {
         let has_lasted = self.now - since > DEPOSED_MS && !primary.data.loading;
         primary.role_reported == Role::Primary && (part.state == b"outside" || is_ignorant) && has_lasted
             || self.is_stranded(primary)
+            || self.startup_failure(primary.group).is_some()
     }
 
     /// Whether the primary is a member that follows nobody's stream, as when it restarts before its promotion is in its file. It may be
@@ -211,7 +223,15 @@ impl Sentinel {
     }
 
     pub(crate) fn note_part(&mut self, id: InstanceId, part: Part) {
-        let now = self.now;
+        let (now, server) = (self.now, self.instance(id));
+        if server.is_primary() {
+            let phase = match part.state.as_slice() {
+                b"outside" if server.data.loading => Phase::Loading,
+                b"taking-over" if part.has_roster => Phase::TakingOver,
+                _ => Phase::Started,
+            };
+            self.group_mut(server.group).succession.startup.observe(now as u64, phase);
+        }
         let calls = &mut self.instance_mut(id).calls;
         if calls.part != part {
             (calls.part, calls.since) = (part, now);

@@ -8,6 +8,7 @@
 //! | [`sync_checks`] | What a cluster node checks at both ends of a replication link |
 //! | [`sync_guard`] | What `repl-sync-guard` checks there |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
+//! | [`health`] | What impairs this server or its replicas |
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
@@ -28,6 +29,7 @@ pub mod drive;
 pub mod features;
 pub mod group;
 pub mod group_port;
+pub mod health;
 pub mod info;
 pub mod reconfigure;
 pub mod replica;

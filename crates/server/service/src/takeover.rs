@@ -49,10 +49,12 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
     let is_sound = works && aof.trouble(&control.config).is_none();
     if is_on && !control.is_replica() {
-        excuse_unserved_replicas(server);
+        excuse_unserved_replicas(server, &control.config);
     }
     if is_on {
         server.describe_data();
+        let (health, is_stopping) = (crate::health::sample(server, &control), server.life.shutdown.is_under_way());
+        server.durability.with(|state, at| state.member.set_health(at.now, health, is_stopping));
     }
     server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());
     if is_on {
@@ -74,13 +76,12 @@ fn expects_replicas(server: &Server) -> bool {
     server.watched.with(|it| it.has_just_started_empty(server.sentinel_time()))
 }
 
-/// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or its stream waits for this server's disk.
-fn excuse_unserved_replicas(server: &Server) {
-    let (aof, written) = (&server.persistence.aof, server.journal.written.get());
-    let waits_for_aof = aof.is_on() && !aof.has_failed() && written < server.journal.end();
+/// A replica is not late while its thread is busy, its acknowledgement waits for a lock, or this server's own disk is no further.
+fn excuse_unserved_replicas(server: &Server, config: &config::Config) {
+    let flushed = server.persistence.aof.backlog_start(config);
     let waits_for_state_file = server.durability.with(|state, _| state.is_saving()) == Some(true);
     for replica in server.replication.replicas() {
-        if !replica.take_served() || waits_for_state_file || waits_for_aof && replica.acked() >= written.0 {
+        if !replica.take_served() || waits_for_state_file || flushed.is_some_and(|at| replica.acked() >= at) {
             server.durability.with(|state, _| state.excuse(replica.id()));
         }
         // An idle thread has to show that it is not busy.

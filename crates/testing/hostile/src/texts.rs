@@ -103,6 +103,8 @@ pub fn roster(bytes: &[u8]) {
             member.hear(at, "a", witness.answer("group", Some(&request)));
         } else if let Ok(record) = line.parse() {
             member.hear(at, "a", &record);
+        } else if let Ok(health) = line.parse() {
+            member.set_health(at.now, health, false);
         } else if let Ok(greeting) = line.parse() {
             member.greeted(at, &greeting, false);
             let _ = member.judge(at, Some(&greeting), false);

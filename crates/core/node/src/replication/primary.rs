@@ -132,7 +132,7 @@ fn frozen(control: &Control) -> bool {
 
 /// Appends what concerns no data (PING, REPLCONF GETACK), if this server is a primary with replicas. False when the gate could
 /// not be passed at once.
-fn append_notice(executor: &mut Executor<'_>, bytes: &'static [u8]) -> bool {
+fn append_notice(executor: &mut Executor<'_>, bytes: &[u8]) -> bool {
     let server = executor.server;
     if server.replication.replica_count() == 0 {
         return true;
@@ -175,12 +175,21 @@ pub fn append_record(server: &Server, kind: journal::RecordKind, payload: &[u8])
 /// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the global lock, and this
 /// server is a primary.
 pub fn append_take_over(server: &Server, heir: &[u8], force: bool) {
+    append_raw(server, &take_over_command(heir, force));
+}
+
+/// The same without the global lock, for a failover that pauses writes itself. False if the gate was closed.
+pub fn request_take_over(executor: &mut Executor<'_>, successor: &[u8]) -> bool {
+    append_notice(executor, &take_over_command(successor, false))
+}
+
+fn take_over_command(successor: &[u8], force: bool) -> Vec<u8> {
     let mut words = vec![&b"CLUSTER"[..], b"FAILOVER"];
     words.extend(force.then_some(&b"FORCE"[..]));
-    words.extend([&b"REPLICAID"[..], heir]);
+    words.extend([&b"REPLICAID"[..], successor]);
     let mut bytes = Vec::new();
     encode::command(&mut bytes, &words);
-    append_raw(server, &bytes);
+    bytes
 }
 
 /// Asks the replicas how far they are, if anybody of this thread has begun to wait for them.

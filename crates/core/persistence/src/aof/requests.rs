@@ -42,8 +42,8 @@ struct State {
     is_closed: bool,
     /// No I/O thread may write before this time; `u64::MAX` while one is writing.
     no_claim_before: u64,
-    /// No I/O thread may fsync otherwise.
-    was_fsync_fast: bool,
+    /// The duration of the last fsync. An I/O thread may fsync only after a fast one.
+    fsync_nanos: Option<u64>,
 }
 
 impl FlushRequests {
@@ -85,7 +85,9 @@ impl FlushRequests {
     /// whether it has.
     pub fn claim(&self, needs_fsync: bool, nanos: impl Fn() -> u64, flush: impl FnOnce()) -> bool {
         let (began, mut state) = (nanos(), self.state.lock());
-        if began < state.no_claim_before || needs_fsync && !state.was_fsync_fast {
+        if began < state.no_claim_before
+            || needs_fsync && state.fsync_nanos.is_none_or(|nanos| nanos > SLOW_FSYNC_NANOS)
+        {
             return false;
         }
         state.no_claim_before = u64::MAX;
@@ -101,7 +103,12 @@ impl FlushRequests {
 
     /// Any thread has made an fsync of the log between these times.
     pub(super) fn note_fsync(&self, began: u64, ended: u64) {
-        self.state.lock().was_fsync_fast = ended.saturating_sub(began) <= SLOW_FSYNC_NANOS;
+        self.state.lock().fsync_nanos = Some(ended.saturating_sub(began));
+    }
+
+    /// The duration of the last fsync of the log.
+    pub fn last_fsync_ms(&self) -> u32 {
+        u32::try_from(self.state.lock().fsync_nanos.unwrap_or(0) / 1_000_000).unwrap_or(u32::MAX)
     }
 
     /// Whether a flush is requested.

@@ -127,6 +127,8 @@ pub trait Local {
     fn is_over(&self) -> bool;
     /// Whether the primary must not hand over to this server: it is shutting down, has priority 0 or a stalled disk.
     fn declines_promotion(&self) -> bool;
+    /// This server's measurements, for a primary with `durability replicated`.
+    fn health(&self) -> Option<roster::Health>;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;
     /// The offset up to which the AOF is synced, if there is one.

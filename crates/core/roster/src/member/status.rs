@@ -154,9 +154,8 @@ impl Member {
         let is_stalled = self.stood_still(now, STALL_TIMEOUTS);
         match (&self.state, self.roster()) {
             _ if !self.is_on() => Standing::Off,
-            (State::Leading(leader), Some(roster)) if is_stalled => {
-                let in_time = roster.members.iter().filter(|copy| !leader.is_late(now, **copy, self.timeout())).count();
-                Standing::Stalled(if in_time < self.settings.min_copies {
+            (State::Leading(leader), Some(_)) if is_stalled => {
+                Standing::Stalled(if self.terms().is_some_and(|terms| leader.lacks_copies(now, terms)) {
                     Reason::TooFewCopies
                 } else {
                     Reason::NoMajority

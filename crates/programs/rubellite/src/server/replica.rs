@@ -27,6 +27,8 @@ use super::tls::keys;
 /// How long a read, or an attempt to connect, waits before the clock is looked at.
 const PATIENCE: Duration = Duration::from_millis(PATIENCE_MS);
 const READ: usize = 256 * 1024;
+/// The most that is read between two fsyncs.
+const LARGEST_BATCH: usize = 64 * READ;
 
 /// A connection to a primary, and the file of the snapshot that it sends.
 struct Wire<'s> {
@@ -102,11 +104,15 @@ fn follow(server: &Server, follower: &mut Follower<'_>, target: &Target) -> Resu
     loop {
         server.life.sleep.wait();
         buffer.clear();
+        buffer.shrink_to(2 * READ);
         let channel = wire.channel.as_mut().filter(|_| follower.reads_channel());
         let is_channel = channel.is_some();
         match receive(channel.unwrap_or(&mut wire.stream), &mut buffer, READ)? {
             true if is_channel => follower.received_on_channel(&buffer, &mut wire)?,
-            true => follower.received(&buffer, &mut wire)?,
+            true => {
+                wire.extend_batch(&mut buffer);
+                follower.received(&buffer, &mut wire)?;
+            }
             false => follower.poll(&mut wire)?,
         }
     }
@@ -118,6 +124,27 @@ fn socket_error(error: io::Error) -> LinkError {
 
 fn file_error(error: io::Error) -> LinkError {
     LinkError::Io(errno::text(&error))
+}
+
+impl Wire<'_> {
+    fn is_readable(&self) -> bool {
+        self.stream.holds_input()
+            || poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&Timespec::default())) == Ok(1)
+    }
+
+    /// Each batch costs an fsync, so a replica with a slow disk keeps up only with larger ones. It adds what has already
+    /// arrived, up to one read for each 4 ms of an fsync, which is about the time to apply it.
+    fn extend_batch(&mut self, buffer: &mut Vec<u8>) {
+        if buffer.len() < READ / 32 {
+            return;
+        }
+        let fsync_ms = service::health::sample(self.server, &self.server.control.load()).fsync_ms as usize;
+        let limit = (fsync_ms / 4).saturating_mul(READ).min(LARGEST_BATCH);
+        // The next read reports an error again.
+        while buffer.len() < limit && self.is_readable() && matches!(receive(&mut self.stream, buffer, READ), Ok(true))
+        {
+        }
+    }
 }
 
 impl Line for Wire<'_> {
@@ -139,8 +166,7 @@ impl Line for Wire<'_> {
     }
 
     fn receive_ready(&mut self, max: usize) -> Result<Option<Vec<u8>>, LinkError> {
-        let is_readable = || poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&Timespec::default())) == Ok(1);
-        if !self.stream.holds_input() && !is_readable() {
+        if !self.is_readable() {
             return Ok(None);
         }
         let mut bytes = Vec::with_capacity(max.min(READ));

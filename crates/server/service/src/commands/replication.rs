@@ -117,7 +117,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let fsynced = args.get(i + 2).filter(|word| word.eq_ignore_ascii_case(b"fack"));
                 let fsynced = fsynced.and_then(|_| number::parse_i64(args.get(i + 3)?)).unwrap_or(0);
                 // A replica that is being disconnected follows an earlier history. It times out unless its stream ends first.
-                let has_flag = |flag: &[u8]| (i + 2..args.len()).any(|at| args.at(at).eq_ignore_ascii_case(flag));
+                let position = |word: &[u8]| (i + 2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(word));
+                let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
                 let config = &call.executor.present().config;
                 let list = config.member_address().and(config.group.list.as_ref());
@@ -134,7 +135,12 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         let ack = has_ack.then(|| super::durability::parse(args.at(args.len() - 1)).ok()).flatten();
                         // A copy without the shared users must not be able to take over.
                         let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
+                        let health =
+                            position(b"health").and_then(|at| super::durability::parse(args.get(at + 1)?).ok());
                         server.durability.with(|state, at| {
+                            if let Some(health) = health.filter(|_| is_listed || has_flag(b"member")) {
+                                state.health_reported(at.now, client, health);
+                            }
                             // A group adds only the copies that it lists, and those of members that are leaving.
                             let is_member =
                                 |ack: &Ack| state.member.roster().is_some_and(|it| it.members.contains(&ack.copy));

@@ -25,6 +25,7 @@ use node::server::Server;
 use search_driver::{Builder, Search};
 
 use super::disk_stall::StallCron;
+use super::impairment::ImpairmentCron;
 use super::{cron, disk};
 use crate::defrag::Defragmenter;
 use crate::shutdown;
@@ -55,6 +56,7 @@ pub struct ServerCron<'s> {
     next_tick: u64,
     disk: disk::DiskCron,
     stall: StallCron,
+    impairment: ImpairmentCron,
 }
 
 impl<'s> ServerCron<'s> {
@@ -75,6 +77,7 @@ impl<'s> ServerCron<'s> {
             next_tick: 0,
             disk: disk::DiskCron::default(),
             stall: StallCron::default(),
+            impairment: ImpairmentCron::default(),
         };
         cron.next_tick = cron.millis() + TICK_MS;
         cron
@@ -118,6 +121,7 @@ impl<'s> ServerCron<'s> {
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
         self.stall.tick(&mut self.executor);
+        self.impairment.tick(&mut self.executor);
         crate::group_port::work(&mut self.executor);
         self.defragmenter.tick();
         self.builder.run_slice();

@@ -7,6 +7,7 @@ pub mod cron;
 pub mod disk;
 mod disk_stall;
 pub mod flush;
+mod impairment;
 pub mod member_sentinel;
 mod pause;
 mod recover;

@@ -1,7 +1,7 @@
 //! `# Durability`: this server's part in `durability replicated`. Sentinels read it.
 
 use config::directives::replication::Durability;
-use roster::Standing;
+use roster::{Impairment, Standing};
 
 use super::Page;
 
@@ -11,7 +11,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("durability_mode", if is_replicated { "replicated" } else { "async" });
     let replicas = server.replication.replicas();
     let Some((status, copy, acks)) = server.durability.with(|state, at| {
-        let acks: Vec<_> = replicas.iter().filter_map(|it| Some((it, state.ack_of(it.id())?))).collect();
+        let acks = replicas.iter().filter_map(|it| Some((it, state.ack_of(it.id())?)));
+        let acks = Vec::from_iter(acks.map(|(it, ack)| (it, ack, state.member.fsync_ms_of(ack.copy))));
         (state.status(at), state.member.copy_info(at), acks)
     }) else {
         // The data are not loaded yet.
@@ -41,10 +42,28 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("durability_held_clients", server.clients.held());
     page.field("durability_drops", status.drops);
     page.field("durability_closed_clients", server.durability.closed_clients());
-    for (n, (replica, ack)) in acks.into_iter().enumerate() {
+    for (n, (replica, ack, fsync_ms)) in acks.into_iter().enumerate() {
         let (ip, port) = (replica.ip(), replica.announced().port);
         let member = u8::from(status.members.iter().any(|(copy, _)| *copy == ack.copy));
-        let text = format!("ip={ip},port={port},copy={},member={member},offset={}", ack.copy, ack.offset);
+        let fsync = fsync_ms.map(|ms| format!(",fsync_ms={ms}")).unwrap_or_default();
+        let text = format!("ip={ip},port={port},copy={},member={member},offset={}{fsync}", ack.copy, ack.offset);
         page.field(&format!("durability_replica{n}"), text);
+    }
+    write_health(page);
+}
+
+fn write_health(page: &mut Page<'_>) {
+    let server = page.server;
+    let state = server.durability.with(|state, at| {
+        (state.member.impairment(at.now), state.wants_failover, state.member.can_replace_primary(at.now))
+    });
+    let (impairment, wants_failover, can_replace) = state.unwrap_or_default();
+    page.field("durability_fsync_ms", u64::from(crate::health::sample(server, &page.control).fsync_ms));
+    page.field("durability_impairment", impairment.map_or("none", Impairment::name));
+    page.flag("durability_wants_failover", wants_failover);
+    page.flag("durability_can_take_over", can_replace);
+    for (n, (replica, impairment)) in crate::health::impaired_replicas(server).into_iter().enumerate() {
+        let text = format!("ip={},port={},reason={}", replica.ip(), replica.announced().port, impairment.name());
+        page.field(&format!("durability_impaired{n}"), text);
     }
 }

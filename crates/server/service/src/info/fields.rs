@@ -277,7 +277,12 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_held_clients", "Clients whose replies are being held."),
         ("durability_drops", "Members that this process has removed from the roster."),
         ("durability_closed_clients", "Connections closed because their replies could not be committed."),
-        ("durability_replica<n>", "Primary: address, copy ID, membership and acknowledged offset of a replica that takes part."),
+        ("durability_replica<n>", "Primary: address, copy ID, membership, acknowledged offset and last fsync time of a replica that takes part."),
+        ("durability_fsync_ms", "Duration of the last fsync under `appendfsync always`; otherwise 0."),
+        ("durability_impairment", "Why this server cannot do its part: `none`, `disk-failing`, `disk-stalled`, `disk-slow` or `wrong-clock`."),
+        ("durability_wants_failover", "1 while this primary asks to be replaced for that reason."),
+        ("durability_can_take_over", "1 if this member could lead and commit without the current primary."),
+        ("durability_impaired<n>", "Primary: address of an impaired replica, and the reason, which can also be `silent`."),
     ]),
     ("group", &[
         ("group_name group_members", "The `group` directive. Only a server with one has this section, and its Sentinel."),

@@ -9,7 +9,7 @@
 //! Names are those under which dashboards for Redis know these figures (redis_exporter's), so they draw what this page tells. What
 //! people have chosen, such as the code of a script's error, stays text: it is escaped in labels.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// How a figure behaves.
@@ -131,6 +131,13 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("group_weakened", "group_weakened_settings", Gauge, Count, "Settings that are weaker than a group's defaults."),
     ("durability_committed_offset", "durability_committed_offset", Gauge, Same, "Offset that all in-sync copies have."),
     ("durability_held_clients", "durability_held_clients", Gauge, Same, "Clients whose replies are being held."),
+    (
+        "durability_fsync_ms",
+        "durability_fsync_seconds",
+        Gauge,
+        Millis,
+        "Duration of the last fsync that commits wait for.",
+    ),
     ("durability_drops", "durability_drops_total", Counter, Same, "Members removed from the roster."),
     ("durability_closed_clients", "durability_closed_clients_total", Counter, Same, "Connections closed uncommitted."),
     ("archive_last_status", "archive_last_status", Gauge, Ok, "Whether archiving works."),
@@ -318,6 +325,9 @@ const SITE_HELP: &str = "Always 1 on an active-active site; the label is its nam
 const CERTIFICATE: &str = "tls_certificate_expires_in_seconds";
 const CERTIFICATE_HELP: &str = "Seconds until a TLS certificate expires.";
 
+const IMPAIRED: &str = "durability_impaired";
+const IMPAIRED_HELP: &str = "1 for each impaired server: this one (no replica label), or a replica of this primary.";
+
 /// One metric, as the reference manual lists it.
 pub struct Metric {
     /// Without the prefix `redis_`.
@@ -333,6 +343,7 @@ pub fn all() -> Vec<Metric> {
     let mut all = vec![metric("up", Gauge, &[][..], UP_HELP), metric("instance_info", Gauge, &SELF, INSTANCE_HELP)];
     all.push(metric("site_info", Gauge, &["site_name"], SITE_HELP));
     all.extend(TABLE.iter().map(|(_, name, kind, _, help)| metric(name, *kind, &[], help)));
+    all.push(metric(IMPAIRED, Gauge, &["replica", "reason"], IMPAIRED_HELP));
     for (_, label, parts) in FAMILIES {
         all.extend(parts.iter().map(|(_, name, kind, _, help)| metric(name, *kind, std::slice::from_ref(label), help)));
     }
@@ -349,6 +360,15 @@ pub fn page(server: &Server, open: bool) -> String {
         let _ = write!(info, "cluster_slots_owned:{}\r\n", view.slots_of(view.my_index()).len());
     }
     render(&info, open)
+}
+
+/// The labels of the impaired server that an `INFO` field names.
+fn impaired_labels(field: &str, value: &str) -> Option<String> {
+    if field == "durability_impairment" {
+        return (value != "none").then(|| label("reason", value));
+    }
+    let (address, reason) = field.strip_prefix(IMPAIRED).and(value.strip_prefix("ip="))?.rsplit_once(",reason=")?;
+    Some([label("replica", &address.replace(",port=", ":")), label("reason", reason)].join(","))
 }
 
 fn render(info: &str, open: bool) -> String {
@@ -375,6 +395,11 @@ fn render(info: &str, open: bool) -> String {
             Count => page.line(name, "", &value.split_terminator(',').count().to_string()),
             Word(word) => page.line(name, "", if value == word { "1" } else { "0" }),
         }
+    }
+    let impaired = BTreeSet::from_iter(fields.iter().filter_map(|(field, value)| impaired_labels(field, value)));
+    if !impaired.is_empty() {
+        page.head(IMPAIRED, Gauge, IMPAIRED_HELP);
+        impaired.iter().for_each(|labels| page.line(IMPAIRED, labels, "1"));
     }
     for (prefix, name, parts) in FAMILIES {
         let members = fields.iter().filter_map(|(field, value)| Some((field.strip_prefix(prefix)?, *value)));

@@ -208,6 +208,10 @@ impl Local for Applier<'_> {
         self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk
     }
 
+    fn health(&self) -> Option<roster::Health> {
+        self.has_greeted.then(|| crate::health::sample(self.server, &self.server.control.load()))
+    }
+
     fn is_empty(&self) -> bool {
         self.server.engine.counts().is_empty()
     }

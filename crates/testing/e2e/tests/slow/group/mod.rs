@@ -3,4 +3,5 @@
 mod clients;
 mod deployment;
 mod guide;
+mod impaired;
 mod machine;

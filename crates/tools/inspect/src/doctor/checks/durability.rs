@@ -22,6 +22,13 @@ pub const CHECKS: &[Check] = &[
         look: Look::Member(unsafe_candidate),
     },
     Check {
+        name: "server-impaired",
+        gravity: Warning,
+        title: "A server cannot do its part",
+        why: "The other copies go on without it if they can, so the next failure may stop writes.",
+        look: Look::Data(impaired),
+    },
+    Check {
         name: "single-copy",
         gravity: Warning,
         title: "Writes are committed on the primary alone",
@@ -70,6 +77,28 @@ fn stalled(picture: &Picture, server: &Server) -> Option<Case> {
                         that the Sentinels reach this server, and that their ACL user has +durability|witness.";
     }
     Some(case(stall).tell(server, "DURABILITY STATUS"))
+}
+
+/// A server's own impairment, and on a primary those of its replicas.
+fn impaired(server: &Server) -> Option<Case> {
+    let own = server.info.get("durability_impairment").filter(|reason| *reason != "none");
+    let replicas = server.info.numbered("durability_impaired").map(|(_, line)| {
+        (format!("replica {}:{}", line.text("ip"), line.text("port")), line.text("reason").to_owned())
+    });
+    let all = Vec::from_iter(own.map(|it| ("this server".to_owned(), it.to_owned())).into_iter().chain(replicas));
+    let remedy = match all.first()?.1.as_str() {
+        "disk-failing" => {
+            "Free space on its disk, or replace the disk. Its log has the error. It rejoins automatically."
+        }
+        "disk-slow" | "disk-stalled" => {
+            "Compare durability_fsync_ms of the servers, and look for other users of its disk or an exhausted I/O \
+             quota. It rejoins automatically."
+        }
+        "wrong-clock" => "Correct the time on its host, and check NTP.",
+        _ => "Check its process, its disk and its network.",
+    };
+    let causes = Vec::from_iter(all.iter().map(|(subject, reason)| shown(&format!("{subject}: {reason}"))));
+    Some(Case::new(causes.join(", ")).say(remedy))
 }
 
 /// The servers that share a replication history or a primary with this one, including itself. A standby is alone.
@@ -181,6 +210,8 @@ pub const EXAMPLES: &[(&str, &str)] = &[
             "node b 10.0.0.2:7001@2 myself,slave a 0 0 1 connected"
         ),
     ),
+    ("server-impaired", durable!("durability_impairment:disk-failing")),
+    ("server-impaired", durable!("durability_impaired0:ip=h,port=1,reason=disk-slow")),
     ("single-copy", durable!("durability_copies:1")),
     ("replica-not-in-sync", durable!("slave0:ip=h,port=1,state=online; durability_replica0:ip=h,port=1,member=0")),
     ("too-few-witnesses", durable!("durability_witnesses_up:2")),

@@ -1,0 +1,74 @@
+//! When a primary that cannot do its part is replaced: only if the others can commit without it (rule 27).
+
+use std::collections::BTreeSet;
+
+use super::{Member, State};
+use crate::health::{Health, Impairment};
+use crate::id::CopyId;
+
+/// How long a copy that has restarted too waits for its primary to load. Taking over without it needs the wait of rule 22.
+const RESTARTED_MS: u64 = 5_000;
+
+impl Member {
+    /// This server's own measurements, before each tick.
+    pub fn set_health(&mut self, now: u64, health: Health, is_stopping: bool) {
+        self.fault = health.fault;
+        self.health_reported(now, self.stored.copy, health);
+        if let State::Leading(leader) = &mut self.state {
+            leader.is_leaving = is_stopping && self.settings.is_group || health.fault == Some(Impairment::DiskFailing);
+        }
+    }
+
+    /// A replica has sent its measurements.
+    pub fn health_reported(&mut self, now: u64, copy: CopyId, health: Health) {
+        if let State::Leading(leader) = &mut self.state {
+            leader.health.report(now, copy, health);
+        }
+    }
+
+    /// This server's own impairment.
+    pub fn impairment(&self, now: u64) -> Option<Impairment> {
+        self.fault.or_else(|| self.impairment_of(now, self.stored.copy))
+    }
+
+    /// On the leader, that of any copy.
+    pub fn impairment_of(&self, now: u64, copy: CopyId) -> Option<Impairment> {
+        let State::Leading(leader) = &self.state else { return None };
+        leader.health.impairment(now, copy)
+    }
+
+    /// On the leader, the duration of a copy's last fsync.
+    pub fn fsync_ms_of(&self, copy: CopyId) -> Option<u32> {
+        let State::Leading(leader) = &self.state else { return None };
+        leader.health.fsync_ms(copy)
+    }
+
+    /// Whether this leader is impaired, and enough healthy members could go on in its place.
+    pub fn should_hand_over(&self, now: u64) -> bool {
+        let (State::Leading(leader), Some(roster), Some(own)) = (&self.state, self.roster(), self.impairment(now))
+        else {
+            return false;
+        };
+        let is_healthy = |copy: &&CopyId| {
+            **copy != self.stored.copy
+                && !leader.is_late(now, **copy, self.timeout())
+                && leader.health.impairment(now, **copy).is_none()
+        };
+        let needed = if own.delays_commits() { self.settings.min_copies } else { 1 };
+        !roster.witnesses.is_empty() && roster.members.iter().filter(is_healthy).count() >= needed
+    }
+
+    /// Whether this member could lead and commit without the roster's primary.
+    pub fn can_replace_primary(&self, now: u64) -> bool {
+        let Some(roster) = self.roster().filter(|_| self.is_member()) else { return false };
+        // A server sends reports once it has loaded its data.
+        let loaded = self.reports(now).map(|(_, it)| it.copy).filter(|copy| *copy != roster.primary);
+        let loaded = BTreeSet::from_iter(loaded.chain([self.stored.copy]));
+        let has_waited =
+            !matches!(self.state, State::Idle) || self.loaded_at.is_some_and(|at| now >= at + RESTARTED_MS);
+        let has_majority = loaded.intersection(&roster.members).count() > roster.members.len() / 2;
+        loaded.len() >= self.settings.min_copies
+            && !self.fault.is_some_and(Impairment::delays_commits)
+            && (!self.is_unverified() || self.settings.is_group && has_majority && has_waited)
+    }
+}

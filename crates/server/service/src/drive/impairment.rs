@@ -1,0 +1,83 @@
+//! Logs impaired servers, and asks for the planned failover of an impaired primary.
+//!
+//! The primary goes on serving until a successor is level with it, so no copy ends up ahead and needs a full sync. That is
+//! impossible on a disk that hangs, which `disk_stall.rs` handles.
+
+use node::replication::primary;
+use node::run::Executor;
+use node::run::effects::hooks;
+use node::server::{LogLevel, Server};
+use roster::Impairment;
+
+/// Equal disks fill together, so the replicas get this long to report the same fault.
+const CONFIRM_MS: u64 = 300;
+/// How long a request stands.
+const REQUEST_MS: u64 = 10_000;
+/// An attempt that fails pauses writes for nothing, so the time between requests doubles up to this.
+const LONGEST_BACKOFF_MS: u64 = 600_000;
+
+/// What the control thread remembers from tick to tick.
+#[derive(Default)]
+pub(super) struct ImpairmentCron {
+    /// The impairments that the log has reported, each with its subject.
+    logged: Vec<(String, Impairment)>,
+    /// Since when this primary should hand over.
+    due_since: Option<u64>,
+    /// The last request, and the time from it to the next.
+    request: Option<(u64, u64)>,
+}
+
+impl ImpairmentCron {
+    pub(super) fn tick(&mut self, executor: &mut Executor<'_>) {
+        let server = executor.server;
+        if !server.durability.is_on() {
+            return;
+        }
+        let now = server.monotonic_ms();
+        let state = server.durability.with(|it, _| (it.member.impairment(now), it.member.should_hand_over(now)));
+        let (own, should_hand_over) = state.unwrap_or_default();
+        self.log_changes(server, own);
+        if executor.control().is_replica() && !server.replication.with(|it| it.is_failing_over()) {
+            self.request = None;
+        }
+        let is_due = should_hand_over && own != Some(Impairment::DiskStalled) && !server.life.shutdown.is_under_way();
+        self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
+        if self.due_since.is_some_and(|since| now >= since + CONFIRM_MS)
+            && self.request.is_none_or(|(at, backoff_ms)| now >= at + backoff_ms)
+            && find_successor(executor)
+        {
+            server.host.log(LogLevel::Warning, "Durability: this primary is impaired, and asks for a failover");
+            let recent = self.request.filter(|(at, _)| now < at + 2 * LONGEST_BACKOFF_MS);
+            self.request = Some((now, recent.map_or(REQUEST_MS, |(_, ms)| (2 * ms).min(LONGEST_BACKOFF_MS))));
+        }
+        let asks = is_due && self.request.is_some_and(|(at, _)| now < at + REQUEST_MS);
+        server.durability.with(|it, _| it.wants_failover = asks);
+        if asks && server.cluster.is_none() {
+            hooks::publish(server, executor.counters, authority::hello::HELLO_CHANNEL, authority::hello::STOPPING, 0);
+        }
+    }
+
+    fn log_changes(&mut self, server: &Server, own: Option<Impairment>) {
+        let replicas = crate::health::impaired_replicas(server).into_iter();
+        let replicas = replicas.map(|(replica, impairment)| (format!("replica {}", replica.name()), impairment));
+        let current = Vec::from_iter(replicas.chain(own.map(|it| ("this server".to_owned(), it))));
+        for (subject, impairment) in current.iter().filter(|it| !self.logged.contains(it)) {
+            server.host.log(LogLevel::Warning, &format!("Durability: {subject} is impaired: {}", impairment.name()));
+        }
+        self.logged = current;
+    }
+}
+
+/// Whether a healthy replica may be promoted. In a cluster, the most advanced one is sent `CLUSTER FAILOVER`.
+fn find_successor(executor: &mut Executor<'_>) -> bool {
+    let server = executor.server;
+    let (impaired, mut candidates) = (crate::health::impaired_replicas(server), crate::shutdown::candidates(server));
+    candidates.retain(|it| impaired.iter().all(|(other, _)| other.id() != it.id()));
+    let Some(node) = &server.cluster else { return !candidates.is_empty() };
+    let named =
+        candidates.iter().filter_map(|it| Some((it.acked(), cluster::NodeId::parse(&it.announced().node_id?)?)));
+    let best = named.filter(|(_, id)| node.ask(|machine| machine.is_failover_candidate(id))).max();
+    let is_sent = best.is_some_and(|(_, id)| primary::request_take_over(executor, id.as_bytes()));
+    executor.lease.release();
+    is_sent
+}

@@ -1,0 +1,108 @@
+//! One impaired server stops no durable deployment. All timers have their defaults.
+
+use e2e::load::{Discovery, Endpoint, Job, Load, keys};
+use e2e::{Builder, Output, Server, require, wait};
+use tempfile::TempDir;
+
+/// The files `slow` and `failing` in a server's directory impair its fsyncs.
+const SOURCE: &str = r#"
+#include <errno.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+static int flush(int call, int fd) {
+    if (access("slow", F_OK) == 0) usleep(300000);
+    return access("failing", F_OK) == 0 ? (errno = EIO, -1) : syscall(call, fd);
+}
+int fsync(int fd) { return flush(SYS_fsync, fd); }
+int fdatasync(int fd) { return flush(SYS_fdatasync, fd); }
+"#;
+
+/// Runs `test` in each topology, with a primary and its two replicas, in that order, and a client that writes to them.
+fn in_each_topology(test: impl Fn(&mut [Server], &Load)) {
+    let directory = TempDir::new().unwrap();
+    std::fs::write(directory.path().join("disk.c"), SOURCE).unwrap();
+    let mut compiler = require::tool("cc");
+    compiler.args(["-shared", "-fPIC", "disk.c", "-o", "disk.so"]).current_dir(directory.path());
+    Output::of(compiler).success();
+    let builder = || Builder::ours().variable("LD_PRELOAD", directory.path().join("disk.so").to_str().unwrap());
+    let durable = || builder().durable().config("appendonly yes\nappendfsync always");
+    let run = |servers: &mut [Server], endpoint: Endpoint| {
+        servers.sort_by_key(|it| it.info("role"));
+        servers[0].wait_for_info("durability_copies", "3");
+        let mut load = Load::start(endpoint, [Job::append(keys("{shard}", 5))]);
+        load.wait_for(200);
+        test(servers, &load);
+        load.wait_for_every_key();
+        load.finish();
+    };
+
+    let mut members = builder().members(3).servers;
+    let endpoint = Endpoint::ports(Discovery::Sentinels, members.iter().map(|it| it.port() + 20_000));
+    run(&mut members, endpoint);
+    drop(members);
+
+    let mut group = durable().failure_timeout_ms(30_000).group(2, 3);
+    let endpoint = Endpoint::sentinels(&group);
+    run(&mut group.servers, endpoint);
+    drop(group);
+
+    let mut cluster = durable().failure_timeout_ms(15_000).cluster(3, 2);
+    cluster.wait_until_replicated();
+    let (endpoint, history) =
+        (Endpoint::servers(&cluster.nodes), cluster.nodes[cluster.owner("shard")].info("master_replid"));
+    cluster.nodes.sort_by_key(|it| it.info("master_replid") != history);
+    run(&mut cluster.nodes[..3], endpoint);
+}
+
+fn successor(servers: &[Server]) -> Option<&Server> {
+    servers[1..].iter().find(|it| it.info("durability_state") == "leading")
+}
+
+#[test]
+fn a_primary_is_replaced_while_it_loads() {
+    in_each_topology(|servers, load| {
+        servers[0].add_arguments(&["--key-load-delay", "1000000"]);
+        servers[0].kill();
+        servers[0].spawn();
+        wait::until_some("a failover", || successor(servers));
+        load.wait_for_every_key();
+        assert_eq!(servers[0].info("loading"), "1");
+    });
+}
+
+#[test]
+fn a_primary_that_restarts_in_a_loop_is_replaced() {
+    in_each_topology(|servers, _| {
+        for _ in 0..3 {
+            wait::until("a leader", || servers.iter().any(|it| it.info("durability_state") == "leading"));
+            servers[0].run("SET {shard}probe 1");
+            servers[0].kill_and_restart();
+        }
+        wait::until_some("a failover", || successor(servers));
+    });
+}
+
+/// The primary hands over, is dropped and named, and rejoins without a full sync when its disk is repaired.
+fn survives_disk(fault: &str) {
+    in_each_topology(|servers, load| {
+        std::fs::write(servers[0].file(fault), "").unwrap();
+        let leader = wait::until_some("a failover", || successor(servers));
+        let named = format!("port={},reason=disk-{fault}", servers[0].port());
+        wait::until("INFO to name it", || leader.read("INFO durability").text().contains(&named));
+        leader.wait_for_info("durability_copies", "2");
+        load.wait_for_every_key();
+        std::fs::remove_file(servers[0].file(fault)).unwrap();
+        leader.wait_for_info("durability_copies", "3");
+        assert_eq!(leader.info("sync_full"), "0");
+    });
+}
+
+#[test]
+fn a_primary_with_a_slow_disk_is_replaced() {
+    survives_disk("slow");
+}
+
+#[test]
+fn a_primary_with_a_failing_disk_is_replaced() {
+    survives_disk("failing");
+}
