@@ -30,7 +30,7 @@ def panel(left: int, title: str, rows: list[str], results: dict[str, Comparison]
         parts.append(f'<path d="M{x:.0f} {TOP}V{bottom}" stroke="{INK if tick == 1 else GRID}"/>')
         parts.append(text(x, bottom + 16, f"{tick:g}", 'text-anchor="middle"'))
     for number, row in enumerate(rows):
-        if (result := results.get(row)) and result.ratio > 0:
+        if result := results.get(row):
             y, end, is_left = TOP + ROW * number, position(left, result.ratio), result.ratio < 1
             box = f'x="{min(one, end):.1f}" y="{y + 4}" width="{abs(end - one):.1f}" height="{ROW - 8}"'
             parts.append(f'<rect {box} fill="{WORSE if result.is_worse else BETTER if result.is_better else LEVEL}"/>')

@@ -5,7 +5,8 @@
 
 The time runs from the fault to the first write that the replica accepts. A Sentinel group has a primary, a replica and three
 Sentinels of the same program; a cluster has three primaries, and a replica of the one that fails. Both have a failure timeout of
-five seconds. The deployments are idle, so all rounds run at once. The figures are medians, and a ratio above 1 favours Rubellite.
+five seconds. The deployments are idle, so all rounds run at once. The figures are medians. They have no ratio, because the
+peers always wait for the timeout.
 """
 
 from __future__ import annotations
@@ -96,7 +97,7 @@ def measure(options: Options) -> Table:
     # They are in the order of `runs`. The control equals the first peer, so a lookup by program would mix the two.
     results = iter(seconds)
     for name in names:
-        table.add(name, [[[next(results)] for _ in range(options.long_rounds)] for _ in programs])
+        table.add(name, [[[next(results)] for _ in range(options.long_rounds)] for _ in programs], is_timer=True)
     return table
 
 

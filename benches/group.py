@@ -259,7 +259,7 @@ def beside_valkey(options: Options, group: Group) -> Table:
             sequence = " ; ".join([SET] * pipeline + [wait])
             batch, share = clients * (pipeline + 1), pipeline / (pipeline + 1)
             theirs = [load(options, peer, f"-c {clients} -- {sequence}", batch, share) for peer in peers]
-            table.add(name, take_turns(options.rounds, [ours, *theirs]))
+            table.add(name, take_turns(options.rounds, [ours, *theirs]), is_timer=wait.startswith("WAITAOF"))
     return table
 
 
@@ -279,7 +279,8 @@ def pauses(options: Options, deployments: list[Deployment]) -> Table:
     faults = {"the primary is killed": signal.SIGKILL, "the primary shuts down": signal.SIGTERM}
     for name, fault in faults.items():
         sides = [functools.partial(pause, deployment, fault) for deployment in deployments]
-        table.add(name, take_turns(options.long_rounds, sides, warm_up=False))
+        # After a crash, etcd waits for its election timeout.
+        table.add(name, take_turns(options.long_rounds, sides, warm_up=False), is_timer=fault == signal.SIGKILL)
     return table
 
 

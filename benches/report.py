@@ -182,7 +182,8 @@ def main() -> None:
     rounds = f"{options.rounds} shuffled rounds, or {options.long_rounds} where they are long"
     conditions += f"\n- {rounds} ([method](#method))"
     # A missing region must not cost a whole run.
-    readme.updated(readme.README.read_text(), filled(PAGE.read_text(), conditions, dict.fromkeys(BENCHMARKS, [])))
+    filled(PAGE.read_text(), conditions, dict.fromkeys(BENCHMARKS, []))
+    readme.updated(readme.README.read_text(), filled(PAGE.read_text(), conditions, {}))
 
     directory = run_directory(options, conditions)
     tables = measure_all(options, directory)

@@ -1,4 +1,8 @@
-"""The results of a benchmark, printed as a Markdown table."""
+"""The results of a benchmark, printed as a Markdown table.
+
+A row always has its figures. Its ratio is left out, also from the medians and the chart, if it would mislead: when it
+is too noisy, or when the peer only waits for a timer, whose setting would decide the ratio.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,10 @@ from rounds import Comparison, compare
 
 # For each side, for each round, a figure for each measure. rounds.py has the order of the sides.
 Samples = Sequence[Sequence[Sequence[float]]]
-# The subject of a table starts with this word if its peer is not the better of Valkey and Redis. The README repeats it.
+# The subject of a table starts with this word if its peer is not the better of Valkey and Redis.
 AGAINST = "Against"
 MEDIAN = "*Median*"
+MAX_NOISE = 0.25
 
 
 def rounded(value: float) -> str:
@@ -30,12 +35,21 @@ def ratio_text(ratio: float) -> str:
     return f"{ratio:.2f}" if round(ratio, 2) < 10 else f"{ratio:.0f}"
 
 
-def ratio_cell(result: Comparison) -> str:
-    """Bold where the peer is better by more than the noise."""
+def placeholder(result: Comparison, is_timer: bool) -> str | None:
+    """What a table prints in place of the ratio, if that is left out."""
+    if is_timer:
+        return "timer"
     if math.isnan(result.ratio):
         return "-"
+    return "noisy" if result.noise > MAX_NOISE else None
+
+
+def ratio_cell(result: Comparison, is_timer: bool) -> str:
+    """Bold where the peer is better by more than the noise and the rounding."""
     ratio = ratio_text(result.ratio)
-    return f"{f'**{ratio}**' if result.is_worse else ratio} ±{result.noise:.0%}"
+    if result.is_worse and ratio != ratio_text(1):
+        ratio = f"**{ratio}**"
+    return placeholder(result, is_timer) or f"{ratio} ±{result.noise:.0%}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -54,6 +68,7 @@ class Table:
     def __init__(self, subject: str, *measures: Measure) -> None:
         self.measures = measures
         self.rows: dict[str, list[Comparison]] = {}
+        self.is_timer: dict[str, bool] = {}
         self.lines: list[str] = []
         print()
         self.emit(f"| {subject} | " + " | ".join(f"{measure.name} | Ratio" for measure in measures) + " |")
@@ -63,23 +78,29 @@ class Table:
         self.lines.append(line)
         print(line, flush=True)
 
-    def add(self, name: str, samples: Samples, below: float = math.inf) -> None:
-        """Figures beyond the table's measures are ignored. The row is not printed if all its ratios reach `below`."""
+    def add(self, name: str, samples: Samples, below: float = math.inf, *, is_timer: bool = False) -> None:
+        """Figures beyond the table's measures are ignored. The row is not printed if all its ratios reach `below`.
+
+        `is_timer` marks a row in which the peer spends its time waiting for a timer.
+        """
+        self.is_timer[name] = is_timer
         row = self.rows[name] = [
             compare([[figures[column] for figures in side] for side in samples], measure.more_is_better)
             for column, measure in enumerate(self.measures)
         ]
         if not all(result.ratio >= below for result in row):
-            cells = (f"{rounded(result.ours)} / {rounded(result.peer)} | {ratio_cell(result)}" for result in row)
+            cells = (f"{rounded(it.ours)} / {rounded(it.peer)} | {ratio_cell(it, is_timer)}" for it in row)
             self.emit(f"| {name} | {' | '.join(cells)} |")
 
     def column(self, number: int) -> dict[str, Comparison]:
-        return {name: row[number] for name, row in self.rows.items()}
+        """The comparisons of one measure, without those whose ratio is left out."""
+        results = {name: row[number] for name, row in self.rows.items()}
+        return {name: result for name, result in results.items() if not placeholder(result, self.is_timer[name])}
 
     def add_medians(self) -> None:
         """Ends the table with the median of each column of ratios."""
         if len(self.rows) > 1:
-            columns = ([it.ratio for it in column if it.ratio > 0] for column in zip(*self.rows.values(), strict=True))
+            columns = ([it.ratio for it in self.column(number).values()] for number in range(len(self.measures)))
             cells = (ratio_text(statistics.median(ratios) if ratios else math.nan) for ratios in columns)
             self.emit(f"| {MEDIAN} | | " + " | | ".join(cells) + " |")
 

@@ -17,20 +17,18 @@ from table import AGAINST, CPU, RATE, Table
 CONDITIONS = "- Rubellite 9.0.0 at commit `abc`, against Valkey 1 and Redis 2; etcd 3\n- 4 cores (Xeon(R)), 8 GB"
 
 
-def table(subject: str, rows: dict[str, float], has_medians: bool = False) -> Table:
-    """The rows have these ratios of throughput, a noise of 4%, and a ratio of 2 for the CPU time."""
+def table(subject: str, rows: dict[str, float]) -> Table:
+    """The rows have these rates, and the peer's is 1,000. The CPU times are 1 and 2."""
     with contextlib.redirect_stdout(io.StringIO()):
-        new = Table(subject, RATE, *[CPU] * has_medians)
-        for name, ratio in rows.items():
-            new.add(name, [[[100 * ratio, 1]], [[100, 2]], [[104, 2]]])
-        if has_medians:
-            new.add_medians()
+        new = Table(subject, RATE, CPU)
+        for name, rate in rows.items():
+            new.add(name, [[[rate, 1]], [[1000, 2]], [[1040, 2]]])
     return new
 
 
-def section(**tables: list[Table]) -> str:
-    """The README's figures for the real page, if it had only these tables."""
-    return readme.section(report.filled(PAGE.read_text(), CONDITIONS, dict.fromkeys(report.BENCHMARKS, []) | tables))
+def page_with(**tables: list[Table]) -> str:
+    """The real page, with these regions replaced."""
+    return report.filled(PAGE.read_text(), CONDITIONS, tables)
 
 
 class Readme(unittest.TestCase):
@@ -38,49 +36,33 @@ class Readme(unittest.TestCase):
         text = readme.README.read_text()
         self.assertEqual(text, readme.updated(text, PAGE.read_text()), "run benches/readme.py")
 
-    def test_the_page_has_the_regions_and_headings_that_the_scripts_expect(self) -> None:
-        found = regions(PAGE.read_text())
-        self.assertEqual(list(found), ["conditions", *report.BENCHMARKS])
-        headings = dict.fromkeys(heading for region in found.values() for heading in region.headings[:1])
-        self.assertEqual(tuple(headings)[: len(readme.HEADLINES)], readme.HEADLINES)
+    def test_the_page_has_the_regions_that_the_scripts_expect(self) -> None:
+        self.assertEqual(list(regions(PAGE.read_text())), ["conditions", *report.BENCHMARKS])
 
-    def test_libraries_medians_and_groups_come_first(self) -> None:
-        text = section(
-            group=[table(f"{AGAINST} etcd", {"1 client": 3}), table(f"{AGAINST} Valkey", {"WAIT": 0.5})],
-            apps=[table("Workload", {"cache": 1.5, "queue": 0.7, "timelines": 3}, has_medians=True)],
-            libraries=[table("Library", {"BullMQ": 1.2, "RQ": 0.8})],
-        )
-        self.assertIn("Rubellite 9.0.0 on 4 cores (Xeon(R)), against the better of Valkey 1 and Redis 2 unless", text)
+    def test_it_names_the_servers_and_the_hardware(self) -> None:
+        expected = r"Rubellite 9.0.0 on 4 cores \(Xeon\(R\)\).* the better of Valkey 1 and Redis 2,"
+        self.assertRegex(readme.section(page_with()), expected)
+
+    def test_the_table_has_the_figures_of_the_named_cells(self) -> None:
+        page = page_with(group=[table("First", {"GET": 7}), table("Second", {"DEL": 8, "SET": 25_000})])
+        with mock.patch("readme.TABLE", {"Writes": ("group", "SET", RATE.name), "CPU": ("group", "GET", CPU.name)}):
+            self.assertEqual(readme.table(page).splitlines()[2:], ["| Writes | 25,000 | 1,000 |", "| CPU | 1.00 | 2.00 |"])
+
+    def test_only_a_loss_is_called_slower(self) -> None:
+        def sentence(**rates: float) -> str:
+            with mock.patch("readme.SLOWER", {f"for {row}": ("apps", row, "directly") for row in rates}):
+                return readme.slower(page_with(apps=[table("Workload", rates)]))
+
         self.assertEqual(
-            [line.replace(readme.LINK, "") for line in text.splitlines() if line.startswith("| [")],
-            [
-                "| [Libraries](#libraries) | commands per second | BullMQ: 1.20 ±4%; RQ: **0.80** ±4% |",
-                "| [Applications](#applications) | median of 3 workloads"
-                " | commands per second: 1.50; CPU per command: 2.00 |",
-                "| [Groups](#groups), against etcd | commands per second | 1 client: 3.00 ±4% |",
-                "| [Groups](#groups), against Valkey | commands per second | WAIT: **0.50** ±4% |",
-                "| [Applications](#applications) | queue | commands per second | **0.70** ±4% |",
-            ],
+            sentence(GET=1200, SET=900, DEL=500),
+            "Rubellite is slower for SET (900 commands per second against 1,000 directly),"
+            " and for DEL (500 against 1,000 directly).",
         )
-        self.assertIn("No other row of the page has a bold ratio.", text)
+        self.assertEqual(sentence(GET=1200), "")
 
-    def test_each_bold_row_is_shown_or_counted(self) -> None:
-        losses = {f"row {percent}": percent / 100 for percent in range(60 + readme.SLOWEST + 2, 59, -1)}
-        text = section(cluster=[table("Three shards", losses | {"within the noise": 0.98, "no ratio": 0})])
-        shown = [line.split(" | ")[1] for line in text.splitlines() if line.startswith("| [")]
-        self.assertEqual(shown, sorted(losses)[: readme.SLOWEST])
-        self.assertIn(f"3 more rows of the page have a bold ratio, none below {(60 + readme.SLOWEST) / 100}.", text)
-
-    def test_a_row_counts_once_with_its_lowest_bold_ratio(self) -> None:
-        rows = "| Load | p50 | Ratio | p99 | Ratio | max | Ratio |\n|---|\n| GET | | **0.9** | | **0.6** | | 0.2 |"
-        page = report.filled(PAGE.read_text(), CONDITIONS, dict.fromkeys(report.BENCHMARKS, []))
-        text = readme.section(page.replace("<!-- generated: latency -->\n", f"<!-- generated: latency -->\n{rows}"))
-        self.assertIn("| GET | p99 | **0.6** |\n\nNo other row", text)
-
-    def test_it_names_what_the_run_left_out(self) -> None:
-        tables = {name: [table("Row", {"GET": 1})] for name in report.BENCHMARKS}
-        self.assertNotIn("did not include", section(**tables))
-        self.assertIn("That run did not include groups.", section(**tables | {"group": []}))
+    def test_a_missing_row_is_an_error(self) -> None:
+        page = page_with(apps=[table("Workload", {"renamed": 1})])
+        self.assertRaisesRegex(SystemExit, "`apps` .* no row `cache`", readme.section, page)
 
 
 class Run(unittest.TestCase):
@@ -105,6 +87,8 @@ class Run(unittest.TestCase):
             "etcd.version": lambda _: "3",
             "libraries.install": self.install,
             "readme.README": self.readme,
+            "readme.TABLE": {"Relayed": ("group", "relayed GET", RATE.name)},
+            "readme.SLOWER": {},
             "report.PAGE": self.page,
             "report.CHART": self.directory / "chart.svg",
             "report.UNFINISHED": self.directory / "unfinished",
@@ -121,7 +105,7 @@ class Run(unittest.TestCase):
         self.calls.append(name)
         new = Table("Workload", RATE, CPU, CPU)
         new.add(f"row of {name}", [[[1, 1, 1]], [[2, 2, 2]], [[2, 2, 2]]])
-        return [new, table(f"{AGAINST} etcd", {"second table": 2})] if name == "group" else new
+        return [new, table(f"{AGAINST} etcd", {"relayed GET": 2000})] if name == "group" else new
 
     def interrupt_at(self, name: str) -> None:
         self.interrupted = name
@@ -135,7 +119,7 @@ class Run(unittest.TestCase):
         self.assertEqual(self.calls, list(report.BENCHMARKS))
         for name in report.BENCHMARKS:
             self.assertIn(f"| row of {name} | 1.00 / 2.00 | **0.50** ±0% |", self.page.read_text())
-        self.assertIn("against etcd | commands per second | second table: 2.00", self.readme.read_text())
+        self.assertIn("| Relayed | 2,000 | 1,000 |", self.readme.read_text())
 
     def test_another_binary_commit_or_a_finished_run_starts_afresh(self) -> None:
         self.interrupt_at("apps")
