@@ -141,6 +141,15 @@ registry! {
         if_lost: "A restart needs a full sync",
         identity: Identity::Directory,
     }
+    RESERVE {
+        name: "disk.reserve",
+        feature: "Durability",
+        contents: "Nothing. It holds up to 16 MB, which the AOF and the state files use when the disk is full",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "It is created again",
+        identity: Identity::None,
+    }
     ARCHIVE_ID {
         name: "archive.id",
         feature: "Archive",

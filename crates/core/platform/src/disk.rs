@@ -19,6 +19,9 @@ use std::time::Duration;
 /// What the system says of a file that is not there.
 pub const NOT_THERE: &str = "No such file or directory";
 
+/// The file of [`Disk::keep_reserve`].
+pub const RESERVE_FILE: &str = statefile::RESERVE.name;
+
 /// What a disk answers.
 pub type Result<T> = std::result::Result<T, DiskError>;
 
@@ -58,6 +61,14 @@ impl fmt::Display for DiskError {
     }
 }
 
+impl DiskError {
+    /// A write is refused, because the remaining space is needed for something else.
+    pub fn no_space() -> Self {
+        let (kind, text) = (ErrorKind::StorageFull, "No space left on device".to_owned());
+        DiskError { operation: Operation::Write, path: PathBuf::from("."), kind, text }
+    }
+}
+
 /// For the log.
 impl From<DiskError> for String {
     fn from(e: DiskError) -> String {
@@ -76,6 +87,27 @@ pub struct Making<'m> {
     pub like: Option<&'m Path>,
     /// Only its owner may read it.
     pub is_private: bool,
+}
+
+/// The bytes of a file system.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Space {
+    /// Available to an unprivileged process.
+    pub free: u64,
+    /// Its size.
+    pub total: u64,
+}
+
+impl Space {
+    /// The most that is kept free for the AOF.
+    const HEADROOM: u64 = 64 << 20;
+
+    /// Whether a temporary file of `len` bytes would take the AOF's last space by growing by `more`. A small file may
+    /// leave as little as its own size, because abandoning it would gain no more.
+    pub fn is_exhausted_by(self, len: u64, more: usize) -> bool {
+        // A privileged process can write on after none is reported. For any other, the write fails by itself.
+        self.free > 0 && self.free < more as u64 + Self::HEADROOM.min(self.total / 32).min(len)
+    }
 }
 
 /// Nobody else uses a file while this is there.
@@ -100,9 +132,15 @@ pub trait Disk: Send + Sync {
         let (kind, text) = (ErrorKind::Unsupported, "Operation not supported".to_owned());
         Err(DiskError { operation: Operation::Open, path: PathBuf::from("."), kind, text })
     }
-    /// The bytes that are available to files without a name, if that is known.
-    fn free_space(&self) -> Option<u64> {
+    /// The size and free space of the working directory's file system, if they are known.
+    fn space(&self) -> Option<Space> {
         None
+    }
+    /// Creates or refills the reserve: space that appends and small files use when the disk is full. `false` removes it.
+    fn keep_reserve(&self, _is_wanted: bool) {}
+    /// Whether the disk is full, so that the reserve is in use. It does not wait for the disk.
+    fn is_on_reserve(&self) -> bool {
+        false
     }
     /// The length of a file; `None` when there is no such file.
     fn len(&self, path: &Path) -> Option<u64>;

@@ -366,7 +366,7 @@ impl Durability {
         }
     }
 
-    /// The periodic work. `aof_is_sound`: it has no fault, and is where a start looks. `aof_is_complete` is asked under the lock, so
+    /// The periodic work. `aof_is_sound`: it has lost nothing, and is where a start looks. `aof_is_complete` is asked under the lock, so
     /// that its answer cannot be from before a full sync.
     pub fn tick(&self, may_found: bool, aof_is_sound: bool, aof_is_complete: impl FnOnce() -> bool) {
         self.with(|state, at| {
@@ -397,7 +397,7 @@ impl Durability {
         });
     }
 
-    /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on, and its last write succeeded.
+    /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on.
     /// It waits for the disk if the file is behind.
     pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
         let mut guard = self.state.lock();

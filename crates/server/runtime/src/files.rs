@@ -10,6 +10,7 @@
 //! |---|---|
 //! | how a file is replaced, for whom it is then, and what happens where nothing can take its place | `files/replacement.rs` |
 //! | appending, and writing again what a failed sync may have lost | `files/append.rs` |
+//! | space for a full disk | `files/reserve.rs` |
 //!
 //! Temporary files are removed when a replacement is dropped, and by [`remove_temporaries`] when a signal handler ends the
 //! process.
@@ -28,12 +29,14 @@ mod append;
 mod claim;
 mod leftovers;
 mod replacement;
+mod reserve;
 mod temporaries;
 
 pub use append::{AppendFile, ShortWrite, Syncer};
 pub use claim::claim_name;
 pub use leftovers::remove_leftovers;
 pub use replacement::{CommitError, Replacement, Step, keep, replace, replace_copy, take_place};
+pub use reserve::{RESERVE, Reserve};
 pub use temporaries::remove_temporaries;
 
 /// How much later a file was written than another; zero where it was not, or nobody can say.

@@ -46,8 +46,7 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
         None => !(is_on && expects_replicas(server)),
     };
     let may_found = is_settled && control.authority.on_writes() == Verdict::Open && is_agreed;
-    let works = is_on && aof.is_on() && !aof.has_failed() && control.aof_fault().is_none();
-    let is_sound = works && aof.trouble(&control.config).is_none();
+    let is_sound = is_on && aof.holds_acknowledged(&control.config);
     if is_on && !control.is_replica() {
         excuse_unserved_replicas(server);
     }

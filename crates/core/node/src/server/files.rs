@@ -9,7 +9,9 @@ use ::acl::Users;
 use config::Config;
 use config::directives::aof::AppendFsync;
 use parking_lot::Mutex;
+use persistence::aof::outlasts_failures;
 use platform::DiskThread;
+use platform::disk::Space;
 use platform::disk_monitor::DiskMonitor;
 use session::Message;
 
@@ -29,6 +31,8 @@ pub struct Files {
     pub acl_version: AtomicU64,
     /// What was last read from the configuration and ACL files, or written to them.
     pub stored: Mutex<Stored>,
+    /// That of the working directory, as of the last second.
+    pub space: Mutex<Option<Space>>,
     jobs: Mutex<Vec<Job>>,
 }
 
@@ -102,7 +106,12 @@ impl Server {
         }
     }
 
-    /// Fsyncs the AOF and checks its files, if that was requested.
+    /// Whether this server waits for a full or failing disk instead of exiting.
+    pub fn outlasts_disk_failures(&self, config: &Config) -> bool {
+        self.durability.is_on() || outlasts_failures(config)
+    }
+
+    /// Fsyncs the AOF, and checks its files and the free space, if that was requested.
     pub fn sync_aof(&self) {
         self.aof_sync.thread.run_pass(|| {
             let (aof, config, clock) = (&self.persistence.aof, self.control.load().config.clone(), self.engine.clock());
@@ -110,11 +119,20 @@ impl Server {
             if self.is_mute() {
                 return;
             }
+            let outlasts = self.outlasts_disk_failures(&config);
+            self.disk.keep_reserve(config.aof.appendonly && outlasts);
+            if let Some(space) = self.disk.space() {
+                *self.files.space.lock() = Some(space);
+            }
+            if !aof.is_on() && !is_forced {
+                return;
+            }
             if is_forced && self.files.thread.fence().is_some() {
                 self.write_files();
             }
             let makes_way = config.aof.no_appendfsync_on_rewrite && self.persistence.running().is_some();
-            let is_wanted = is_forced || config.aof.appendfsync != AppendFsync::No && !makes_way;
+            let is_retry = outlasts && aof.is_stuck();
+            let is_wanted = is_forced || is_retry || config.aof.appendfsync != AppendFsync::No && !makes_way;
             let began = clock.nanos();
             let result = if is_wanted { aof.write_and_sync(&config) } else { Ok(()) };
             self.stats.latency.note("aof-fsync", clock.nanos() - began, self.engine.now());

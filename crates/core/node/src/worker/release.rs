@@ -101,7 +101,7 @@ impl<'s> Worker<'s> {
     pub fn after_flush(&mut self) {
         self.release(Vec::new(), false);
         self.touch_replicas();
-        if self.executor.server.persistence.aof.has_failed() {
+        if self.executor.server.persistence.aof.is_failing() {
             // A client that gets its reply now must find writes refused.
             self.executor.follow_aof_fault();
             self.executor.make_changes();

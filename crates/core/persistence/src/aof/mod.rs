@@ -12,6 +12,7 @@
 //! |---|---|
 //! | who writes, and when; rewrites | here |
 //! | turning it on and off, starting a rewrite | `orders.rs` |
+//! | a full or failing disk | `faults.rs` |
 //! | Pub/Sub messages | `messages.rs` |
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
@@ -19,6 +20,7 @@
 //! | what a disk promises | [`platform::disk`] |
 
 use std::collections::VecDeque;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -36,6 +38,7 @@ use platform::{DiskThread, Platform};
 
 mod digest;
 mod error;
+mod faults;
 mod messages;
 mod orders;
 mod position;
@@ -46,6 +49,7 @@ mod writer;
 
 use digest::Digest;
 pub use error::AofError;
+pub use faults::outlasts_failures;
 use orders::Order;
 pub use requests::FlushRequests;
 use writer::Writer;
@@ -73,6 +77,10 @@ pub struct Aof {
     on: AtomicBool,
     /// The last write has failed, and nothing could be written since.
     has_failed: AtomicBool,
+    /// The same for the last fsync.
+    has_sync_failed: AtomicBool,
+    /// Mirrors [`Disk::is_on_reserve`].
+    is_on_reserve: AtomicBool,
     /// Mirrors `first_base` of the log, for callers that must not wait for `state`, which is held during disk I/O.
     incomplete: AtomicBool,
     /// This server has a primary or replicas, or had them: the position file is kept up to date.
@@ -116,6 +124,8 @@ struct State {
 struct Health {
     /// Why the last write has failed.
     fault: Option<AofError>,
+    /// Where the journal ended when that fault began.
+    failed_at: u64,
     /// The working directory under which the log was opened.
     home: Vec<u8>,
     /// The result of the last [`Aof::check_files`].
@@ -131,6 +141,8 @@ pub enum Trouble {
     Gone,
     /// A part of it may not be on the disk, and cannot be written again.
     Lost,
+    /// Several fsyncs in a row have failed. What they were to keep can still be written again.
+    Unsynced,
 }
 
 impl Aof {
@@ -148,6 +160,8 @@ impl Aof {
             requests: FlushRequests::default(),
             on: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
+            has_sync_failed: AtomicBool::new(false),
+            is_on_reserve: AtomicBool::new(false),
             incomplete: AtomicBool::new(false),
             replicates: AtomicBool::new(false),
             began_empty: AtomicBool::new(false),
@@ -164,7 +178,13 @@ impl Aof {
     pub fn open(&self, config: &Config, manifest: Manifest, first_base: bool) -> Result<(), AofError> {
         let log = self.writer(config, manifest, first_base, self.journal.end())?;
         if !first_base {
-            write_manifest(&*self.platform.disk, &log.dir, &log.names, &log.manifest)?;
+            let (disk, path) = (&*self.platform.disk, log.dir.join(disk::path(&log.names.manifest())));
+            // A full disk does not prevent a start with the manifest that it has.
+            write_manifest(disk, &log.dir, &log.names, &log.manifest).or_else(|error| {
+                let is_full = matches!(error.kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+                let is_there = is_full && disk.read(&path) == Ok(Some(log.manifest.to_bytes()));
+                if is_there { disk.sync_folder(&log.dir) } else { Err(error) }
+            })?;
             self.measure(&log);
         }
         self.incomplete.store(first_base, Ordering::Release);
@@ -174,6 +194,7 @@ impl Aof {
     }
 
     fn state_of(&self, log: Writer) -> State {
+        self.has_sync_failed.store(false, Ordering::Release);
         self.set_fault(None);
         self.publish_health(&log);
         State { limit: log.at, log, next: None }
@@ -255,22 +276,6 @@ impl Aof {
         self.on.load(Ordering::Acquire)
     }
 
-    /// Whether the last flush has failed.
-    pub fn has_failed(&self) -> bool {
-        self.has_failed.load(Ordering::Acquire)
-    }
-
-    /// Why it has failed.
-    pub fn fault(&self) -> Option<AofError> {
-        self.has_failed().then(|| self.health.lock().fault.clone())?
-    }
-
-    fn set_fault(&self, fault: Option<AofError>) {
-        let mut health = self.health.lock();
-        self.has_failed.store(fault.is_some(), Ordering::Release);
-        health.fault = fault;
-    }
-
     /// Bytes of all its files after the last rewrite, and now; `None` while it is off.
     pub fn sizes(&self) -> Option<(u64, u64)> {
         let sizes = || (self.base_size.load(Ordering::Relaxed), self.current_size.load(Ordering::Relaxed));
@@ -301,6 +306,7 @@ impl Aof {
     }
 
     fn publish_health(&self, log: &Writer) {
+        self.follow_reserve();
         let damage = self.damage_of(log);
         let mut health = self.health.lock();
         health.home.clone_from(&log.home);
@@ -314,7 +320,8 @@ impl Aof {
     fn damage_of(&self, log: &Writer) -> Option<Trouble> {
         match () {
             () if log.is_gone(&*self.platform.disk) => Some(Trouble::Gone),
-            () if log.needs_base() => Some(Trouble::Lost),
+            () if log.is_lost() => Some(Trouble::Lost),
+            () if log.needs_base() => Some(Trouble::Unsynced),
             () => None,
         }
     }
@@ -339,9 +346,10 @@ impl Aof {
             return Ok(());
         }
         self.write_up_to(&mut self.lock(), to, config)?;
-        let result = self.sync_one(|state| Some(&mut state.log));
+        let result = self.sync_log();
         if let Some(state) = &mut *self.lock() {
-            if result.is_err() {
+            // After a crash, the next process must not take these bytes for synced.
+            if result.is_err() && (!outlasts_failures(config) || state.log.write_again(&self.journal).is_err()) {
                 state.log.roll_back();
             }
             self.tell_durable(&state.log);
@@ -397,7 +405,10 @@ impl Aof {
             return self.fault().map_or(Ok(()), Err);
         };
         let result = self.write(state, config);
-        self.set_fault(result.clone().err());
+        // Under `always` only the fsync ends a fault.
+        if result.is_err() || config.aof.appendfsync != AppendFsync::Always {
+            self.set_fault(result.clone().err());
+        }
         result
     }
 
@@ -409,6 +420,7 @@ impl Aof {
         }
         let before = log.appended;
         let result = log.write(&self.platform, &self.journal, config, end);
+        self.follow_reserve();
         self.current_size.fetch_add(log.appended - before, Ordering::Relaxed);
         self.tell_durable(log);
         if result.is_ok() {
@@ -430,7 +442,7 @@ impl Aof {
     /// Syncs what has been written, once a second. After an error nothing counts as synced until it has been written again.
     pub fn sync(&self) -> Result<(), AofError> {
         let _syncing = self.syncing.lock();
-        self.sync_one(|state| Some(&mut state.log))?;
+        self.sync_log()?;
         if let Some(state) = &mut *self.lock() {
             self.tell_durable(&state.log);
             state.log.position.sync();
@@ -449,6 +461,12 @@ impl Aof {
         if let Some(state) = &mut *self.lock() {
             let _ = self.write(state, config);
         }
+    }
+
+    fn sync_log(&self) -> Result<(), AofError> {
+        let result = self.sync_one(|state| Some(&mut state.log));
+        self.has_sync_failed.store(result.is_err(), Ordering::Release);
+        result
     }
 
     /// Syncs one of the logs, while others append to it.

@@ -407,12 +407,23 @@ impl Writer {
         matches!(self.unsynced, Unsynced::Lost | Unsynced::Doubtful(ATTEMPTS..))
     }
 
+    /// Whether a part of the journal may be neither on the disk nor in memory.
+    pub(super) fn is_lost(&self) -> bool {
+        self.unsynced == Unsynced::Lost
+    }
+
+    /// Lets the journal drop what has not been written. Only a new base makes up for that.
+    pub(super) fn give_up_journal(&mut self) {
+        (self.hold, self.unsynced) = (None, Unsynced::Lost);
+    }
+
     /// Returns when everything that was written is on the disk.
     pub(super) fn settle(&mut self, journal: &Arc<Journal>) -> Result<(), AofError> {
         let sync = self.begin_sync(journal)?;
         let result = sync.run();
         self.end_sync(sync, result.is_ok(), journal);
-        result
+        // After a crash, the next process must not take these bytes for synced.
+        result.inspect_err(|_| _ = self.write_again(journal))
     }
 
     /// Begins to sync what was written so far. What an earlier sync may have lost is written again first.
@@ -463,7 +474,7 @@ impl Writer {
         }
     }
 
-    /// A sync has failed before anything of what it was about was acknowledged (`appendfsync always`), and the server ends. What
+    /// A sync has failed before anything of what it was about was acknowledged (`appendfsync always`). What
     /// the disk may not have goes, because the next life would write behind it and never know.
     pub(super) fn roll_back(&mut self) {
         let (Some(mark), Unsynced::Doubtful(_)) = (self.synced, self.unsynced) else { return };
@@ -477,7 +488,7 @@ impl Writer {
     }
 
     /// Writes again what stands behind the last good sync, if one has failed since.
-    fn write_again(&mut self, journal: &Journal) -> Result<(), AofError> {
+    pub(super) fn write_again(&mut self, journal: &Journal) -> Result<(), AofError> {
         match self.unsynced {
             Unsynced::Written => return Ok(()),
             Unsynced::Lost => return Err(AofError::Lost),

@@ -98,7 +98,7 @@ impl Rewrites {
         let since = *self.astray_since.get_or_insert(now);
         let (patience, text) = match trouble {
             Trouble::Elsewhere | Trouble::Gone => (ASTRAY_SECONDS, log_text::aof::ASTRAY),
-            Trouble::Lost => (0, log_text::aof::LOST),
+            Trouble::Lost | Trouble::Unsynced => (0, log_text::aof::LOST),
         };
         let due = !self.scheduled && now - since >= patience;
         self.scheduled |= due;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Watch;
-use crate::disk::{AppendFile, Disk, FixedFile, Lock, Making, NewFile, ReadFile, Result, ScratchFile, Syncer};
+use crate::disk::{AppendFile, Disk, FixedFile, Lock, Making, NewFile, ReadFile, Result, ScratchFile, Space, Syncer};
 use crate::event_loop;
 
 const UNNAMED: &str = "a temporary file";
@@ -81,8 +81,19 @@ impl Disk for MonitoredDisk {
         Ok(self.watch.file(file, Path::new(UNNAMED)))
     }
 
-    fn free_space(&self) -> Option<u64> {
-        self.watch.call("statfs", &Arc::from(Path::new(".")), || self.disk.free_space())
+    // These two are not timed: they run every second, also on a server whose clients never wait for the disk.
+    fn space(&self) -> Option<Space> {
+        event_loop::assert_may_block("statfs");
+        self.disk.space()
+    }
+
+    fn keep_reserve(&self, is_wanted: bool) {
+        event_loop::assert_may_block("fallocate");
+        self.disk.keep_reserve(is_wanted);
+    }
+
+    fn is_on_reserve(&self) -> bool {
+        self.disk.is_on_reserve()
     }
 
     fn len(&self, path: &Path) -> Option<u64> {

@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use platform::disk::{
-    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
+    Syncer,
 };
-use runtime::files::{CommitError, Replacement, Step};
+use runtime::files::{CommitError, RESERVE, Replacement, Step};
 use runtime::{errno, files, source};
 
 #[cfg(test)]
@@ -67,8 +68,22 @@ impl Disk for SystemDisk {
         Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?)))
     }
 
-    fn free_space(&self) -> Option<u64> {
-        rustix::fs::statvfs(".").ok().map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))
+    fn space(&self) -> Option<Space> {
+        let facts = rustix::fs::statvfs(".").ok().filter(|facts| facts.f_blocks > 0)?;
+        let [free, total] = [facts.f_bavail, facts.f_blocks].map(|blocks| blocks.saturating_mul(facts.f_frsize));
+        Some(Space { free, total })
+    }
+
+    fn keep_reserve(&self, is_wanted: bool) {
+        if !is_wanted {
+            RESERVE.remove();
+        } else if let Some(Space { free, total }) = self.space() {
+            RESERVE.keep(Path::new(platform::disk::RESERVE_FILE), free, total);
+        }
+    }
+
+    fn is_on_reserve(&self) -> bool {
+        RESERVE.is_in_use()
     }
 
     fn len(&self, path: &Path) -> Option<u64> {
@@ -206,6 +221,9 @@ struct Unnamed(File);
 
 impl ScratchFile for Unnamed {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        if SystemDisk.space().is_some_and(|space| space.is_exhausted_by(offset, bytes.len())) {
+            return Err(DiskError::no_space());
+        }
         self.0.write_all_at(bytes, offset).map_err(failed(Operation::Write, Path::new(".")))
     }
 

@@ -1,13 +1,14 @@
 //! A file that only grows, or is cut.
 
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::read_full_at;
+use super::reserve::{Need, RESERVE};
 use crate::errno;
 
 /// See the head of this file.
@@ -55,7 +56,8 @@ impl AppendFile {
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), ShortWrite> {
         let mut written = 0;
         while written < bytes.len() {
-            match io::Write::write(&mut &*self.file, &bytes[written..]) {
+            let rest = &bytes[written..];
+            match RESERVE.cover(&self.path, Need::Append(rest.len()), || self.file.as_ref().write(rest)) {
                 Ok(0) => return Err(ShortWrite { written: written as u64, error: io::ErrorKind::WriteZero.into() }),
                 Ok(n) => {
                     written += n;

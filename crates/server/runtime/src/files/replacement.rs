@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 
 use super::access::share_like;
 use super::leftovers;
+use super::reserve::{Need, RESERVE};
 use super::{check_writable, directory, read_full_at, sync_directory, temporaries, unnamed};
 use crate::{errno, log};
 
@@ -35,6 +36,9 @@ const SYNC_STEP: u64 = 4 * 1024 * 1024;
 
 /// Bytes that are written over another file at a time.
 const PIECE: usize = 256 * 1024;
+
+/// A shorter file may use the reserve of a full disk.
+const SMALL: u64 = 256 * 1024;
 
 /// Links that are followed, before they are taken for a circle.
 const LINKS: usize = 40;
@@ -160,7 +164,10 @@ impl Replacement {
 impl Write for Replacement {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         let file = self.file.as_mut().expect("a replacement holds its file until it ends");
-        let n = file.write(buf)?;
+        let n = match self.written + buf.len() as u64 {
+            ..SMALL => RESERVE.cover(&self.target, Need::SmallFile(buf.len()), || file.write(buf))?,
+            _ => file.write(buf)?,
+        };
         self.written += n as u64;
         if self.incremental && self.written - self.synced >= SYNC_STEP {
             start_writing_back(file, self.synced, self.written - self.synced)?;
@@ -275,7 +282,8 @@ fn make(path: &Path, private: bool) -> io::Result<File> {
     // What a former life has left may be for everybody.
     let _ = std::fs::remove_file(path);
     let mode = if private { 0o600 } else { 0o666 };
-    let file = OpenOptions::new().write(true).read(true).create_new(true).mode(mode).open(path)?;
+    let create = || OpenOptions::new().write(true).read(true).create_new(true).mode(mode).open(path);
+    let file = RESERVE.cover(path, Need::SmallFile(0), create)?;
     leftovers::claim(&file);
     Ok(file)
 }
@@ -288,7 +296,7 @@ fn is_forbidden(error: &io::Error) -> bool {
 /// Gives the file a new name, in place of whatever has it. False: nothing can take that place, so it was written over, and the
 /// old name is still there.
 fn rename(from: &Path, file: &File, target: &Path) -> io::Result<bool> {
-    match std::fs::rename(from, target) {
+    match RESERVE.cover(target, Need::SmallFile(0), || std::fs::rename(from, target)) {
         Ok(()) => Ok(true),
         Err(why) if is_forbidden(&why) && metadata(target).is_some() => write_over(target, file, &why).map(|()| false),
         Err(why) => Err(why),

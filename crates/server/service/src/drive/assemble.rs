@@ -10,6 +10,7 @@ use node::control::{Control, Role};
 use node::server::Server;
 use node::server::files::Stored;
 use node::users;
+use persistence::aof::outlasts_failures;
 use persistence::load::LoadError;
 use platform::Platform;
 use platform::disk_monitor::DiskMonitor;
@@ -61,10 +62,15 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let group = opening.map(|it| it.finish(&mut control, &shared.value(), &registry, &platform)).transpose()?;
     // The last directives may change what commands depend on.
     let control = control.with_config(control.config.clone());
+    let has_data = registry.mode() == Mode::Server;
+    if has_data {
+        platform.disk.keep_reserve(control.config.aof.appendonly && outlasts_failures(&control.config));
+    }
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
     server.features.attach(Arc::new(shared));
     group.into_iter().for_each(|group| server.features.attach(Arc::new(group)));
     *server.files.stored.get_mut() = stored;
+    *server.files.space.get_mut() = platform.disk.space().filter(|_| has_data);
     Ok(server)
 }
 

@@ -45,6 +45,11 @@ impl DiskCron {
         let (server, now) = (executor.server, executor.server.engine.clock().nanos());
         report_slow_call(server, now);
         if !server.persistence.aof.is_on() {
+            // The pass measures the free space.
+            if now >= self.next_sync && server.files.space.lock().is_some() {
+                self.next_sync = now + SYNC_NANOS;
+                server.aof_sync.thread.request();
+            }
             return;
         }
         // For writes that no reply waits for, such as expiry, and to retry after a failure.

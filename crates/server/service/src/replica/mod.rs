@@ -137,6 +137,9 @@ impl<'s> Applier<'s> {
         if control.aof_fault().is_none() && !control.refuses_unsaved() || !self.is_current() {
             return;
         }
+        if self.server.outlasts_disk_failures(&control.config) {
+            return;
+        }
         if !control.config.replication.replica_ignore_disk_write_errors {
             self.server.host.log(LogLevel::Warning, log_text::replica::CANNOT_WRITE);
             self.server.host.crash(Crash::Assertion);
@@ -146,6 +149,11 @@ impl<'s> Applier<'s> {
             self.complained = now;
             self.server.host.log(LogLevel::Warning, log_text::replica::APPLIES_UNWRITTEN);
         }
+    }
+
+    /// Whether the stream waits until the AOF can be written again. What is applied meanwhile would stay in memory.
+    fn awaits_disk(&self) -> bool {
+        self.server.persistence.aof.is_stuck() && self.server.outlasts_disk_failures(&self.config())
     }
 
     /// Calls `take` until it has the locks.
@@ -205,7 +213,8 @@ impl Local for Applier<'_> {
         // Sentinels never promote a replica of priority 0, so its primary must not count on it either.
         let is_excluded = self.server.cluster.is_none() && self.config().replication.replica_priority == 0;
         let has_stalled_disk = self.server.files.monitor.stalled(self.server.engine.clock().nanos()).is_some();
-        self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk
+        let has_failing_disk = self.server.persistence.aof.is_failing();
+        self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk || has_failing_disk
     }
 
     fn is_empty(&self) -> bool {
@@ -223,7 +232,7 @@ impl Local for Applier<'_> {
     fn roster_ack(&self) -> Option<roster::Ack> {
         let aof = &self.server.persistence.aof;
         let durability = self.has_greeted.then_some(&self.server.durability)?;
-        let ack = self.follows().then(|| durability.acknowledge(aof.is_on() && !aof.has_failed())).flatten();
+        let ack = self.follows().then(|| durability.acknowledge(aof.is_on())).flatten();
         ack.or_else(|| durability.leaving())
     }
 

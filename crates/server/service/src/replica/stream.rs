@@ -41,7 +41,7 @@ impl Applier<'_> {
     /// Returns whether the primary asks for an acknowledgement.
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         let mut asks = false;
-        while batch.size() > 0 && !self.awaits_shared_config() {
+        while batch.size() > 0 && !self.awaits_shared_config() && !self.awaits_disk() {
             if let Some(operations) = self.apply_in_parallel(batch)? {
                 batch.take(operations);
                 continue;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NOT_THERE, NewFile, Operation, ReadFile, Result, ScratchFile,
-    Syncer,
+    Space, Syncer,
 };
 
 type Bytes = Arc<Mutex<Vec<u8>>>;
@@ -130,8 +130,8 @@ impl Disk for MemoryDisk {
         Ok(Box::new(Scratch { bytes: Vec::new(), faults: self.1.clone() }))
     }
 
-    fn free_space(&self) -> Option<u64> {
-        self.1.lock().free_space
+    fn space(&self) -> Option<Space> {
+        self.1.lock().free_space.map(|free| Space { free, total: 1 << 40 })
     }
 
     fn len(&self, path: &Path) -> Option<u64> {

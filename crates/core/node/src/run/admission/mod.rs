@@ -20,7 +20,7 @@ use resp::error::{self, Error};
 use resp::reply::Proto;
 use session::{Client, Flag};
 
-use self::write_check::{Refusal, check_disk, check_write, error_for};
+use self::write_check::{Refusal, check_health, check_message, check_write, error_for};
 use crate::cluster::route;
 use crate::control::{Control, PRODUCT, Pause, PauseReason, Role};
 use crate::feature::ShadowOwner;
@@ -172,7 +172,10 @@ pub fn judge(
     }
     let verdict = match () {
         () if writes || exec_writes => check_write(server, control),
-        () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_disk(control),
+        () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_health(server, control, client),
+        () if flags.contains(Flags::PUBSUB.union(Flags::MAY_REPLICATE)) => {
+            check_message(control, args.get(1).unwrap_or_default())
+        }
         () => Ok(()),
     };
     match verdict {

@@ -9,11 +9,14 @@
 
 use std::sync::Arc;
 
+use authority::hello::HELLO_CHANNEL;
 use authority::{Reason, Verdict};
 use resp::error::{self, Error};
+use session::Client;
 
 use crate::control::{Control, PRODUCT};
 use crate::server::Server;
+use crate::watched;
 
 /// Why a write is not accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,6 +75,25 @@ pub(crate) fn check_disk(control: &Control) -> Result<(), Refusal> {
         return Err(Refusal::SnapshotFailed);
     }
     control.aof_fault().map_or(Ok(()), |reason| Err(Refusal::AofFailed(reason.clone())))
+}
+
+/// The answer to a primary's `PING`. An error makes Sentinels fail over. Under `durability replicated` they get none
+/// while every replica declines, as when all disks are full, because the failover would only interrupt the reads.
+#[inline]
+pub(crate) fn check_health(server: &Server, control: &Control, client: &Client) -> Result<(), Refusal> {
+    check_disk(control).or_else(|refusal| {
+        let stays = control.authority.awaits_commits()
+            && watched::is_sentinel(&client.info)
+            && server.replication.replicas().iter().all(|it| !it.is_online() || it.declines_promotion());
+        if stays { Ok(()) } else { Err(refusal) }
+    })
+}
+
+/// Under `durability replicated` a Pub/Sub message needs the AOF like a write. Those of Sentinels always pass.
+#[inline]
+pub(crate) fn check_message(control: &Control, channel: &[u8]) -> Result<(), Refusal> {
+    let fault = control.aof_fault().filter(|_| control.authority.awaits_commits() && channel != HELLO_CHANNEL);
+    fault.map_or(Ok(()), |reason| Err(Refusal::AofFailed(reason.clone())))
 }
 
 impl Refusal {

@@ -35,10 +35,15 @@ impl Executor<'_> {
     /// How far held replies may be released.
     pub fn progress(&mut self) -> Progress {
         // As in Redis, a failed write holds nothing up unless `appendfsync` is `always`. Later writes get MISCONF.
-        let is_waived = self.server.persistence.aof.has_failed() && !self.server.durability.relies_on_aof();
-        let aof = &self.server.persistence.aof;
-        let levels =
-            self.levels(aof.is_on() || aof.is_finishing()).without(Levels::NONE.with(Level::Written, is_waived));
+        let (aof, durability) = (&self.server.persistence.aof, &self.server.durability);
+        let mut levels = self.levels(aof.is_on() || aof.is_finishing());
+        if aof.has_failed() {
+            // A replica of a roster shows uncommitted data anyway, so its reads need not wait for the disk.
+            let control = self.present();
+            let only_reads = durability.is_on() && control.is_replica() && control.config.replication.replica_read_only;
+            let is_waived = only_reads || !durability.is_on() && !durability.relies_on_aof();
+            levels = levels.without(Levels::NONE.with(Level::Written, is_waived).with(Level::Fsynced, only_reads));
+        }
         let journal = &self.server.journal;
         // A sole copy commits everything, but not what other threads append after it has begun to wait for a replica.
         let limit = journal.end().0 + 1;
@@ -196,7 +201,7 @@ impl Executor<'_> {
         if !server.persistence.aof.is_on() {
             return;
         }
-        let reason: Option<Arc<str>> = server.persistence.aof.fault().map(|error| error.to_string().into());
+        let reason: Option<Arc<str>> = server.persistence.aof.refusal().map(|error| error.to_string().into());
         if self.present().aof_failed != reason {
             if reason.is_none() {
                 server.relieve(&server.complaints.aof_write, log_text::aof::WRITES_AGAIN);
@@ -206,7 +211,8 @@ impl Executor<'_> {
     }
 }
 
-/// Flushes the AOF, records the latency and logs a failure. Under `appendfsync always` a failure stops the server.
+/// Flushes the AOF, records the latency and logs a failure. Under `appendfsync always` a failure stops a server
+/// without `durability replicated`.
 pub fn flush_aof(server: &Server, offset: u64, config: &Config) -> Result<(), AofError> {
     let (latency, always) = (&server.stats.latency, config.aof.appendfsync == AppendFsync::Always);
     let began = latency.is_on().then(|| server.engine.clock().nanos());
@@ -217,7 +223,9 @@ pub fn flush_aof(server: &Server, offset: u64, config: &Config) -> Result<(), Ao
     }
     if let Err(error) = &result {
         server.complain(&server.complaints.aof_write, &log_text::aof::write_failed(&error.to_string()));
-        if always {
+        if server.outlasts_disk_failures(config) {
+            server.persistence.aof.limit_backlog();
+        } else if always {
             server.host.log(LogLevel::Warning, log_text::aof::CANNOT_RECOVER);
             server.life.mute();
             server.stop(1);
