@@ -10,6 +10,7 @@
 //! |---|---|
 //! | how a file is replaced, for whom it is then, and what happens where nothing can take its place | `files/replacement.rs` |
 //! | appending, and writing again what a failed sync may have lost | `files/append.rs` |
+//! | deleting large files | `files/deletion.rs` |
 //! | space for a full disk | `files/reserve.rs` |
 //!
 //! Temporary files are removed when a replacement is dropped, and by [`remove_temporaries`] when a signal handler ends the
@@ -27,6 +28,7 @@ use std::time::Duration;
 mod access;
 mod append;
 mod claim;
+mod deletion;
 mod leftovers;
 mod replacement;
 mod reserve;
@@ -34,6 +36,7 @@ mod temporaries;
 
 pub use append::{AppendFile, ShortWrite, Syncer};
 pub use claim::claim_name;
+pub use deletion::{LazyClose, remove, rename};
 pub use leftovers::remove_leftovers;
 pub use replacement::{CommitError, Replacement, Step, keep, replace, replace_copy, take_place};
 pub use reserve::{RESERVE, Reserve};

@@ -10,7 +10,7 @@ use platform::disk::{
     AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
     Syncer,
 };
-use runtime::files::{CommitError, RESERVE, Replacement, Step};
+use runtime::files::{CommitError, LazyClose, RESERVE, Replacement, Step};
 use runtime::{errno, files, source};
 
 #[cfg(test)]
@@ -44,7 +44,7 @@ impl Disk for SystemDisk {
 
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>> {
         match File::open(path) {
-            Ok(file) => Ok(Some(Box::new(Opened { file, path: path.to_owned() }))),
+            Ok(file) => Ok(Some(Box::new(Opened { file: file.into(), path: path.to_owned() }))),
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             Err(e) => Err(failed(Operation::Open, path)(e)),
         }
@@ -65,7 +65,7 @@ impl Disk for SystemDisk {
 
     fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
         let dir = Path::new(".");
-        Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?)))
+        Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?.into())))
     }
 
     fn space(&self) -> Option<Space> {
@@ -95,7 +95,7 @@ impl Disk for SystemDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
-        fs::rename(from, to).map_err(failed(Operation::Rename, to))
+        files::rename(from, to).map_err(failed(Operation::Rename, to))
     }
 
     fn take_place(&self, from: &Path, to: &Path) -> Result<()> {
@@ -111,7 +111,7 @@ impl Disk for SystemDisk {
     }
 
     fn remove(&self, path: &Path) {
-        let _ = fs::remove_file(path);
+        let _ = files::remove(path);
     }
 
     fn cut(&self, path: &Path, len: u64) -> Result<()> {
@@ -194,14 +194,14 @@ impl Syncer for Synced {
 }
 
 struct Opened {
-    file: File,
+    file: LazyClose,
     path: PathBuf,
 }
 
 impl ReadFile for Opened {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
         loop {
-            match self.file.read(into) {
+            match (&*self.file).read(into) {
                 Err(e) if e.kind() == ErrorKind::Interrupted => {}
                 other => return other.map_err(failed(Operation::Read, &self.path)),
             }
@@ -217,7 +217,7 @@ impl ReadFile for Opened {
     }
 }
 
-struct Unnamed(File);
+struct Unnamed(LazyClose);
 
 impl ScratchFile for Unnamed {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {

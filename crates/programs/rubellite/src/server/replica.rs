@@ -40,7 +40,7 @@ struct Wire<'s> {
     /// On its way to the disk.
     file: Option<Replacement>,
     /// The same, to be read.
-    opened: Option<File>,
+    opened: Option<files::LazyClose>,
 }
 
 /// Runs until the server is over, as executor `me`.
@@ -188,7 +188,7 @@ impl Line for Wire<'_> {
         let file = match (self.opened.take(), &self.file) {
             (Some(file), _) => Ok(file),
             (None, Some(coming)) => coming.reader(),
-            (None, None) => File::open(&self.name),
+            (None, None) => File::open(&self.name).map(Into::into),
         };
         let file = file.map_err(file_error)?;
         let n = files::read_full_at(&file, into, offset).map_err(file_error);
@@ -197,7 +197,7 @@ impl Line for Wire<'_> {
     }
 
     fn remove_file(&mut self) {
-        let _ = std::fs::remove_file(&self.name);
+        let _ = files::remove(&self.name);
     }
 
     fn pause(&mut self, ms: u64) {

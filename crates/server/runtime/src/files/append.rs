@@ -7,14 +7,14 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::read_full_at;
 use super::reserve::{Need, RESERVE};
+use super::{LazyClose, read_full_at};
 use crate::errno;
 
 /// See the head of this file.
 #[derive(Debug)]
 pub struct AppendFile {
-    file: Arc<File>,
+    file: Arc<LazyClose>,
     path: PathBuf,
     len: u64,
 }
@@ -34,7 +34,7 @@ impl AppendFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().append(true).read(true).create(true).open(path)?;
         let len = file.metadata()?.len();
-        Ok(AppendFile { file: Arc::new(file), path: path.to_owned(), len })
+        Ok(AppendFile { file: Arc::new(file.into()), path: path.to_owned(), len })
     }
 
     /// Its length.
@@ -55,9 +55,10 @@ impl AppendFile {
     /// Appends. After a failure the file holds `written` bytes of it, which the caller may cut off again.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), ShortWrite> {
         let mut written = 0;
+        let mut file: &File = &self.file;
         while written < bytes.len() {
             let rest = &bytes[written..];
-            match RESERVE.cover(&self.path, Need::Append(rest.len()), || self.file.as_ref().write(rest)) {
+            match RESERVE.cover(&self.path, Need::Append(rest.len()), || file.write(rest)) {
                 Ok(0) => return Err(ShortWrite { written: written as u64, error: io::ErrorKind::WriteZero.into() }),
                 Ok(n) => {
                     written += n;
@@ -115,7 +116,7 @@ impl AppendFile {
 
 /// Syncs a file that another thread appends to.
 #[derive(Debug)]
-pub struct Syncer(Arc<File>);
+pub struct Syncer(Arc<LazyClose>);
 
 impl Syncer {
     /// Returns when everything that was written before the call is on the disk.

@@ -25,7 +25,7 @@ pub fn remove_leftovers(folder: &Path) -> (usize, u64) {
         let Some(facts) = entry.metadata().ok().filter(std::fs::Metadata::is_file) else { continue };
         let is_quiet = facts.modified().ok().and_then(|at| at.elapsed().ok()).is_some_and(|age| age >= QUIET);
         let is_free = File::open(entry.path()).is_ok_and(|file| file.try_lock().is_ok());
-        if is_quiet && is_free && std::fs::remove_file(entry.path()).is_ok() {
+        if is_quiet && is_free && super::remove(&entry.path()).is_ok() {
             (files, bytes) = (files + 1, bytes + facts.len());
         }
     }

@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use super::access::share_like;
 use super::leftovers;
 use super::reserve::{Need, RESERVE};
-use super::{check_writable, directory, read_full_at, sync_directory, temporaries, unnamed};
+use super::{LazyClose, check_writable, deletion, directory, read_full_at, sync_directory, temporaries, unnamed};
 use crate::{errno, log};
 
 /// With incremental syncing, the disk is given what was written after so many bytes, so that it is not given everything
@@ -46,7 +46,7 @@ const LINKS: usize = 40;
 /// See the head of this file.
 #[derive(Debug)]
 pub struct Replacement {
-    file: Option<File>,
+    file: Option<LazyClose>,
     /// `None` where nothing could be made beside the target.
     temporary: Option<PathBuf>,
     target: PathBuf,
@@ -96,7 +96,7 @@ impl Replacement {
             share_like(&file, old);
         }
         Ok(Replacement {
-            file: Some(file),
+            file: Some(file.into()),
             registered: temporary.as_deref().and_then(temporaries::register),
             temporary,
             target,
@@ -125,8 +125,8 @@ impl Replacement {
     }
 
     /// The bytes that were written so far, to be read before the file is in its place.
-    pub fn reader(&self) -> io::Result<File> {
-        self.file.as_ref().expect("a replacement holds its file until it ends").try_clone()
+    pub fn reader(&self) -> io::Result<LazyClose> {
+        self.file.as_ref().expect("a replacement holds its file until it ends").try_clone().map(LazyClose::from)
     }
 
     /// Puts the file in its place: when this returns, it is there for good. Takes as long as the disk takes.
@@ -163,7 +163,7 @@ impl Replacement {
 
 impl Write for Replacement {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        let file = self.file.as_mut().expect("a replacement holds its file until it ends");
+        let mut file = self.file.as_deref().expect("a replacement holds its file until it ends");
         let n = match self.written + buf.len() as u64 {
             ..SMALL => RESERVE.cover(&self.target, Need::SmallFile(buf.len()), || file.write(buf))?,
             _ => file.write(buf)?,
@@ -187,7 +187,7 @@ impl Drop for Replacement {
             temporaries::unregister(slot);
         }
         if let Some(temporary) = &self.temporary {
-            let _ = std::fs::remove_file(temporary);
+            let _ = deletion::remove(temporary);
         }
     }
 }
@@ -234,7 +234,7 @@ pub fn replace_copy(target: &Path, original: &Path, bytes: &[u8]) -> io::Result<
 
 /// Gives a file a second name, or makes a copy where it can have none: on some file systems, and where it is a mount.
 pub fn keep(file: &Path, copy: &Path) -> io::Result<()> {
-    match std::fs::remove_file(copy) {
+    match deletion::remove(copy) {
         Err(e) if e.kind() != ErrorKind::NotFound && !is_forbidden(&e) => return Err(e),
         _ => {}
     }
@@ -253,14 +253,14 @@ pub fn keep(file: &Path, copy: &Path) -> io::Result<()> {
 /// Puts a complete file in the place of another, and makes it last.
 pub fn take_place(from: &Path, target: &Path) -> io::Result<()> {
     let target = behind(target)?;
-    let file = File::open(from)?;
+    let file = LazyClose::from(File::open(from)?);
     if let Some(old) = metadata(&target) {
         share_like(&file, &old);
     }
     if rename(from, &file, &target)? {
         return sync_directory(directory(&target));
     }
-    std::fs::remove_file(from)
+    deletion::remove(from)
 }
 
 /// The file behind a path, which may be a link, wherever the working directory will be.
@@ -280,7 +280,7 @@ fn metadata(path: &Path) -> Option<Metadata> {
 /// Makes a temporary file. One that will be for the people of another is for nobody else until then.
 fn make(path: &Path, private: bool) -> io::Result<File> {
     // What a former life has left may be for everybody.
-    let _ = std::fs::remove_file(path);
+    let _ = deletion::remove(path);
     let mode = if private { 0o600 } else { 0o666 };
     let create = || OpenOptions::new().write(true).read(true).create_new(true).mode(mode).open(path);
     let file = RESERVE.cover(path, Need::SmallFile(0), create)?;
@@ -296,7 +296,7 @@ fn is_forbidden(error: &io::Error) -> bool {
 /// Gives the file a new name, in place of whatever has it. False: nothing can take that place, so it was written over, and the
 /// old name is still there.
 fn rename(from: &Path, file: &File, target: &Path) -> io::Result<bool> {
-    match RESERVE.cover(target, Need::SmallFile(0), || std::fs::rename(from, target)) {
+    match RESERVE.cover(target, Need::SmallFile(0), || deletion::rename(from, target)) {
         Ok(()) => Ok(true),
         Err(why) if is_forbidden(&why) && metadata(target).is_some() => write_over(target, file, &why).map(|()| false),
         Err(why) => Err(why),
