@@ -14,6 +14,7 @@
 mod change;
 pub mod driver;
 mod founder;
+mod housekeeping;
 mod member;
 mod newer;
 mod polls;
@@ -22,6 +23,7 @@ mod status;
 mod stored;
 
 pub use change::{check_change, check_growing, check_seats, check_sentinel_name};
+pub use housekeeping::Housekeeping;
 pub use member::{Decision, Member, Own, Step};
 pub use polls::Answer;
 pub use report::{Holds, KnownRoster, Report, SentinelReport};

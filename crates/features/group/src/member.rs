@@ -25,6 +25,7 @@ use roster::weaken::{Rule, is_weak};
 use sentinel::member::View;
 
 use crate::founder::{self, Peer};
+use crate::housekeeping::Housekeeping;
 use crate::newer::NewerList;
 use crate::polls::{Answer, Polls};
 use crate::report::{Holds, Report};
@@ -93,6 +94,7 @@ pub struct Decision {
     /// Its copy and its Sentinel ask to be dropped from the roster.
     pub is_retiring: bool,
     pub may_found: bool,
+    pub housekeeping: Housekeeping,
     /// The founder's run ID. A full sync from that process is accepted whatever its replication IDs are.
     pub founder: Option<String>,
     /// For its Sentinel: the primary to begin with, and the members that count.
@@ -350,6 +352,7 @@ impl Member {
                 differing.for_each(|(address, _)| it.status.note(Reason::ListsDiffer, [Endpoint::clone(address)]));
             }
         }
+        it.housekeeping = Housekeeping::of(list, &peers, it.status.state == State::Founding);
         if is_leaving {
             it.status.state = State::Leaving;
             it.is_retiring = is_complete
@@ -470,6 +473,7 @@ impl Member {
     fn remember(&mut self, own: &Own, it: &Decision) {
         let Some(stored) = &mut self.stored else { return };
         stored.list.clone_from(self.newer.lasting(&own.report));
+        stored.omits_save_points = it.housekeeping.omits_save_points.unwrap_or(stored.omits_save_points);
         stored.address = it.address.clone().or(stored.address.take());
         if own.is_in_sync || own.report.is_current {
             (stored.lineage, self.has_served) = (own.roster_group, true);

@@ -60,6 +60,10 @@ pub struct Report {
     pub is_loading: bool,
     /// It has served on its own, and does so until the first roster.
     pub is_standalone: bool,
+    /// See [`crate::Stored::omits_save_points`].
+    pub omits_save_points: bool,
+    /// It is rewriting its AOF.
+    pub is_rewriting: bool,
     pub holds: Holds,
     /// The roster group whose data it has had.
     pub lineage: Option<GroupId>,
@@ -107,6 +111,8 @@ impl Report {
             is_dissolving: is_set("dissolving"),
             is_loading: is_set("loading"),
             is_standalone: is_set("standalone"),
+            omits_save_points: is_set("no-save-points"),
+            is_rewriting: is_set("rewriting"),
             holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
@@ -167,6 +173,8 @@ impl fmt::Display for Report {
             ("dissolving", self.is_dissolving),
             ("loading", self.is_loading),
             ("standalone", self.is_standalone),
+            ("no-save-points", self.omits_save_points),
+            ("rewriting", self.is_rewriting),
             ("linked", self.is_linked),
             ("refusing", self.is_refusing),
             ("leads", self.leads),

@@ -26,6 +26,8 @@ pub struct Stored {
     pub is_standalone: bool,
     /// The membership has turned the AOF on, and that has no base yet. An AOF in the directory is from earlier.
     pub is_aof_pending: bool,
+    /// The group was founded without data, so its members have no default save points.
+    pub omits_save_points: bool,
     /// `shared.state` has been written.
     pub has_shared_state: bool,
     /// The group was dissolved. The file keeps the role and the defaults until the configuration has them.
@@ -46,6 +48,7 @@ impl Stored {
             password: None,
             is_standalone: false,
             is_aof_pending: false,
+            omits_save_points: false,
             has_shared_state: false,
             is_dissolved: false,
             sentinel: Vec::new(),
@@ -74,6 +77,7 @@ impl Stored {
             ("password", self.password.as_ref().map(quoted)),
             ("standalone", flag(self.is_standalone)),
             ("aof-pending", flag(self.is_aof_pending)),
+            ("no-save-points", flag(self.omits_save_points)),
             ("shared", flag(self.has_shared_state)),
             ("dissolved", flag(self.is_dissolved)),
         ];
@@ -99,6 +103,7 @@ impl Stored {
             password: optional(item("password"), |text| inline::split_owned(text.as_bytes()).ok()?.pop())?,
             is_standalone: is_set("standalone"),
             is_aof_pending: is_set("aof-pending"),
+            omits_save_points: is_set("no-save-points"),
             has_shared_state: is_set("shared"),
             is_dissolved: is_set("dissolved"),
             sentinel: lines().filter(|line| line.starts_with("sentinel ")).map(str::to_owned).collect(),

@@ -23,6 +23,8 @@ fn blank(host: &str) -> Report {
         is_dissolving: false,
         is_loading: false,
         is_standalone: false,
+        omits_save_points: false,
+        is_rewriting: false,
         holds: Holds::Nothing,
         lineage: None,
         offset: 0,

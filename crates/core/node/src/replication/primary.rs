@@ -7,6 +7,7 @@ use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use keyspace::RdbFeatures;
 use persistence::export::Tail;
+use persistence::save::SyncNeed;
 use persistence::transfer::Transfer;
 use persistence::version::{ReplicaFormat, ReplicaReads};
 use replication::{Action, Replica, Tick, Wants};
@@ -123,6 +124,17 @@ fn is_time(control: &Control, waiting: &[Replica], now: i64) -> bool {
     let delay = i64::from(config.repl_diskless_sync_delay) * 1000;
     let first = waiting.iter().map(Replica::since).min().unwrap_or(now);
     !is_streamed(control, waiting) || now - first >= delay || most > 0 && waiting.len() >= most
+}
+
+/// How much the roster needs the snapshot that these replicas wait for.
+fn sync_need(server: &Server, control: &Control, waiting: &[Replica], now: i64) -> SyncNeed {
+    let may_join = |replica: &Replica| server.durability.with(|state, _| state.may_join(replica.id())) == Some(true);
+    match control.authority.on_data().reason() {
+        _ if !control.authority.awaits_commits() || !waiting.iter().any(may_join) => SyncNeed::None,
+        _ if !is_time(control, waiting, now) => SyncNeed::None,
+        Some(_) => SyncNeed::Writes,
+        None => SyncNeed::Copy,
+    }
 }
 
 /// Whether the stream must not move: replicas are to reach its end.
@@ -260,6 +272,7 @@ impl ReplicationCron {
         let is_unused = server.replication.with(|state| state.is_backlog_unused(&control.config, now));
         let forget = is_unused && !can_be_replaced(server) && !server.durability.is_on();
         let waiting = waiting(server);
+        server.persistence.make_way_for_sync(sync_need(server, control, &waiting, now));
         let cut = !waiting.is_empty() && server.persistence.running().is_none() && is_time(control, &waiting, now);
         if !forget && !cut && self.attempt.is_none() {
             return;

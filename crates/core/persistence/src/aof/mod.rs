@@ -186,6 +186,10 @@ impl Aof {
                 if is_there { disk.sync_folder(&log.dir) } else { Err(error) }
             })?;
             self.measure(&log);
+            // Counting the increments too would postpone the next rewrite at every start.
+            let base = log.manifest.base().and_then(|base| disk.len(&log.dir.join(disk::path(&base.name))));
+            self.base_size.store(base.unwrap_or(0), Ordering::Relaxed);
+            received::remove_leftover(disk, &log.dir, &log.names);
         }
         self.incomplete.store(first_base, Ordering::Release);
         *self.lock() = Some(self.state_of(log));

@@ -8,14 +8,15 @@
 //! A rewrite behind the full sync would do as well, but until its end a start finds the data of before. A replica that is promoted
 //! meanwhile, and then loses its power, would come back with those, and give them to the whole group.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ::aof::Names;
 use config::Config;
 
 use super::writer::place;
 use super::{Aof, AofError, NewBase, digest};
-use platform::disk::{Disk, Making, NewFile};
+use platform::disk::{Disk, Making, NewFile, ReadFile};
 
 /// The file while the copy comes. One that is dropped leaves nothing.
 pub struct Receiving {
@@ -45,6 +46,25 @@ impl Receiving {
     }
 }
 
+impl Received {
+    /// Opens it, to load it.
+    pub fn open(&self) -> Result<Option<Box<dyn ReadFile>>, AofError> {
+        Ok(self.disk.open(&self.path)?)
+    }
+}
+
+fn path_in(dir: &Path, names: &Names) -> PathBuf {
+    dir.join(format!("temp-received-{}.rdb", String::from_utf8_lossy(names.stem())))
+}
+
+/// Removes the file of a process that ended while it was loading it.
+pub(super) fn remove_leftover(disk: &dyn Disk, dir: &Path, names: &Names) {
+    let path = path_in(dir, names);
+    if disk.len(&path).is_some() {
+        disk.remove(&path);
+    }
+}
+
 /// A base has another name by then.
 impl Drop for Received {
     fn drop(&mut self) {
@@ -59,8 +79,8 @@ impl Aof {
             return Ok(None);
         }
         let disk = self.platform.disk.clone();
-        let (dir, _) = place(&*disk, config)?;
-        let path = dir.join(format!("temp-received-{}.rdb", self.platform.host.process().pid));
+        let (dir, names) = place(&*disk, config)?;
+        let path = path_in(&dir, &names);
         let base = self.base();
         let how =
             Making { in_steps: config.aof.aof_rewrite_incremental_fsync, like: base.as_deref(), ..Making::default() };

@@ -32,6 +32,7 @@ impl Persistence {
         let is_quiet = std::mem::take(&mut state.quiet);
         if !current.cancelled.get() && current.target.kind() != Kind::Sync {
             state.history.missing = current.spool.missing();
+            state.was_interrupted = false;
         }
         let mut saved = None;
         match &current.target {
@@ -84,7 +85,10 @@ impl Persistence {
         }
         // A shutdown waits for its own save, not for the one that it has cancelled.
         let exit = if is_cancelled { None } else { state.then_exit.take() };
-        Saved { succeeded: result.is_ok(), waiters: std::mem::take(&mut state.waiters), exit }
+        // `SAVE` waits on for a save that a full sync has postponed.
+        let is_postponed = is_cancelled && state.was_interrupted && state.scheduled;
+        let waiters = if is_postponed { Vec::new() } else { std::mem::take(&mut state.waiters) };
+        Saved { succeeded: result.is_ok(), waiters, exit }
     }
 }
 

@@ -31,7 +31,7 @@ pub use self::error::{BeginError, SaveError};
 pub use self::finish::Saved;
 pub use self::job::{Job, Jobs, Owner};
 pub use self::rewrites::Rewrites;
-pub use self::schedule::Due;
+pub use self::schedule::{Due, SyncNeed, Turn};
 use crate::Persistence;
 use crate::missing::Missing;
 use crate::spool::Spool;
@@ -131,6 +131,11 @@ pub(crate) struct State {
     waiters: Vec<Waiter>,
     /// The server exits after the next save.
     then_exit: Option<Exit>,
+    /// No save starts by itself, because a full sync comes first.
+    yields_to_sync: bool,
+    /// A save was cancelled for a full sync, and none has run to its end since.
+    was_interrupted: bool,
+    turn: Turn,
     history: History,
     rewrites: Rewrites,
 }

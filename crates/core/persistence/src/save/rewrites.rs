@@ -98,7 +98,8 @@ impl Rewrites {
         let since = *self.astray_since.get_or_insert(now);
         let (patience, text) = match trouble {
             Trouble::Elsewhere | Trouble::Gone => (ASTRAY_SECONDS, log_text::aof::ASTRAY),
-            Trouble::Lost | Trouble::Unsynced => (0, log_text::aof::LOST),
+            Trouble::Lost => (0, log_text::aof::LOST),
+            Trouble::Unsynced => (0, "The fsync of the AOF keeps failing: trying a rewrite into new files"),
         };
         let due = !self.scheduled && now - since >= patience;
         self.scheduled |= due;

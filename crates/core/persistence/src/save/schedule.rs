@@ -2,7 +2,7 @@
 
 use config::Config;
 
-use super::State;
+use super::{Kind, State};
 use crate::{Dataset, Persistence};
 
 /// Seconds after a failed save before the next attempt.
@@ -23,11 +23,81 @@ pub enum Due {
     Growth(u64),
 }
 
+/// How much a roster needs the full sync that a replica waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SyncNeed {
+    /// No replica that could join it is waiting.
+    None,
+    /// It lacks that copy.
+    Copy,
+    /// Writes wait for that copy.
+    Writes,
+}
+
+/// Keeps the automatic rewrites of a group's members apart. Their AOFs grow in step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Turn {
+    /// This member's position among so many. Later ones rewrite earlier, so that the last is done in time.
+    pub rank: usize,
+    /// The number of members; 0 outside a group.
+    pub members: usize,
+    /// Another member is rewriting.
+    pub is_taken: bool,
+    /// The free bytes of the disk, if they are known.
+    pub free_space: Option<u64>,
+}
+
+impl Turn {
+    /// The members start within this percentage of the configured growth, before it is reached.
+    const SPREAD: usize = 30;
+    /// At this percentage of it, a member stops waiting for another.
+    const LATEST: usize = 150;
+
+    /// Whether an AOF that has grown from `base` to `size` bytes is rewritten now.
+    fn is_due(self, config: &Config, base: u64, size: u64) -> bool {
+        let percent = match self.is_taken {
+            false => 100 - Self::SPREAD * self.rank / self.members.max(1),
+            // The new base may be as large as the AOF.
+            true if self.free_space.is_some_and(|free| free < size + size / 4) => 100,
+            true => Self::LATEST,
+        };
+        let aof = &config.aof;
+        let by_percentage = (u128::from(base.max(1)) * u128::from(aof.auto_aof_rewrite_percentage)).div_ceil(100);
+        let growth = by_percentage.max(aof.auto_aof_rewrite_min_size.saturating_sub(base).into());
+        by_percentage > 0 && u128::from(size.saturating_sub(base)) * 100 >= growth * percent as u128
+    }
+}
+
 impl Persistence {
+    /// Updates this member's turn.
+    pub fn set_turn(&self, turn: Turn) {
+        self.saves.lock().turn = turn;
+    }
+
+    /// Postpones saves and rewrites, also a running one, while a full sync is needed. Unless writes wait, one is
+    /// interrupted only once, so that a replica whose syncs keep failing cannot prevent all rewrites.
+    pub fn make_way_for_sync(&self, need: SyncNeed) {
+        let mut state = self.saves.lock();
+        let is_essential = state.then_exit.is_some() || self.aof.is_incomplete() || self.aof.is_stuck();
+        let is_cancelled = state.current.as_ref().is_some_and(|current| current.cancelled.get());
+        let may_interrupt = need == SyncNeed::Writes || !state.was_interrupted;
+        state.yields_to_sync = need != SyncNeed::None && !is_essential && (may_interrupt || state.yields_to_sync);
+        if !state.yields_to_sync || !may_interrupt || is_cancelled {
+            return;
+        }
+        match state.cancel(&[Kind::Dump, Kind::Rewrite]) {
+            Some(Kind::Dump) => state.scheduled = true,
+            Some(_) => state.rewrites.scheduled = true,
+            None => return,
+        }
+        state.was_interrupted = true;
+        self.platform.notice("Postponing the running save or AOF rewrite, because a missing copy needs a full sync");
+    }
+
     /// The save that should start now, if any. `changes` is the server's number of changes since startup.
     pub fn due(&self, config: &Config, changes: u64, may_rewrite: bool) -> Option<Due> {
         let (now, mut state) = (self.seconds(), self.saves.lock());
-        if self.running_in(&state).is_some() {
+        if self.running_in(&state).is_some() || state.yields_to_sync {
             return None;
         }
         if may_rewrite && let Some(due) = self.rewrite_due(&mut state, config, now) {
@@ -52,11 +122,9 @@ impl Persistence {
         if let Some(text) = state.rewrites.look(now, || self.aof.trouble(config)) {
             self.platform.warning(text);
         }
-        let (aof, sizes) = (&config.aof, self.aof.sizes());
+        let sizes = self.aof.sizes();
         let growth = sizes.map_or(0, |(base, size)| size.saturating_sub(base) * 100 / base.max(1));
-        let has_grown = aof.auto_aof_rewrite_percentage > 0
-            && sizes.is_some_and(|(_, size)| size >= aof.auto_aof_rewrite_min_size)
-            && growth >= u64::from(aof.auto_aof_rewrite_percentage);
+        let has_grown = sizes.is_some_and(|(base, size)| state.turn.is_due(config, base, size));
         if !has_grown && !state.rewrites.scheduled {
             return None;
         }
@@ -96,5 +164,22 @@ impl Persistence {
         }
         drop(state);
         self.begin_save(data).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_rewrite_at_different_sizes_and_wait_for_each_other_while_there_is_room() {
+        let config = Config::default();
+        let start = |base: u64, turn: Turn| (0..9000).find(|mb| turn.is_due(&config, base << 20, mb << 20)).unwrap();
+        let ranks = [0, 1, 2].map(|rank| Turn { rank, members: 3, ..Turn::default() });
+        assert_eq!([1000, 0].map(|base| start(base, Turn::default())), [2000, 64]);
+        assert_eq!(ranks.map(|turn| start(1000, turn)), [2000, 1900, 1800]);
+        assert_eq!(ranks.map(|turn| start(0, turn)), [64, 58, 52]);
+        let waiting = |mb: u64| Turn { is_taken: true, free_space: Some(mb << 20), ..ranks[2] };
+        assert_eq!([9000, 1500].map(|free| start(1000, waiting(free))), [2500, 2000]);
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use platform::Platform;
-use platform::disk::{self, Making, NewFile, Result as DiskResult};
+use platform::disk::{self, DiskError, Making, NewFile, Result as DiskResult, Space};
 use platform::process::StandIn;
 
 use super::{Cancelled, Kind, Owner, SaveError, Target};
@@ -30,6 +30,10 @@ pub(super) struct SaveSink<'a> {
     stand_in: Option<Box<dyn StandIn>>,
     out: Out<'a>,
     buffer: Vec<u8>,
+    /// The bytes in the file so far.
+    written: u64,
+    /// An AOF on the same disk needs the last free space more than this file does.
+    spares_aof: bool,
     failure: Option<SaveError>,
 }
 
@@ -66,7 +70,19 @@ impl<'a> SaveSink<'a> {
             }
         };
         let kind = target.kind();
-        Ok(SaveSink { platform, owner, kind, cancelled, stand_in, out, buffer: Vec::new(), failure: None })
+        let spares_aof = persistence.aof.is_on() && !persistence.aof.is_incomplete();
+        Ok(SaveSink {
+            platform,
+            owner,
+            kind,
+            cancelled,
+            stand_in,
+            out,
+            buffer: Vec::new(),
+            written: 0,
+            spares_aof,
+            failure: None,
+        })
     }
 
     /// Fails once the save should end.
@@ -86,8 +102,13 @@ impl<'a> SaveSink<'a> {
 
     /// Passes on what was gathered.
     pub(super) fn flush(&mut self) -> Result<(), Closed> {
+        let is_last_space = |space: Space| space.is_exhausted_by(self.written, self.buffer.len());
         let written = match &mut self.out {
             _ if self.buffer.is_empty() => Ok(()),
+            Out::File(_) if self.spares_aof && self.platform.disk.space().is_some_and(is_last_space) => {
+                self.platform.warning("Abandoning the snapshot, because the AOF needs the remaining disk space");
+                Err(DiskError::no_space())
+            }
             Out::File(file) => file.write(&self.buffer),
             Out::Replicas(transfer) => {
                 transfer.push(Bytes::copy_from_slice(&self.buffer));
@@ -95,6 +116,7 @@ impl<'a> SaveSink<'a> {
                 Ok(())
             }
         };
+        self.written += self.buffer.len() as u64;
         self.buffer.clear();
         written.map_err(|error| {
             self.failure.get_or_insert(SaveError::Write(error));

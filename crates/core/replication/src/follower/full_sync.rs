@@ -8,6 +8,7 @@
 //! ```
 //!
 //! The trial decodes the payload without keeping it, so the old data are flushed only for a snapshot that is known to load.
+//! With an AOF and no save points, the file becomes the base of the AOF instead of `dbfilename`.
 
 use config::directives::replication::DisklessLoad;
 
@@ -22,6 +23,8 @@ pub(super) enum Destination {
     Parser,
     File,
     FileAndTrial,
+    Base,
+    BaseAndTrial,
 }
 
 impl<L: Local> Follower<'_, L> {
@@ -42,20 +45,28 @@ impl<L: Local> Follower<'_, L> {
         if let Some(old) = diskless {
             return self.begin_load(old, false);
         }
-        line.create_file(&config.snapshot.dbfilename).map_err(cannot_store)?;
+        let (alone, with_trial) = if self.local.create_base() {
+            (Destination::Base, Destination::BaseAndTrial)
+        } else {
+            line.create_file(&config.snapshot.dbfilename).map_err(cannot_store)?;
+            (Destination::File, Destination::FileAndTrial)
+        };
         let loses_nothing = self.local.is_empty() && !self.replication.with(|state| state.is_hollow());
-        self.session()?.destination = if loses_nothing { Destination::File } else { Destination::FileAndTrial };
+        self.session()?.destination = if loses_nothing { alone } else { with_trial };
         if loses_nothing { Ok(()) } else { self.local.begin_snapshot(None) }
     }
 
     pub(super) fn payload(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
         self.replication.with(|state| state.snapshot_received(bytes.len()));
-        match self.session()?.destination {
-            Destination::Parser => return self.load(bytes, line),
-            Destination::FileAndTrial => drop(self.local.feed_snapshot(bytes)?),
-            Destination::File => {}
+        let destination = self.session()?.destination;
+        if matches!(destination, Destination::FileAndTrial | Destination::BaseAndTrial) {
+            self.local.feed_snapshot(bytes)?;
         }
-        line.write_file(bytes).map_err(cannot_store)
+        match destination {
+            Destination::Parser => self.load(bytes, line),
+            Destination::File | Destination::FileAndTrial => line.write_file(bytes).map_err(cannot_store),
+            Destination::Base | Destination::BaseAndTrial => self.local.write_base(bytes).map_err(cannot_store),
+        }
     }
 
     pub(super) fn end_payload(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
@@ -70,6 +81,15 @@ impl<L: Local> Follower<'_, L> {
             Destination::FileAndTrial => {
                 self.local.end_snapshot()?;
                 line.finish_file().map_err(refused)?;
+                self.load_file(OldData::Flush, line)?;
+            }
+            Destination::Base => {
+                self.local.finish_base().map_err(cannot_store)?;
+                self.load_file(OldData::Keep, line)?;
+            }
+            Destination::BaseAndTrial => {
+                self.local.end_snapshot()?;
+                self.local.finish_base().map_err(cannot_store)?;
                 self.load_file(OldData::Flush, line)?;
             }
         }
@@ -96,7 +116,10 @@ impl<L: Local> Follower<'_, L> {
         self.begin_load(old, true)?;
         let (mut buffer, mut at) = (vec![0; READ], 0);
         loop {
-            let n = line.read_file(at, &mut buffer)?;
+            let n = match self.session()?.destination {
+                Destination::Base | Destination::BaseAndTrial => self.local.read_base(at, &mut buffer)?,
+                _ => line.read_file(at, &mut buffer)?,
+            };
             if n == 0 {
                 return Ok(());
             }

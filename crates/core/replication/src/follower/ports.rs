@@ -154,6 +154,15 @@ pub trait Local {
 
     /// Continues the history `asked`, under the new ID if the primary has sent one.
     fn resume(&mut self, asked: ReplId, id: Option<ReplId>) -> Result<(), LinkError>;
+    /// Creates the file in which the snapshot waits to be loaded, and which then becomes the base of the AOF. Returns
+    /// false if the snapshot is to go to the [`Line`]'s file instead.
+    fn create_base(&mut self) -> bool;
+    /// Appends to it.
+    fn write_base(&mut self, bytes: &[u8]) -> Result<(), LinkError>;
+    /// Syncs it.
+    fn finish_base(&mut self) -> Result<(), LinkError>;
+    /// Reads from the finished file. Returns 0 at its end.
+    fn read_base(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, LinkError>;
     /// Starts to load a snapshot. With `None` it is only decoded, to find out whether it can be loaded.
     fn begin_snapshot(&mut self, load: Option<Load>) -> Result<(), LinkError>;
     /// Takes the next bytes of the snapshot, and returns how many keys they completed.

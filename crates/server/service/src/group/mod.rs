@@ -1,5 +1,6 @@
 //! A member of a group. Crate `group` decides; this module describes the server to it, and changes the server.
 
+mod housekeeping;
 mod open;
 mod own;
 mod steps;
@@ -55,11 +56,16 @@ pub(crate) struct GroupCron {
     attempt: Attempt,
     /// The state at the last decision.
     state: State,
+    save_default: housekeeping::SaveDefault,
 }
 
 impl GroupCron {
     pub fn new(executor: &Executor<'_>) -> Self {
-        GroupCron { attempt: executor.new_attempt(OwnTask::Group), state: State::default() }
+        GroupCron {
+            attempt: executor.new_attempt(OwnTask::Group),
+            state: State::default(),
+            save_default: Default::default(),
+        }
     }
 
     /// Does what is due. Between ticks, that is only what follows from an answer or a new control value.
@@ -82,11 +88,13 @@ impl GroupCron {
             // Until their next call, up to a second away, they would refuse a failover to this member.
             takeover::summon_sentinels(executor);
         }
-        if decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
+        let keeps_default = !self.save_default.is_outdated(&executor.control().config, &group);
+        if keeps_default && decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
             self.attempt.reset();
         } else if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
             // A command may have changed the role, or written the first key, meanwhile.
             decide(executor, &group).into_iter().for_each(|decision| steps::apply(executor, &group, decision));
+            self.save_default.update(executor, &group);
             executor.lease.release();
             self.attempt.reset();
             server.host.wake_control();
@@ -127,6 +135,7 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     }
     server.durability.with(|state, _| state.is_retiring = decision.is_retiring);
     group_port::set_listed(server, is_member && !decision.is_excluded);
+    housekeeping::set_turn(server, &decision);
     Some(decision)
 }
 

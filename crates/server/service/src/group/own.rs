@@ -60,6 +60,8 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         is_dissolving: config.group.list.is_none(),
         is_loading: control.loading,
         is_standalone,
+        omits_save_points: super::housekeeping::omits_save_points(group),
+        is_rewriting: server.persistence.is_rewriting(),
         holds: match () {
             () if has_data => Holds::Data,
             () if is_standalone => Holds::Clients,

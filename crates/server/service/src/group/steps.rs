@@ -68,6 +68,7 @@ pub(super) fn apply(executor: &mut Executor<'_>, group: &Group, decision: Decisi
         Some(Step::Leave) => {
             group.with(|member| member.leave());
             group.clear();
+            server.persistence.set_turn(Default::default());
             group_port::set_listed(server, false);
             configure(executor, |config| {
                 (config.membership, config.replication.durability) = (None, Durability::Async)
@@ -134,7 +135,7 @@ pub(super) fn warn_of_weak_values(host: &dyn platform::Host, config: &Config) {
 }
 
 /// None of the directives that a member sets has an effect outside the node.
-fn configure(executor: &mut Executor<'_>, change: impl FnOnce(&mut Config)) {
+pub(super) fn configure(executor: &mut Executor<'_>, change: impl FnOnce(&mut Config)) {
     let old = executor.control().config.clone();
     let mut config = Config::clone(&old);
     change(&mut config);

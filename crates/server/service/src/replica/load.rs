@@ -15,6 +15,7 @@ use rdb::Header;
 use replication::follower::{LinkError, Load, OldData};
 
 use super::Applier;
+use super::stored::StoredBase;
 
 /// A snapshot that is being received.
 pub(super) struct Incoming {
@@ -22,7 +23,7 @@ pub(super) struct Incoming {
     /// `None` for a trial.
     load: Option<Load>,
     bytes: u64,
-    /// The same bytes, as the next base of the AOF.
+    /// The same bytes, as the next base of the AOF, unless they are read from that.
     base: Option<Receiving>,
 }
 
@@ -31,6 +32,8 @@ impl Applier<'_> {
         let mut base = None;
         if let Some(load) = load {
             self.begin_load(load)?;
+        }
+        if load.is_some() && self.stored.is_none() {
             base =
                 for_base(self.server, self.server.persistence.aof.receive(&self.executor.control().config)).flatten();
         }
@@ -46,7 +49,7 @@ impl Applier<'_> {
         let may_flush = |this: &mut Self| if load.old == OldData::Flush { this.give_up_copy() } else { Ok(()) };
         if let Err(error) = self.lock_globally().and_then(|()| may_flush(self)) {
             self.executor.lease.release();
-            if load.is_stored && load.old == OldData::Flush {
+            if load.is_stored && self.stored.is_none() && load.old == OldData::Flush {
                 // The primary's snapshot has replaced the file of the data that stay after all.
                 server.persistence.schedule_save();
             }
@@ -104,8 +107,9 @@ impl Applier<'_> {
         let staged = snapshot.finish(server).map_err(unreadable);
         let Some(load) = load else { return staged.map(drop) };
         let staged = staged.inspect_err(|_| self.abandon_load())?;
-        let base = base.zip(staged.reloadable);
-        let base = base.and_then(|(base, header)| Some((for_base(server, base.finish())?, header)));
+        let stored = self.stored.take().and_then(StoredBase::into_received);
+        let received = || stored.or_else(|| for_base(server, base?.finish()));
+        let base = staged.reloadable.and_then(|header| Some((received()?, header)));
         self.wait_for_global_lock();
         if !self.follows() || self.give_up_copy().is_err() {
             staged.discard(server);
@@ -165,6 +169,7 @@ impl Applier<'_> {
 
     /// The link has ended, perhaps in the middle of a snapshot.
     pub(super) fn give_up_snapshot(&mut self, is_cut_off: bool) {
+        self.stored = None;
         let Some(Incoming { snapshot, load: Some(_), bytes, .. }) = self.incoming.take() else { return };
         if is_cut_off {
             self.server.host.log(LogLevel::Warning, &log_text::snapshot::damaged(bytes, log_text::replica::CUT_OFF));

@@ -12,6 +12,7 @@
 mod load;
 mod parallel;
 mod shared;
+mod stored;
 mod stream;
 mod verify;
 
@@ -36,6 +37,7 @@ use stats::add;
 
 use self::load::Incoming;
 use self::shared::Fetch;
+use self::stored::StoredBase;
 use self::verify::Check;
 use crate::shared::SharedConfig;
 
@@ -68,6 +70,7 @@ pub struct Applier<'s> {
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
     incoming: Option<Incoming>,
+    stored: Option<StoredBase>,
     /// `None` without `shared-config`.
     fetch: Option<Fetch<'s>>,
     /// How many more operations are applied one by one.
@@ -99,6 +102,7 @@ impl<'s> Applier<'s> {
             check,
             has_greeted: false,
             incoming: None,
+            stored: None,
             fetch: None,
             operations_alone: 0,
             operations_serial: 0,
@@ -344,6 +348,27 @@ impl Local for Applier<'_> {
         self.go_online();
         self.executor.lease.release();
         Ok(())
+    }
+
+    fn create_base(&mut self) -> bool {
+        // With save points, `dbfilename` is expected to have the current data too.
+        let config = Some(self.config()).filter(|config| config.snapshot.save.is_empty());
+        let file = config.and_then(|config| self.server.persistence.aof.receive(&config).ok()?);
+        self.stored = file.map(StoredBase::Arriving);
+        self.stored.is_some()
+    }
+
+    fn write_base(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
+        self.stored.as_mut().ok_or(LinkError::Lost)?.write(bytes)
+    }
+
+    fn finish_base(&mut self) -> Result<(), LinkError> {
+        self.stored = Some(self.stored.take().ok_or(LinkError::Lost)?.finish()?);
+        Ok(())
+    }
+
+    fn read_base(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, LinkError> {
+        self.stored.as_ref().ok_or(LinkError::Lost)?.read(offset, into)
     }
 
     fn begin_snapshot(&mut self, load: Option<Load>) -> Result<(), LinkError> {

@@ -45,6 +45,13 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         let is_kept = |item: &str| match item {
             // A member does not start without its line.
             "group" if can_read && servers[at].is_member() => told.file.arguments("group").next().is_some(),
+            // This default is in `group.state`.
+            "save"
+                if told.setting(item) == Some(b"")
+                    && servers[at].info.text("group_report").contains(",no-save-points=1") =>
+            {
+                told.file.arguments(item).next().is_none()
+            }
             _ => servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item),
         };
         let unsaved = unsaved(&told, is_kept).join(", ");
