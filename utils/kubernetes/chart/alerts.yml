@@ -158,6 +158,16 @@ groups:
           summary: "{{ $labels.instance }} cannot write its data to disk"
           description: Writes may be rejected with MISCONF. The log names the file and the reason; most often the disk is full.
 
+      - alert: RubelliteDiskLow
+        expr: >-
+          redis_disk_free_bytes{job="rubellite"} < 0.1 * redis_disk_total_bytes{job="rubellite"}
+          or redis_disk_free_bytes{job="rubellite"} < redis_aof_base_size_bytes{job="rubellite"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
+          description: An AOF rewrite needs room for a new base file, and a full disk stops writes. Enlarge the volume, or delete other files.
+
       - alert: RubelliteArchiveBehind
         expr: redis_archive_lag_seconds{job="rubellite"} > 300
         labels: { severity: critical }

@@ -55,6 +55,10 @@ pub(super) fn write(page: &mut Page<'_>) {
     let (monitor, nanos) = (&server.files.monitor, server.engine.clock().nanos());
     page.field("disk_slow_calls", monitor.slow_calls(nanos));
     page.field("disk_stall_seconds", monitor.stalled(nanos).map_or(0, |call| call.nanos / 1_000_000_000));
+    if let Some(space) = *server.files.space.lock() {
+        page.field("disk_free_bytes", space.free);
+        page.field("disk_total_bytes", space.total);
+    }
     if let Some((base, size)) = server.persistence.aof.sizes() {
         page.field("aof_current_size", size);
         page.field("aof_base_size", base);

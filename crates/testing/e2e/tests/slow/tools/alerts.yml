@@ -32,6 +32,21 @@ tests:
           - { labels: '{alertname="RubelliteGroupMemberMissing"}', value: 1 }
           - { labels: '{alertname="RubelliteGroupWeakened"}', value: 1 }
 
+  - name: one disk is nearly full, and another has no room for a rewrite
+    interval: 1m
+    input_series:
+      - { series: 'redis_disk_free_bytes{job="rubellite", group="g", instance="a"}', values: 5+0x10 }
+      - { series: 'redis_disk_total_bytes{job="rubellite", group="g", instance="a"}', values: 100+0x10 }
+      - { series: 'redis_disk_free_bytes{job="rubellite", group="g", instance="b"}', values: 20+0x10 }
+      - { series: 'redis_aof_base_size_bytes{job="rubellite", group="g", instance="b"}', values: 30+0x10 }
+      - { series: 'redis_disk_free_bytes{job="rubellite", group="g", instance="c"}', values: 50+0x10 }
+      - { series: 'redis_disk_total_bytes{job="rubellite", group="g", instance="c"}', values: 100+0x10 }
+      - { series: 'redis_aof_base_size_bytes{job="rubellite", group="g", instance="c"}', values: 30+0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="RubelliteDiskLow"}', value: 2 }]
+
   - name: a member has no vote
     interval: 1m
     input_series:

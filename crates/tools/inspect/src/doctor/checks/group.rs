@@ -54,6 +54,21 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(weakened),
     },
     Check {
+        name: "group-save-points",
+        gravity: Advice,
+        title: "A member writes snapshots that it never reads",
+        why: "It starts from its AOF. The default save points write all data as often as once a minute, and need disk \
+              space for two more copies.",
+        look: Look::Data(|server| {
+            let has_both = server.config.is("appendonly", "yes") && server.config.is("save", "3600 1 300 100 60 10000");
+            (server.is_member() && has_both).then(|| {
+                Case::new("save has its default beside appendonly yes").tell(server, "CONFIG SET save ''").say(
+                    "Also put save \"\" into each member's file. Keep the save points if a script copies dump.rdb.",
+                )
+            })
+        }),
+    },
+    Check {
         name: "group-even-members",
         gravity: Advice,
         title: "The group has an even number of members",

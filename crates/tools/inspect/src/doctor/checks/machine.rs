@@ -11,8 +11,10 @@ pub const CHECKS: &[Check] = &[
         title: "Not enough disk space for the next snapshot",
         why: "Saves and AOF rewrites write a new file before deleting the old one. On a full disk both fail, and \
               writes are then rejected.",
-        look: Look::Machine(|server, _| {
-            let (free, whole) = (server.process.int("disk_free")?, server.process.int("disk_total")?);
+        look: Look::Data(|server| {
+            // Redis and Valkey do not report it, so they are measured only on this machine.
+            let space = |name: &str| server.info.int(&format!("{name}_bytes")).or_else(|| server.process.int(name));
+            let (free, whole) = (space("disk_free")?, space("disk_total")?);
             let needed = server.info.int("used_memory")?;
             let writes = !(server.config.is("save", "") && server.config.is("appendonly", "no"));
             (writes && (free < needed || percent(free, whole) < 3)).then(|| {
@@ -125,6 +127,7 @@ pub const CHECKS: &[Check] = &[
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("disk-full", "process disk_free=5000"),
+    ("disk-full", "disk_free_bytes:5000; disk_total_bytes:9000000000"),
     ("swapped", "process swapped=99000000"),
     ("machine-short", "machine available=9000"),
     ("overcommit", "machine overcommit=0"),

@@ -53,6 +53,11 @@ pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
     let removed = "group_state:removed group_reason:not-listed durability_reason:not-member shared_config_status:down";
     replaced.servers.push(member("d", &format!("{WAITS} durability_version:3 {removed}")));
     replaced.servers[3].ips.push([10, 0, 0, 4].into());
+    let mut saving = all("");
+    for server in &mut saving.servers {
+        server.config.set("appendonly", "yes");
+        server.config.set("save", "3600 1 300 100 60 10000");
+    }
     let founding = format!("{WAITS} {MISSES_C}");
     vec![
         (without_c(Failure::NotListening), "group-member-down", "\"c:1\", fact: \"Connection refused"),
@@ -71,6 +76,7 @@ pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
         (firewalled, "group-port-fails", "b:10001: timed out"),
         (misled, "group-port-fails", "does not lead to a:1"),
         (all("group_weakened:appendfsync"), "group-weakened", "CONFIG SET appendfsync always"),
+        (saving, "group-save-points", "CONFIG SET save"),
         (four, "group-even-members", "4 members"),
         (crowded, "majority-at-risk", "1 of its members"),
         (local, "one-host", "three hosts"),
