@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use platform::disk::{
-    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Syncer,
+    AppendFile, Disk, DiskError, FixedFile, Lock, Making, NewFile, Operation, ReadFile, Result, ScratchFile, Space,
+    Syncer,
 };
-use runtime::files::{CommitError, Replacement, Step};
+use runtime::files::{CommitError, LazyClose, RESERVE, Replacement, Step};
 use runtime::{errno, files, source};
 
 #[cfg(test)]
@@ -43,7 +44,7 @@ impl Disk for SystemDisk {
 
     fn open(&self, path: &Path) -> Result<Option<Box<dyn ReadFile>>> {
         match File::open(path) {
-            Ok(file) => Ok(Some(Box::new(Opened { file, path: path.to_owned() }))),
+            Ok(file) => Ok(Some(Box::new(Opened { file: file.into(), path: path.to_owned() }))),
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             Err(e) => Err(failed(Operation::Open, path)(e)),
         }
@@ -64,11 +65,25 @@ impl Disk for SystemDisk {
 
     fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
         let dir = Path::new(".");
-        Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?)))
+        Ok(Box::new(Unnamed(files::unnamed(dir).map_err(failed(Operation::Open, dir))?.into())))
     }
 
-    fn free_space(&self) -> Option<u64> {
-        rustix::fs::statvfs(".").ok().map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))
+    fn space(&self) -> Option<Space> {
+        let facts = rustix::fs::statvfs(".").ok().filter(|facts| facts.f_blocks > 0)?;
+        let [free, total] = [facts.f_bavail, facts.f_blocks].map(|blocks| blocks.saturating_mul(facts.f_frsize));
+        Some(Space { free, total })
+    }
+
+    fn keep_reserve(&self, is_wanted: bool) {
+        if !is_wanted {
+            RESERVE.remove();
+        } else if let Some(Space { free, total }) = self.space() {
+            RESERVE.keep(Path::new(platform::disk::RESERVE_FILE), free, total);
+        }
+    }
+
+    fn is_on_reserve(&self) -> bool {
+        RESERVE.is_in_use()
     }
 
     fn len(&self, path: &Path) -> Option<u64> {
@@ -80,7 +95,7 @@ impl Disk for SystemDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
-        fs::rename(from, to).map_err(failed(Operation::Rename, to))
+        files::rename(from, to).map_err(failed(Operation::Rename, to))
     }
 
     fn take_place(&self, from: &Path, to: &Path) -> Result<()> {
@@ -96,7 +111,7 @@ impl Disk for SystemDisk {
     }
 
     fn remove(&self, path: &Path) {
-        let _ = fs::remove_file(path);
+        let _ = files::remove(path);
     }
 
     fn cut(&self, path: &Path, len: u64) -> Result<()> {
@@ -179,14 +194,14 @@ impl Syncer for Synced {
 }
 
 struct Opened {
-    file: File,
+    file: LazyClose,
     path: PathBuf,
 }
 
 impl ReadFile for Opened {
     fn read(&mut self, into: &mut [u8]) -> Result<usize> {
         loop {
-            match self.file.read(into) {
+            match (&*self.file).read(into) {
                 Err(e) if e.kind() == ErrorKind::Interrupted => {}
                 other => return other.map_err(failed(Operation::Read, &self.path)),
             }
@@ -202,10 +217,13 @@ impl ReadFile for Opened {
     }
 }
 
-struct Unnamed(File);
+struct Unnamed(LazyClose);
 
 impl ScratchFile for Unnamed {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
+        if SystemDisk.space().is_some_and(|space| space.is_exhausted_by(offset, bytes.len())) {
+            return Err(DiskError::no_space());
+        }
         self.0.write_all_at(bytes, offset).map_err(failed(Operation::Write, Path::new(".")))
     }
 
