@@ -14,6 +14,7 @@
 //! | The reasons not to serve | `reason.rs` |
 //! | The state machine | `state.rs` |
 //! | A disk that has stopped | `disk.rs` |
+//! | A wall clock that differs from those of the witnesses | `clocks.rs` |
 //! | A deadline that all threads check | `lease.rs` |
 //! | Reads while `durability-min-copies` stops commits | `witness_lease.rs` |
 //! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
@@ -25,6 +26,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod clocks;
 pub mod compare;
 pub mod dataset;
 pub mod disk;

@@ -123,6 +123,8 @@ pub struct Control {
     pub pauses: [Paused; 4],
     /// Whether the server may serve, and if not, why.
     pub authority: Authority,
+    /// The clock is in doubt, so keys and fields count as alive whatever their expiry is.
+    pub holds_expiry: bool,
     /// The last save failed; what that forbids is told by [`Control::refuses_unsaved`].
     pub snapshot_failed: bool,
     /// The AOF cannot be written; the error's text.
@@ -184,6 +186,7 @@ impl Control {
             pause: Pause::None,
             pauses: Default::default(),
             authority: Authority::new(guard_ms > 0),
+            holds_expiry: false,
             snapshot_failed: false,
             aof_failed: None,
             aof_unsynced: None,

@@ -15,6 +15,7 @@
 //! |---|---|
 //! | **Shared state** | Private fields; given the handles that it needs, never the server |
 //! | [`control`] | Role, pauses, users and configuration, as one immutable value |
+//! | [`clock`] | The wall clock, checked against those of the witnesses |
 //! | [`life`] | Start time, shutdown state, thread activity, `DEBUG` switches |
 //! | [`clients`] | The client registry, mailboxes, client memory, tracking and `MONITOR` |
 //! | [`busy`] | Long-running operations, for `-BUSY` and `SCRIPT KILL` |
@@ -47,6 +48,7 @@
 
 pub mod busy;
 pub mod clients;
+pub mod clock;
 pub mod cluster;
 pub mod cluster_actions;
 pub mod control;

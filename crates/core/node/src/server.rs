@@ -28,6 +28,7 @@ use self::replicas::NoLog;
 pub use self::serving::Readiness;
 use crate::busy::Busy;
 use crate::clients::Clients;
+use crate::clock::CheckedClock;
 use crate::cluster::ClusterNode;
 use crate::control::Control;
 use crate::feature::{Event, Features};
@@ -87,6 +88,8 @@ pub struct Server {
     pub replication: Replication,
     /// Its part in `durability replicated`.
     pub durability: Durability,
+    /// The clock of its platform; put in before the server is shared.
+    pub clock: Arc<CheckedClock>,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
     /// Libraries of functions. They change only inside a global operation, or while a file is loaded.
@@ -164,6 +167,7 @@ impl Server {
         let files = Files::default();
         let server = Server {
             durability: Durability::new(platform.clone(), journal.clone(), files.thread.clone()),
+            clock: CheckedClock::new(platform.clock.clone()),
             quiet: NoLog(journal.clone()),
             persistence: Persistence::new(platform.clone(), journal.clone(), files.thread.clone(), started),
             journal,

@@ -50,6 +50,7 @@ impl Witness {
         let view = node.view();
         let (me, group) = (view.me().id, GroupId::named(view.me().shard.as_bytes()));
         let (mut requests, mut records, mut polls) = (Vec::new(), Vec::new(), Vec::new());
+        let mut outgoing = Vec::new();
         for (sender, message) in messages {
             match parse(&message) {
                 Some((of, Message::Request(request))) => requests.push((sender, of, request)),
@@ -59,10 +60,17 @@ impl Witness {
                     self.polled(server, sender, stamp, &record)
                 }
                 Some((of, Message::Report(report))) if of == group => receive_report(server, &view, sender, report),
+                Some((of, Message::AskTime(stamp))) => {
+                    outgoing.push((sender, format!("{of} time {stamp} {}", server.clock.system().unix_millis())))
+                }
+                Some((_, Message::Time(stamp, unix_ms))) => {
+                    server.clock.reported(sender.as_str(), Some(stamp), unix_ms)
+                }
                 _ => {}
             }
         }
-        let mut outgoing = Vec::new();
+        let control = server.control.load();
+        let is_serving = control.authority.leads();
         loop {
             for (asker, of, record) in self.answer(server, &view, std::mem::take(&mut requests)) {
                 match asker == me {
@@ -85,6 +93,10 @@ impl Witness {
                 }
             });
             for (name, request) in asked.into_iter().flatten() {
+                if !is_serving {
+                    // A vote must not arrive before the voter's time.
+                    ask_time(server, me, group, &name, &mut outgoing);
+                }
                 match NodeId::parse(name.as_bytes()) {
                     Some(to) if to != me => outgoing.push((to, format!("{group} request {request}"))),
                     _ => requests.push((me, group, request)),
@@ -96,7 +108,7 @@ impl Witness {
         }
         self.poll(server, &view, polls, &mut outgoing);
         self.report(server, &view, group, &mut outgoing);
-        let is_deposed = server.control.load().authority.is_deposed();
+        let is_deposed = control.authority.is_deposed();
         let part = server.durability.with(|state, at| {
             match candidacy.map(|candidacy| state.member.take_over(at, candidacy.is_planned)) {
                 Some(Promotion::Refused(reason)) => {
@@ -150,13 +162,15 @@ impl Witness {
         }
     }
 
-    /// Reports this node's copy to the others of its shard, if that is due.
+    /// Reports this node's copy to the others of its shard, and asks its witnesses for the time, if that is due.
     fn report(&mut self, server: &BusHandle<'_>, view: &View, group: GroupId, outgoing: &mut Vec<(NodeId, String)>) {
         let now = server.monotonic_ms();
         if now < self.next_report_at {
             return;
         }
         self.next_report_at = now + REPORT_MS;
+        let seats = server.durability.with(|state, _| state.member.roster().map(|it| it.witnesses.clone())).flatten();
+        seats.iter().flatten().for_each(|seat| ask_time(server, view.me().id, group, &seat.name, outgoing));
         let Some(report) = server.durability.with(|state, at| state.member.report(at)).flatten() else { return };
         let others = view.nodes().iter().filter(|node| node.shard == view.me().shard && node.id != view.me().id);
         outgoing.extend(others.map(|node| (node.id, format!("{group} copy {report}"))));
@@ -225,6 +239,14 @@ impl Witness {
     }
 }
 
+fn ask_time(server: &BusHandle<'_>, me: NodeId, group: GroupId, witness: &str, outgoing: &mut Vec<(NodeId, String)>) {
+    let now = server.monotonic_ms();
+    match NodeId::parse(witness.as_bytes()) {
+        Some(to) if to != me => outgoing.push((to, format!("{group} ask-time {now}"))),
+        _ => server.clock.reported(witness, Some(now), server.clock.system().unix_millis()),
+    }
+}
+
 fn receive_report(server: &BusHandle<'_>, view: &View, sender: NodeId, report: Report) {
     let Some(node) = view.find(&sender).map(|at| view.node(at)) else { return };
     let address = format!("{}:{}", node.ip.escape_ascii(), node.port_for(node.port == 0));
@@ -239,6 +261,9 @@ enum Message {
     Polled(u64, Record),
     /// Earlier releases ignore it.
     Report(Report),
+    /// Asks for the Unix time in ms. The answer repeats the sender's monotonic time. Earlier releases ignore it.
+    AskTime(u64),
+    Time(u64, i64),
 }
 
 fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
@@ -251,6 +276,11 @@ fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
         ("polled", text) => {
             let (stamp, record) = text.split_once(' ')?;
             Message::Polled(stamp.parse().ok()?, record.parse().ok()?)
+        }
+        ("ask-time", stamp) => Message::AskTime(stamp.parse().ok()?),
+        ("time", text) => {
+            let (stamp, unix_ms) = text.split_once(' ')?;
+            Message::Time(stamp.parse().ok()?, unix_ms.parse().ok()?)
         }
         _ => return None,
     };

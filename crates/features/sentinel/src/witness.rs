@@ -263,7 +263,7 @@ impl Sentinel {
         (calls.last, calls.is_pending, calls.is_wanted) = (Some((conn, now)), true, false);
     }
 
-    /// The reports of the other servers that answer, one per line after its address.
+    /// The reports of the other servers that answer, one per line after its address, and this host's time.
     fn reports_for(&self, id: InstanceId) -> Vec<u8> {
         let others =
             self.servers(self.instance(id).group).filter(|it| it.id != id && self.link(it.id).commands.is_ready());
@@ -271,7 +271,7 @@ impl Sentinel {
             let (report, _) = server.calls.report.as_ref().filter(|(_, at)| self.now - at <= 2 * CALL_MS)?;
             Some([&server.addr.host[..], format!(":{} ", server.addr.port).as_bytes(), report, b"\n"].concat())
         };
-        others.filter_map(line).flatten().collect()
+        others.filter_map(line).flatten().chain(format!("time {}\n", self.unix_ms).into_bytes()).collect()
     }
 
     /// Asks for the file to be written if it has to be. True while a record is not durable, and so must not be shown.

@@ -10,6 +10,7 @@ use persistence::export::{Export, ExportError, Request};
 use replication::durability::{Durability, State};
 
 use super::{Wait, carry_out, data_loaded};
+use crate::clock::CheckedClock;
 use crate::cluster::ClusterNode;
 use crate::handle::Handle;
 use crate::run::Executor;
@@ -22,6 +23,7 @@ pub struct BusHandle<'s> {
     pub(super) server: &'s Server,
     pub node: &'s ClusterNode,
     pub durability: &'s Durability,
+    pub clock: &'s CheckedClock,
 }
 
 impl<'s> Deref for BusHandle<'s> {
@@ -40,6 +42,7 @@ impl<'s> BusHandle<'s> {
             server,
             node: server.cluster.as_ref()?,
             durability: &server.durability,
+            clock: &server.clock,
         })
     }
 

@@ -151,7 +151,8 @@ impl Sweep {
     fn step(&mut self, server: &Server, counters: &Counters, shard: &mut Shard) -> bool {
         // The control value cannot change while the shard is held.
         let control = server.control.load();
-        if control.is_replica() || control.config.replication.import_mode || control.keeps_still() || control.loading {
+        let is_held = control.keeps_still() || control.holds_expiry || control.loading;
+        if control.is_replica() || control.config.replication.import_mode || is_held {
             return false;
         }
         let Position { table: (db, what), cursor, .. } = self.at;
@@ -285,7 +286,7 @@ impl<'s> Expirer<'s> {
         space.on_expired = OnExpired::Obey;
         space.tells_all = self.server.engine.tells_all();
         let Some(at) = space.peek(key).and_then(|view| view.expire()) else { return false };
-        if !now.is_past(at.0) {
+        if !now.is_past(at.0) || control.holds_expiry {
             return true;
         }
         space.on_expired = OnExpired::Delete;

@@ -8,7 +8,7 @@ use resp::args::Args;
 use resp::encode;
 use roster::Announcement;
 
-use crate::control::{Pause, PauseReason};
+use crate::control::{Change, Pause, PauseReason};
 use crate::run::Executor;
 use crate::server::{LogLevel, Server};
 use platform::replication_id;
@@ -50,7 +50,21 @@ pub fn update(executor: &mut Executor<'_>) {
     if after.is_deposed() {
         abandon_replies(server);
     }
-    executor.publish_control(|control| control.authority.observe(now, Evidence::Roster(standing)));
+    // The votes that have made it the leader came with the witnesses' times, which must count before any command runs.
+    let holds_expiry = server.compare_clocks();
+    executor.publish_control(|control| {
+        control.authority.observe(now, Evidence::Roster(standing));
+        control.holds_expiry = holds_expiry;
+    });
+}
+
+/// Compares the clock with those of the witnesses, and holds or resumes expiry.
+pub fn check_clock(executor: &mut Executor<'_>) {
+    if executor.server.compare_clocks() != executor.control().holds_expiry {
+        let clock = executor.server.clock.clone();
+        executor.later(Change::new(move |control| control.holds_expiry = clock.finding().holds_expiry()));
+        executor.make_changes();
+    }
 }
 
 /// Whether a heartbeat is due. During a planned failover the stream stands still, so that the successor can reach its end.

@@ -1,5 +1,6 @@
 //! The authority's verdict together with its leases, and the readiness that follows from it.
 
+use authority::clocks::Finding;
 use authority::monitored::Contact;
 use authority::{Lease, Reason, Verdict};
 
@@ -27,6 +28,19 @@ impl Server {
     /// The same time, as [`authority::monitored`] counts it.
     pub fn sentinel_time(&self) -> i64 {
         self.monotonic_ms() as i64
+    }
+
+    /// Whether the host's wall clock is far from those of most witnesses.
+    pub fn has_wrong_clock(&self) -> bool {
+        self.clock.finding() == Finding::Wrong
+    }
+
+    /// Compares that clock with those of the witnesses. Returns whether expiry is to be held.
+    pub(crate) fn compare_clocks(&self) -> bool {
+        let seats = self.durability.with(|state, _| {
+            Vec::from_iter(state.member.roster().into_iter().flat_map(|it| &it.witnesses).map(|it| it.name.clone()))
+        });
+        self.clock.compare(&seats.unwrap_or_default(), &*self.host).holds_expiry()
     }
 
     /// The lease that writes to keys need, if any.

@@ -5,7 +5,8 @@
 //! | A replica's handshake | `REPLCONF durability-copy <report>`. The answer lists the primary, under the address `-`, and its other replicas |
 //! | A Sentinel | The last argument of `DURABILITY WITNESS` lists the other servers, and the reply ends with the server's own report |
 //!
-//! A list has one `<address> <report>` per line. Lines that cannot be read are skipped.
+//! A list has one `<address> <report>` per line. Lines that cannot be read are skipped, such as the
+//! `time <Unix ms>` with which a Sentinel ends its list.
 
 use roster::{Moment, Report};
 

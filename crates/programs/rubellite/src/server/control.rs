@@ -181,7 +181,10 @@ impl Driver for ControlThread<'_> {
         let next = self.server.cluster.as_ref().map_or(self.cron.next_tick(), |node| node.deadline());
         let next = next.min(self.cron.next_slice().unwrap_or(u64::MAX));
         let tick = clock::unix_ms() + (next as i64 - monotonic_ms()).max(0);
-        self.bus.as_ref().and_then(Bus::deadline).map_or(tick, |migration| migration.0.min(tick))
+        self.bus
+            .as_ref()
+            .and_then(Bus::deadline)
+            .map_or(tick, |migration| self.server.clock.to_system_ms(migration.0).min(tick))
     }
 
     fn is_over(&self) -> bool {

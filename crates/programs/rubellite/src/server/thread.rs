@@ -251,7 +251,7 @@ impl<'s> Handler for EventLoop<'s, Worker<'s>> {
     }
 
     fn deadline(&self) -> Option<i64> {
-        self.worker.deadline().map(|at| at.0)
+        self.worker.deadline().map(|at| self.server.clock.to_system_ms(at.0))
     }
 
     fn timeout(&mut self, _now: i64, io: &mut dyn Reenter) {

@@ -143,6 +143,10 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::DURABILITY_MESSAGE);
     }
     let reports = call.args.get(5);
+    let time = reports.unwrap_or_default().split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"time "));
+    if let Some(unix_ms) = time.and_then(resp::integer::parse) {
+        server.clock.reported(&name, None, unix_ms);
+    }
     let mut unlisted: Vec<String> = Vec::new();
     let is_accepted = server.features.get::<Group>().is_none_or(Group::accepts_witnesses);
     let answer = is_accepted.then_some(&server.durability).and_then(|it| {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use acl::Declared;
 use command::registry::{Mode, Registry};
 use config::Config;
+use node::clock::CheckedClock;
 use node::cluster::ClusterNode;
 use node::control::{Control, Role};
 use node::server::Server;
@@ -82,6 +83,8 @@ pub(super) fn build(
     monitor: Arc<DiskMonitor>,
 ) -> Result<Server, String> {
     let (config, has_data) = (control.config.clone(), registry.mode() == Mode::Server);
+    let mut platform = platform.clone();
+    let (clock, platform) = (CheckedClock::install(&mut platform), &platform);
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, platform)).transpose()?;
     (control.loading, control.recovering) = (has_data, has_data);
     if let Some(primary) = config.replication.replicaof.as_ref().filter(|_| has_data) {
@@ -95,6 +98,7 @@ pub(super) fn build(
     });
     server.features.attach(Arc::new(group_port::GroupPort::default()));
     server.cluster = member;
+    server.clock = clock;
     server.files.monitor = monitor;
     group_port::set_listed(&server, config.membership.is_some());
     Ok(server)

@@ -102,6 +102,7 @@ impl<'s> ServerCron<'s> {
         let clock = self.server.engine.clock();
         let began = clock.nanos();
         self.offset_reporter.tick(&mut self.executor);
+        node::replication::gate::check_clock(&mut self.executor);
         // Estimates of what has outlived its time are made before it goes.
         cron::tick(&mut self.executor, &mut self.attempts, self.server.engine.now());
         let effort = u64::from(self.executor.control().config.memory.active_expire_effort);

@@ -16,6 +16,10 @@ pub(super) fn write(page: &mut Page<'_>) {
     }) else {
         // The data are not loaded yet.
         page.field("durability_state", if is_replicated { "outside" } else { "off" });
+        if is_replicated {
+            // Sentinels send their time only to a server with this field, and their first votes must have it.
+            page.field("durability_history", "none");
+        }
         return page.field("durability_version", 0u64);
     };
     let roster = status.roster.as_ref();

@@ -22,7 +22,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("process_supervised", "Service manager in use, or `no`."),
         ("run_id", "Random ID of this process."),
         ("tcp_port", "Client port."),
-        ("server_time_usec", "Current Unix time in microseconds."),
+        ("server_time_usec", "The host's Unix time in microseconds."),
         ("uptime_in_seconds uptime_in_days", "Time since startup."),
         ("hz configured_hz clients_hz", "The `hz` directive."),
         ("lru_clock", "LRU clock, in seconds."),

@@ -34,7 +34,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("process_supervised", if facts.supervisor.is_empty() { "no" } else { facts.supervisor });
     page.field("run_id", &server.life.run_id);
     page.field("tcp_port", config.main_port());
-    page.field("server_time_usec", server.engine.now_micros());
+    page.field("server_time_usec", server.clock.system().unix_micros());
     page.field("uptime_in_seconds", uptime);
     page.field("uptime_in_days", uptime / 86400);
     page.field("hz", config.general.hz);

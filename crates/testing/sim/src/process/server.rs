@@ -372,7 +372,8 @@ impl<'s> ServerProgram<'s> {
         if self.desk.woken.load(Ordering::Relaxed) {
             return 0;
         }
-        let worker = self.threads.deadline().map_or(Micros::MAX, |at| self.clock.at_wall(at));
+        let at_wall = |at| self.clock.at_wall(self.server.clock.to_system_ms(at));
+        let worker = self.threads.deadline().map_or(Micros::MAX, at_wall);
         let worker = worker.min(self.threads.slow_until().unwrap_or(Micros::MAX));
         let link = match &self.link {
             Link::Idle => Micros::MAX,
@@ -382,7 +383,7 @@ impl<'s> ServerProgram<'s> {
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
         let job = [self.flush_at, self.files_at, self.sync_at].into_iter().flatten().fold(job, Micros::min);
         let job = if self.hung_call.is_some() { Micros::MAX } else { job };
-        let bus = self.bus.as_ref().and_then(BusSide::deadline).map_or(Micros::MAX, |at| self.clock.at_wall(at));
+        let bus = self.bus.as_ref().and_then(BusSide::deadline).map_or(Micros::MAX, at_wall);
         let node = self.server.cluster.as_ref().map_or(Micros::MAX, |node| node.deadline() * 1000).min(bus);
         let watcher = self.watcher.as_ref().map_or(Micros::MAX, Watcher::deadline);
         let tick = (self.cron.next_tick() * 1000).min(self.site.as_ref().map_or(Micros::MAX, SiteSide::deadline));

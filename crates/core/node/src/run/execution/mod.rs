@@ -289,7 +289,7 @@ pub fn prepare(space: &mut Space<'_>, control: &Control, env: &Env, client: &Cli
     // Expired keys of which another server decides are hidden, until a command writes to them here. During the handover of
     // slots, the target would not learn of a deletion.
     let others = !writes && (replica || imports || env.interceptor.is_some() || control.holds_slots());
-    space.on_expired = match imports && client.info.is(Flag::ImportSource) {
+    space.on_expired = match control.holds_expiry || imports && client.info.is(Flag::ImportSource) {
         true => OnExpired::Obey,
         false => expiry_policy(env, others, control.keeps_still()),
     };
