@@ -58,6 +58,8 @@ pub struct PeerRequest {
     pub peer: Peer,
     /// The command, encoded.
     pub command: Vec<u8>,
+    /// Idle connections to that node which were opened longer ago are closed instead of reused.
+    pub max_age: Duration,
     /// How long each read and write may take.
     pub timeout: Duration,
 }

@@ -571,6 +571,13 @@ impl State {
         answer
     }
 
+    /// The earlier connections of the same replica, which it has given up.
+    pub fn superseded_by(&self, client: u64) -> Vec<u64> {
+        let process = |client: &u64| Some(self.replicas.get(client)?.claim?.process);
+        let earlier = self.replicas.range(..client).map(|(other, _)| *other);
+        earlier.filter(|other| process(other).is_some() && process(other) == process(&client)).collect()
+    }
+
     /// False if a client that syncs from this server can never be a member of its roster.
     pub fn may_join(&self, client: u64) -> bool {
         self.replicas.contains_key(&client) || !self.is_primary

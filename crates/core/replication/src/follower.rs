@@ -11,6 +11,7 @@ mod backoff;
 mod dual_channel;
 mod full_sync;
 mod ports;
+mod silence;
 
 use config::directives::replication::PropagationErrorBehavior;
 use engine::Clock;
@@ -23,6 +24,8 @@ use self::backoff::Backoff;
 use self::dual_channel::Channel;
 use self::full_sync::Destination;
 pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData};
+pub use self::silence::Inquiry;
+use self::silence::Silence;
 use crate::link::{Action, Link, Settings};
 use crate::stream::{Batch, Cutter};
 use crate::{LinkStage, NEWER_DATA, Replication, Target};
@@ -67,7 +70,7 @@ struct Session {
     position: Option<(ReplId, ReplOffset)>,
     destination: Destination,
     streams_since: Option<u64>,
-    heard_ms: u64,
+    silence: Silence,
     acked_ms: u64,
     /// The last acknowledgement declined a promotion.
     has_declined: bool,
@@ -166,7 +169,7 @@ impl<'s, L: Local> Follower<'s, L> {
             position: None,
             destination: Destination::Parser,
             streams_since: None,
-            heard_ms: self.now_ms(),
+            silence: Silence::since(self.now_ms()),
             acked_ms: 0,
             has_declined: false,
             paused: None,
@@ -187,7 +190,7 @@ impl<'s, L: Local> Follower<'s, L> {
             self.catch_up_channel(line)?;
         }
         // The time that processing took, perhaps a whole load, was not the primary's silence.
-        self.session()?.heard_ms = self.now_ms();
+        self.session()?.silence = Silence::since(self.now_ms());
         self.poll(line)
     }
 
@@ -197,12 +200,19 @@ impl<'s, L: Local> Follower<'s, L> {
             self.announce_shutdown(line);
             return Err(LinkError::Lost);
         }
-        let (now, timeout_ms) = (self.now_ms(), u64::from(self.local.config().replication.repl_timeout) * 1000);
+        let (now, config) = (self.now_ms(), self.local.config());
         let declines = self.local.declines_promotion();
         let is_fetching = self.local.awaits_shared_config();
-        let session = self.session()?;
-        if now.saturating_sub(session.heard_ms) > timeout_ms {
+        let session = self.session.as_mut().ok_or(LinkError::Lost)?;
+        if now.saturating_sub(session.silence.since) > u64::from(config.replication.repl_timeout) * 1000 {
             return Err(LinkError::Timeout(self.replication.with(|state| state.link().stage)));
+        }
+        if self.local.is_awaited() {
+            let unapplied = session.paused.as_ref().map_or(0, Batch::size) + session.cutter.len();
+            let received = session.streams_since.map(|_| self.journal.end().0 + unapplied as u64);
+            if session.silence.is_dead(now, &config, received, |inquiry| self.local.ask_primary(inquiry)) {
+                return Err(LinkError::Silent);
+            }
         }
         let is_due = now.saturating_sub(session.acked_ms) >= ACK_MS || session.has_declined != declines;
         if session.link.is_streaming() && session.channel.is_none() && (is_due || is_fetching) {
@@ -317,7 +327,7 @@ impl<'s, L: Local> Follower<'s, L> {
         self.apply_buffered(line)?;
         while self.session()?.held > MOST_HELD {
             line.pause(PATIENCE_MS);
-            self.session()?.heard_ms = self.now_ms();
+            self.session()?.silence = Silence::since(self.now_ms());
             self.poll(line)?;
         }
         Ok(())

@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use config::Config;
 use journal::{ReplId, ReplOffset};
 
+use super::silence::Silence;
 use super::{Follower, Line, LinkError, Local};
 use crate::LinkStage;
 use crate::link::{Action, Link};
@@ -52,7 +53,7 @@ impl<L: Local> Follower<'_, L> {
         let mut actions = Vec::new();
         self.channel()?.link.handle(bytes, &mut actions);
         self.act_for_channel(actions, line)?;
-        self.session()?.heard_ms = self.now_ms();
+        self.session()?.silence = Silence::since(self.now_ms());
         self.poll(line)
     }
 
@@ -162,7 +163,7 @@ impl<L: Local> Follower<'_, L> {
             self.stream(&bytes, line)?;
             buffered -= bytes.len() as u64;
             self.replication.with(|state| state.stream_buffered(buffered));
-            self.session()?.heard_ms = self.now_ms();
+            self.session()?.silence = Silence::since(self.now_ms());
             self.poll(line)?;
         }
         self.note(log_text::dual_channel::APPLIED);

@@ -7,6 +7,7 @@ use config::Config;
 use journal::{ReplId, ReplOffset};
 use session::ClientInfo;
 
+use super::silence::Inquiry;
 use crate::LinkStage;
 use crate::stream::Batch;
 
@@ -17,6 +18,8 @@ pub enum LinkError {
     Lost,
     /// The primary was silent for `repl-timeout` in this stage.
     Timeout(LinkStage),
+    /// Under `durability replicated`, the connection was found dead before that.
+    Silent,
     /// A socket or file operation failed.
     Io(String),
     /// The primary replied with an error, or sent malformed data.
@@ -39,6 +42,7 @@ impl fmt::Display for LinkError {
             LinkError::Timeout(LinkStage::Connected) => log_text::replica::TIMEOUT,
             LinkError::Timeout(LinkStage::Sync) => log_text::replica::SYNC_TIMEOUT,
             LinkError::Timeout(_) => log_text::replica::SHAKE_TIMEOUT,
+            LinkError::Silent => "Durability: the link to the primary is silent. Reconnecting",
             LinkError::Io(why) | LinkError::Protocol(why) | LinkError::Refused(why) => why,
             LinkError::Untrusted { why, .. } => why,
         })
@@ -142,6 +146,8 @@ pub trait Local {
     fn detach(&mut self, is_cut_off: bool);
     /// Whether the link may continue.
     fn is_current(&self) -> bool;
+    /// Asks the primary for its state, in the background and over a new connection.
+    fn ask_primary(&self, inquiry: Inquiry);
     /// Counts received bytes.
     fn received(&mut self, bytes: usize);
 

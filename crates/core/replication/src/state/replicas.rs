@@ -110,6 +110,11 @@ impl Replica {
         self.info.is(Flag::CloseAsap)
     }
 
+    /// The offset up to which it has been sent the stream.
+    pub fn sent(&self) -> Option<u64> {
+        self.sent
+    }
+
     /// Whether it needs a snapshot and has none assigned.
     pub fn needs_snapshot(&self) -> bool {
         self.sent.is_none()

@@ -71,7 +71,7 @@ pub fn timeout(config: &Config) -> Duration {
 pub fn request_to(peer: Peer, words: &[impl AsRef<[u8]>], timeout: Duration) -> PeerRequest {
     let mut command = Vec::new();
     encode::command(&mut command, words);
-    PeerRequest { peer, command, timeout }
+    PeerRequest { peer, command, max_age: Duration::MAX, timeout }
 }
 
 /// A request on which the node may work for `work_ms`.

@@ -35,6 +35,8 @@ use crate::{Answer, Decision, Member, Own, Reason, Report, State, Status, Step, 
 
 /// How long a member may be silent.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a connection is reused. A failover needs new ones, which a certificate or a firewall may prevent.
+const RECONNECT: Duration = Duration::from_secs(10);
 /// A reason is logged once it has lasted so long. Most are over sooner.
 const LOG_AFTER_MS: u64 = 1_000;
 /// The commands that members and their Sentinels send to each other.
@@ -226,7 +228,8 @@ impl Group {
         let due = inner.member.due(now, &list);
         drop(inner);
         for address in due {
-            let mut request = PeerRequest { peer: peer(&address), command: Vec::new(), timeout: TIMEOUT };
+            let mut request =
+                PeerRequest { peer: peer(&address), command: Vec::new(), max_age: RECONNECT, timeout: TIMEOUT };
             resp::encode::command(&mut request.command, &["INFO", "group"]);
             let (group, waker) = (Arc::downgrade(self), Arc::downgrade(host));
             let done = move |reply: PeerReply| {
@@ -248,6 +251,7 @@ fn answer(reply: PeerReply) -> Answer {
     const REFUSALS: [&[u8]; 4] = [b"NOAUTH", b"WRONGPASS", b"NOPERM", b"DENIED"];
     let is_refusal = |text: &[u8]| REFUSALS.iter().any(|code| text.starts_with(code)) || text.ends_with(b"_member");
     match reply {
+        Err(error) if error.to_string().contains("max number of clients") => Answer::Unreachable,
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Answer::LoginRefused,
         Ok(resp::Value::Error(text)) if is_refusal(&text) => Answer::LoginRefused,
         Ok(resp::Value::Bulk(info)) => match fields(&info).find(|(name, _)| *name == b"group_report") {

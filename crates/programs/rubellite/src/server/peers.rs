@@ -21,10 +21,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection that has been idle for longer is closed, because a firewall may have dropped it.
 const MAX_IDLE: Duration = Duration::from_secs(30);
 
+struct Connection {
+    client: Client,
+    opened: Instant,
+}
+
 #[derive(Default)]
 struct Idle {
     /// With the time at which each expires, the oldest first.
-    connections: Vec<(Peer, Client, Instant)>,
+    connections: Vec<(Peer, Connection, Instant)>,
     /// A thread is running that closes them when they expire.
     has_reaper: bool,
 }
@@ -56,10 +61,11 @@ impl Peers {
 }
 
 fn send(idle: &Arc<Mutex<Idle>>, request: PeerRequest) -> PeerReply {
-    let mut reused = take(idle, &request.peer);
+    let mut reused = take(idle, &request.peer, request.max_age);
     loop {
         let is_reused = reused.is_some();
-        let mut client = reused.take().map_or_else(|| connect(&request.peer), Ok)?;
+        let open = || connect(&request.peer).map(|client| Connection { client, opened: Instant::now() });
+        let Connection { mut client, opened } = reused.take().map_or_else(open, Ok)?;
         client.stream().set_timeouts(Some(request.timeout), Some(request.timeout))?;
         match exchange(&mut client, &request.command) {
             // The peer has closed the idle connection.
@@ -68,26 +74,28 @@ fn send(idle: &Arc<Mutex<Idle>>, request: PeerRequest) -> PeerReply {
             // The next request tries its logins again.
             Ok(Value::Error(text)) if text.starts_with(b"NOAUTH") => return Ok(Value::Error(text)),
             Ok(reply) => {
-                keep(idle, request.peer, client, MAX_IDLE);
+                keep(idle, request.peer, Connection { client, opened }, MAX_IDLE);
                 return Ok(reply);
             }
         }
     }
 }
 
-fn take(idle: &Mutex<Idle>, peer: &Peer) -> Option<Client> {
+fn take(idle: &Mutex<Idle>, peer: &Peer, max_age: Duration) -> Option<Connection> {
     let mut idle = idle.lock();
     idle.close_expired();
+    idle.connections
+        .retain(|(to, it, _)| to.host != peer.host || to.port != peer.port || it.opened.elapsed() < max_age);
     let at = idle.connections.iter().rposition(|(to, ..)| to == peer)?;
     Some(idle.connections.remove(at).1)
 }
 
-fn keep(shared: &Arc<Mutex<Idle>>, peer: Peer, client: Client, span: Duration) {
+fn keep(shared: &Arc<Mutex<Idle>>, peer: Peer, connection: Connection, span: Duration) {
     let mut idle = shared.lock();
     if idle.connections.len() == MAX_CONNECTIONS {
         idle.connections.remove(0);
     }
-    idle.connections.push((peer, client, Instant::now() + span));
+    idle.connections.push((peer, connection, Instant::now() + span));
     if !idle.has_reaper {
         let shared = shared.clone();
         idle.has_reaper = thread::Builder::new().name("fanout-idle".to_owned()).spawn(move || reap(&shared)).is_ok();
@@ -133,6 +141,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_connection_is_reused_only_up_to_the_age_that_a_request_allows() {
+        let (listener, idle) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::default());
+        let port = listener.local_addr().unwrap().port();
+        let peer = || Peer { host: "127.0.0.1".to_owned(), port, is_upstream: false, source: None, logins: Vec::new() };
+        for (max_age, is_reused) in [(Duration::MAX, true), (Duration::ZERO, false)] {
+            keep(&idle, peer(), Connection { client: connect(&peer()).unwrap(), opened: Instant::now() }, MAX_IDLE);
+            assert_eq!(take(&idle, &peer(), max_age).is_some(), is_reused);
+            assert!(idle.lock().connections.is_empty());
+        }
+    }
+
+    #[test]
     fn an_idle_connection_is_closed_without_another_request() {
         let (listener, idle) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::default());
         let port = listener.local_addr().unwrap().port();
@@ -140,7 +160,7 @@ mod tests {
             let peer =
                 Peer { host: "127.0.0.1".to_owned(), port, is_upstream: false, source: None, logins: Vec::new() };
             let client = connect(&peer).unwrap();
-            keep(&idle, peer, client, Duration::from_millis(1));
+            keep(&idle, peer, Connection { client, opened: Instant::now() }, Duration::from_millis(1));
             let (mut accepted, _) = listener.accept().unwrap();
             accepted.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
             assert_eq!(accepted.read(&mut [0]).unwrap(), 0);

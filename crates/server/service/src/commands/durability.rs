@@ -47,6 +47,11 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
         server.enter_shard(state, at);
         state.greet(at, client, address, &greeting)
     });
+    // The end of a silent link does not arrive here, and `FAILOVER TO` could wait for that connection.
+    let superseded = server.durability.with(|state, _| state.superseded_by(client)).unwrap_or_default();
+    for info in superseded.into_iter().filter_map(|id| server.clients.connected.get(id)) {
+        server.kill(&info);
+    }
     // A replica that knew a roster which the next process does not would be evidence of a rollback.
     if server.durability.with(|state, _| state.is_saving()) == Some(true) {
         call.executor.await_files(server.files.thread.request());

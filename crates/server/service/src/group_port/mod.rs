@@ -177,16 +177,9 @@ fn position(server: &Server, control: &Control) -> Position {
         // The clients of a former leader would be disconnected a second time.
         Role::Replica { .. } if server.life.shutdown.is_under_way() => Position::Outside,
         Role::Replica { host, port, online } => {
-            Position::Replica { primary: (host.clone(), *port), is_linked: *online && !is_silent(server, control) }
+            Position::Replica { primary: (host.clone(), *port), is_linked: *online }
         }
     }
-}
-
-/// Whether the leader's heartbeats have stopped. A link that is cut would count as up until `repl-timeout`.
-fn is_silent(server: &Server, control: &Control) -> bool {
-    let limit_ms = control.config.group.down_after.max(control.config.replication.durability_timeout);
-    let silence_ms = server.engine.now().0 - server.replication.with(|state| state.link().last_io);
-    silence_ms > i64::from(limit_ms) && server.durability.with(|it, _| it.member.roster().is_some()) == Some(true)
 }
 
 fn ask(server: &Server, control: &Control, question: Question) {

@@ -59,7 +59,6 @@ pub(super) enum Position {
     /// It has no group, is not listed, or is a replica that shuts down.
     Outside,
     Primary(Leadership),
-    /// `is_linked`: the link is up, and the primary is not silent.
     Replica {
         primary: Address,
         is_linked: bool,

@@ -270,6 +270,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_witnesses durability_witnesses_up",
             "Witnesses of the roster, and how many have answered lately. Without witnesses there is no automatic failover."),
         ("durability_committed_offset", "Primary: the replication offset that every in-sync copy has."),
+        ("durability_sent_offsets",
+            "The offsets up to which the replicas were sent the stream, separated by `/`, or `none`. A replica whose link is silent looks for its own."),
         ("durability_group", "ID of the group, or `none` without a roster."),
         ("durability_history", "Identifies the primary whose writes the data end with; `none` if that is unknown."),
         ("durability_data_offset",

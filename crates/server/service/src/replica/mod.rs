@@ -17,7 +17,9 @@ mod verify;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use cluster_driver::fanout::peers;
 use config::Config;
 use engine::background::Sleeper;
 use engine::lease::Taken;
@@ -28,8 +30,9 @@ use node::run::call::ControlTable;
 use node::run::{Executor, OwnTask};
 use node::server::{LogLevel, Server};
 use platform::process::Crash;
+use platform::sockets::{PeerReply, PeerRequest};
 use replication::LinkStage;
-use replication::follower::{Introduction, LinkError, Load, Local};
+use replication::follower::{Inquiry, Introduction, LinkError, Load, Local};
 use replication::stream::Batch;
 use session::{Client, ClientInfo, Flag};
 use stats::add;
@@ -41,6 +44,8 @@ use crate::shared::SharedConfig;
 
 /// A disk error is logged at most this often, in ms.
 const COMPLAINT_MS: i64 = 10_000;
+/// How long a primary whose link is silent has to answer over another connection.
+const INQUIRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Follows the primary of a server.
 pub type Follower<'s> = replication::follower::Follower<'s, Applier<'s>>;
@@ -276,6 +281,13 @@ impl Local for Applier<'_> {
 
     fn is_current(&self) -> bool {
         self.follows() && !self.client.info.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
+    }
+
+    fn ask_primary(&self, inquiry: Inquiry) {
+        let Some(peer) = crate::shared::upstream(&self.server.control.load()) else { return };
+        let request = peers::request_to(peer, &["INFO", "replication", "durability"], INQUIRY_TIMEOUT);
+        let done = move |reply: PeerReply| _ = inquiry.set(reply.ok());
+        self.server.host.ask(PeerRequest { max_age: Duration::ZERO, ..request }, Box::new(done));
     }
 
     fn received(&mut self, bytes: usize) {
