@@ -47,6 +47,11 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
         server.enter_shard(state, at);
         state.greet(at, client, address, &greeting)
     });
+    // The end of a silent link does not arrive here, and `FAILOVER TO` could wait for that connection.
+    let superseded = server.durability.with(|state, _| state.superseded_by(client)).unwrap_or_default();
+    for info in superseded.into_iter().filter_map(|id| server.clients.connected.get(id)) {
+        server.kill(&info);
+    }
     // A replica that knew a roster which the next process does not would be evidence of a rollback.
     if server.durability.with(|state, _| state.is_saving()) == Some(true) {
         call.executor.await_files(server.files.thread.request());
@@ -143,6 +148,10 @@ fn witness(call: &mut Call<'_, '_>) -> Done {
         return Err(error::replication::DURABILITY_MESSAGE);
     }
     let reports = call.args.get(5);
+    let time = reports.unwrap_or_default().split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(b"time "));
+    if let Some(unix_ms) = time.and_then(resp::integer::parse) {
+        server.clock.reported(&name, None, unix_ms);
+    }
     let mut unlisted: Vec<String> = Vec::new();
     let is_accepted = server.features.get::<Group>().is_none_or(Group::accepts_witnesses);
     let answer = is_accepted.then_some(&server.durability).and_then(|it| {
