@@ -50,6 +50,12 @@ pub enum Seen<T> {
     NotYet(String),
 }
 
+/// The subcommand of `CONFIG` that sets a shared directive on this server alone. With `shared-config yes`, `SET` changes
+/// the whole deployment, even if it is sent to a replica.
+pub fn local_set(link: &mut Link) -> Result<&'static str> {
+    Ok(if link.info()?.get("shared_config_version").is_some() { "SETLOCAL" } else { "SET" })
+}
+
 impl Work {
     pub fn connect(&self, address: &Address) -> Result<Link> {
         if self.record.note("sentinels-login") == Some("no") && self.record.sentinels().contains(address) {

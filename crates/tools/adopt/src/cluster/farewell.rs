@@ -9,7 +9,7 @@ use super::members::{self, Member, Side};
 use crate::error::{Error, Result};
 use crate::record::Record;
 use crate::step::Step;
-use crate::work::{Seen, Work};
+use crate::work::{Seen, Work, local_set};
 
 /// A `cluster-node-timeout` that never runs out: ten years. Valkey sends `MEET` to a node that has not connected to it for that long,
 /// and would be a member again as soon as its ban has ended.
@@ -53,7 +53,8 @@ impl Step for Forget {
             // Nobody would vote for it; it need not try. A server that does not let us say so is as good.
             let mut link = work.connect(&member.address)?;
             link.try_ask(&["CONFIG", "SET", "cluster-replica-no-failover", "yes"])?;
-            if link.try_ask(&["CONFIG", "SET", "cluster-node-timeout", NEVER_MS])?.as_error().is_some() {
+            let verb = local_set(&mut link)?;
+            if link.try_ask(&["CONFIG", verb, "cluster-node-timeout", NEVER_MS])?.as_error().is_some() {
                 work.screen
                     .tell(&format!("{} refuses CONFIG SET: stop it within a minute, or it may rejoin", member.address));
             }

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::recipe::Pair;
 use crate::record::Record;
 use crate::step::Step;
-use crate::work::{Seen, Work};
+use crate::work::{Seen, Work, local_set};
 use crate::{guard, link_tls};
 
 pub struct Release(pub Pair);
@@ -31,6 +31,7 @@ pub fn steps(record: &Record) -> Vec<Box<dyn Step>> {
 
 /// More replicas than any server has: with this `min-replicas-to-write` a primary refuses every write.
 const UNREACHABLE: &str = "1000000";
+const FENCE: [(&str, &str); 2] = [("min-replicas-max-lag", "10"), ("min-replicas-to-write", UNREACHABLE)];
 
 /// In the record: the port at which a detached server is left.
 fn released(pair: &Pair) -> String {
@@ -85,9 +86,15 @@ impl Release {
             return Err(Error::NotSwitchedOver(self.0.old.clone()));
         }
         // Before it becomes a primary, so that it never accepts a write to its stale data.
-        old.link.ask(&["CONFIG", "SET", "min-replicas-max-lag", "10"])?;
-        old.link.ask(&["CONFIG", "SET", "min-replicas-to-write", UNREACHABLE])?;
+        let verb = local_set(&mut old.link)?;
+        for (name, value) in FENCE {
+            old.link.ask(&["CONFIG", verb, name, value])?;
+        }
         old.link.ask(&["REPLICAOF", "NO", "ONE"])?;
+        // A local override is not saved. A shared change no longer reaches the new servers.
+        for (name, value) in FENCE {
+            old.link.ask(&["CONFIG", "SET", name, value])?;
+        }
         let mut at = old.link.address.clone();
         if !work.record.sentinels().is_empty() {
             // A Sentinel makes a primary that it does not expect a replica again, as long as it finds it where it was.

@@ -79,6 +79,18 @@ fn one_server_grows_is_taken_back_and_grows_for_good_under_writes() {
 }
 
 #[test]
+fn the_fence_of_an_old_server_with_shared_config_stays_out_of_the_cluster() {
+    let (old, folder) = (old_server(&Program::ours(), "shared-config yes\n"), Folder::new());
+    succeeds(&folder.path(), &apply(&old, "--shards 2").0);
+    let said = succeeds(&folder.path(), &["finish"]);
+    old.connect().expect("SET after 1", "OK");
+    let address = said.split_once("it keeps its current data at ").and_then(|it| it.1.split_once(',')).unwrap().0;
+    let mut detached = Connection::open_at(address.parse().unwrap()).unwrap();
+    assert!(detached.run("SET stale 1").to_string().contains("NOREPLICAS"));
+    assert!(std::fs::read_to_string(old.file("redis.conf")).unwrap().contains("min-replicas-to-write 1000000"));
+}
+
+#[test]
 fn the_plan_names_what_would_fail_and_changes_nothing() {
     for program in [Program::valkey(), Program::redis_8_8(), Program::ours()] {
         let (old, folder) = (old_server(&program, ""), Folder::new());
