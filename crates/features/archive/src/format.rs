@@ -230,14 +230,14 @@ impl Notes {
         indexes
     }
 
-    pub fn latest_moves(&self, time: i64) -> Vec<Move> {
-        self.latest(time).into_iter().map(|index| self.moves[index].1.clone()).collect()
+    pub fn latest_moves(&self, time: i64) -> Vec<(i64, Move)> {
+        self.latest(time).into_iter().map(|index| self.moves[index].clone()).collect()
     }
 
     /// Drops what only a restore to before `time` needs.
     pub fn forget(&mut self, time: i64) {
         self.layouts.drain(..self.layouts.partition_point(|(since, _)| *since < time).saturating_sub(1));
-        let latest: Vec<_> = self.latest(time).into_iter().map(|index| self.moves[index].clone()).collect();
+        let latest = self.latest_moves(time);
         self.moves.splice(..self.moves.partition_point(|(at, _)| *at < time), latest);
     }
 

@@ -31,8 +31,8 @@ struct Cuts<'c, 'a> {
     shards: &'c [Candidates<'a>],
     /// `None` for a shard whose archive does not cover the time.
     plans: Vec<Option<ShardPlan<'a>>>,
-    /// The moves before each shard's cut.
-    moves: Vec<Vec<Move>>,
+    /// The moves before each shard's cut, with their times.
+    moves: Vec<Vec<(i64, Move)>>,
 }
 
 /// Takes one plan for each of `shards`. The result has those that have slots.
@@ -58,7 +58,7 @@ pub(super) fn align<'a>(
             return Err(error);
         }
         for moves in &mut cuts.moves {
-            moves.retain(|it| it.destination() != target);
+            moves.retain(|(_, it)| it.destination() != target);
         }
         if !flaws.contains(&error) {
             flaws.push(error);
@@ -155,7 +155,7 @@ impl Cuts<'_, '_> {
         let layout = notes.layouts.iter().rfind(|(since, _)| *since < time).or(notes.layouts.first());
         plan.layout = layout.map(|(_, layout)| layout.clone());
         self.moves[index] = notes.latest_moves(time);
-        Ok(self.moves[index].clone())
+        Ok(self.moves[index].iter().map(|(_, it)| it.clone()).collect())
     }
 
     /// The shard and the later time at which it has this history up to `offset`, unless its cut has that already.
@@ -187,7 +187,7 @@ impl Cuts<'_, '_> {
     fn arrival_of_slots(&self, time: i64) -> Result<Option<(usize, i64)>, Error> {
         let owners = owners(&self.plans.iter().flatten().filter_map(|plan| plan.layout.as_ref()).collect::<Vec<_>>());
         let (mut soonest, mut reach, mut waiting) = (None, MAX_SKEW_MS, None);
-        for given in self.moves.iter().flatten() {
+        for (given_at, given) in self.moves.iter().flatten() {
             let Move::Slots { shard: name, epoch, slots } = given else { continue };
             let Some(index) = self.shards.iter().position(|it| it.name == name) else { continue };
             let Some(plan @ ShardPlan { layout: Some(layout), .. }) = &self.plans[index] else { continue };
@@ -195,7 +195,11 @@ impl Cuts<'_, '_> {
             let unowned = each(slots).find(|slot| layout.epoch >= *epoch && owners[usize::from(*slot)].is_none());
             let has_claimed =
                 |it: &Layout| it.epoch >= *epoch && unowned.is_none_or(|slot| each(&it.slots).any(|own| own == slot));
-            if has_claimed(layout) {
+            // A restore renumbers the epochs, so the target may never reach that of an earlier move. A slot without an
+            // owner suggests that the move only seems earlier, because the clocks differ.
+            let is_settled = each(slots).all(|slot| owners[usize::from(slot)].is_some());
+            let latest = given_at.saturating_add(if is_settled { 0 } else { MAX_SKEW_MS });
+            if has_claimed(layout) || latest < plan.continuous_since(self.shards[index].shard) {
                 continue;
             }
             waiting = Some(name);

@@ -90,7 +90,12 @@ pub fn plan_for<'a>(
     let ranges = shards.iter().filter(|it| scope.includes(it.name)).flat_map(|it| &it.chains).flat_map(Chain::ranges);
     let mut ends: BTreeMap<i64, i64> = ranges.map(|(_, last)| (last, STEP_MS)).collect();
     let mut failure = Error::Empty;
+    let mut first_moving: Option<(i64, Error)> = None;
     while let Some((end, step)) = ends.pop_last() {
+        // No difference of clocks explains a longer step, and older data must not pass for the latest.
+        if let Some((_, error)) = first_moving.take_if(|(at, _)| at.saturating_sub(end) > MAX_SKEW_MS) {
+            return Err(error);
+        }
         match at(Point::Time(end)) {
             Err(Error::Time(_)) if scope.shards.is_empty() => {}
             // Report the time that lacks the least.
@@ -99,6 +104,7 @@ pub fn plan_for<'a>(
             Err(error @ (Error::Slots { .. } | Error::Time(_))) => failure = error,
             Err(error @ Error::Moving { .. }) => {
                 ends.extend((step <= MAX_SKEW_MS).then_some((end - step, step * 2)));
+                first_moving.get_or_insert_with(|| (end, error.clone()));
                 failure = error;
             }
             Ok(mut plan) if history.is_none() => {

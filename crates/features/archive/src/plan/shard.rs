@@ -137,6 +137,13 @@ impl<'a> ShardPlan<'a> {
         Ticket { restored: end.or_else(|| position.clone()), position, ..Ticket::default() }
     }
 
+    /// When these data last came from a server's files, as they do after a restore.
+    pub(super) fn continuous_since(&self, shard: &Shard) -> i64 {
+        let lineage = shard.lineage(self.chain.id);
+        let began = lineage.first().map_or(0, |(it, _)| it.origin.began);
+        lineage.iter().map(|(it, _)| it.origin.floor).fold(began, i64::max)
+    }
+
     /// If a replica had been promoted, but its archive ends before the restored time: that end.
     pub fn outlived(&self) -> Option<i64> {
         let Point::Time(time) = self.point else { return None };

@@ -9,11 +9,11 @@ use archive::catalog::Catalog;
 use archive::format::{BaseInfo, Layout, Move};
 use archive::plan::{Point, Scope, plan_for};
 use archive::read::Target;
-use archive::{Error, Situation};
+use archive::{Error, Loaded, Situation};
 use journal::{DbIndex, History, Kind, Operation, ReplId, ReplOffset};
 use proptest::prelude::*;
 
-use crate::parts::{Memory, Node, node};
+use crate::parts::{Memory, Node, node, started};
 
 const SLOTS: u16 = 3;
 const START: i64 = 1000;
@@ -33,6 +33,8 @@ struct Shard {
     node: Node,
     clock: Arc<AtomicI64>,
     layout: Layout,
+    /// When `ARCHIVE TAKEOVER` was run.
+    takeover: Option<i64>,
     keys: Keys,
 }
 
@@ -91,7 +93,7 @@ impl World {
         let shard = |(index, skew): (usize, i64)| {
             let clock = Arc::new(AtomicI64::new(START + skew));
             let node = node(&clock, History::new(ReplId::from_entropy([index as u8 + 1; 20])), ReplOffset(0));
-            let mut shard = Shard { node, clock, layout: Layout::default(), keys: Keys::new() };
+            let mut shard = Shard { node, clock, layout: Layout::default(), takeover: None, keys: Keys::new() };
             let (epoch, slots) = (index as u64, vec![(index as u16, index as u16)]);
             shard.change(|it| *it = Layout { epoch, slots, assigned: SLOTS.into(), ..Layout::default() });
             shard
@@ -126,6 +128,7 @@ impl World {
             now: self.shards[index].now(),
             shard: name(index),
             cluster_shards: (0..3).map(name).collect(),
+            takeover: self.shards[index].takeover,
             is_primary: true,
             may_begin: true,
             committed: u64::MAX,
@@ -310,4 +313,40 @@ fn a_shard_that_stopped_uploading_costs_no_keys_of_a_moving_slot() {
             world.restore_for(Point::Latest, &Scope { allows_idle, ..Scope::default() }).expect("a restore");
         assert_eq!(keys, world.written_before(time));
     }
+}
+
+/// Shard 0 gives its slot to shard 1 and is removed. Later the epoch of shard 1 falls below that of the move.
+fn renumbered(is_restored: bool, pause_ms: i64) -> (World, Scope) {
+    let mut world = World::new([0; 3]);
+    (0..4).for_each(|_| world.advance(0, 1, true));
+    (0..3).for_each(|index| world.upload(index));
+    world.pass(1000);
+    let shard = &mut world.shards[1];
+    if is_restored {
+        let (mut history, end) = (shard.node.journal.history(), shard.node.journal.end());
+        history.shift(ReplId::from_entropy([9; 20]), end);
+        shard.node = started(&shard.clock, history, end, std::mem::take(&mut shard.node.files), Loaded::default());
+        shard.takeover = Some(shard.now());
+    }
+    shard.change(|it| it.epoch = 1);
+    world.pass(1);
+    world.upload(1);
+    world.base(1);
+    world.pass(pause_ms);
+    world.write(0);
+    world.pass(1);
+    (1..3).for_each(|index| world.upload(index));
+    (world, Scope { shards: vec![name(1)], ..Scope::default() })
+}
+
+#[test]
+fn a_move_from_before_a_restore_does_not_hold_its_target_back() {
+    let (world, scope) = renumbered(true, 1000);
+    assert_eq!(world.restore_for(Point::Latest, &scope), Ok((world.now, world.written_before(world.now))));
+}
+
+#[test]
+fn the_latest_time_moves_back_no_further_than_clocks_can_differ() {
+    let (world, scope) = renumbered(false, 818_600);
+    assert_eq!(world.restore_for(Point::Latest, &scope), Err(Error::Moving { time: world.now, shard: name(1) }));
 }
