@@ -97,12 +97,17 @@ mod tests {
     #[test]
     fn a_primary_lacks_what_its_history_does_not_cover() {
         let (running, restarted) = (server("a", -2, 900, 10, ""), server("ea", 900, 900, 10, ""));
+        let expired_later = |changes: u64| {
+            format!("master_repl_origin:loaded\r\nexpired_keys:99\r\nrdb_changes_since_last_save:{changes}")
+        };
         for (primary, loss) in [
             (server("a", -2, 950, 0, ""), None),
             (server("ba", 900, 900, 10, ""), None),
             (server("ba", 400, 400, 10, ""), Some(Loss::Behind)),
             (server("ba", 899, 5000, 10, ""), None),
             (server("ba", 400, 5000, 10, "rdb_last_load_keys_expired:99"), Some(Loss::Behind)),
+            (server("ba", 400, 5000, 10, &expired_later(99)), Some(Loss::Behind)),
+            (server("ba", 400, 5000, 10, &expired_later(100)), None),
             (server("ba", 900, 5000, 10, "rdb_last_load_keys_expired:99"), None),
             (server("ba", 400, 5000, 10, "rdb_last_load_keys_expired:99\r\nrdb_changes_since_last_save:1"), None),
             (server("c", -2, 0, 0, ""), Some(Loss::Unrelated)),

@@ -32,7 +32,7 @@ pub struct Dataset {
     pub loading: bool,
     /// It is a primary that holds writes until its role is confirmed.
     pub holds_writes: bool,
-    /// It has deleted expired keys while loading a snapshot, and nothing was written since.
+    /// It has deleted expired keys of its snapshot, and nothing else was written.
     pub has_only_expired: bool,
     pub watchers: Vec<Watcher>,
 }
@@ -45,7 +45,7 @@ impl Dataset {
     pub fn parse(info: &[u8]) -> Dataset {
         let mut it = Dataset::default();
         let (mut origin, mut has_aof, mut has_loaded) = (None, false, false);
-        let (mut has_expired, mut has_written, mut has_saved) = (false, false, false);
+        let (mut has_expired, mut has_saved, mut expired, mut changes) = (false, false, 0, 0);
         let (mut may_save, mut has_archive) = (true, false);
         let number = |text: &[u8]| resp::integer::parse(text).and_then(|n| u64::try_from(n).ok());
         for (name, value) in fields(info) {
@@ -63,7 +63,8 @@ impl Dataset {
                 b"archive_state" => has_archive = true,
                 b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
                 b"rdb_last_load_keys_expired" => has_expired = value != b"0",
-                b"rdb_changes_since_last_save" => has_written = value != b"0",
+                b"expired_keys" => expired = number(value).unwrap_or(0),
+                b"rdb_changes_since_last_save" => changes = number(value).unwrap_or(u64::MAX),
                 b"rdb_saves" => has_saved = value != b"0",
                 b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
                 b"master_repl_origin" => {
@@ -82,7 +83,9 @@ impl Dataset {
         }
         let has_snapshot = has_saved || origin == Some(Origin::Loaded);
         it.is_cache = !has_aof && !has_snapshot && !may_save && !has_archive;
-        it.has_only_expired = has_expired && !has_written && !has_saved && !has_aof;
+        // Rubellite postpones the expiry until it may write, and then counts each key as a change.
+        let postponed = if origin == Some(Origin::Loaded) { expired } else { 0 };
+        it.has_only_expired = (has_expired || postponed > 0) && changes == postponed && !has_saved && !has_aof;
         it.origin = origin.unwrap_or(guesses::origin(has_aof, it.keys, has_loaded));
         it
     }

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::Config;
+use config::directives::replication::Durability;
 use engine::background::Sleeper;
 use engine::lease::{Attempt, Taken};
 use keyspace::{AccessClock, DbIndex, Space, UnixMillis};
 use persistence::load::{Context, Importer, LoadError, Refused, delay_micros};
 use persistence::origin::Writer;
 use persistence::{Persistence, SlotImports, StoredCatalog};
+use platform::disk;
 use resp::args::Args;
 use resp::error::Error;
 use script::Library;
@@ -22,6 +24,7 @@ use super::{Replay, inherit_origin};
 use crate::run::execution::busy::OtherClients;
 use crate::run::{Executor, OwnTask};
 use crate::server::Server;
+use crate::watched;
 
 /// How often `key-load-delay` checks whether it is still set.
 const POLL: Duration = Duration::from_millis(10);
@@ -46,8 +49,14 @@ impl Context for Loading<'_> {
         self.0.control.load().is_replica()
     }
 
-    fn has_unverified_data(&self) -> bool {
-        self.0.control.load().cluster.as_ref().is_some_and(|view| view.state().has_unverified_data)
+    fn starts_writable(&self) -> bool {
+        let control = Arc::clone(&self.0.control.load());
+        let is_unconfirmed = match &control.cluster {
+            Some(view) => view.state().has_unverified_data,
+            None => self.0.disk.len(disk::path(&watched::file_name(&control))).is_some_and(|len| len > 0),
+        };
+        let needs_roster = control.config.replication.durability == Durability::Replicated;
+        !control.is_replica() && control.authority.allows_own_writes() && !is_unconfirmed && !needs_roster
     }
 
     fn access_clock(&self, now: UnixMillis) -> AccessClock {

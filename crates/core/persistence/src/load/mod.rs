@@ -44,8 +44,8 @@ pub trait Context {
     fn limits(&self) -> Limits;
     /// Whether it is a replica.
     fn is_replica(&self) -> bool;
-    /// Whether it is a cluster primary that has yet to compare its offset with those of its replicas.
-    fn has_unverified_data(&self) -> bool;
+    /// Whether it starts as a primary that may write without the consent of other servers. It may wait for the disk.
+    fn starts_writable(&self) -> bool;
     /// Encodes the LRU and LFU data of keys.
     fn access_clock(&self, now: UnixMillis) -> AccessClock;
     /// Removes all function libraries.

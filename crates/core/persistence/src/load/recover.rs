@@ -62,7 +62,7 @@ fn recover_snapshot(reader: &mut Reader<'_>, dump: &Path, resume_journal: bool) 
     reader.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(dump).unwrap_or(0));
     // A replica is sent a DEL for what expires. The base of an AOF is loaded again later, and needs that DEL as well.
     // A DEL would raise an offset that is yet to be compared, and a snapshot would keep it across another restart.
-    let keep_expired = server.is_replica() || server.has_unverified_data() || !resume_journal;
+    let keep_expired = !server.starts_writable() || !resume_journal;
     let options = Options { keep_expired, expire_fields: !keep_expired, resume_journal, ..Options::default() };
     reader.snapshot(dump, options).map_err(|error| {
         if let LoadError::Aborted = error {

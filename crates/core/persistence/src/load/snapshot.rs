@@ -1,8 +1,7 @@
 //! The events of an RDB file become keys.
 //!
-//! A primary that starts leaves out expired keys and hash fields. A replica, the base of an AOF and a reload keep them, because their
-//! `DEL` will follow. Replicas that continue from the snapshot's offset still have them, so their deletions are the journal's first
-//! records.
+//! A primary that may write at its start leaves out expired keys and hash fields. Replicas that continue from the snapshot's offset
+//! still have them, so their deletions are the journal's first records. Every other load keeps them, because their `DEL` will follow.
 
 use config::directives::snapshot::{RdbVersionCheck, UnsupportedData};
 use journal::{History, ReplId, ReplOffset};

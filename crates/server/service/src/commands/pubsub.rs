@@ -87,7 +87,10 @@ fn publish(call: &mut Call<'_, '_>) -> Done {
 
 fn send(call: &mut Call<'_, '_>, verb: &[u8], publication: Publication<'_>) {
     let executor = &mut *call.executor;
-    if executor.server.cluster.is_none() {
+    // A hello would raise an offset that is yet to be compared. Sentinels publish on the replicas too.
+    let is_withheld =
+        publication.channel == sentinel::HELLO_CHANNEL && executor.control().authority.awaits_confirmation();
+    if executor.server.cluster.is_none() && !is_withheld {
         executor.log(call.client.db, &[verb, publication.channel, publication.message], true);
     }
     let reached = publication.send(executor, call.client);

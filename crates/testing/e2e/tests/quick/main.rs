@@ -70,6 +70,7 @@ mod told;
 mod topology;
 mod tutorial;
 mod types;
+mod unconfirmed;
 mod vectors;
 mod verdict;
 mod waiting;
