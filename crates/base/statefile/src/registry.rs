@@ -102,7 +102,7 @@ registry! {
         contents: "The deployment's users, with password hashes, and its shared directives. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-shared", version: 1 }),
         on_damage: OnDamage::Exit,
-        if_lost: "The server does not start if `shared.receipt` names a version. The same holds for an older file",
+        if_lost: "The server does not start if `shared.receipt` names a version. The same holds for an older file. A member of a group [refills](group.md#damaged-files) instead, also after damage",
         identity: Identity::None,
     }
     SHARED_RECEIPT {
@@ -128,7 +128,7 @@ registry! {
         feature: "Group",
         contents: "A member's address and role, and its Sentinel's ID, votes and view. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-group", version: 1 }),
-        on_damage: OnDamage::Exit,
+        on_damage: OnDamage::Warn,
         if_lost: "The member rejoins with a new Sentinel",
         identity: Identity::Directory,
     }
@@ -171,7 +171,7 @@ registry! {
     DAMAGED {
         name: "<file>.damaged",
         feature: "Recovery",
-        contents: "A file as it was before it was restored from its copy",
+        contents: "A file as it was before it was restored from its copy, or the torn tail of a group member's AOF",
         format: Format::Plain,
         on_damage: OnDamage::Ignore,
         if_lost: "Nothing changes",

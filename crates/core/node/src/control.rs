@@ -115,6 +115,10 @@ pub struct Control {
     pub loading: bool,
     /// Whether that is what this server had when it ended. Until it is there nothing else may come, whoever is followed.
     pub recovering: bool,
+    /// This member of a group has loaded nothing, because a file is damaged. Its files must stay until another member leads.
+    pub is_damaged: bool,
+    /// It has lost the shared users, and those of its own files may have been revoked.
+    pub lacks_users: bool,
     /// Whether one is being loaded beside the present one, which is served meanwhile.
     pub async_loading: bool,
     /// The strongest of the pauses.
@@ -180,6 +184,8 @@ impl Control {
             is_harmless: |_| false,
             loading: false,
             recovering: false,
+            is_damaged: false,
+            lacks_users: false,
             async_loading: false,
             pause: Pause::None,
             pauses: Default::default(),

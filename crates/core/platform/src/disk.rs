@@ -52,6 +52,14 @@ pub struct DiskError {
     pub text: String,
 }
 
+impl DiskError {
+    /// Whether the device has failed to read a file, as it does at a bad sector.
+    pub fn is_media_error(&self) -> bool {
+        const EIO: i32 = 5;
+        self.operation == Operation::Read && std::io::Error::from_raw_os_error(EIO).to_string().starts_with(&self.text)
+    }
+}
+
 impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -104,6 +112,8 @@ pub trait Disk: Send + Sync {
     fn free_space(&self) -> Option<u64> {
         None
     }
+    /// The paths of the files in a directory; none if it does not exist.
+    fn list(&self, directory: &Path) -> Result<Vec<PathBuf>>;
     /// The length of a file; `None` when there is no such file.
     fn len(&self, path: &Path) -> Option<u64>;
     /// How much later a file was written than another; zero where it was not, or nobody can say.

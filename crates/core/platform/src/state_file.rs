@@ -25,3 +25,11 @@ pub fn read<T>(
     host.log(LogLevel::Warning, &format!("{}: cannot use {}: {why}. {}", file.feature, path.display(), file.if_lost));
     None
 }
+
+/// Whether a file with an envelope exists and has lost its contents. One of another release, or without permissions, has not.
+pub fn is_damaged(disk: &dyn Disk, file: &StateFile, path: &Path) -> bool {
+    match disk.read(path) {
+        Ok(bytes) => bytes.is_some_and(|bytes| file.envelope().open(&bytes) == Err(Damage::Corrupt)),
+        Err(error) => error.is_media_error(),
+    }
+}

@@ -44,6 +44,8 @@ pub struct Durability {
     state: Mutex<Option<State>>,
     /// Held during disk I/O. Taken before `state`.
     file: Mutex<Option<MemberFile>>,
+    /// See [`Durability::set_damaged`].
+    is_damaged: AtomicBool,
     disk_thread: Arc<DiskThread>,
     /// Copies of values of the member, updated before its lock is released.
     is_on: AtomicBool,
@@ -159,6 +161,7 @@ impl Durability {
             journal,
             state: Mutex::new(None),
             file: Mutex::new(None),
+            is_damaged: AtomicBool::new(false),
             disk_thread,
             is_on: AtomicBool::new(false),
             has_proof: AtomicBool::new(false),
@@ -175,6 +178,17 @@ impl Durability {
             file.save(&self.platform, &Stored { proof: Proof::None, ..stored }, self.now());
             self.platform.warning("Durability: the AOF is damaged, so this server no longer counts as a complete copy");
         }
+    }
+
+    /// The server starts empty beside damaged files, or is about to give them up. In between it neither leads nor
+    /// acknowledges, and its file stays as it is, because that ranks the data if an operator repairs them.
+    pub fn set_damaged(&self, is_damaged: bool) {
+        self.is_damaged.store(is_damaged, Ordering::SeqCst);
+        self.with(|state, _| {
+            state.member.set_damaged(is_damaged);
+            state.file.is_dirty = true;
+        });
+        self.save();
     }
 
     /// The server last ran on one of these ports, and its file is named accordingly. To be called before the data are loaded.
@@ -195,7 +209,8 @@ impl Durability {
         let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, id: &id, end, cut };
         let settings = settings_of(config, false);
         let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
-        let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
+        let mut member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
+        member.set_damaged(self.is_damaged.load(Ordering::SeqCst));
         // Only a copy that follows its stream exactly has a proof. Nothing is known about any other.
         let has_diverged = before != Some(member.stored().copy);
         *self.file.lock() = Some(file);
@@ -279,7 +294,7 @@ impl Durability {
         if let Some(config) = moves_to {
             file.relocate(&self.platform, &config, &stored, self.now());
         }
-        if is_dirty {
+        if is_dirty && !self.is_damaged.load(Ordering::SeqCst) {
             file.save(&self.platform, &stored, self.now());
         }
         self.with(|state, _| (state.file.is_being_written, state.file.is_outdated) = (false, file.is_outdated()));
@@ -444,7 +459,7 @@ impl Durability {
         let proof = if sync_aof(at.end) { Some(Proof::Synced) } else { state.final_snapshot.take() };
         state.member.shut_down(at, proof.filter(|_| !state.has_diverged));
         self.publish(&mut state, at);
-        if let Some(file) = file.as_mut().filter(|_| state.file.is_dirty) {
+        if let Some(file) = file.as_mut().filter(|_| state.file.is_dirty && !self.is_damaged.load(Ordering::SeqCst)) {
             file.save(&self.platform, state.member.stored(), now);
         }
     }

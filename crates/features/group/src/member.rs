@@ -317,6 +317,7 @@ impl Member {
             let troubles = [
                 // A change of the list reaches the members one after another.
                 (Reason::ListsDiffer, !report.list.is(list) && report.version >= me.1.version && !address.is(me.0)),
+                (Reason::Damaged, report.is_damaged),
                 (Reason::Loading, report.is_loading),
                 (Reason::NoSentinel, report.sentinel.is_none() || is_unreached),
             ];

@@ -58,6 +58,8 @@ pub struct Report {
     /// `group` has been set to nothing. `list` is the last one.
     pub is_dissolving: bool,
     pub is_loading: bool,
+    /// It cannot read its files. It also reports `is_loading`, so that no release founds a group without its data.
+    pub is_damaged: bool,
     /// It has served on its own, and does so until the first roster.
     pub is_standalone: bool,
     pub holds: Holds,
@@ -106,6 +108,7 @@ impl Report {
             version: item("version")?.parse().ok()?,
             is_dissolving: is_set("dissolving"),
             is_loading: is_set("loading"),
+            is_damaged: is_set("damaged"),
             is_standalone: is_set("standalone"),
             holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
@@ -166,6 +169,7 @@ impl fmt::Display for Report {
         let flags = [
             ("dissolving", self.is_dissolving),
             ("loading", self.is_loading),
+            ("damaged", self.is_damaged),
             ("standalone", self.is_standalone),
             ("linked", self.is_linked),
             ("refusing", self.is_refusing),

@@ -32,6 +32,7 @@ pub enum Reason {
     SeveralWithData,
     LoginRefused,
     ListsDiffer,
+    Damaged,
     Unreachable,
     Loading,
     NoSentinel,
@@ -96,6 +97,10 @@ impl Reason {
                 ("login-refused", "Give all members the same member-password. Without one, protected-mode refuses them")
             }
             Reason::ListsDiffer => ("lists-differ", "That server has another group directive, or none"),
+            Reason::Damaged => (
+                "damaged",
+                "That server has a damaged file, and refills once another member leads. If none can, see its log",
+            ),
             Reason::Unreachable => ("unreachable", "That server cannot be reached"),
             Reason::Loading => ("loading", "That server is loading its data"),
             Reason::NoSentinel => ("no-sentinel", "The Sentinel of that server is not running, or cannot be reached"),

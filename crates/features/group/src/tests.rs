@@ -22,6 +22,7 @@ fn blank(host: &str) -> Report {
         version: 0,
         is_dissolving: false,
         is_loading: false,
+        is_damaged: false,
         is_standalone: false,
         holds: Holds::Nothing,
         lineage: None,

@@ -274,7 +274,7 @@ fn build(config: &str, threads: usize, shards: usize, disk: MemoryDisk) -> (Serv
     let users = Users::with_password(config.security.requirepass.as_deref().unwrap_or_default());
     let (users, registry) = (node::users::with_member(&users, &config), Registry::new(Mode::Server));
     let stored = node::server::files::Stored { config: config.clone(), users: Arc::new(users) };
-    let (shared, mut control) = SharedConfig::open(&stored, &registry, &platform).expect("no file");
+    let (shared, mut control) = SharedConfig::open(&stored, false, &registry, &platform).expect("no file");
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, &platform).expect("a new node"));
     control.cluster = member.as_ref().map(ClusterNode::view);
     let mut server = crate::features::attach(control, shards, &platform, |control| {

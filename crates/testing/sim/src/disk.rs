@@ -350,6 +350,10 @@ impl Disk for SimDisk {
         Ok(Box::new(Fresh { disk: self.clone(), node, temporary: Some(temporary), path: path.to_owned() }))
     }
 
+    fn list(&self, directory: &Path) -> Result<Vec<PathBuf>> {
+        Ok(self.0.lock().names.keys().filter(|path| path.parent() == Some(directory)).cloned().collect())
+    }
+
     fn len(&self, path: &Path) -> Option<u64> {
         self.0.lock().node(path).map(|node| node.bytes.len() as u64)
     }

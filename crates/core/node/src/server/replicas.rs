@@ -72,9 +72,11 @@ impl Server {
         }
     }
 
-    /// Whether the data were flushed for a full sync that has not completed. A file that still holds them must not be replaced.
+    /// Whether the data were flushed for a full sync that has not completed, or are damaged. A file that still holds
+    /// them must not be replaced.
     pub fn is_emptied(&self) -> bool {
         self.replication.with(|state| state.is_hollow()) && self.engine.counts().is_empty()
+            || self.control.load().is_damaged
     }
 
     /// Updates what this server reports about its data under `durability replicated`.

@@ -42,6 +42,8 @@ pub struct Found {
     pub has_file: bool,
     /// That file is [`position::COPIED`], so a missing position is no sign of damage.
     pub is_copied: bool,
+    /// That file has checkpoints, and the files match none. So bytes that were synced are missing or changed.
+    pub is_altered: bool,
     /// The position, if a checkpoint matches.
     pub recovered: Option<Recovered>,
     /// The replication ID and offset at which the last increment ends, if it was cut before all checkpoints. No
@@ -105,7 +107,8 @@ pub fn find<E: From<DiskError>>(
     {
         cut = recover(disk, std::slice::from_ref(last), &position, *first, 0, pause)?.map(|it| it.position());
     }
-    Ok(Found { digest, has_file, is_copied, recovered, cut })
+    let is_altered = newest.is_none() && !checkpoints.is_empty();
+    Ok(Found { digest, has_file, is_copied, is_altered, recovered, cut })
 }
 
 /// Gives `each` a file piece by piece.

@@ -10,8 +10,8 @@ use platform::Platform;
 use platform::disk::{self, DiskError};
 use resp::args::{Args, OwnedArgs};
 
-use super::{Context, Importer, LoadError, Loader, Options, Refused, Summary};
-use crate::aof::read_manifest;
+use super::{Context, Importer, LoadError, Loader, Options, Refused, Summary, tail};
+use crate::aof::{read_manifest, resume};
 use crate::{Persistence, origin};
 
 /// The most bytes that are read at a time.
@@ -28,6 +28,7 @@ pub struct Reader<'a> {
     pub(super) is_incomplete: bool,
     /// Startup has found an AOF manifest, and has cut no damage off its files.
     pub(super) found_aof: bool,
+    pub(super) is_altered: bool,
     pub(super) cut: Option<(ReplId, ReplOffset)>,
 }
 
@@ -43,6 +44,7 @@ impl<'a> Reader<'a> {
             piece: READ,
             is_incomplete: false,
             found_aof: false,
+            is_altered: false,
             cut: None,
         }
     }
@@ -173,7 +175,8 @@ impl<'a> Reader<'a> {
         let mut begins = 0;
         let may_truncate = is_last && config.aof.aof_load_truncated;
         let feed = if may_truncate { Scanner::feed_padded } else { Scanner::feed };
-        loop {
+        let is_member = config.membership.is_some();
+        'file: loop {
             match rest.take() {
                 Some(bytes) => feed(&mut scanner, &bytes),
                 None if n == 0 => break,
@@ -200,6 +203,13 @@ impl<'a> Reader<'a> {
                     }
                     Ok(None) => break,
                     Err(error) => {
+                        if may_truncate
+                            && is_member
+                            && tail::is_torn(&*self.platform.disk, path, &scanner)?
+                            && !self.contradicts_position(config)?
+                        {
+                            break 'file;
+                        }
                         let allowed = 1..=config.aof.aof_load_corrupt_tail_max_size;
                         if is_last
                             && let Tail::CutOff { good_up_to, .. } = scanner.tail()
@@ -223,8 +233,16 @@ impl<'a> Reader<'a> {
             if in_multi {
                 self.platform.warning(log_text::aof::reverted(&name));
             }
-            if !may_truncate {
+            // A damaged length makes the rest of the file look like one unfinished argument.
+            if !may_truncate
+                || is_member
+                    && !tail::is_torn(&*self.platform.disk, path, &scanner)?
+                    && self.contradicts_position(config)?
+            {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
+            }
+            if is_member {
+                tail::keep(self.platform, path, good_up_to);
             }
             self.platform.warning(log_text::aof::short_read(&name));
             self.platform.warning(log_text::aof::truncating(&name, good_up_to));
@@ -232,6 +250,13 @@ impl<'a> Reader<'a> {
             self.platform.warning(log_text::aof::truncated(&name));
         }
         Ok(())
+    }
+
+    /// See [`resume::Found::is_altered`]. It reads the increments again.
+    pub(super) fn contradicts_position(&mut self, config: &Config) -> Result<bool, LoadError> {
+        let (dir, names) = (disk::path(&config.aof.appenddirname), Names::new(&config.aof.appendfilename));
+        let manifest = read_manifest(self.platform, dir, &names)?.unwrap_or_default();
+        Ok(resume::find(&*self.platform.disk, (dir, &names, &manifest), 0, &mut || self.importer.pause(0))?.is_altered)
     }
 
     /// An unknown command is as bad as a corrupt file, unless `propagation-error-behavior` is `ignore`. `offset` is where its

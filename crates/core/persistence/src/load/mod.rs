@@ -7,9 +7,11 @@
 //! | Sizing the tables | `sizing.rs` |
 //! | Reading a snapshot file, or the files of a manifest | `files.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
+//! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
 
+mod damage;
 mod error;
 mod files;
 mod keys;
@@ -18,6 +20,7 @@ mod progress;
 mod recover;
 mod sizing;
 mod snapshot;
+mod tail;
 
 use std::sync::Arc;
 
@@ -26,6 +29,7 @@ use keyspace::{AccessClock, Space, UnixMillis};
 use resp::args::Args;
 use value::Limits;
 
+pub use self::damage::DamagedFile;
 pub use self::error::{LoadError, SnapshotError};
 pub use self::files::Reader;
 pub use self::progress::{Figures, Progress};

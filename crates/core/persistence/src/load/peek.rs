@@ -1,5 +1,7 @@
 //! What a start would find in the working directory, without loading it.
 
+use std::path::PathBuf;
+
 use ::aof::Names;
 use config::Config;
 use journal::{ReplId, ReplOffset};
@@ -14,6 +16,17 @@ pub fn has_aof(disk: &dyn Disk, config: &Config) -> bool {
     let name = &config.aof.appendfilename;
     let manifest = disk::path(&config.aof.appenddirname).join(disk::path(&Names::new(name).manifest()));
     config.aof.appendonly && disk.len(&manifest).or_else(|| disk.len(disk::path(name))).is_some()
+}
+
+/// The path of the manifest, if that is missing beside a base. A start would begin a new AOF over those files.
+pub fn lost_manifest(disk: &dyn Disk, config: &Config) -> Option<PathBuf> {
+    let (dir, stem) = (disk::path(&config.aof.appenddirname), &config.aof.appendfilename);
+    let is_base = |path: &PathBuf| {
+        let name = path.file_stem().unwrap_or_default().as_encoded_bytes();
+        name.starts_with(stem) && name.ends_with(b".base")
+    };
+    let is_lost = config.aof.appendonly && !has_aof(disk, config) && disk.list(dir).ok()?.iter().any(is_base);
+    is_lost.then(|| dir.join(disk::path(&Names::new(stem).manifest())))
 }
 
 /// Whether a start would load an AOF, although the snapshot file was written after that had begun.

@@ -50,6 +50,11 @@ impl Reader<'_> {
         self.found_aof && !self.is_incomplete
     }
 
+    /// See [`Found::is_altered`].
+    pub fn found_altered_aof(&self) -> bool {
+        self.is_altered
+    }
+
     /// Where the AOF that it has loaded ends, if that was cut: see [`Found::cut`].
     pub fn found_cut(&self) -> Option<(ReplId, ReplOffset)> {
         self.cut
@@ -110,7 +115,8 @@ fn continue_log(
     config: &Config,
 ) -> Result<Recovery, LoadError> {
     let (journal, platform) = (&reader.persistence.journal, reader.platform);
-    let Found { digest, has_file, is_copied, recovered, cut } = found;
+    let Found { digest, has_file, is_copied, is_altered, recovered, cut } = found;
+    reader.is_altered = is_altered;
     let is_as_written = !reader.is_incomplete && !reader.importer.was_flushed();
     reader.cut = cut.filter(|_| is_as_written);
     let new_id = replication_id(&*platform.host);

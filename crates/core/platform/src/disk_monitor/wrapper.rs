@@ -85,6 +85,10 @@ impl Disk for MonitoredDisk {
         self.watch.call("statfs", &Arc::from(Path::new(".")), || self.disk.free_space())
     }
 
+    fn list(&self, directory: &Path) -> Result<Vec<PathBuf>> {
+        self.watch.call("readdir", &Arc::from(directory), || self.disk.list(directory))
+    }
+
     fn len(&self, path: &Path) -> Option<u64> {
         self.watch.call("stat", &Arc::from(path), || self.disk.len(path))
     }

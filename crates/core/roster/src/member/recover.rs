@@ -30,6 +30,8 @@ const SETTLE_MS: u64 = 2_000;
 #[derive(Default, Debug)]
 pub(super) struct Recovery {
     contents: Option<Contents>,
+    /// See [`Member::set_damaged`].
+    is_damaged: bool,
     /// The reign and offset at which the data of a cut AOF end, until they are replaced or a reign begins with them.
     cut: Option<(LeaderEpoch, u64)>,
     /// By sender: when it last sent reports, and those with the addresses of their servers.
@@ -87,6 +89,11 @@ impl Member {
         self.recovery.contents = Some(contents);
     }
 
+    /// A server that is empty because its files are damaged answers for its former copy ID, but never resumes.
+    pub fn set_damaged(&mut self, is_damaged: bool) {
+        self.recovery.is_damaged = is_damaged;
+    }
+
     /// The stream has this replication ID. A restart discards the history of data whose ID is not in the file.
     pub fn record_id(&mut self, id: &str) {
         self.is_unsaved |= self.stored.history.add_id(id);
@@ -110,8 +117,9 @@ impl Member {
     }
 
     fn own_report(&self, at: Moment) -> Report {
-        let may_resume =
-            (self.settings.recovers || self.settings.is_group) && (self.is_primary || self.settings.is_electable);
+        let may_resume = (self.settings.recovers || self.settings.is_group)
+            && (self.is_primary || self.settings.is_electable)
+            && !self.recovery.is_damaged;
         let former = self.stored.marks.former.filter(|copy| self.stored.marks.rejected != Some(*copy));
         Report { copy: self.stored.copy, former, may_resume, info: self.copy_info(at) }
     }
@@ -300,6 +308,12 @@ impl Member {
         };
         if grounds == Grounds::IntactMember && self.reports(at.now).any(|(_, it)| may_have_more(it)) {
             return self.explain("a copy with more data cannot be ranked, so the group waits for DURABILITY FORCE");
+        }
+        // The files of a damaged member may have all the data.
+        let is_blank = |it: &Report| !it.info.contents.has_keys && it.info.epoch.is_none();
+        let may_be_damaged = !own.may_resume || self.reports(at.now).any(|(_, it)| !it.may_resume);
+        if self.settings.is_group && grounds == Grounds::Directive && is_blank(&best) && may_be_damaged {
+            return self.explain("no member has loaded any data, so the group waits; see INFO group");
         }
         let found = format!("all members are back, and {address} has the best copy");
         if !best.may_resume {

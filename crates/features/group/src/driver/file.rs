@@ -21,10 +21,7 @@ pub(super) fn path() -> &'static Path {
 pub fn read_stored(disk: &dyn Disk) -> Result<Option<Stored>, String> {
     let decode = |bytes: Vec<u8>| Stored::decode(&bytes).map_err(|damage| damage.to_string());
     let stored = disk.read(path()).map_err(String::from).and_then(|bytes| bytes.map(decode).transpose());
-    stored.map_err(|why| {
-        let remedy = "If the other members are serving, empty the directory, and this server joins as a new member";
-        format!("Group: cannot use {}: {why}. {remedy}. Otherwise remove only that file", GROUP.name)
-    })
+    stored.map_err(|why| format!("Group: cannot use {}: {why}", GROUP.name))
 }
 
 /// The file as it was before `rubellite reset-identity`.
@@ -62,10 +59,16 @@ impl Inner {
 }
 
 impl Group {
+    /// A damaged file is not overwritten. No Sentinel runs meanwhile, because it could not store its votes.
+    pub fn set_file_damaged(&self, is_damaged: bool) {
+        let inner = &mut *self.inner.lock();
+        (inner.is_file_damaged, inner.requested) = (is_damaged, None);
+    }
+
     /// Returns when the file is up to date. It waits for the disk.
     pub fn save(&self, disk: &dyn Disk) -> Result<(), String> {
         let mut written = self.written.lock();
-        let stored = self.inner.lock().member.stored.clone();
+        let stored = Some(self.inner.lock()).filter(|it| !it.is_file_damaged).and_then(|it| it.member.stored.clone());
         let Some(stored) = stored.filter(|stored| written.as_ref() != Some(stored)) else { return Ok(()) };
         let mut file = disk.create(path(), Making { is_private: true, ..Making::default() })?;
         file.write(stored.encode().as_bytes())?;

@@ -75,6 +75,8 @@ struct Inner {
     failed_at: Option<u64>,
     /// The file shows a membership.
     is_saved: bool,
+    /// See [`Group::set_file_damaged`].
+    is_file_damaged: bool,
     /// Since when the status has been what it is, and the one that was logged last.
     status_since: u64,
     logged: Status,
@@ -168,7 +170,7 @@ impl Group {
     /// Whether a Sentinel is to run.
     pub fn wants_sentinel(&self) -> bool {
         let inner = self.inner.lock();
-        inner.membership.is_some() && !inner.is_stopping
+        inner.membership.is_some() && !inner.is_stopping && !inner.is_file_damaged
     }
 
     /// `None` while none is running.

@@ -71,6 +71,14 @@ impl Disk for SystemDisk {
         rustix::fs::statvfs(".").ok().map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))
     }
 
+    fn list(&self, directory: &Path) -> Result<Vec<PathBuf>> {
+        let paths: io::Result<Vec<PathBuf>> = match fs::read_dir(directory) {
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            entries => entries.and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect()),
+        };
+        Ok(paths.map_err(failed(Operation::Read, directory))?.into_iter().filter(|path| path.is_file()).collect())
+    }
+
     fn len(&self, path: &Path) -> Option<u64> {
         fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|meta| meta.len())
     }

@@ -75,7 +75,10 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     if shared::applies(call) && shared::concerns(pairs.iter().map(|(name, _)| *name))? {
         return shared::change(call, Edit::Set);
     }
-    let origin = Origin { local: call.client.info.is_local(), loading: control.loading || control.async_loading };
+    let origin = Origin {
+        local: call.client.info.is_local(),
+        loading: control.loading || control.async_loading || control.is_damaged,
+    };
     let mut update = config::set(&control.config, &pairs, origin).map_err(|e| match e {
         SetError::Loading => error::common::loading(node::control::PRODUCT),
         SetError::Refused(refusal) => refusal.error(),

@@ -57,13 +57,17 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, &platform)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };
-    let (shared, mut control) = SharedConfig::open(&stored, &registry, &platform)?;
+    let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);
+    let (shared, mut control) = SharedConfig::open(&stored, is_lost, &registry, &platform)?;
     let group = opening.map(|it| it.finish(&mut control, &shared.value(), &registry, &platform)).transpose()?;
     // The last directives may change what commands depend on.
     let control = control.with_config(control.config.clone());
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
     server.features.attach(Arc::new(shared));
-    group.into_iter().for_each(|group| server.features.attach(Arc::new(group)));
+    if let Some((group, damage)) = group {
+        server.features.attach(Arc::new(group));
+        damage.into_iter().for_each(|damage| server.features.attach(Arc::new(damage)));
+    }
     *server.files.stored.get_mut() = stored;
     Ok(server)
 }

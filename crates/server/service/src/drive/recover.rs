@@ -2,6 +2,7 @@
 
 use authority::{Evidence, Verdict};
 use engine::background::Sleeper;
+use journal::{ReplId, ReplOffset};
 use node::feature::Event;
 use node::import::{Files, Loading};
 use node::run::Executor;
@@ -9,6 +10,8 @@ use node::run::call::ControlTable;
 use node::server::{LogLevel, Server};
 use persistence::load::{LoadError, Reader, Recovery, peek};
 use roster::Standing;
+
+use crate::group::Damage;
 
 /// Loads what the working directory holds, and opens the data to clients. `executor` is this thread's alone.
 ///
@@ -21,19 +24,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         let former_ports = node.ask(|machine| machine.former_ports().to_vec());
         server.durability.follow_port_change(&server.control.load().config, &former_ports);
     }
-    let (recovery, has_whole_aof, cut) = {
-        let (loading, mut files) = (Loading(server), Files::at_startup(&mut executor, sleeper));
-        // The role in `nodes.conf` must apply first: loading as a primary journals expiries and changes the replication ID.
-        node::cluster_actions::carry_out(files.executor());
-        let mut reader = Reader::new(&loading, &mut files);
-        (reader.recover(), reader.found_whole_aof(), reader.found_cut())
-    };
-    let recovery = recovery.inspect_err(|error| {
-        use LoadError::{Base, Corrupt, OpenAof, Truncated};
-        if matches!(error, Base { .. } | Corrupt { .. } | Truncated { .. } | OpenAof { error: None, .. }) {
-            server.durability.withdraw_proof(&server.control.load().config);
-        }
-    })?;
+    let Loaded { recovery, has_whole_aof, cut } = load(Files::at_startup(&mut executor, sleeper))?;
     if server.features.shadows.is_some()
         && let Some(site::Unmergeable { db, key, what }) = executor.lease.all_shards().find_map(site::Unmergeable::find)
     {
@@ -79,4 +70,42 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     }
     executor.lease.release();
     Ok(offset)
+}
+
+struct Loaded {
+    recovery: Recovery,
+    has_whole_aof: bool,
+    cut: Option<(ReplId, ReplOffset)>,
+}
+
+/// Reads the data files. A damaged member of a group continues without them.
+fn load(mut files: Files<'_, '_>) -> Result<Loaded, LoadError> {
+    // The role in `nodes.conf` must apply first: loading as a primary journals expiries and changes the replication ID.
+    node::cluster_actions::carry_out(files.executor());
+    let (server, control) = (files.executor().server, files.executor().control());
+    let (loading, damage) = (Loading(server), Damage::of(server));
+    let mut reader = Reader::new(&loading, &mut files);
+    let damaged_file = match (!control.is_damaged).then(|| reader.recover()) {
+        None => None,
+        Some(Ok(recovery)) => {
+            if let Some(damage) = damage.filter(|_| reader.found_altered_aof()) {
+                damage.note_altered(platform::disk::path(&control.config.aof.appenddirname));
+            }
+            return Ok(Loaded { recovery, has_whole_aof: reader.found_whole_aof(), cut: reader.found_cut() });
+        }
+        Some(Err(error)) => {
+            use LoadError::{Base, Corrupt, OpenAof, Truncated};
+            let file = damage.and_then(|_| reader.damage(&error));
+            let needs_repair = match damage {
+                Some(_) => file.is_some() && control.config.aof.appendonly,
+                None => matches!(error, Base { .. } | Corrupt { .. } | Truncated { .. } | OpenAof { error: None, .. }),
+            };
+            if needs_repair {
+                server.durability.withdraw_proof(&server.control.load().config);
+            }
+            Some(file.ok_or(error)?)
+        }
+    };
+    damage.expect("only a member continues after damage").start_empty(files.executor(), damaged_file);
+    Ok(Loaded { recovery: Recovery::Clean, has_whole_aof: false, cut: None })
 }

@@ -1,5 +1,7 @@
 //! A member of a group. Crate `group` decides; this module describes the server to it, and changes the server.
 
+mod aside;
+mod damage;
 mod open;
 mod own;
 mod steps;
@@ -18,6 +20,7 @@ use node::server::Server;
 use platform::sockets::Peer;
 use resp::Error;
 
+pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
 pub(crate) use self::steps::enter;
 use crate::{group_port, reconfigure, takeover};
@@ -121,7 +124,13 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     let own = own::describe(server, &control, group)?;
     let is_member = control.config.membership.is_some();
     let obstacle = (!is_member).then(|| obstacle(server, &control, &control.config)).flatten();
-    let decision = group.decide(&server.handle(), &control, own, obstacle);
+    let is_current = own.report.is_current;
+    let mut decision = group.decide(&server.handle(), &control, own, obstacle);
+    if let Some(damage) = Damage::of(server) {
+        damage.review(control.is_replica(), is_current, &mut decision);
+    }
+    // Outside a group nothing would keep it from serving its empty keyspace.
+    decision.step.take_if(|step| control.is_damaged && *step == Step::Leave);
     if group.with(|member| member.take_dead_link()) {
         server.replication.close_link();
     }

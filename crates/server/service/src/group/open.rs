@@ -15,12 +15,13 @@ use config::Config;
 use config::directives::group::Membership;
 use config::directives::replication::Durability;
 use node::control::Control;
-use persistence::load::peek;
-use platform::Platform;
-use statefile::{GROUP, SHARED};
+use persistence::load::{DamagedFile, peek};
+use platform::{Platform, state_file};
+use statefile::{DURABILITY, GROUP, SHARED, SHARED_RECEIPT, WITNESS};
 
+use super::damage::{Damage, Findings};
 use super::steps::warn_of_weak_values;
-use crate::shared::Value;
+use crate::shared::{self, Value};
 
 /// What is known before the shared configuration is read. Errors are for the log.
 pub(crate) struct Opening {
@@ -28,6 +29,12 @@ pub(crate) struct Opening {
     /// The files or flags have these directives.
     has_list: bool,
     has_password: bool,
+    findings: Findings,
+}
+
+/// Whether other members have this one's data.
+fn can_refill(stored: &Stored) -> bool {
+    !stored.is_dissolved && !stored.is_standalone
 }
 
 fn refuse<T>(why: impl std::fmt::Display) -> Result<T, String> {
@@ -38,7 +45,25 @@ impl Opening {
     /// Reads `group.state`, and completes the configuration of the files if the server is or was a member.
     pub fn new(config: &mut Arc<Config>, platform: &Platform) -> Result<Opening, String> {
         let (has_list, has_password) = (config.group.list.is_some(), config.security.member_password.is_some());
-        let mut written = driver::read_stored(&*platform.disk)?;
+        let mut findings = Findings::default();
+        let mut written = if state_file::is_damaged(&*platform.disk, &GROUP, Path::new(GROUP.name)) {
+            if !has_list {
+                return refuse(format!(
+                    "{} is damaged. Add the line 'group' to the configuration, and this member refills",
+                    GROUP.name
+                ));
+            }
+            findings.needed.push(DamagedFile { path: GROUP.name.into(), why: "it cannot be decoded".to_owned() });
+            None
+        } else {
+            driver::read_stored(&*platform.disk)?
+        };
+        let had_shared = written.as_ref().is_some_and(|stored| stored.has_shared_state);
+        if written.as_ref().map_or(has_list, can_refill)
+            && let Some(why) = shared::loss(&*platform.disk, had_shared)
+        {
+            findings.needed.push(DamagedFile { path: SHARED.name.into(), why: why.to_owned() });
+        }
         let is_rewritten =
             config.security.shared_config && config.sources.names("appendonly") || config.cluster.enabled;
         if written.take_if(|stored| stored.is_dissolved && !has_list && is_rewritten).is_some() {
@@ -57,7 +82,11 @@ impl Opening {
             Some(stored) => stored.is_aof_pending,
             None => has_list && !driver::was_member(&*platform.disk),
         };
-        if begins_aof && !config.sources.names("appendonly") && peek::hides_later_snapshot(&*platform.disk, config) {
+        if begins_aof
+            && findings.needed.is_empty()
+            && !config.sources.names("appendonly")
+            && peek::hides_later_snapshot(&*platform.disk, config)
+        {
             return refuse(
                 "the directory has an AOF and a later snapshot. A member has appendonly yes by default, and would \
                  ignore the snapshot. If the AOF is current, add appendonly yes. Otherwise move the AOF away",
@@ -73,26 +102,44 @@ impl Opening {
                 config.security.member_password.clone_from(&stored.password);
                 platform.warning("Group: add member-password to the configuration file");
             }
-            if stored.has_shared_state && platform.disk.len(Path::new(SHARED.name)).is_none() {
+            if had_shared && !can_refill(stored) && platform.disk.len(Path::new(SHARED.name)).is_none() {
                 let (group, shared) = (GROUP.name, SHARED.name);
                 return refuse(format!("{group} needs {shared}, which is missing. Copy it from another member"));
             }
         }
-        Ok(Opening { written, has_list, has_password })
+        Ok(Opening { written, has_list, has_password, findings })
+    }
+
+    /// Whether the member starts without its shared configuration.
+    pub fn has_lost_shared(&self) -> bool {
+        self.findings.lacks(SHARED.name)
     }
 
     /// Gives the first control value, which has the `shared` configuration, the membership and the stored role.
     pub fn finish(
-        self,
+        mut self,
         control: &mut Control,
         shared: &Value,
         registry: &Registry,
         platform: &Platform,
-    ) -> Result<Group, String> {
+    ) -> Result<(Group, Option<Damage>), String> {
+        if let Some(stored) = self.written.as_ref().filter(|_| self.has_lost_shared()) {
+            // The list of the configuration file may be outdated.
+            let list = &mut Arc::make_mut(&mut control.config).group.list;
+            if list.as_ref().is_none_or(|list| list.name == stored.list.name) {
+                *list = Some(stored.list.clone());
+            }
+        }
         let mut stored = self.state(&control.config, shared.items().contains(&"group"), platform)?;
         let Some(state) = &mut stored else {
+            if self.findings.lacks(GROUP.name) {
+                return refuse(format!(
+                    "{} is damaged, and the group was dissolved. Remove that file, and configure this server's role",
+                    GROUP.name
+                ));
+            }
             driver::remove_former(&*platform.disk);
-            return Ok(Group::new(None, None));
+            return Ok((Group::new(None, None), None));
         };
         state.is_commanded &= !self.has_list;
         state.password.take_if(|_| self.has_password);
@@ -121,7 +168,28 @@ impl Opening {
         }
         config.replication.replicaof.clone_from(&state.upstream);
         platform.host.role_changed(state.upstream.is_some());
-        Ok(Group::new(stored, self.written))
+        // Until the first AOF is complete, a crash can leave a base without a manifest.
+        if can_refill(state)
+            && state.lineage.is_some()
+            && !state.is_aof_pending
+            && let Some(path) = peek::lost_manifest(&*platform.disk, config)
+        {
+            self.findings.needed.push(DamagedFile { path, why: "it is missing".to_owned() });
+        }
+        let others = [
+            (&DURABILITY, DURABILITY.of_port(config.main_port()).into()),
+            (&WITNESS, WITNESS.beside(Path::new(GROUP.name))),
+            (&SHARED_RECEIPT, SHARED_RECEIPT.name.into()),
+        ];
+        let damaged = others.into_iter().filter(|(file, path)| state_file::is_damaged(&*platform.disk, file, path));
+        self.findings.others = damaged.map(|(_, path)| path).collect();
+        (control.is_damaged, control.lacks_users) = (!self.findings.needed.is_empty(), self.has_lost_shared());
+        let heals = can_refill(state);
+        let group = Group::new(stored, self.written);
+        if self.findings.lacks(GROUP.name) {
+            group.set_file_damaged(true);
+        }
+        Ok((group, heals.then(|| Damage::new(self.findings))))
     }
 
     /// The state to start with. `is_shared`: the list of `config`, or its absence, is from the shared configuration.

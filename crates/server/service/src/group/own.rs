@@ -15,7 +15,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
     let shared = SharedConfig::of(server);
     let has_aof = server.persistence.aof.is_on() && !server.persistence.aof.is_incomplete();
     let (last_list, is_standalone, lineage) = group.with(|member| {
-        if let Some(stored) = &mut member.stored {
+        if let Some(stored) = member.stored.as_mut().filter(|_| !control.lacks_users) {
             stored.has_shared_state = shared.is_some_and(SharedConfig::has_file);
             stored.is_aof_pending &= !has_aof;
         }
@@ -58,7 +58,8 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         list,
         version,
         is_dissolving: config.group.list.is_none(),
-        is_loading: control.loading,
+        is_loading: control.loading || control.is_damaged,
+        is_damaged: control.is_damaged,
         is_standalone,
         holds: match () {
             () if has_data => Holds::Data,

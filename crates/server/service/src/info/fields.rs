@@ -287,6 +287,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("group_state", "`waiting`, `founding`, `joining`, `member`, `leaving`, `removed`, `dissolving` or `unlisted`; see [Groups](group.md#states)."),
         ("group_reason group_waiting_for", "`none`, or [what is wrong](group.md#reasons), and the addresses that it concerns."),
         ("group_weakened", "The directives that protect less than the defaults of a group."),
+        ("group_damaged_files", "The [damaged files](group.md#damaged-files) that its start has found, until it has rejoined."),
         ("group_relayed_clients", "Connections that the group port relays to the leader."),
         ("group_sentinel_id", "The ID of its Sentinel; empty while that is not running."),
         ("group_report", "For the other members. Its format may change."),

@@ -36,6 +36,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("group_waiting_for", joined(&decision.status.concerned));
     let weakened = config.membership.as_ref().map(|_| config.weaker_than_group_defaults());
     page.field("group_weakened", weakened.unwrap_or_default().join(","));
+    page.field("group_damaged_files", crate::group::Damage::of(server).map(|it| it.files()).unwrap_or_default());
     page.field("group_relayed_clients", crate::group_port::relayed_clients(server));
     page.field("group_sentinel_id", group.sentinel().map(|sentinel| sentinel.id).unwrap_or_default());
     page.field("group_report", report.map(|report| report.to_string()).unwrap_or_default());

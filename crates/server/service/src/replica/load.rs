@@ -15,6 +15,7 @@ use rdb::Header;
 use replication::follower::{LinkError, Load, OldData};
 
 use super::Applier;
+use crate::group::Damage;
 
 /// A snapshot that is being received.
 pub(super) struct Incoming {
@@ -27,6 +28,24 @@ pub(super) struct Incoming {
 }
 
 impl Applier<'_> {
+    /// The handshake has succeeded, which on a damaged member shows that the primary leads.
+    pub(super) fn give_up_damaged_files(&mut self) -> Result<(), LinkError> {
+        let server = self.server;
+        let Some(damage) = Damage::of(server).filter(|_| server.control.load().is_damaged) else { return Ok(()) };
+        damage.set_files_aside(server).map_err(|error| {
+            LinkError::Refused(format!("Group: cannot set the damaged files aside: {}: {error}", error.path.display()))
+        })?;
+        self.wait_for_global_lock();
+        let config = self.executor.control().config.clone();
+        if config.aof.appendonly {
+            server.persistence.aof.begin(&config);
+            server.persistence.schedule_rewrite();
+        }
+        self.executor.publish_control(|control| control.is_damaged = false);
+        self.executor.lease.release();
+        Ok(())
+    }
+
     pub(super) fn begin_incoming(&mut self, load: Option<Load>) -> Result<(), LinkError> {
         let mut base = None;
         if let Some(load) = load {

@@ -288,7 +288,7 @@ impl Local for Applier<'_> {
 
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
         if self.has_greeted {
-            self.check.greeted(self.server, replies)
+            self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())
         } else {
             self.check.probed(self.server, replies)
         }

@@ -78,6 +78,7 @@ impl Check {
         });
         match verdict.ok_or(LinkError::Lost)? {
             Err(why) => Err(untrusted(format!("Durability: refusing to sync from the primary, because {why}"))),
+            Ok(Upstream::Unverified) if server.control.load().is_damaged => Err(awaits_leader()),
             Ok(Upstream::Unverified) => self.probed(server, others),
             Ok(Upstream::Leader) => match std::mem::replace(self, Check::None) {
                 Check::Cluster => sync_checks::verify_primary(server, others, true).map_err(untrusted),
@@ -125,6 +126,10 @@ impl Check {
             }
         }
     }
+}
+
+fn awaits_leader() -> LinkError {
+    untrusted("Group: a damaged member syncs only from the leader".to_owned())
 }
 
 fn refused(refusal: Refusal) -> LinkError {

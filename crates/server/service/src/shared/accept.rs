@@ -43,6 +43,7 @@ pub(super) fn check_role(control: &Control) -> Result<(), Error> {
     };
     let why = match control.role {
         _ if control.loading => Some(Reason::Loading.text()),
+        _ if control.is_damaged => Some("a file of this member is damaged"),
         Role::Replica { online: false, .. } => Some("the link to the primary is down"),
         Role::Replica { .. } => cluster(control).map(|_| "it has become a replica"),
         Role::Primary if control.pause != Pause::None => Some("writes are paused"),

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use platform::Platform;
 use platform::disk::{Disk, Making};
+use platform::{Platform, state_file};
 use statefile::{SHARED, SHARED_RECEIPT, SHARED_REPLACED, StateFile};
 
 use super::value::{Value, Version};
@@ -58,6 +58,19 @@ pub(super) fn read(platform: &Platform) -> Result<(Value, Receipt), String> {
     };
     let advice = unusable(format!("{problem}, and this directory has had version {}", receipt.version.number));
     Err(format!("{advice}. To start without the later changes to users and settings, delete {}", SHARED_RECEIPT.name))
+}
+
+/// How the directory has lost its value, if it has. `had_file`: another file shows that there was one.
+pub(crate) fn loss(disk: &dyn Disk, had_file: bool) -> Option<&'static str> {
+    if state_file::is_damaged(disk, &SHARED, Path::new(SHARED.name)) {
+        return Some("it cannot be decoded");
+    }
+    let receipt =
+        body(disk, &SHARED_RECEIPT).ok().flatten().and_then(|body| Receipt::decode(&body)).unwrap_or_default();
+    match body(disk, &SHARED).ok()? {
+        None => (had_file || receipt.version != Version::default()).then_some("it is missing"),
+        Some(body) => (Value::decode(body.as_bytes()).ok()?.version < receipt.version).then_some("it is outdated"),
+    }
 }
 
 /// Replaces the receipt `last`, and the value's file if a `value` is given. After a crash at any point, the file is not

@@ -29,6 +29,7 @@ mod value;
 pub(crate) use self::accept::{serve_offer, serve_question};
 pub(crate) use self::change::{applies, change};
 pub(crate) use self::edit::{Edit, check_reserved, concerns};
+pub(crate) use self::files::loss;
 pub(crate) use self::group_list::check_entry;
 pub(crate) use self::local::set_local;
 pub(crate) use self::protocol::{Answer, Purpose, is_question, question, restoration, send, upstream};

@@ -59,7 +59,13 @@ struct State {
 
 impl SharedConfig {
     /// Reads the file, and makes the first control value of it and of the node's `own` files. The error is for the log.
-    pub fn open(own: &Stored, registry: &Registry, platform: &Platform) -> Result<(SharedConfig, Control), String> {
+    /// `is_lost`: this member of a group starts without the file.
+    pub fn open(
+        own: &Stored,
+        is_lost: bool,
+        registry: &Registry,
+        platform: &Platform,
+    ) -> Result<(SharedConfig, Control), String> {
         let Stored { config, users } = own;
         let is_on = config.security.shared_config && registry.mode() == Mode::Server;
         let (mut control, mut value) = (Control::new(config.clone(), users.clone()), Value::default());
@@ -67,7 +73,9 @@ impl SharedConfig {
         let ignores_file =
             !is_on && registry.mode() == Mode::Server && platform.disk.len(Path::new(SHARED.name)).is_some();
         if is_on {
-            (value, receipt) = files::read(platform)?;
+            if !is_lost {
+                (value, receipt) = files::read(platform)?;
+            }
             let (mut update, users) = value.apply(config, users, registry).map_err(|why| unusable(message(&why)))?;
             // A shared directive cannot fail to apply.
             let _ = platform.host.config_changed(config, &mut update.config, &update.changed);
@@ -204,8 +212,10 @@ impl SharedConfig {
     /// It has, so all users are admitted. The executor holds the global lock.
     pub(crate) fn set_current(&self, executor: &mut Executor<'_>) {
         self.state.lock().is_current = true;
-        if executor.control().users.is_gated() {
-            executor.publish_control(|control| control.users = Arc::new(control.users.with_gate(false)));
+        if executor.control().users.is_gated() || executor.control().lacks_users {
+            executor.publish_control(|control| {
+                (control.users, control.lacks_users) = (Arc::new(control.users.with_gate(false)), false)
+            });
         }
     }
 

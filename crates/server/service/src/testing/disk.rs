@@ -134,6 +134,10 @@ impl Disk for MemoryDisk {
         self.1.lock().free_space
     }
 
+    fn list(&self, directory: &Path) -> Result<Vec<PathBuf>> {
+        Ok(self.0.lock().keys().filter(|path| path.parent() == Some(&name(directory))).cloned().collect())
+    }
+
     fn len(&self, path: &Path) -> Option<u64> {
         self.find(path).map(|bytes| bytes.lock().len() as u64)
     }

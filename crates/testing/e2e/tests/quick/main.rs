@@ -26,6 +26,7 @@ mod durability;
 mod files;
 mod full_server;
 mod group;
+mod group_damage;
 mod group_port;
 mod harness;
 mod help;

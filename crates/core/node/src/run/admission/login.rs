@@ -47,7 +47,7 @@ pub fn check(server: &Server, control: &Control, client: &Client) -> Result<bool
     if is_member_only(control, client) {
         return Err(shared::MEMBER_ONLY);
     }
-    if control.users.is_gated() {
+    if control.users.is_gated() || control.lacks_users {
         return Err(shared::GATED);
     }
     if !security.shared_config || security.member_password.is_none() || !needs_roster(control) {

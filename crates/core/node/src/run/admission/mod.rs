@@ -232,6 +232,7 @@ pub fn judge(
     }
     match control.authority.on_data() {
         Verdict::Open => Admission::Run,
+        _ if control.is_damaged && needs_own_data(row) => Refuse(error::group::WAITING),
         _ if !is_on_data(server, client, row) => Admission::Run,
         Verdict::Hold(_) => Admission::Pause,
         Verdict::Refuse(reason) if reason.allows_committed_reads() && only_reads(client, row, flags) => {
@@ -263,6 +264,12 @@ fn ask_shadow_owner(
         Verdict::Refuse(reason) if is_on_data(server, client, row) => Some(Admission::Refuse(error_for(reason))),
         _ => owner.refusal(row, args).map(Admission::Refuse),
     }
+}
+
+/// Whether a command would let the keyspace replace the files, or the data of other servers.
+fn needs_own_data(row: &Row) -> bool {
+    matches!(row.fullname, "save" | "bgsave" | "bgrewriteaof" | "sync" | "psync" | "durability|force")
+        || row.fullname.starts_with("debug")
 }
 
 /// Whether this request has no effect but its reply.

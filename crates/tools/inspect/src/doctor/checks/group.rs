@@ -205,6 +205,9 @@ fn remedy(reason: &str) -> &'static str {
             "Its data are not the group's. Check the address. To discard them, stop it, move its directory away, and \
              start it."
         }
+        "damaged" => {
+            "That member refills by itself once another one leads. If none can, its log says how to repair the file."
+        }
         "copied-directory" => {
             "Its directory is a copy of another member's. Stop it, and empty the directory or run rubellite \
              reset-identity on it."

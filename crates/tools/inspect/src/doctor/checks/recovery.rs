@@ -80,6 +80,13 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
         return None;
     }
     let (down, mut up): (Vec<&Server>, Vec<&Server>) = servers.iter().partition(|it| it.info.is_empty());
+    // A damaged member has loaded nothing, and refuses the command.
+    up.retain(|it| {
+        it.info.text("group_damaged_files").is_empty() || it.info.keys() > 0 || !it.info.is("group_reason", "damaged")
+    });
+    if up.is_empty() {
+        return None;
+    }
     // Of equal copies, a primary spares the clients a failover.
     up.sort_by_key(|it| !it.is_replica());
     let copies = || up.iter().map(|it| (*it, CopyInfo::from_info(|name| it.info.get(name), it.info.keys())));

@@ -98,3 +98,11 @@ fn a_healthy_group_has_no_findings_with_or_without_a_standby() {
         assert_eq!(report(&picture), (Vec::new(), String::new()), "{standby}");
     }
 }
+
+#[test]
+fn no_damaged_member_is_to_be_forced() {
+    let stopped = format!("{WAITS} durability_version:3 durability_member:0 group_reason:damaged db0:keys=0");
+    assert!(report(&all(&stopped)).0.contains(&"recovery-needed"));
+    let (names, text) = report(&all(&format!("{stopped} group_damaged_files:dump.rdb")));
+    assert!(!names.contains(&"recovery-needed") && text.contains("its log says how to repair"), "{text}");
+}

@@ -1,0 +1,58 @@
+//! The unreadable end of a member's AOF: an interrupted write, or damage?
+//!
+//! One power failure can tear the last write of every member, so a torn tail must not cost a copy its proof.
+//!
+//! ```text
+//!   commands │ anything without a complete command               torn
+//!   commands │ zeros up to the end of a sector │ anything        torn: only later sectors of the write were stored
+//!   commands │ unreadable bytes │ commands                       damaged
+//! ```
+//!
+//! Damage to the last write looks torn. The roster's comparison of restarted copies covers that.
+
+use std::path::Path;
+
+use ::aof::{Item, Scanner};
+use platform::Platform;
+use platform::disk::{Disk, DiskError};
+
+/// A longer tail is neither searched nor kept.
+const MAX_TAIL: u64 = 64 << 20;
+const SECTOR: u64 = 512;
+/// How much of a command has to be well-formed.
+const PROBE: usize = 1024;
+/// Where the last tail that was cut off is kept.
+const KEPT: &str = "aof-tail.damaged";
+
+/// Whether the bytes at which the scanner has stopped look like an interrupted write.
+pub(super) fn is_torn(disk: &dyn Disk, path: &Path, scanner: &Scanner) -> Result<bool, DiskError> {
+    Ok(read(disk, path, scanner.offset())?.is_some_and(|tail| looks_torn(scanner.offset(), &tail)))
+}
+
+fn looks_torn(offset: u64, tail: &[u8]) -> bool {
+    let zeros = tail.iter().take_while(|byte| **byte == 0).count() as u64;
+    let begins_with_hole = zeros > 0 && (offset + zeros).is_multiple_of(SECTOR);
+    begins_with_hole || !(0..tail.len()).any(|at| tail[at..].starts_with(b"\n*") && is_command(&tail[at + 1..]))
+}
+
+fn is_command(bytes: &[u8]) -> bool {
+    let mut scanner = Scanner::new(0);
+    scanner.feed(&bytes[..bytes.len().min(PROBE)]);
+    scanner.next().is_ok_and(|item| matches!(item, Some(Item::Command(..))) || bytes.len() > PROBE)
+}
+
+/// Saves the bytes from `offset` on, in place of an earlier tail. A full disk must not prevent the start, so that may fail.
+pub(super) fn keep(platform: &Platform, path: &Path, offset: u64) {
+    if let Ok(Some(tail)) = read(&*platform.disk, path, offset)
+        && platform.disk.replace_copy(Path::new(KEPT), path, &tail).is_ok()
+    {
+        platform.warning(format!("The {} bytes of the AOF's torn tail are kept in {KEPT}", tail.len()));
+    }
+}
+
+fn read(disk: &dyn Disk, path: &Path, offset: u64) -> Result<Option<Vec<u8>>, DiskError> {
+    let Some(file) = disk.open(path)? else { return Ok(None) };
+    let Some(len) = file.size()?.checked_sub(offset).filter(|len| *len <= MAX_TAIL) else { return Ok(None) };
+    let mut tail = vec![0; len as usize];
+    Ok((file.read_at(offset, &mut tail)? == tail.len()).then_some(tail))
+}
