@@ -7,9 +7,11 @@
 //! | Sizing the tables | `sizing.rs` |
 //! | Reading a snapshot file, or the files of a manifest | `files.rs` |
 //! | What a start loads, and how the AOF continues | `recover.rs` |
+//! | In a group: which errors are damage, and which only a torn tail | `damage.rs`, `tail.rs` |
 //!
 //! The server provides a [`Context`], and for files an [`Importer`] that holds the global lock and executes commands.
 
+mod damage;
 mod error;
 mod files;
 mod keys;
@@ -18,6 +20,7 @@ mod progress;
 mod recover;
 mod sizing;
 mod snapshot;
+mod tail;
 
 use std::sync::Arc;
 
@@ -26,6 +29,7 @@ use keyspace::{AccessClock, Space, UnixMillis};
 use resp::args::Args;
 use value::Limits;
 
+pub use self::damage::DamagedFile;
 pub use self::error::{LoadError, SnapshotError};
 pub use self::files::Reader;
 pub use self::progress::{Figures, Progress};
@@ -44,8 +48,8 @@ pub trait Context {
     fn limits(&self) -> Limits;
     /// Whether it is a replica.
     fn is_replica(&self) -> bool;
-    /// Whether it is a cluster primary that has yet to compare its offset with those of its replicas.
-    fn has_unverified_data(&self) -> bool;
+    /// Whether it starts as a primary that may write without the consent of other servers. It may wait for the disk.
+    fn starts_writable(&self) -> bool;
     /// Encodes the LRU and LFU data of keys.
     fn access_clock(&self, now: UnixMillis) -> AccessClock;
     /// Removes all function libraries.
