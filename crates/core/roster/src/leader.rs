@@ -101,8 +101,8 @@ pub(crate) struct Leader {
     /// The copies whose resignation that still needs.
     pub asked_to_resign: BTreeSet<CopyId>,
     pub health: HealthTable,
-    /// This leader is shutting down or cannot store writes, so its own copy does not justify a drop.
-    pub is_leaving: bool,
+    /// This leader is shutting down.
+    pub is_stopping: bool,
     /// `None` once they have all ended. Until then nothing is committed.
     leases: Option<Leases>,
     copies: BTreeMap<CopyId, Progress>,
@@ -144,7 +144,7 @@ impl Leader {
             reseat_at: None,
             asked_to_resign: BTreeSet::new(),
             health: HealthTable::default(),
-            is_leaving: false,
+            is_stopping: false,
             leases,
             copies: failed.map(late).into_iter().collect(),
             end: at.end,
@@ -392,7 +392,8 @@ impl Leader {
         let mut dropped = Vec::from_iter(others().filter(is_late).chain(slow).take(spare));
         // If the others cannot go on alone, a drop gains nothing, and leaves fewer copies that can resume.
         let stays = |copy: &&CopyId| !is_late(copy) && self.copies.get(copy).is_some_and(|it| it.leaves_at.is_none());
-        if self.is_leaving && newcomer.is_none() && others().filter(stays).count() < terms.min_copies {
+        if self.is_stopping && terms.is_group && newcomer.is_none() && others().filter(stays).count() < terms.min_copies
+        {
             dropped.clear();
         }
         let kept = terms.roster.members.iter().filter(|copy| !dropped.contains(copy)).copied();

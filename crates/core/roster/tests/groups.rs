@@ -83,11 +83,18 @@ fn a_member_that_has_lost_its_copy_id_is_no_part_of_the_majority() {
     });
 }
 
+/// A replica shuts down, and its grace has just ended.
+fn propose_drop(model: &mut Model, n: usize) -> Verdict {
+    model.shut_down(n)?;
+    model.now += 300;
+    model.tick(0)
+}
+
 #[test]
 fn a_primary_that_fails_during_a_drop_does_not_need_that_replica() -> Verdict {
     for is_wiped in [false, true] {
         let mut model = Model::group(1, 3)?;
-        model.shut_down(2)?;
+        propose_drop(&mut model, 2)?;
         let Image(_, file) = model.image(0);
         model.run(100)?;
         assert_eq!(copies(&model, 0), 2);
@@ -113,7 +120,7 @@ fn a_primary_that_fails_during_a_drop_waits_if_only_that_replica_has_a_write() -
     model.run(100)?;
     let [Image(stream, _), first, second] = [0, 1, 2].map(|n| model.image(n));
     assert!(commits(&mut model, 0, 200)?);
-    model.shut_down(3)?;
+    propose_drop(&mut model, 3)?;
     let Image(_, file) = model.image(0);
     model.run(100)?;
     assert_eq!(copies(&model, 0), 3);
@@ -245,12 +252,20 @@ fn a_roster_never_lists_a_replica_under_two_copy_ids() -> Verdict {
 
 #[test]
 fn a_member_answers_for_its_former_copy_id_while_the_roster_lists_both() -> Verdict {
-    let mut model = settled(2, 3, 1)?;
-    model.call(1, |member, at| member.discard_copy(at.now))?;
-    model.run(500)?;
-    assert_eq!(copies(&model, 1), 3);
-    power_failure(&mut model, &[0, 1])?;
-    assert!(commits(&mut model, 0, 4 * TIMEOUT)?);
+    for leader in [0, 1] {
+        // The minimum keeps the former ID in the roster.
+        let mut model = settled(2, 3, 3)?;
+        model.call(1, |member, at| member.discard_copy(at.now))?;
+        model.run(2 * TIMEOUT)?;
+        assert_eq!(copies(&model, 1), 3);
+        model.servers.iter_mut().for_each(|it| it.settings.min_copies = 1);
+        power_failure(&mut model, &[leader])?;
+        model.promote(leader, false)?;
+        model.run(TIMEOUT)?;
+        model.restart(1 - leader)?;
+        model.follow(1 - leader, leader)?;
+        assert!(commits(&mut model, leader, 4 * TIMEOUT)?, "server {leader}");
+    }
     Ok(())
 }
 

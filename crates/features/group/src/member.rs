@@ -54,6 +54,8 @@ pub struct Own {
     pub seats: Vec<String>,
     /// Its group port is closed, because it cannot connect to the leader's.
     pub cannot_relay: bool,
+    /// The members that it knows to have a bad disk, link or clock.
+    pub impaired: Vec<Endpoint>,
     /// `durability replicated` is set.
     pub is_replicated: bool,
     /// That mode is off, also for the witnesses.
@@ -416,6 +418,7 @@ impl Member {
         } else if own.cannot_relay {
             it.status.note(Reason::NoGroupPort, it.status.primary.clone());
         }
+        own.impaired.iter().for_each(|member| it.status.note(Reason::Impaired, [member.clone()]));
         // An answer from before the last change of role may name the primary that has just been replaced.
         let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);
         if let Some((leader, theirs)) = leader.filter(|(leader, _)| !leader.is(address) && !report.follows(leader))

@@ -67,6 +67,7 @@ fn own(report: &Report) -> Own {
         roster_group: report.roster.map(|roster| roster.group),
         is_in_sync: report.roster.is_some(),
         seats: Vec::new(),
+        impaired: Vec::new(),
         cannot_relay: false,
         is_replicated: true,
         is_switched_off: false,

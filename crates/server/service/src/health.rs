@@ -11,8 +11,9 @@ use roster::{Health, Impairment};
 pub fn sample(server: &Server, control: &Control) -> Health {
     let aof = &server.persistence.aof;
     let faults = [
-        (Impairment::DiskFailing, aof.is_on() && (aof.has_failed() || control.aof_fault().is_some())),
+        (Impairment::DiskFailing, aof.is_failing()),
         (Impairment::DiskStalled, control.authority.verdict(false).reason() == Some(Reason::DiskStalled)),
+        (Impairment::WrongClock, server.has_wrong_clock()),
     ];
     let awaits_fsyncs = aof.is_on() && control.config.aof.appendfsync == AppendFsync::Always;
     Health {

@@ -85,7 +85,10 @@ impl Member {
     /// Takes a winner whose role has changed through the comparison to the lead.
     fn begin_reign(&mut self, at: Moment) {
         if let (&State::Won { reign, is_forced, failed }, true) = (&self.state, self.is_primary) {
-            let awaited = self.other_copies().filter(|_| self.is_unverified() && !is_weak(Rule::Compare)).collect();
+            // No other server can answer for this one's former copy ID, unless that was a clone's.
+            let former = self.stored.marks.former.filter(|copy| self.stored.marks.rejected != Some(*copy));
+            let compares = self.is_unverified() && !is_weak(Rule::Compare);
+            let awaited = self.other_copies().filter(|copy| compares && Some(*copy) != former).collect();
             let comparison =
                 Comparison { reign, is_forced, failed, awaited, anonymous: [].into(), surplus: [].into(), intact: 1 };
             self.enter(at.now, State::Comparing(comparison));

@@ -15,7 +15,7 @@ impl Member {
         self.fault = health.fault;
         self.health_reported(now, self.stored.copy, health);
         if let State::Leading(leader) = &mut self.state {
-            leader.is_leaving = is_stopping && self.settings.is_group || health.fault == Some(Impairment::DiskFailing);
+            leader.is_stopping = is_stopping;
         }
     }
 

@@ -77,6 +77,7 @@ fn connect(server: &Server, target: &Target) -> Result<Option<Stream>, LinkError
 
 /// Reads once, and returns false if nothing came in time.
 fn receive(stream: &mut Stream, buffer: &mut Vec<u8>, max: usize) -> Result<bool, LinkError> {
+    buffer.reserve(max);
     match stream.receive(buffer, max) {
         Ok(0) => Err(LinkError::Lost),
         Ok(_) => Ok(true),
@@ -169,7 +170,7 @@ impl Line for Wire<'_> {
         if !self.is_readable() {
             return Ok(None);
         }
-        let mut bytes = Vec::with_capacity(max.min(READ));
+        let mut bytes = Vec::new();
         let has_read = receive(&mut self.stream, &mut bytes, max.min(READ))?;
         bytes.shrink_to_fit();
         Ok(has_read.then_some(bytes))

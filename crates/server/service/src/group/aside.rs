@@ -28,7 +28,7 @@ pub(super) fn data_files(disk: &dyn Disk, config: &Config) -> Result<Vec<PathBuf
 pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBuf>, DiskError> {
     let directory = Path::new(DIRECTORY);
     disk.list(directory)?.iter().for_each(|path| disk.remove(path));
-    let limit = disk.free_space().map_or(MAX_BYTES, |free| MAX_BYTES.min(free / FREE_SPACE_DIVISOR));
+    let limit = disk.space().map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
     let files = Vec::from_iter(paths.iter().filter_map(|path| Some((disk.len(path)?, path))));
     let mut deleted = Vec::new();
     for file @ (_, path) in &files {

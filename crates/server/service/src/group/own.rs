@@ -2,6 +2,7 @@
 
 use ::group::driver::{Group, upstream};
 use ::group::{Holds, KnownRoster, Own, Report, SentinelReport};
+use config::Endpoint;
 use config::directives::replication::Durability;
 use node::control::{Control, Role};
 use node::server::Server;
@@ -89,8 +90,17 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         roster_group: own_roster.map(|roster| roster.group),
         is_in_sync,
         seats,
+        impaired: impaired(server, control),
         cannot_relay: crate::group_port::cannot_relay(server),
         is_replicated: config.replication.durability == Durability::Replicated,
         is_switched_off,
     })
+}
+
+/// This member if it is impaired, and on the leader its impaired replicas.
+fn impaired(server: &Server, control: &Control) -> Vec<Endpoint> {
+    let own = server.durability.with(|state, at| state.member.impairment(at.now)).flatten();
+    let replicas = crate::health::impaired_replicas(server).into_iter();
+    let replicas = replicas.map(|(it, _)| Endpoint { host: it.ip().into_bytes(), port: it.announced().port });
+    replicas.chain(own.and(control.config.member_address()).cloned()).collect()
 }

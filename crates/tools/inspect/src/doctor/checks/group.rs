@@ -227,6 +227,7 @@ fn remedy(reason: &str) -> &'static str {
             "Its directory is a copy of another member's. Stop it, and empty the directory or run rubellite \
              reset-identity on it."
         }
+        "impaired" => "The finding server-impaired has the cause and the remedy.",
         "no-primary" => "A failover takes a few seconds, so run doctor again.",
         "no-group-port" => "Open the group port of every member to the other members.",
         "no-sentinel" => {
