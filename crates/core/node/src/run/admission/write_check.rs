@@ -77,15 +77,14 @@ pub(crate) fn check_disk(control: &Control) -> Result<(), Refusal> {
     control.aof_fault().map_or(Ok(()), |reason| Err(Refusal::AofFailed(reason.clone())))
 }
 
-/// The answer to a primary's `PING`. An error makes Sentinels fail over. Under `durability replicated` they get none
-/// while every replica declines, as when all disks are full, because the failover would only interrupt the reads.
+/// The answer to a primary's `PING`. Under `durability replicated` only Sentinels get an error, and only if a replica
+/// could take over. It would end the handshake of replicas, which this primary needs even to answer reads.
 #[inline]
 pub(crate) fn check_health(server: &Server, control: &Control, client: &Client) -> Result<(), Refusal> {
     check_disk(control).or_else(|refusal| {
-        let stays = control.authority.awaits_commits()
-            && watched::is_sentinel(&client.info)
-            && server.replication.replicas().iter().all(|it| !it.is_online() || it.declines_promotion());
-        if stays { Ok(()) } else { Err(refusal) }
+        let asks_for_failover = watched::is_sentinel(&client.info)
+            && server.replication.replicas().iter().any(|it| it.is_online() && !it.declines_promotion());
+        if asks_for_failover || !server.durability.is_on() { Err(refusal) } else { Ok(()) }
     })
 }
 
