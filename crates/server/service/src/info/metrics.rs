@@ -524,6 +524,7 @@ mod tests {
     #[test]
     fn every_field_is_one_of_info() {
         let node = crate::testing::Node::start("site-name eu");
+        *node.server.files.space.lock() = Some(platform::disk::Space { free: 1, total: 2 });
         let info = super::super::everything(node.server);
         // Those that only some servers have.
         let rare = [

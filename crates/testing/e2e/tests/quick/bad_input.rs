@@ -191,7 +191,7 @@ fn start_limitable(settings: &[&str]) -> Server {
 }
 
 /// Limits the size of the files that a server may write: to it, the disk is full.
-fn limit_files(server: &Server, size: Option<u64>) {
+pub fn limit_files(server: &Server, size: Option<u64>) {
     let process = Pid::from_raw(server.process_id().cast_signed());
     prlimit(process, Resource::Fsize, Rlimit { current: size, ..getrlimit(Resource::Fsize) }).expect("a child of ours");
 }

@@ -29,6 +29,7 @@ mod group;
 mod group_port;
 mod harness;
 mod help;
+mod housekeeping;
 mod indexes;
 mod long_values;
 mod memory;

@@ -2,5 +2,6 @@
 
 mod clients;
 mod deployment;
+mod full_disks;
 mod guide;
 mod machine;
