@@ -30,6 +30,7 @@ mod group_damage;
 mod group_port;
 mod harness;
 mod help;
+mod housekeeping;
 mod indexes;
 mod long_values;
 mod memory;

@@ -2,6 +2,7 @@
 
 mod clients;
 mod deployment;
+mod full_disks;
 mod guide;
 mod impaired;
 mod machine;
