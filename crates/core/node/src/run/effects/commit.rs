@@ -10,12 +10,21 @@ use super::hooks::NodeHooks;
 use crate::control::Control;
 use crate::run::{Executor, Purpose, admission};
 
+/// Applies the hold also to what no command has prepared, such as serving blocked clients.
+#[inline(always)]
+fn hold_expiry(operation: &mut Operation<'_>, control: &Control) {
+    if control.holds_expiry {
+        operation.space.on_expired = keyspace::OnExpired::Obey;
+    }
+}
+
 impl<'s> Executor<'s> {
     /// Works on the keyspace as part of the operation in progress.
     pub fn within<R>(&mut self, control: &Control, db: DbIndex, work: impl FnOnce(&mut Operation<'_>) -> R) -> R {
         let sink = self.sink(control);
         self.scratch.cover_shards();
         let mut operation = Operation::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
+        hold_expiry(&mut operation, control);
         let result = work(&mut operation);
         operation.suspend(&mut NodeHooks {
             server: self.server,
@@ -32,6 +41,7 @@ impl<'s> Executor<'s> {
         let control = self.control();
         let sink = self.sink(&control);
         let mut operation = Operation::resume(self.lease.space(db), sink, &mut self.scratch, &mut self.random);
+        hold_expiry(&mut operation, &control);
         let hooks: &mut dyn Hooks =
             &mut NodeHooks { server: self.server, control: &control, counters: self.counters, actor: self.op.actor };
         let committed = operation.commit_in_place(hooks);
