@@ -14,6 +14,7 @@
 mod change;
 pub mod driver;
 mod founder;
+mod joining;
 mod member;
 mod newer;
 mod polls;

@@ -25,6 +25,7 @@ use roster::weaken::{Rule, is_weak};
 use sentinel::member::View;
 
 use crate::founder::{self, Peer};
+use crate::joining::Joining;
 use crate::newer::NewerList;
 use crate::polls::{Answer, Polls};
 use crate::report::{Holds, Report};
@@ -120,6 +121,7 @@ pub struct Member {
     /// The run ID that was last seen there; empty if that server has only been unreachable.
     upstream_run: Option<String>,
     has_dead_link: bool,
+    joining: Option<Joining>,
     state: (State, u64),
 }
 
@@ -188,6 +190,7 @@ impl Member {
             Some(address) => self.take_part(now, &list, (&address, own), &mut it),
             None => {}
         }
+        self.finish_joining(now, &list, &own.report, &mut it);
         if self.membership().is_some() {
             self.remember(own, &it);
             self.settle_durability(own, &mut it);
@@ -199,6 +202,23 @@ impl Member {
             self.state = (it.status.state, now);
         }
         Decision { list: Some(list), ..it }
+    }
+
+    fn finish_joining(&mut self, now: u64, list: &GroupList, own: &Report, it: &mut Decision) {
+        let (before, has_joined) = (self.joining.take(), it.status.state == State::Joining && own.has_joined);
+        let (true, Some(address), Some(primary)) = (has_joined, &it.address, &it.status.primary) else { return };
+        let mut joining = Joining::under(primary, before, now);
+        if !joining.is_finished {
+            let peers = self.peers(now, list, (address, own), &mut Status::default());
+            joining.check(&peers, &self.polls, |other| self.is_unreached(now, other));
+        }
+        if self.joining.insert(joining).is_finished {
+            it.status.state = State::Member;
+        }
+    }
+
+    fn is_unreached(&self, now: u64, address: &Endpoint) -> bool {
+        self.unreached.iter().any(|(it, since)| it.is(address) && now >= since + RECONNECT_MS)
     }
 
     /// Whether the server that it syncs from has restarted since the last call. A replica sends nothing while it awaits
@@ -313,12 +333,11 @@ impl Member {
             }
         }
         for (address, report) in &peers {
-            let is_unreached = self.unreached.iter().any(|(it, since)| it.is(address) && now >= since + RECONNECT_MS);
             let troubles = [
                 // A change of the list reaches the members one after another.
                 (Reason::ListsDiffer, !report.list.is(list) && report.version >= me.1.version && !address.is(me.0)),
                 (Reason::Loading, report.is_loading),
-                (Reason::NoSentinel, report.sentinel.is_none() || is_unreached),
+                (Reason::NoSentinel, report.sentinel.is_none() || self.is_unreached(now, address)),
             ];
             for (reason, _) in troubles.into_iter().filter(|(_, applies)| *applies) {
                 status.note(reason, [Endpoint::clone(address)]);
@@ -401,11 +420,7 @@ impl Member {
         if foreign.iter().any(|(other, _)| other.is(address)) {
             return;
         }
-        it.status.state = match it.status.primary {
-            None => State::Waiting,
-            Some(_) if report.has_joined => State::Member,
-            Some(_) => State::Joining,
-        };
+        it.status.state = State::Joining;
         if it.status.primary.is_none() || report.leads && !report.is_current {
             it.status.state = State::Waiting;
             it.status.note(Reason::NoPrimary, []);

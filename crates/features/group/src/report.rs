@@ -46,6 +46,8 @@ pub struct SentinelReport {
     pub view: Option<View>,
     /// It is connected to the primary of its view.
     pub is_watching: bool,
+    /// The members that it could rely on in a failover now. 0.6.0 does not report them.
+    pub ready: Option<Vec<Endpoint>>,
 }
 
 /// See the head of this file.
@@ -98,7 +100,13 @@ impl Report {
             Some(View { primary: Endpoint::parse(primary)?, epoch: epoch.parse().ok().filter(|it| *it < MAX_EPOCH)? })
         };
         let sentinel = |text: &str| {
-            Some(SentinelReport { id: id(text)?, view: optional(item("view"), view)?, is_watching: is_set("watching") })
+            let ready = optional(item("ready"), |text| text.split_terminator(' ').map(Endpoint::parse).collect())?;
+            Some(SentinelReport {
+                id: id(text)?,
+                view: optional(item("view"), view)?,
+                is_watching: is_set("watching"),
+                ready,
+            })
         };
         Some(Report {
             run_id: id(item("run")?)?,
@@ -162,6 +170,9 @@ impl fmt::Display for Report {
         }
         if let Some(View { primary, epoch }) = self.view() {
             write!(f, ",view={primary}/{epoch}")?;
+        }
+        if let Some(ready) = self.sentinel.as_ref().and_then(|sentinel| sentinel.ready.as_ref()) {
+            write!(f, ",ready={}", Vec::from_iter(ready.iter().map(Endpoint::to_string)).join(" "))?;
         }
         let flags = [
             ("dissolving", self.is_dissolving),

@@ -10,7 +10,7 @@ pub enum State {
     Waiting,
     /// All members agree on a founder, and there is no roster yet.
     Founding,
-    /// It has a leader, and lacks its copy or its seat.
+    /// It has a leader, and lacks its copy or its seat, or the Sentinels are not yet ready for a failover with it.
     Joining,
     Member,
     /// The list omits it, and it works as a member until the listed ones have taken its place in the roster.

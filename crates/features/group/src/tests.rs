@@ -34,7 +34,7 @@ fn blank(host: &str) -> Report {
         leads: false,
         is_current: false,
         has_joined: false,
-        sentinel: Some(SentinelReport { id: host.repeat(40), view: None, is_watching: false }),
+        sentinel: Some(SentinelReport { id: host.repeat(40), view: None, is_watching: false, ready: None }),
     }
 }
 
@@ -45,7 +45,7 @@ fn with_data(host: &str) -> Report {
 /// It and its Sentinel are attached to `primary`.
 fn attached(host: &str, primary: &str) -> Report {
     let view = Some(View { primary: at(primary), epoch: 0 });
-    let sentinel = Some(SentinelReport { id: host.repeat(40), view, is_watching: true });
+    let sentinel = Some(SentinelReport { id: host.repeat(40), view, is_watching: true, ready: None });
     let upstream = (host != primary).then(|| at(primary));
     Report { is_linked: upstream.is_some(), upstream, sentinel, history: vec![primary.repeat(40)], ..blank(host) }
 }
@@ -161,6 +161,30 @@ fn only_the_leader_of_the_newest_roster_is_followed() {
     assert_eq!(first(&[blank("c"), serving("a", "a", 3), serving("b", "c", 4)]).step, None);
     let busy = Own { is_busy: true, ..own(&serving("a", "a", 3)) };
     assert_eq!(decide(&mut started(None), &busy, &[serving("b", "b", 4)]).step, None);
+}
+
+#[test]
+fn a_member_is_joining_until_the_sentinels_could_fail_over_with_it() {
+    let ready = |host, primary, hosts: &str| {
+        let mut report = serving(host, primary, 3);
+        report.sentinel.as_mut().unwrap().ready = Some(hosts.split_terminator(' ').map(at).collect());
+        assert_eq!(Report::parse(&report.to_string()).as_ref(), Some(&report));
+        report
+    };
+    let mut member = started(None);
+    let steps = [
+        (["a", "a"], ["a b c", "a c"], State::Joining, "another Sentinel lacks it"),
+        (["a", "a"], ["a b", "a b c"], State::Joining, "its Sentinel lacks another member"),
+        (["a", "a"], ["a b c", "a b c"], State::Member, "all are ready"),
+        (["a", "a"], ["a b", ""], State::Member, "another member has restarted"),
+        (["b", "a"], ["a b c", "a b c"], State::Joining, "a Sentinel has missed the failover"),
+        (["b", "b"], ["a b c", "a b c"], State::Member, "all have switched"),
+    ];
+    for (([primary, seen_by_c], [of_b, of_c], state, what), start) in steps.into_iter().zip((0..).step_by(3_000)) {
+        let others = [ready("a", primary, "a b c"), ready("c", seen_by_c, of_c)];
+        let decision = decide_from(start, &mut member, &own(&ready("b", primary, of_b)), &others);
+        assert_eq!(decision.status.state, state, "{what}");
+    }
 }
 
 #[test]

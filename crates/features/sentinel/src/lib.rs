@@ -73,6 +73,7 @@ mod lookup;
 mod monitor;
 mod notice;
 mod orders;
+mod readiness;
 mod refresh;
 mod report;
 mod reset;

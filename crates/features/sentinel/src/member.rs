@@ -71,6 +71,8 @@ pub struct Status {
     pub roster: Option<Roster>,
     /// The members that report a running Sentinel, which does not answer this one.
     pub unreached: Vec<Endpoint>,
+    /// The members that it could rely on in a failover now.
+    pub ready: Vec<Endpoint>,
 }
 
 #[derive(Debug)]
@@ -113,7 +115,7 @@ impl Sentinel {
 
     /// `None` outside member mode.
     pub fn member_status(&self) -> Option<Status> {
-        let name = &self.member.as_ref()?.given.list.name;
+        let given = &self.member.as_ref()?.given;
         let view = |id| {
             let (addr, epoch) = (self.current_primary(id), self.group(id).config_epoch);
             View { primary: Endpoint { host: addr.host.clone(), port: addr.port }, epoch }
@@ -126,8 +128,9 @@ impl Sentinel {
             id: String::from_utf8_lossy(&self.myid).into_owned(),
             view: self.member_group().map(view),
             is_watching: self.member_group().is_some_and(is_watching),
-            roster: self.record_of(name.as_bytes()).and_then(Record::roster).cloned(),
+            roster: self.record_of(given.list.name.as_bytes()).and_then(Record::roster).cloned(),
             unreached: self.unreached(),
+            ready: self.member_group().map(|id| self.ready_members(id, given)).unwrap_or_default(),
         })
     }
 
@@ -226,7 +229,7 @@ impl Sentinel {
     }
 
     /// The member that a server is, or that a Sentinel belongs to. Its own counts even if it is leaving.
-    fn listed(&self, instance: &Instance) -> Option<&Endpoint> {
+    pub(crate) fn listed(&self, instance: &Instance) -> Option<&Endpoint> {
         let offset = if instance.is_sentinel() { SENTINEL_PORT_OFFSET } else { 0 };
         let port = instance.addr.port.checked_sub(offset)?;
         let given = &self.member.as_ref()?.given;
@@ -251,6 +254,7 @@ impl Sentinel {
         if self.group(id).failover.in_progress() || self.tilt.since.is_some() {
             return;
         }
+        self.refresh_unready(id, out);
         for instance in self.instances.keys().copied().collect::<Vec<_>>() {
             self.review_instance(instance, out);
         }

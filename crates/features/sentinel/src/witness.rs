@@ -148,7 +148,7 @@ impl Sentinel {
         record.into_iter().flat_map(Record::seat_names).any(|name| name.as_bytes().starts_with(runid))
     }
 
-    fn servers(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+    pub(crate) fn servers(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         let group = self.group(id);
         group.replicas.values().chain([&group.primary]).map(|id| self.instance(*id)).filter(|server| !server.foreign)
     }

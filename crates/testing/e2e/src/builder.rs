@@ -11,10 +11,6 @@ use std::net::SocketAddr;
 use crate::sentinels::NAME;
 use crate::{Access, Cluster, Group, Host, Hosts, Members, Program, Server, ports, tls, wait, words};
 
-/// The timeouts of a group's members. With the defaults, a busy machine drops replicas from the in-sync set, closes the
-/// clients of the group port and causes failovers. A crash is still noticed at once.
-const MEMBER_TIMEOUTS: &str = "durability-timeout 5000; group-down-after 10000";
-
 /// The options of a deployment. Each method that starts something returns when that is ready for clients.
 #[derive(Clone)]
 pub struct Builder {
@@ -30,8 +26,6 @@ pub struct Builder {
     variables: Vec<(String, String)>,
     access: Access,
     is_durable: bool,
-    /// Directives for the members of a group only.
-    member_config: String,
 }
 
 impl Builder {
@@ -56,7 +50,6 @@ impl Builder {
             variables: Vec::new(),
             access: Access::default(),
             is_durable: false,
-            member_config: String::new(),
         }
     }
 
@@ -98,8 +91,7 @@ impl Builder {
     }
 
     /// How long a server may be silent before the cluster or its Sentinels replace it.
-    pub fn failure_timeout_ms(mut self, timeout: u32) -> Builder {
-        self.member_config = format!("group-down-after {timeout}");
+    pub fn failure_timeout_ms(self, timeout: u32) -> Builder {
         self.config(&format!("cluster-node-timeout {timeout}")).sentinel_config(&format!(
             "sentinel down-after-milliseconds {NAME} {timeout}; sentinel failover-timeout {NAME} 10000"
         ))
@@ -201,8 +193,7 @@ impl Builder {
 
     /// A server that has the ports of a member, but no `group` line and no process yet.
     pub fn plan_member(&self, index: usize) -> Server {
-        let builder = Builder { config: lines(MEMBER_TIMEOUTS) + &self.config, ..self.clone() };
-        builder.plan_server(index, &self.member_config, Some(ports::claim_member_row(1)))
+        self.plan_server(index, "", Some(ports::claim_member_row(1)))
     }
 
     /// A cluster of this many shards, each with this many replicas.

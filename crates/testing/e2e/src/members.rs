@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::sentinels::NAME;
-use crate::{Connection, Reply, Server, wait};
+use crate::{Connection, Server, wait};
 
 /// Started by [`Builder::members`](crate::Builder::members).
 pub struct Members {
@@ -42,54 +42,27 @@ impl Members {
         wait::until_some("a member to lead", || (0..self.servers.len()).find(leads))
     }
 
-    /// Waits until exactly these members hold a copy and vote, and every Sentinel could promote each replica. Returns
-    /// the primary's index.
+    /// Waits until all report `group_state:member`, and returns the primary's index.
     pub fn settle(&self) -> usize {
-        let count = self.servers.len();
         let has_settled = |primary: &usize| {
-            let primary = &self.servers[*primary];
-            let is_whole = |name| primary.info(&format!("durability_{name}")) == count.to_string();
-            let others = (count - 1).to_string();
-            let view = Some([primary.port().to_string(), "master".to_owned(), others.clone(), others]);
-            let is_ready = |it: &Server| view_of(it) == view && candidates_of(it) == Some(count - 1);
-            ["copies", "witnesses", "witnesses_up"].into_iter().all(is_whole)
-                && self.servers.iter().all(|it| it.info("group_state") == "member" && is_ready(it))
+            let port = format!(":{}", self.servers[*primary].port());
+            self.servers
+                .iter()
+                .all(|it| it.info("group_primary").ends_with(&port) && it.info("group_state") == "member")
         };
         let describe = || {
-            let state = |it: &Server| (it.read("INFO group durability").text(), view_of(it), candidates_of(it));
-            format!("the group to settle: {:#?}", Vec::from_iter(self.servers.iter().map(state)))
+            let states = self.servers.iter().map(|it| it.read("INFO group durability").text());
+            format!("the group to settle: {:#?}", Vec::from_iter(states))
         };
         wait::until_some(describe, || Some(self.primary()).filter(has_settled))
     }
 
-    /// Runs `SENTINEL FAILOVER COORDINATED` until one has succeeded: an attempt is given up if a Sentinel or the
-    /// candidate is slow. Returns the new primary's index.
-    pub fn fail_over(&self) -> usize {
-        let former = &self.servers[self.primary()];
-        wait::until("a failover to succeed", || {
-            let mut sentinel = Connection::open_with(sentinel(former), &former.access, wait::PATIENCE).unwrap();
-            let command = format!("SENTINEL FAILOVER {NAME} COORDINATED");
-            wait::until("a failover to begin", || !sentinel.run(&command).is_error());
-            let at_rest = || view_of(former).filter(|[_, flags, ..]| !flags.contains("failover_in_progress"));
-            wait::until_some("the attempt to end", at_rest)[0] != former.port().to_string()
-        });
+    /// Sends one `SENTINEL FAILOVER COORDINATED` to the member with this index, and returns the new primary's.
+    pub fn fail_over(&self, through: usize) -> usize {
+        let (former, member) = (self.settle(), &self.servers[through]);
+        let mut sentinel = Connection::open_with(sentinel(member), &member.access, wait::PATIENCE).unwrap();
+        sentinel.expect(&format!("SENTINEL FAILOVER {NAME} COORDINATED"), "OK");
+        self.wait_for_successor(former);
         self.settle()
     }
-}
-
-fn ask_sentinel(member: &Server, subcommand: &str) -> Option<Reply> {
-    let mut connection = Connection::open_with(sentinel(member), &member.access, wait::PATIENCE).ok()?;
-    connection.call(&["SENTINEL", subcommand, NAME]).ok().filter(|reply| !reply.is_error())
-}
-
-/// How many replicas a member's Sentinel could promote. One outside the in-sync set reports priority 0.
-fn candidates_of(member: &Server) -> Option<usize> {
-    let is_candidate = |it: &&Reply| it.field("flags") == "slave" && it.field("slave-priority") != "0";
-    Some(ask_sentinel(member, "REPLICAS")?.items().iter().filter(is_candidate).count())
-}
-
-/// What a member's Sentinel reports about the primary.
-fn view_of(member: &Server) -> Option<[String; 4]> {
-    let reply = ask_sentinel(member, "MASTER")?;
-    Some(["port", "flags", "num-slaves", "num-other-sentinels"].map(|name| reply.field(name)))
 }

@@ -310,7 +310,10 @@ impl Feature for Group {
         let inner = self.inner.lock();
         let is_exempt = inner.member.membership().is_none_or(|stored| stored.is_standalone);
         let Decision { status, waits, .. } = &inner.decision;
-        let is_ready = is_exempt || status.state == State::Member || status.state == State::Dissolving && !*waits;
+        // A member that only waits for the Sentinels serves. After a failover, all of them do so at once.
+        let has_joined = matches!(status.state, State::Joining | State::Member)
+            && inner.report.as_ref().is_some_and(|report| report.has_joined);
+        let is_ready = is_exempt || has_joined || status.state == State::Dissolving && !*waits;
         (!is_ready).then_some(match status.state {
             State::Leaving => "the group's list no longer has this server; see INFO group",
             _ => "this member lacks its primary, its in-sync copy or its witness seat; see INFO group",

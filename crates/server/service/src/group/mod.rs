@@ -7,7 +7,7 @@ mod steps;
 use std::sync::Arc;
 
 use ::group::driver::{Embedded, Group};
-use ::group::{Decision, State, Step};
+use ::group::{Decision, Step};
 use authority::Evidence;
 use cluster_driver::fanout::peers;
 use config::Config;
@@ -20,7 +20,7 @@ use resp::Error;
 
 pub(crate) use self::open::Opening;
 pub(crate) use self::steps::enter;
-use crate::{group_port, reconfigure, takeover};
+use crate::{group_port, reconfigure};
 
 /// Whether the program is to run this server's Sentinel. See [`crate::drive::member_sentinel`].
 pub fn wants_sentinel(server: &Server) -> bool {
@@ -53,13 +53,11 @@ pub(crate) fn config_rewritten(server: &Server, config: &Config) {
 /// The control thread's part, on a server and on its Sentinel.
 pub(crate) struct GroupCron {
     attempt: Attempt,
-    /// The state at the last decision.
-    state: State,
 }
 
 impl GroupCron {
     pub fn new(executor: &Executor<'_>) -> Self {
-        GroupCron { attempt: executor.new_attempt(OwnTask::Group), state: State::default() }
+        GroupCron { attempt: executor.new_attempt(OwnTask::Group) }
     }
 
     /// Does what is due. Between ticks, that is only what follows from an answer or a new control value.
@@ -77,11 +75,6 @@ impl GroupCron {
             return;
         }
         let decision = decide(executor, &group);
-        let state = decision.as_ref().map_or(self.state, |decision| decision.status.state);
-        if std::mem::replace(&mut self.state, state) != state && state == State::Member {
-            // Until their next call, up to a second away, they would refuse a failover to this member.
-            takeover::summon_sentinels(executor);
-        }
         if decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
             self.attempt.reset();
         } else if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {

@@ -76,7 +76,12 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         leads,
         is_current,
         has_joined: is_current && is_in_sync && has_seat,
-        sentinel: sentinel.map(|it| SentinelReport { id: it.id, view: it.view, is_watching: it.is_watching }),
+        sentinel: sentinel.map(|it| SentinelReport {
+            id: it.id,
+            view: it.view,
+            is_watching: it.is_watching,
+            ready: Some(it.ready),
+        }),
     };
     let is_stopping = server.life.shutdown.progress().is_some();
     let is_handing_over = server.replication.with(|state| state.is_failing_over());

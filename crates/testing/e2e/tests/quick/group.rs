@@ -64,6 +64,18 @@ fn a_group_needs_all_to_begin_and_survives_crashes_and_stops() {
 
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
+fn a_failover_works_at_the_first_attempt_once_all_are_members() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let group = Builder::ours().members(3);
+    for through in 0..3 {
+        assert_ne!(group.primary(), group.fail_over(through));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn members_with_host_names_speak_only_tls() {
     if !is_rubellite("groups") {
         return;

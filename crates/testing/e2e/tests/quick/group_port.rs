@@ -54,7 +54,7 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
         assert!(!reply.is_error(), "{reply}");
     }
     group.servers[group.primary()].wait_for_info("blocked_clients", "3");
-    group.fail_over();
+    group.fail_over(0);
     clients.iter_mut().for_each(assert_closed);
     for (member, count) in group.servers.iter().zip(4..) {
         connect(member).expect("INCR count", &format!("(integer) {count}"));
@@ -73,7 +73,7 @@ fn tls_passes_through_to_the_leader() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_member_limits_its_relayed_clients_and_closes_them_when_it_leaves_a_hung_leader() {
-    let group = Builder::ours().failure_timeout_ms(5000).members(3);
+    let group = Builder::ours().members(3);
     let (leader, member) = (&group.servers[group.primary()], &group.servers[(group.primary() + 1) % 3]);
     member.connect().expect("CONFIG SET maxclients 20", "OK");
     let mut clients = Vec::new();
