@@ -1,5 +1,6 @@
 //! Replication between Rubellite, Redis and Valkey.
 
+mod clocks;
 mod dual_channel;
 mod failover;
 mod field_expiry;
@@ -9,6 +10,7 @@ mod redis_8_8;
 mod replicated;
 mod rollback;
 pub mod shared;
+mod silent_link;
 mod sites;
 mod sites_cluster;
 mod slow_link;
