@@ -15,6 +15,7 @@ mod change;
 pub mod driver;
 mod founder;
 mod housekeeping;
+mod joining;
 mod member;
 mod newer;
 mod polls;
