@@ -218,6 +218,28 @@ fn a_life_that_ends_with_a_failed_sync_leaves_no_hole_to_the_next() {
 }
 
 #[test]
+fn a_member_is_failing_until_a_retry_has_synced_the_bytes() {
+    let (disk, mut config) = (SimDisk::default(), Config::default());
+    (config.aof.appendfsync, config.membership) = (AppendFsync::Always, Some(Default::default()));
+    let (journal, aof) = begun(&disk);
+    aof.sync().expect("it syncs");
+    let synced = journal.fsynced.get();
+    write(&journal, &aof, "second").expect("it fits");
+    disk.sicken(true);
+    for _ in 0..5 {
+        assert!(aof.flush(journal.end().0, &config).is_err());
+        aof.check_files();
+        assert!(aof.is_failing() && aof.holds_acknowledged(&config) && journal.fsynced.get() == synced);
+    }
+    disk.sicken(false);
+    aof.flush(journal.end().0, &config).expect("it syncs");
+    assert!(!aof.is_failing());
+    disk.lose(&mut Random::new(1));
+    let left = named(&disk);
+    assert!(left.matches("second").count() == 1 && !left.contains('\0'), "{left:?}");
+}
+
+#[test]
 fn what_is_lost_and_not_in_memory_any_more_needs_a_new_base() {
     let disk = SimDisk::default();
     let (journal, aof) = begun(&disk);
