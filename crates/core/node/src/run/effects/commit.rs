@@ -54,7 +54,10 @@ impl<'s> Executor<'s> {
     pub fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
             let mut committed = self.commit(client.db);
-            if row.has(Flags::PUBSUB) && !self.seen.latest().authority.awaits_commits() {
+            // A hello that waited for a bad disk would block the connection on which its Sentinel orders the failover.
+            if row.has(Flags::PUBSUB)
+                && (!self.seen.latest().authority.awaits_commits() || crate::watched::is_sentinel(&client.info))
+            {
                 // The AOF does not store a message. Its writer only has to step over it.
                 self.flush_up_to(std::mem::take(&mut committed.hold));
             }

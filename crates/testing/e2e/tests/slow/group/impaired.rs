@@ -17,14 +17,23 @@ int fsync(int fd) { return flush(SYS_fsync, fd); }
 int fdatasync(int fd) { return flush(SYS_fdatasync, fd); }
 "#;
 
-/// Runs `test` in each topology, with a primary and its two replicas, in that order, and a client that writes to them.
-fn in_each_topology(test: impl Fn(&mut [Server], &Load)) {
+fn compile() -> TempDir {
     let directory = TempDir::new().unwrap();
     std::fs::write(directory.path().join("disk.c"), SOURCE).unwrap();
     let mut compiler = require::tool("cc");
     compiler.args(["-shared", "-fPIC", "disk.c", "-o", "disk.so"]).current_dir(directory.path());
     Output::of(compiler).success();
-    let builder = || Builder::ours().variable("LD_PRELOAD", directory.path().join("disk.so").to_str().unwrap());
+    directory
+}
+
+fn with_library(directory: &TempDir) -> Builder {
+    Builder::ours().variable("LD_PRELOAD", directory.path().join("disk.so").to_str().unwrap())
+}
+
+/// Runs `test` in each topology, with a primary and its two replicas, in that order, and a client that writes to them.
+fn in_each_topology(test: impl Fn(&mut [Server], &Load)) {
+    let library = compile();
+    let builder = || with_library(&library);
     let durable = || builder().durable().config("appendonly yes\nappendfsync always");
     let run = |servers: &mut [Server], endpoint: Endpoint| {
         servers.sort_by_key(|it| it.info("role"));
@@ -46,7 +55,9 @@ fn in_each_topology(test: impl Fn(&mut [Server], &Load)) {
     run(&mut group.servers, endpoint);
     drop(group);
 
-    let mut cluster = durable().failure_timeout_ms(15_000).cluster(3, 2);
+    // By default, a node that cannot save its new role exits.
+    let mut cluster =
+        durable().config("cluster-config-save-behavior best-effort").failure_timeout_ms(15_000).cluster(3, 2);
     cluster.wait_until_replicated();
     let (endpoint, history) =
         (Endpoint::servers(&cluster.nodes), cluster.nodes[cluster.owner("shard")].info("master_replid"));
@@ -72,13 +83,13 @@ fn a_primary_is_replaced_while_it_loads() {
 
 #[test]
 fn a_primary_that_restarts_in_a_loop_is_replaced() {
-    in_each_topology(|servers, _| {
-        for _ in 0..3 {
-            wait::until("a leader", || servers.iter().any(|it| it.info("durability_state") == "leading"));
-            servers[0].run("SET {shard}probe 1");
+    in_each_topology(|servers, load| {
+        let is_replaced = (0..10).any(|_| {
             servers[0].kill_and_restart();
-        }
-        wait::until_some("a failover", || successor(servers));
+            load.wait_for_every_key();
+            successor(servers).is_some()
+        });
+        assert!(is_replaced);
     });
 }
 
@@ -105,4 +116,16 @@ fn a_primary_with_a_slow_disk_is_replaced() {
 #[test]
 fn a_primary_with_a_failing_disk_is_replaced() {
     survives_disk("failing");
+}
+
+#[test]
+fn a_failing_disk_does_not_block_the_connection_of_a_sentinel() {
+    let library = compile();
+    let members = with_library(&library).members(3);
+    let primary = &members.servers[members.primary()];
+    members.servers.iter().for_each(|it| std::fs::write(it.file("failing"), "").unwrap());
+    primary.wait_for_info("durability_impairment", "disk-failing");
+    let mut sentinel = primary.connect();
+    sentinel.expect("CLIENT SETNAME sentinel-01234567-cmd", "OK");
+    assert!(!sentinel.run("PUBLISH __sentinel__:hello durability").is_error());
 }
