@@ -24,6 +24,8 @@
 //! | does not know FAILOVER, or does not let us | is cut off, as by the original | refused, or aborted | is cut off |
 //! | is gone | is replaced | is replaced | is replaced |
 //!
+//! Under `durability replicated`, another replica is chosen if the primary drops the first from the in-sync set.
+//!
 //! *Draining* is a hand-over without FAILOVER: writes are paused until the replica has the primary's offset, and then both receive
 //! `REPLICAOF`. A primary that an administrator has paused blocks our hello and everything after it, so the order is sent on a new
 //! connection.
@@ -42,6 +44,7 @@ use crate::failover::{Mode, State};
 use crate::instance::{GroupId, HandOver, Instance, InstanceId, Ms, Role};
 use crate::link::Asked;
 use crate::machine::Sentinel;
+use crate::member::field;
 use crate::text::text;
 use newtypes::LogLevel;
 use resp::Value;
@@ -71,6 +74,8 @@ pub(crate) struct Plan {
     again_at: Option<Ms>,
     /// To whom it was to hand over before it was gone.
     pub heir: Option<InstanceId>,
+    /// The replica that left the in-sync set after it was chosen. It may not know that yet.
+    pub dropped: Option<InstanceId>,
     /// How often the primary has rejected FAILOVER.
     refusals: u32,
     /// When the blocked connection to the primary was replaced.
@@ -307,6 +312,8 @@ impl Sentinel {
             if may_drain && asks && self.now - instance.role_reported_since.max(failover.state_since) > STUCK {
                 self.drain(id, out);
             }
+        } else if is_running && plan.target.is_none() && self.has_dropped_chosen(id) {
+            self.choose_again(id, out);
         } else if may_drain {
             self.drain(id, out);
         } else if is_running {
@@ -315,6 +322,27 @@ impl Sentinel {
         } else if plan.accepted || plan.told_on != self.link(primary).commands.conn() {
             self.tell_again(id);
         }
+    }
+
+    /// Whether the primary's INFO no longer has the chosen replica in the in-sync set, which ends its FAILOVER.
+    fn has_dropped_chosen(&self, id: GroupId) -> bool {
+        let chosen = self.group(id).failover.promoted.filter(|_| self.is_durable(id));
+        let Some(copy) = chosen.and_then(|it| field(self.instance(it), b"durability_copy")) else { return false };
+        let entry = text!("copy=", copy, ",member=1");
+        self.primary_of(id).info.as_ref().is_some_and(|info| !info.windows(entry.len()).any(|it| it == entry))
+    }
+
+    /// Writes go on while another replica is chosen. The deadline stays.
+    fn choose_again(&mut self, id: GroupId, out: &mut Outbox) {
+        self.log(LogLevel::Notice, text!("The selected replica has left the in-sync set: selecting again"), out);
+        self.send_unpause(self.group(id).primary, out);
+        let failover = &mut self.group_mut(id).failover;
+        failover.plan.told = false;
+        if let Some(chosen) = failover.promoted.take() {
+            failover.plan.dropped = Some(chosen);
+            self.instance_mut(chosen).promoted = false;
+        }
+        self.begin_selection(id, out);
     }
 
     fn waits_for_hand_over(&self, id: GroupId) -> bool {

@@ -90,6 +90,8 @@ impl Sentinel {
                 let target = self.instance(promoted).addr.clone();
                 self.send_replicaof(id, Some(&target), out);
             }
+            // A hello would wait for the pause of the hand-over, and block the command that ends it.
+            None if failover.plan.told => {}
             None if is_stale => self.release_primary(id, out),
             None => self.say_hello(id, out),
         }

@@ -237,7 +237,7 @@ impl Sentinel {
                 // Before any history is known, all are alike.
                 let place = group.place_in_chain(&replica.data.history);
                 (
-                    !has_taken_over(replica),
+                    (!has_taken_over(replica), group.failover.plan.dropped == Some(replica.id)),
                     // A copy of a stale primary must not win, whatever its role.
                     group.succession.verdict.is_lost() && place.is_none(),
                     group.succession.verdict == Verdict::Stale && primary.data.lacks(&replica.data).is_none(),

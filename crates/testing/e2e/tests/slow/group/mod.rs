@@ -4,3 +4,4 @@ mod clients;
 mod deployment;
 mod guide;
 mod machine;
+mod planned;
