@@ -275,7 +275,12 @@ impl Sentinel {
             }
             return;
         }
-        let now = self.now;
+        let (now, failover) = (self.now, &self.group(id).failover);
+        let has_choice = failover.plan.target.is_none() && self.alive(id).any(|it| Some(it.id) != failover.promoted);
+        if has_choice && error == resp::error::replication::FAILOVER_NOT_MEMBER.text() {
+            self.group_mut(id).failover.plan.again_at = Some(now + AGAIN);
+            return self.choose_again(id, out);
+        }
         let failover = &mut self.group_mut(id).failover;
         failover.plan.refusals += 1;
         let is_last = failover.plan.refusals >= MOST_REFUSALS || failover.plan.by <= Some(now + AGAIN + 2 * LEAST);
