@@ -312,7 +312,16 @@ impl Sentinel {
         let is_running = plan.accepted && plan.is_mine;
         // At its timeout FAILOVER gives up because the replica lags, which draining would not change.
         let may_drain = is_running && failover.mode == Mode::Forced && plan.by > Some(self.now);
-        if !is_as_before {
+        // The pause blocks the other Sentinels' hellos, and so their votes for dropping a stalled replica.
+        let is_blocked = is_running
+            && self.member.is_some()
+            && (instance.role_reported, instance.hand_over) == (Role::Primary, HandOver::Running)
+            && self.now - failover.state_since > STUCK;
+        if is_blocked && plan.target.is_none() && plan.dropped.is_none() {
+            self.send_abort(primary, false, out);
+            self.group_mut(id).failover.plan.again_at = Some(self.now + AGAIN);
+            self.choose_again(id, out);
+        } else if !is_as_before {
             let asks = instance.role_reported == Role::Replica && instance.hand_over == HandOver::Running;
             if may_drain && asks && self.now - instance.role_reported_since.max(failover.state_since) > STUCK {
                 self.drain(id, out);
@@ -339,7 +348,7 @@ impl Sentinel {
 
     /// Writes go on while another replica is chosen. The deadline stays.
     fn choose_again(&mut self, id: GroupId, out: &mut Outbox) {
-        self.log(LogLevel::Notice, text!("The selected replica has left the in-sync set: selecting again"), out);
+        self.log(LogLevel::Notice, text!("The selected replica is not in sync: selecting again"), out);
         self.send_unpause(self.group(id).primary, out);
         let failover = &mut self.group_mut(id).failover;
         failover.plan.told = false;
