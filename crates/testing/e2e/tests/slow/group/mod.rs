@@ -6,3 +6,4 @@ mod full_disks;
 mod guide;
 mod impaired;
 mod machine;
+mod planned;
