@@ -127,6 +127,13 @@ impl Clocks {
                 (self.finding, self.trusted, self.was_confirmed) = (Finding::Right, Some(own), true);
             }
             None if self.finding == Finding::Unknown && ahead + behind > 0 => self.finding = Finding::Disputed,
+            None if self.finding == Finding::Disputed => {
+                // The dispute outlasts the silence of the witness that differs, but not its correction.
+                let mut last = seats.iter().filter_map(|name| self.readings.get(name));
+                if last.all(|it| (it.least - own).abs() <= limit) {
+                    self.finding = Finding::Unknown;
+                }
+            }
             None => {}
         }
     }
@@ -180,6 +187,12 @@ mod tests {
             assert_eq!(scene.run(9, error, &[]), (Wrong, Some(0)));
             assert_eq!(scene.run(1, 7, &[7, 0]), (Right, Some(7)));
         }
+    }
+
+    #[test]
+    fn a_dispute_with_the_only_witness_that_reports_ends_when_they_agree() {
+        let mut scene = Scene::default();
+        assert_eq!([HOUR, 0].map(|error| scene.run(2, 0, &[error]).0), [Disputed, Unknown]);
     }
 
     #[test]

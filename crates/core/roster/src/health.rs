@@ -19,7 +19,7 @@ use std::str::FromStr;
 
 use crate::id::CopyId;
 use crate::roster::MOST_MEMBERS;
-use crate::text::{Fields, Malformed};
+use crate::text::{Fields, Malformed, Optional};
 
 /// A slow fsync takes this many times the median, and at least this much longer.
 const SLOW_FACTOR: u64 = 4;
@@ -76,7 +76,7 @@ pub struct Health {
     /// What it can detect without comparing its disk with the others.
     pub fault: Option<Impairment>,
     /// The duration of its last fsync, if acknowledgements wait for fsyncs.
-    pub fsync_ms: u32,
+    pub fsync_ms: Option<u32>,
     /// It is writing a snapshot or rewriting its AOF.
     pub is_saving: bool,
 }
@@ -86,7 +86,7 @@ struct Entry {
     health: Health,
     reported_at: u64,
     /// The slowest fsync that was reported since the last tick, or else the last one.
-    peak_ms: u32,
+    peak_ms: Option<u32>,
     /// For how long its fsyncs have been slow, up to [`PERSISTENT_MS`].
     slow_ms: u64,
     /// It has been dropped, and not added again.
@@ -104,7 +104,7 @@ struct Quarantine {
 
 impl Entry {
     fn is_silent(&self, now: u64) -> bool {
-        now.saturating_sub(self.reported_at) > SILENT_MS + 2 * u64::from(self.health.fsync_ms)
+        now.saturating_sub(self.reported_at) > SILENT_MS + 2 * u64::from(self.health.fsync_ms.unwrap_or(0))
     }
 
     fn quarantine_cause(&self, now: u64) -> Option<Impairment> {
@@ -140,13 +140,11 @@ impl HealthTable {
     /// Compares the disks, `step_ms` after the last time.
     pub fn tick(&mut self, now: u64, step_ms: u64, timeout_ms: u64) {
         self.0.retain(|_, it| now.saturating_sub(it.reported_at) < FORGET_MS);
-        let mut entries = Vec::from_iter(self.0.values_mut().filter(|it| !it.is_silent(now)));
-        entries.sort_unstable_by_key(|it| it.peak_ms);
-        let Some(median) = entries.get(entries.len().saturating_sub(1) / 2).map(|it| u64::from(it.peak_ms)) else {
-            return;
-        };
-        for it in entries {
-            let fsync_ms = u64::from(std::mem::replace(&mut it.peak_ms, it.health.fsync_ms));
+        let mut times = Vec::from_iter(self.0.values().filter(|it| !it.is_silent(now)).filter_map(|it| it.peak_ms));
+        times.sort_unstable();
+        let median = times.get(times.len().saturating_sub(1) / 2).copied().map_or(0, u64::from);
+        for it in self.0.values_mut().filter(|it| !it.is_silent(now)) {
+            let fsync_ms = std::mem::replace(&mut it.peak_ms, it.health.fsync_ms).map_or(0, u64::from);
             let margin = if it.health.is_saving { SAVING_MARGIN_MS } else { SLOW_MARGIN_MS };
             let is_slow = fsync_ms >= (SLOW_FACTOR * median).max(median + margin);
             it.slow_ms = match is_slow {
@@ -166,7 +164,7 @@ impl HealthTable {
     }
 
     pub fn fsync_ms(&self, copy: CopyId) -> Option<u32> {
-        self.0.get(&copy).map(|it| it.health.fsync_ms)
+        self.0.get(&copy)?.health.fsync_ms
     }
 
     /// Whether a copy's disk is persistently slow at this moment.
@@ -176,13 +174,25 @@ impl HealthTable {
 
     pub fn impairment(&self, now: u64, copy: CopyId) -> Option<Impairment> {
         let it = self.0.get(&copy)?;
-        it.health.fault.or(it.is_silent(now).then_some(Impairment::Silent)).or(it.quarantine_cause(now))
+        let all = [it.health.fault, it.is_silent(now).then_some(Impairment::Silent), it.quarantine_cause(now)];
+        all.into_iter().flatten().min_by_key(|impairment| !impairment.delays_commits())
+    }
+
+    /// The copies that have reported.
+    pub fn copies(&self) -> impl Iterator<Item = &CopyId> {
+        self.0.keys()
     }
 }
 
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}/{}", self.fault.map_or("-", Impairment::name), self.fsync_ms, u8::from(self.is_saving))
+        write!(
+            f,
+            "{}/{}/{}",
+            self.fault.map_or("-", Impairment::name),
+            Optional(self.fsync_ms.as_ref()),
+            u8::from(self.is_saving)
+        )
     }
 }
 
@@ -194,6 +204,6 @@ impl FromStr for Health {
         let mut fields = Fields::of(text, '/');
         let name = fields.word()?;
         let fault = Impairment::ALL.into_iter().find(|it| it.name() == name);
-        Ok(Health { fault, fsync_ms: fields.value()?, is_saving: fields.word()? == "1" })
+        Ok(Health { fault, fsync_ms: fields.optional()?, is_saving: fields.word()? == "1" })
     }
 }

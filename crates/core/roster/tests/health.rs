@@ -6,7 +6,7 @@ use crate::model::{Model, TIMEOUT, Verdict};
 use crate::scenes::{commits, copies, settled};
 
 fn disks(fsync_ms: [u32; 3]) -> [Health; 3] {
-    fsync_ms.map(|fsync_ms| Health { fsync_ms, ..Health::default() })
+    fsync_ms.map(|ms| Health { fsync_ms: Some(ms), ..Health::default() })
 }
 
 /// Lets time pass while server 0 leads, and the running servers have this health.
@@ -34,6 +34,9 @@ fn a_persistently_slow_replica_is_dropped_until_it_has_recovered() -> Verdict {
     run(&mut model, 60_000, disks([2, 2, 300]))?;
     let named = model.servers[0].member.impairment_of(model.now, model.servers[2].member.stored().copy);
     assert_eq!((copies(&model, 0), drops(&model), named), (2, 1, Some(Impairment::DiskSlow)));
+    let [good, _, slow] = disks([2, 2, 300]);
+    run(&mut model, 20_000, [good, good, Health { fault: Some(Impairment::WrongClock), ..slow }])?;
+    assert_eq!(drops(&model), 1, "a second fault does not end the quarantine");
     run(&mut model, 11_000, disks([2, 2, 2]))?;
     assert_eq!(copies(&model, 0), 3);
     Ok(())
@@ -94,6 +97,7 @@ fn an_impaired_leader_hands_over_only_if_the_others_can_go_on() -> Verdict {
         ([good, good, good], false),
         ([slow, good, good], true),
         ([Health { is_saving: true, ..slow }, good, good], false),
+        ([slow, Health::default(), Health::default()], false),
         ([full, good, good], true),
         ([full, full, good], false),
         ([clock, full, good], true),

@@ -124,7 +124,9 @@ impl Witness {
                 is_member: state.member.is_member(),
                 is_deposed: control.authority.is_deposed(),
                 is_loading: false,
-                is_taking_over: state.member.roster().is_some() && state.standing(at.now) == Standing::TakingOver,
+                is_taking_over: state.member.roster().is_some()
+                    && !state.member.leads()
+                    && matches!(state.standing(at.now), Standing::TakingOver | Standing::Stalled(_)),
                 is_impaired: state.member.impairment(at.now).is_some(),
             }
         });

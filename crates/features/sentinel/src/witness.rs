@@ -228,6 +228,7 @@ impl Sentinel {
             let phase = match part.state.as_slice() {
                 b"outside" if server.data.loading => Phase::Loading,
                 b"taking-over" if part.has_roster => Phase::TakingOver,
+                b"stalled" if self.group(server.group).succession.startup.is_starting() => Phase::TakingOver,
                 _ => Phase::Started,
             };
             self.group_mut(server.group).succession.startup.observe(now as u64, phase);

@@ -11,14 +11,14 @@ use roster::{Health, Impairment};
 pub fn sample(server: &Server, control: &Control) -> Health {
     let aof = &server.persistence.aof;
     let faults = [
-        (Impairment::DiskFailing, aof.is_failing()),
+        (Impairment::DiskFailing, aof.is_failing() || control.refuses_unsaved()),
         (Impairment::DiskStalled, control.authority.verdict(false).reason() == Some(Reason::DiskStalled)),
         (Impairment::WrongClock, server.has_wrong_clock()),
     ];
     let awaits_fsyncs = aof.is_on() && control.config.aof.appendfsync == AppendFsync::Always;
     Health {
         fault: faults.into_iter().find_map(|(fault, applies)| applies.then_some(fault)),
-        fsync_ms: if awaits_fsyncs { aof.requests.last_fsync_ms() } else { 0 },
+        fsync_ms: awaits_fsyncs.then(|| aof.requests.last_fsync_ms()),
         is_saving: server.persistence.running().is_some(),
     }
 }

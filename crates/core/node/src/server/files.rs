@@ -106,11 +106,6 @@ impl Server {
         }
     }
 
-    /// Whether this server waits for a full or failing disk instead of exiting.
-    pub fn outlasts_disk_failures(&self, config: &Config) -> bool {
-        self.durability.is_on() || outlasts_failures(config)
-    }
-
     /// Fsyncs the AOF, and checks its files and the free space, if that was requested.
     pub fn sync_aof(&self) {
         self.aof_sync.thread.run_pass(|| {
@@ -119,7 +114,7 @@ impl Server {
             if self.is_mute() {
                 return;
             }
-            let outlasts = self.outlasts_disk_failures(&config);
+            let outlasts = outlasts_failures(&config);
             self.disk.keep_reserve(config.aof.appendonly && outlasts);
             if let Some(space) = self.disk.space() {
                 *self.files.space.lock() = Some(space);

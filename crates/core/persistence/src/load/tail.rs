@@ -8,7 +8,7 @@
 //!   commands │ unreadable bytes │ commands                       damaged
 //! ```
 //!
-//! Damage to the last write looks torn. The roster's comparison of restarted copies covers that.
+//! Damage after the last synced checkpoint can look torn. The roster's comparison of restarted copies covers that.
 
 use std::path::Path;
 

@@ -70,7 +70,8 @@ impl<'a> SaveSink<'a> {
             }
         };
         let kind = target.kind();
-        let spares_aof = persistence.aof.is_on() && !persistence.aof.is_incomplete();
+        let spares_aof =
+            crate::aof::outlasts_failures(&config) && persistence.aof.is_on() && !persistence.aof.is_incomplete();
         Ok(SaveSink {
             platform,
             owner,

@@ -310,10 +310,12 @@ impl Member {
             return self.explain("a copy with more data cannot be ranked, so the group waits for DURABILITY FORCE");
         }
         // The files of a damaged member may have all the data.
-        let is_blank = |it: &Report| !it.info.contents.has_keys && it.info.epoch.is_none();
-        let may_be_damaged = !own.may_resume || self.reports(at.now).any(|(_, it)| !it.may_resume);
-        if self.settings.is_group && grounds == Grounds::Directive && is_blank(&best) && may_be_damaged {
-            return self.explain("no member has loaded any data, so the group waits; see INFO group");
+        let is_damaged = |it: &Report| !it.may_resume && !it.info.contents.has_keys;
+        let may_be_damaged = is_damaged(&own) || self.reports(at.now).any(|(_, it)| is_damaged(it));
+        let is_member = roster.members.iter().any(|copy| answers_for(&best, *copy, &roster));
+        let is_recent = is_member && (best.info.contents.has_keys || best.info.epoch.is_some());
+        if self.settings.is_group && grounds == Grounds::Directive && !is_recent && may_be_damaged {
+            return self.explain("no in-sync member has loaded its data, so the group waits; see INFO group");
         }
         let found = format!("all members are back, and {address} has the best copy");
         if !best.may_resume {

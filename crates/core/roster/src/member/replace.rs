@@ -55,7 +55,9 @@ impl Member {
                 && leader.health.impairment(now, **copy).is_none()
         };
         let needed = if own.delays_commits() { self.settings.min_copies } else { 1 };
-        !roster.witnesses.is_empty() && roster.members.iter().filter(is_healthy).count() >= needed
+        // This leader may be unable to add a healthy replica. Its successor can.
+        let healthy = BTreeSet::from_iter(roster.members.iter().chain(leader.health.copies()).filter(is_healthy));
+        !roster.witnesses.is_empty() && healthy.len() >= needed && healthy.iter().any(|it| roster.members.contains(it))
     }
 
     /// Whether this member could lead and commit without the roster's primary.
@@ -67,8 +69,10 @@ impl Member {
         let has_waited =
             !matches!(self.state, State::Idle) || self.loaded_at.is_some_and(|at| now >= at + RESTARTED_MS);
         let has_majority = loaded.intersection(&roster.members).count() > roster.members.len() / 2;
+        // A primary that has loaded is already comparing, and this copy would have to begin that again.
+        let is_primary_loaded = self.reports(now).any(|(_, it)| it.copy == roster.primary);
         loaded.len() >= self.settings.min_copies
             && !self.fault.is_some_and(Impairment::delays_commits)
-            && (!self.is_unverified() || self.settings.is_group && has_majority && has_waited)
+            && (!self.is_unverified() || self.settings.is_group && has_majority && has_waited && !is_primary_loaded)
     }
 }

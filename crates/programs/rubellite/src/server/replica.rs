@@ -139,7 +139,7 @@ impl Wire<'_> {
         if buffer.len() < READ / 32 {
             return;
         }
-        let fsync_ms = service::health::sample(self.server, &self.server.control.load()).fsync_ms as usize;
+        let fsync_ms = service::health::sample(self.server, &self.server.control.load()).fsync_ms.unwrap_or(0) as usize;
         let limit = (fsync_ms / 4).saturating_mul(READ).min(LARGEST_BATCH);
         // The next read reports an error again.
         while buffer.len() < limit && self.is_readable() && matches!(receive(&mut self.stream, buffer, READ), Ok(true))

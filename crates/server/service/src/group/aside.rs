@@ -8,6 +8,8 @@ use platform::disk::{self, Disk, DiskError};
 
 /// It holds the files of the last damage only.
 pub(super) const DIRECTORY: &str = "damaged-files";
+/// It is in that directory while files are being moved, so that a second attempt keeps those of the first.
+const UNFINISHED: &str = "unfinished";
 const MAX_BYTES: u64 = 1 << 30;
 /// The full sync needs room, so the files take at most this fraction of the free space.
 const FREE_SPACE_DIVISOR: u64 = 4;
@@ -27,7 +29,12 @@ pub(super) fn data_files(disk: &dyn Disk, config: &Config) -> Result<Vec<PathBuf
 /// Moves the files that exist, in this order. Returns those that were deleted instead, which are the largest.
 pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBuf>, DiskError> {
     let directory = Path::new(DIRECTORY);
-    disk.list(directory)?.iter().for_each(|path| disk.remove(path));
+    let marker = directory.join(UNFINISHED);
+    if disk.len(&marker).is_none() {
+        disk.list(directory)?.iter().for_each(|path| disk.remove(path));
+        // If this fails, so does the first move.
+        let _ = disk.make_folder(directory).and_then(|_| disk.replace(&marker, b""));
+    }
     let limit = disk.space().map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
     let files = Vec::from_iter(paths.iter().filter_map(|path| Some((disk.len(path)?, path))));
     let mut deleted = Vec::new();
@@ -36,7 +43,12 @@ pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBu
         let target = directory.join(path.file_name().unwrap_or_default());
         match fits.then(|| disk.make_folder(directory).and_then(|_| disk.rename(path, &target))) {
             Some(Ok(())) => {}
-            Some(Err(error)) if !matches!(error.kind, ErrorKind::CrossesDevices | ErrorKind::StorageFull) => {
+            Some(Err(error))
+                if !matches!(
+                    error.kind,
+                    ErrorKind::CrossesDevices | ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+                ) =>
+            {
                 return Err(error);
             }
             _ => {
@@ -46,5 +58,6 @@ pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBu
         }
         disk.sync_folder(path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new(".")))?;
     }
+    disk.remove(&marker);
     Ok(deleted)
 }

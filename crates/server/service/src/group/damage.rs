@@ -33,6 +33,8 @@ pub(super) struct Findings {
     pub others: Vec<PathBuf>,
     /// It has loaded an AOF that fails its digest, and has neither synced nor led since.
     pub is_altered: bool,
+    /// It has never had the group's data, so no other member can replace what its files hold.
+    pub is_foreign: bool,
 }
 
 impl Findings {
@@ -53,6 +55,11 @@ impl Damage {
     /// `None` on a server that has not started as a member, or still serves alone. No other server has its data.
     pub fn of(server: &Server) -> Option<&Damage> {
         server.features.get::<Damage>()
+    }
+
+    /// See [`Findings::is_foreign`].
+    pub(super) fn is_foreign(&self) -> bool {
+        self.0.lock().is_foreign
     }
 
     /// For `INFO`.

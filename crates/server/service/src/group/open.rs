@@ -184,6 +184,7 @@ impl Opening {
         let damaged = others.into_iter().filter(|(file, path)| state_file::is_damaged(&*platform.disk, file, path));
         self.findings.others = damaged.map(|(_, path)| path).collect();
         (control.is_damaged, control.lacks_users) = (!self.findings.needed.is_empty(), self.has_lost_shared());
+        self.findings.is_foreign = state.lineage.is_none() && !self.findings.lacks(GROUP.name);
         let heals = can_refill(state);
         let group = Group::new(stored, self.written);
         if self.findings.lacks(GROUP.name) {

@@ -50,6 +50,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
     let newer_roster = newer.and(sentinel.as_ref()).and_then(|it| it.roster.as_ref());
     let seats = roster.into_iter().chain(newer_roster).flat_map(|it| &it.witnesses).map(|it| it.name.clone()).collect();
     let has_data = server.engine.counts().values().any(|count| count.keys > 0)
+        || control.is_damaged && super::Damage::of(server).is_some_and(|damage| damage.is_foreign())
         || !server.functions.codes().is_empty()
         || server.features.catalog.as_ref().is_some_and(|catalog| !catalog.save().records.is_empty());
     let version = shared.map_or(0, |shared| shared.value().version.number);

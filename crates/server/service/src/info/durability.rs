@@ -64,7 +64,8 @@ fn write_health(page: &mut Page<'_>) {
         (state.member.impairment(at.now), state.wants_failover, state.member.can_replace_primary(at.now))
     });
     let (impairment, wants_failover, can_replace) = state.unwrap_or_default();
-    page.field("durability_fsync_ms", u64::from(crate::health::sample(server, &page.control).fsync_ms));
+    page.field("durability_fsync_ms", u64::from(crate::health::sample(server, &page.control).fsync_ms.unwrap_or(0)));
+    page.flag("durability_expiry_held", page.control.holds_expiry);
     page.field("durability_impairment", impairment.map_or("none", Impairment::name));
     page.flag("durability_wants_failover", wants_failover);
     page.flag("durability_can_take_over", can_replace);

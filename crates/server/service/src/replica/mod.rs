@@ -146,7 +146,7 @@ impl<'s> Applier<'s> {
         if control.aof_fault().is_none() && !control.refuses_unsaved() || !self.is_current() {
             return;
         }
-        if self.server.outlasts_disk_failures(&control.config) {
+        if persistence::aof::outlasts_failures(&control.config) {
             return;
         }
         if !control.config.replication.replica_ignore_disk_write_errors {
@@ -162,7 +162,7 @@ impl<'s> Applier<'s> {
 
     /// Whether the stream waits until the AOF can be written again. What is applied meanwhile would stay in memory.
     fn awaits_disk(&self) -> bool {
-        self.server.persistence.aof.is_stuck() && self.server.outlasts_disk_failures(&self.config())
+        self.server.persistence.aof.is_stuck() && persistence::aof::outlasts_failures(&self.config())
     }
 
     /// Calls `take` until it has the locks.

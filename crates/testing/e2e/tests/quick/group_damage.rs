@@ -222,3 +222,39 @@ fn files_of_a_later_release_stop_the_start_and_altered_data_are_not_served() {
     assert!(member.run("LINDEX list 19").is_error());
     assert_eq!(member.info("group_damaged_files"), "appendonlydir");
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_stale_copy_does_not_replace_damaged_members() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = filled(&Builder::ours().config("durability-recovery automatic"));
+    let primary = group.primary();
+    group.servers.swap(0, primary);
+    group.servers[2].kill();
+    group.servers[0].connect().expect("SET later 1", "OK");
+    for member in &mut group.servers[..2] {
+        member.kill();
+        edit(member, "manifest", |manifest| manifest.fill(0));
+    }
+    group.servers.iter_mut().for_each(Server::boot);
+    group.servers[2].wait_for_log("no in-sync member has loaded its data");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn damaged_data_from_elsewhere_are_not_replaced() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = filled(&Builder::ours());
+    let replica = (group.primary() + 1) % 3;
+    let member = &mut group.servers[replica];
+    member.kill();
+    fs::remove_dir_all(member.folder()).and_then(|()| fs::create_dir(member.folder())).unwrap();
+    fs::write(member.file("dump.rdb"), "REDIS0011\0\x03ke").unwrap();
+    member.boot();
+    member.wait_for_info("group_reason", "other-data");
+    assert!(member.file("dump.rdb").exists());
+}

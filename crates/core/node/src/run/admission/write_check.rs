@@ -83,7 +83,8 @@ pub(crate) fn check_disk(control: &Control) -> Result<(), Refusal> {
 pub(crate) fn check_health(server: &Server, control: &Control, client: &Client) -> Result<(), Refusal> {
     check_disk(control).or_else(|refusal| {
         let asks_for_failover = watched::is_sentinel(&client.info)
-            && server.replication.replicas().iter().any(|it| it.is_online() && !it.declines_promotion());
+            && server.replication.replicas().iter().any(|it| it.is_online() && !it.declines_promotion())
+            && server.durability.with(|it, at| it.member.should_hand_over(at.now)) == Some(true);
         if asks_for_failover || !server.durability.is_on() { Err(refusal) } else { Ok(()) }
     })
 }

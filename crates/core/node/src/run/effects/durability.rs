@@ -9,7 +9,7 @@ use std::sync::Arc;
 use config::Config;
 use config::directives::aof::AppendFsync;
 use journal::{Level, Levels, Progress};
-use persistence::aof::AofError;
+use persistence::aof::{AofError, outlasts_failures};
 use platform::event_loop::{self, Exemption};
 use session::Client;
 
@@ -223,7 +223,7 @@ pub fn flush_aof(server: &Server, offset: u64, config: &Config) -> Result<(), Ao
     }
     if let Err(error) = &result {
         server.complain(&server.complaints.aof_write, &log_text::aof::write_failed(&error.to_string()));
-        if server.outlasts_disk_failures(config) {
+        if outlasts_failures(config) {
             server.persistence.aof.limit_backlog();
         } else if always {
             server.host.log(LogLevel::Warning, log_text::aof::CANNOT_RECOVER);

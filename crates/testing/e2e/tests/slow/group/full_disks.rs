@@ -36,6 +36,10 @@ fn members_on_full_disks_serve_reads_restart_and_resume() {
     let volumes = Vec::from_iter(group.servers.iter().map(Volume::under));
     group.servers.iter_mut().for_each(Server::boot);
     group.servers[group.settle()].connect().expect("SET key value", "OK");
+    // A primary that fills up first would hand over.
+    let first = group.primary();
+    (0..3).filter(|n| *n != first).for_each(|n| volumes[n].fill());
+    wait::until("two impaired replicas", || group.servers[first].read("INFO").text().contains("durability_impaired1"));
     for restarts in [false, true] {
         group.servers.iter_mut().filter(|_| restarts).for_each(Server::kill);
         volumes.iter().for_each(Volume::fill);

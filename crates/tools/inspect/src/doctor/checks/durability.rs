@@ -82,6 +82,7 @@ fn stalled(picture: &Picture, server: &Server) -> Option<Case> {
 /// A server's own impairment, and on a primary those of its replicas.
 fn impaired(server: &Server) -> Option<Case> {
     let own = server.info.get("durability_impairment").filter(|reason| *reason != "none");
+    let own = own.or(server.info.is("durability_expiry_held", "1").then_some("disputed-clock"));
     let replicas = server.info.numbered("durability_impaired").map(|(_, line)| {
         (format!("replica {}:{}", line.text("ip"), line.text("port")), line.text("reason").to_owned())
     });
@@ -95,6 +96,7 @@ fn impaired(server: &Server) -> Option<Case> {
              quota. It rejoins automatically."
         }
         "wrong-clock" => "Correct the time on its host, and check NTP.",
+        "disputed-clock" => "It expires no keys until most witnesses agree with its clock. Check NTP on all hosts.",
         _ => "Check its process, its disk and its network.",
     };
     let causes = Vec::from_iter(all.iter().map(|(subject, reason)| shown(&format!("{subject}: {reason}"))));
@@ -212,6 +214,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     ("server-impaired", durable!("durability_impairment:disk-failing")),
     ("server-impaired", durable!("durability_impaired0:ip=h,port=1,reason=disk-slow")),
+    ("server-impaired", durable!("durability_impairment:none; durability_expiry_held:1")),
     ("single-copy", durable!("durability_copies:1")),
     ("replica-not-in-sync", durable!("slave0:ip=h,port=1,state=online; durability_replica0:ip=h,port=1,member=0")),
     ("too-few-witnesses", durable!("durability_witnesses_up:2")),
