@@ -37,15 +37,15 @@ const FORGET_MS: u64 = 600_000;
 /// A replica reports at least once a second. After this long it is silent.
 const SILENT_MS: u64 = 5_000;
 
-/// Why a server cannot do its part.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Why a server cannot do its part, from the mildest reason to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Impairment {
+    WrongClock,
+    DiskSlow,
     /// Writes or fsyncs of the AOF fail, as on a full disk.
     DiskFailing,
     /// A disk call that writes wait for does not return.
     DiskStalled,
-    DiskSlow,
-    WrongClock,
     /// A connected replica sends nothing.
     Silent,
 }
@@ -175,7 +175,11 @@ impl HealthTable {
     pub fn impairment(&self, now: u64, copy: CopyId) -> Option<Impairment> {
         let it = self.0.get(&copy)?;
         let all = [it.health.fault, it.is_silent(now).then_some(Impairment::Silent), it.quarantine_cause(now)];
-        all.into_iter().flatten().min_by_key(|impairment| !impairment.delays_commits())
+        all.into_iter().flatten().max()
+    }
+
+    pub fn has(&self, copy: CopyId) -> bool {
+        self.0.contains_key(&copy)
     }
 
     /// The copies that have reported.

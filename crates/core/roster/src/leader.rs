@@ -390,6 +390,9 @@ impl Leader {
         let others = || terms.roster.members.iter().filter(|copy| **copy != terms.roster.primary);
         let slow = others().filter(|copy| self.health.is_slow(**copy) && !is_late(copy));
         let mut dropped = Vec::from_iter(others().filter(is_late).chain(slow).take(spare));
+        // A leader that cannot store writes gains nothing by dropping a copy that could replace it.
+        let is_failing = |copy: CopyId| self.health.impairment(now, copy) >= Some(Impairment::DiskFailing);
+        dropped.retain(|copy| !is_failing(terms.roster.primary) || !self.health.has(**copy) || is_failing(**copy));
         // If the others cannot go on alone, a drop gains nothing, and leaves fewer copies that can resume.
         let stays = |copy: &&CopyId| !is_late(copy) && self.copies.get(copy).is_some_and(|it| it.leaves_at.is_none());
         if self.is_stopping && terms.is_group && newcomer.is_none() && others().filter(stays).count() < terms.min_copies

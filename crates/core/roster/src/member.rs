@@ -133,6 +133,8 @@ pub struct Member {
     process: ProcessId,
     stored: Stored,
     unverified: Option<Unverified>,
+    /// See [`Member::set_may_have_shrunk`].
+    may_have_shrunk: bool,
     provisional: Option<Provisional>,
     premise: Option<Premise>,
     /// When a replica last made the handshake with this server.
@@ -190,6 +192,7 @@ impl Member {
             process: ProcessId(random.draw()),
             random,
             unverified: None,
+            may_have_shrunk: false,
             provisional: None,
             premise: None,
             greeted_at: None,

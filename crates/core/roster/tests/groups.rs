@@ -83,6 +83,18 @@ fn a_member_that_has_lost_its_copy_id_is_no_part_of_the_majority() {
     });
 }
 
+#[test]
+fn two_copies_that_may_have_shrunk_wait_for_the_third() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    power_failure(&mut model, &[0, 1])?;
+    model.servers[..2].iter_mut().for_each(|it| it.member.set_may_have_shrunk(true));
+    model.run(30 * TIMEOUT)?;
+    assert_eq!(model.standing(0), AWAITING);
+    model.restart(2)?;
+    assert!(commits(&mut model, 0, 2 * TIMEOUT)?);
+    Ok(())
+}
+
 /// A replica shuts down, and its grace has just ended.
 fn propose_drop(model: &mut Model, n: usize) -> Verdict {
     model.shut_down(n)?;

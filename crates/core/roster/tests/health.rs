@@ -100,12 +100,24 @@ fn an_impaired_leader_hands_over_only_if_the_others_can_go_on() -> Verdict {
         ([slow, Health::default(), Health::default()], false),
         ([full, good, good], true),
         ([full, full, good], false),
+        ([full, clock, good], true),
+        ([full, slow, good], true),
+        ([clock, clock, full], false),
         ([clock, full, good], true),
     ] {
         let mut model = Model::group(1, 3)?;
         run(&mut model, 6_000, healths)?;
         assert_eq!(model.servers[0].member.should_hand_over(model.now), expected, "{healths:?}");
     }
+    Ok(())
+}
+
+#[test]
+fn a_leader_with_a_failing_disk_keeps_its_late_successors() -> Verdict {
+    let (mut model, good) = (settled(3, 3, 1)?, Health::default());
+    model.acks_in_flight = 30;
+    run(&mut model, 3_000, [Health { fault: Some(Impairment::DiskFailing), ..good }, good, good])?;
+    assert_eq!(copies(&model, 0), 3);
     Ok(())
 }
 

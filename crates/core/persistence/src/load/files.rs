@@ -28,6 +28,8 @@ pub struct Reader<'a> {
     pub(super) is_incomplete: bool,
     /// Startup has found an AOF manifest, and has cut no damage off its files.
     pub(super) found_aof: bool,
+    /// The torn tail of a member's AOF had whole commands in it.
+    pub has_cut_commands: bool,
     pub(super) is_altered: bool,
     pub(super) cut: Option<(ReplId, ReplOffset)>,
 }
@@ -44,6 +46,7 @@ impl<'a> Reader<'a> {
             piece: READ,
             is_incomplete: false,
             found_aof: false,
+            has_cut_commands: false,
             is_altered: false,
             cut: None,
         }
@@ -242,6 +245,7 @@ impl<'a> Reader<'a> {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
             }
             if is_member {
+                self.has_cut_commands |= tail::hides_commands(&*self.platform.disk, path, &scanner)?;
                 tail::keep(self.platform, path, good_up_to);
             }
             self.platform.warning(log_text::aof::short_read(&name));

@@ -32,7 +32,16 @@ pub(super) fn is_torn(disk: &dyn Disk, path: &Path, scanner: &Scanner) -> Result
 fn looks_torn(offset: u64, tail: &[u8]) -> bool {
     let zeros = tail.iter().take_while(|byte| **byte == 0).count() as u64;
     let begins_with_hole = zeros > 0 && (offset + zeros).is_multiple_of(SECTOR);
-    begins_with_hole || !(0..tail.len()).any(|at| tail[at..].starts_with(b"\n*") && is_command(&tail[at + 1..]))
+    begins_with_hole || !has_command(tail)
+}
+
+/// Whether commands follow the bytes at which the scanner has stopped. They may have been acknowledged.
+pub(super) fn hides_commands(disk: &dyn Disk, path: &Path, scanner: &Scanner) -> Result<bool, DiskError> {
+    Ok(read(disk, path, scanner.offset())?.is_none_or(|tail| has_command(&tail)))
+}
+
+fn has_command(tail: &[u8]) -> bool {
+    (0..tail.len()).any(|at| tail[at..].starts_with(b"\n*") && is_command(&tail[at + 1..]))
 }
 
 fn is_command(bytes: &[u8]) -> bool {

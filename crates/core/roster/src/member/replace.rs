@@ -28,7 +28,7 @@ impl Member {
 
     /// This server's own impairment.
     pub fn impairment(&self, now: u64) -> Option<Impairment> {
-        self.fault.or_else(|| self.impairment_of(now, self.stored.copy))
+        self.fault.max(self.impairment_of(now, self.stored.copy))
     }
 
     /// On the leader, that of any copy.
@@ -43,7 +43,7 @@ impl Member {
         leader.health.fsync_ms(copy)
     }
 
-    /// Whether this leader is impaired, and enough healthy members could go on in its place.
+    /// Whether this leader is impaired, and enough copies in better health could go on in its place.
     pub fn should_hand_over(&self, now: u64) -> bool {
         let (State::Leading(leader), Some(roster), Some(own)) = (&self.state, self.roster(), self.impairment(now))
         else {
@@ -52,7 +52,7 @@ impl Member {
         let is_healthy = |copy: &&CopyId| {
             **copy != self.stored.copy
                 && !leader.is_late(now, **copy, self.timeout())
-                && leader.health.impairment(now, **copy).is_none()
+                && leader.health.impairment(now, **copy) < Some(own.min(Impairment::DiskFailing))
         };
         let needed = if own.delays_commits() { self.settings.min_copies } else { 1 };
         // This leader may be unable to add a healthy replica. Its successor can.

@@ -3,10 +3,14 @@
 //! The primary goes on serving until a successor is level with it, so no copy ends up ahead and needs a full sync. That is
 //! impossible on a disk that hangs, which `disk_stall.rs` handles.
 
+use std::cmp::Reverse;
+
+use cluster::NodeId;
 use node::replication::primary;
 use node::run::Executor;
 use node::run::effects::hooks;
 use node::server::{LogLevel, Server};
+use replication::Replica;
 use roster::Impairment;
 
 /// Equal disks fill together, so the replicas get this long to report the same fault.
@@ -44,7 +48,7 @@ impl ImpairmentCron {
         self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
         if self.due_since.is_some_and(|since| now >= since + CONFIRM_MS)
             && self.request.is_none_or(|(at, backoff_ms)| now >= at + backoff_ms)
-            && find_successor(executor)
+            && find_successor(executor, own)
         {
             server.host.log(LogLevel::Warning, "Durability: this primary is impaired, and asks for a failover");
             let recent = self.request.filter(|(at, _)| now < at + 2 * LONGEST_BACKOFF_MS);
@@ -68,16 +72,16 @@ impl ImpairmentCron {
     }
 }
 
-/// Whether a healthy replica may be promoted. In a cluster, the most advanced one is sent `CLUSTER FAILOVER`.
-fn find_successor(executor: &mut Executor<'_>) -> bool {
+/// Whether a replica in better health than `own` may be promoted. In a cluster, the best one is sent `CLUSTER FAILOVER`.
+fn find_successor(executor: &mut Executor<'_>, own: Option<Impairment>) -> bool {
     let server = executor.server;
-    let (impaired, mut candidates) = (crate::health::impaired_replicas(server), crate::shutdown::candidates(server));
-    candidates.retain(|it| impaired.iter().all(|(other, _)| other.id() != it.id()));
+    let impairment = |it: &Replica| server.durability.with(|state, at| state.impairment_of(at.now, it.id())).flatten();
+    let mut candidates = crate::shutdown::candidates(server);
+    candidates.retain(|it| impairment(it) < own);
     let Some(node) = &server.cluster else { return !candidates.is_empty() };
-    let named =
-        candidates.iter().filter_map(|it| Some((it.acked(), cluster::NodeId::parse(&it.announced().node_id?)?)));
-    let best = named.filter(|(_, id)| node.ask(|machine| machine.is_failover_candidate(id))).max();
-    let is_sent = best.is_some_and(|(_, id)| primary::request_take_over(executor, id.as_bytes()));
+    let rank = |it: &Replica| Some((impairment(it), Reverse(it.acked()), NodeId::parse(&it.announced().node_id?)?));
+    let best = candidates.iter().filter_map(rank).filter(|(.., id)| node.ask(|it| it.is_failover_candidate(id))).min();
+    let is_sent = best.is_some_and(|(.., id)| primary::request_take_over(executor, id.as_bytes()));
     executor.lease.release();
     is_sent
 }

@@ -32,6 +32,7 @@ fn a_snapshot_leaves_the_last_space_to_the_aof() {
         if has_aof {
             node.open_aof(false);
         }
+        node.say(a, "CONFIG SET durability replicated");
         node.disk.set_free_space(free);
         node.say(a, "BGSAVE");
         crate::drive::snapshot::work(node.server, 1, node.server.persistence.jobs.take().expect("a save"));
