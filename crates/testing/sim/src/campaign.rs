@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::availability::excuse::Excuse;
 use crate::check::Violation;
 use crate::process::Template;
 use crate::progress::Progress;
@@ -42,6 +43,8 @@ pub struct Balance {
     sums: Sums,
     /// The universes in which something has broken, by seed.
     pub failures: BTreeMap<u64, Outcome>,
+    /// The seeds that needed each excuse for an outage.
+    pub excused: BTreeMap<&'static str, Vec<u64>>,
 }
 
 impl Campaign<'_> {
@@ -91,6 +94,9 @@ impl Balance {
     fn add(&mut self, seed: u64, outcome: Outcome) {
         self.universes += 1;
         self.sums.add(&outcome);
+        for excuse in Excuse::ALL.into_iter().filter(|it| outcome.progress.outages[*it as usize] > 0) {
+            self.excused.entry(excuse.name()).or_default().push(seed);
+        }
         if outcome.violation.is_some() {
             self.failures.insert(seed, outcome);
         }
@@ -133,6 +139,7 @@ struct Sums {
     replicated: usize,
     choices: usize,
     healed_most: u64,
+    longest_outage: u64,
     moves: usize,
     both_most: u64,
 }
@@ -145,6 +152,7 @@ impl Sums {
         self.replicated += outcome.replicated;
         self.choices += outcome.choices;
         self.healed_most = self.healed_most.max(outcome.healed_in);
+        self.longest_outage = self.longest_outage.max(outcome.longest_outage);
         self.moves += outcome.moves;
         self.both_most = self.both_most.max(outcome.both);
     }
@@ -162,6 +170,9 @@ impl fmt::Display for Sums {
             self.choices,
             self.healed_most as f64 / 1e6
         )?;
+        if self.longest_outage > 0 {
+            write!(f, ", unexcused outages of at most {:.1} s", self.longest_outage as f64 / 1e6)?;
+        }
         if self.moves > 0 {
             let both = self.both_most as f64 / 1e6;
             write!(f, ", {} slots moved, two writers for at most {both:.1} s", self.moves)?;

@@ -29,6 +29,8 @@ use platform::disk::{
 use crate::random::Random;
 
 const FULL: &str = "No space left on device";
+/// The end of the name of each list in a linearizable history.
+const LIST: &[u8] = b":list";
 const GONE: &str = "Input/output error";
 
 #[derive(Clone, Default, Debug)]
@@ -82,6 +84,9 @@ struct State {
     is_dark: bool,
     power_failures: u32,
     delay_micros: u64,
+    degraded_micros: u64,
+    load_micros: u64,
+    fails_writes: bool,
 }
 
 impl State {
@@ -163,9 +168,38 @@ impl SimDisk {
         self.0.lock().is_full = full;
     }
 
-    /// Whether nothing more fits.
-    pub fn is_full(&self) -> bool {
-        self.0.lock().is_full
+    /// Whether writes and syncs succeed.
+    pub fn is_writable(&self) -> bool {
+        let state = self.0.lock();
+        !(state.is_full || state.is_sick || state.fails_writes)
+    }
+
+    /// Every write fails with an I/O error, or succeeds again.
+    pub fn fail_writes(&self, fails: bool) {
+        self.0.lock().fails_writes = fails;
+    }
+
+    /// Sets how long each flush takes, also on a replica's link.
+    pub fn degrade(&self, micros: u64) {
+        self.0.lock().degraded_micros = micros;
+    }
+
+    /// That time, in microseconds.
+    pub fn degradation(&self) -> u64 {
+        self.0.lock().degraded_micros
+    }
+
+    /// Sets how long it takes to load the data, or to write a snapshot of them.
+    pub fn set_load_time(&self, micros: u64) {
+        self.0.lock().load_micros = micros;
+    }
+
+    /// That time, in microseconds. It is zero until a file has some of the clients' lists.
+    pub fn load_time(&self) -> u64 {
+        let state = self.0.lock();
+        let has_list = |node: &Node| node.bytes.windows(LIST.len()).any(|bytes| bytes == LIST);
+        let mut files = state.names.values().filter_map(|id| state.nodes.get(id));
+        if state.load_micros > 0 && files.any(has_list) { state.load_micros } else { 0 }
     }
 
     /// It says that it syncs and does not, or does again.
@@ -180,7 +214,8 @@ impl SimDisk {
 
     /// That delay, in microseconds.
     pub fn delay(&self) -> u64 {
-        self.0.lock().delay_micros
+        let state = self.0.lock();
+        state.delay_micros + state.degraded_micros
     }
 
     /// Syncing what was appended fails, or succeeds again.
@@ -292,7 +327,7 @@ impl Use<'_> {
 
     /// Counts an operation, if there is power.
     fn step(&self, state: &mut State) -> Result<()> {
-        if state.step() { Ok(()) } else { Err(self.gone()) }
+        if state.step() && !state.fails_writes { Ok(()) } else { Err(self.gone()) }
     }
 }
 

@@ -121,7 +121,38 @@ pub enum Name {
     RollBackUnseen,
     /// A member is added, replaced or removed.
     ChangeMembers,
+    /// A server is killed, and its supervisor restarts it at once.
+    Kill,
+    /// The same again and again, during its load or soon after it.
+    CrashLoop,
+    /// A server's disk is full for a long time.
+    FullDisk,
+    /// The disks of all servers are.
+    FullDisks,
+    /// The fsyncs of a server's AOF fail, or all its writes do.
+    FailingDisk,
+    /// Each flush of a server takes 0.1 to 3 seconds, for a long time.
+    DegradedDisk,
+    /// The connections between a server and its peers drop all packets for good. New ones work.
+    SilentLink,
+    /// A server's wall clock is wrong by up to three hours, and is then corrected.
+    WrongClock,
+    /// All members get `SIGTERM` at once. One stays down until the end of the fault.
+    StopAll,
+    /// Any of the faults from `kill` on; one that hits all servers only in a group. The plan has that in its place.
+    Sickness,
 }
+
+/// The faults that `run/sickness.rs` injects into one server.
+const SICKNESSES: [Name; 7] = [
+    Name::Kill,
+    Name::CrashLoop,
+    Name::FullDisk,
+    Name::FailingDisk,
+    Name::DegradedDisk,
+    Name::SilentLink,
+    Name::WrongClock,
+];
 
 const NAMES: &[(Name, &str)] = &[
     (Name::Crash, "crash"),
@@ -179,6 +210,16 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Terminate, "terminate"),
     (Name::RollBackUnseen, "roll-back-unseen"),
     (Name::ChangeMembers, "change-members"),
+    (Name::Kill, "kill"),
+    (Name::CrashLoop, "crash-loop"),
+    (Name::FullDisk, "full-disk"),
+    (Name::FullDisks, "full-disks"),
+    (Name::FailingDisk, "failing-disk"),
+    (Name::DegradedDisk, "degraded-disk"),
+    (Name::SilentLink, "silent-link"),
+    (Name::WrongClock, "wrong-clock"),
+    (Name::StopAll, "stop-all"),
+    (Name::Sickness, "sickness"),
 ];
 
 impl Name {
@@ -195,6 +236,16 @@ impl Name {
     /// Whether it restores the backup of a group's member.
     pub fn restores(self) -> bool {
         matches!(self, Name::RollBack | Name::RollBackUnseen)
+    }
+
+    /// Whether `run/sickness.rs` injects it.
+    pub fn is_sickness(self) -> bool {
+        SICKNESSES.contains(&self) || self == Name::FullDisks
+    }
+
+    /// Whether its host is unhealthy for as long as it lasts, even while the process runs.
+    pub fn impairs(self) -> bool {
+        matches!(self, Name::CrashLoop | Name::Slow | Name::SlowDisk | Name::DegradedDisk | Name::HangDisk)
     }
 
     /// Whether it can make a primary unreachable for as long as it lasts.
@@ -332,6 +383,13 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
             continue;
         }
         for _ in 0..count {
+            let name = match name {
+                Name::Sickness if scenario.members.high > 0 && random.chance(200) => {
+                    random.pick(&[Name::FullDisks, Name::StopAll])
+                }
+                Name::Sickness => random.pick(&SICKNESSES),
+                name => name,
+            };
             let at = random.between(scenario.calm_ms * 1000, run.saturating_sub(100_000));
             // Short ones and long ones are found by different time-outs.
             let length = match random.below(4) {
@@ -339,6 +397,11 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                     random.between(8_000_000, 16_000_000)
                 }
                 _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),
+                _ if matches!(name, Name::Kill | Name::SilentLink) => 1,
+                _ if *name == Name::FullDisks => random.between(200_000, 6_000_000),
+                // These outlast the bound on an outage.
+                _ if *name == Name::StopAll => random.between(25_000_000, 30_000_000),
+                _ if name.is_sickness() => random.between(12_000_000, 20_000_000),
                 0 => random.between(1_000, 200_000),
                 1 => random.between(200_000, 1_500_000),
                 // A group runs with its default timers.
@@ -352,7 +415,9 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
                     let far = if random.chance(300) { 3_600_000 } else { 5_000 };
                     random.between(0, 2 * far) as i64 - far as i64
                 }
-                Name::Firewall => spared_peers(targets, random),
+                Name::DegradedDisk => *random.pick(&[100_000, 300_000, 800_000, 1_500_000, 3_000_000]),
+                Name::WrongClock => random.between(60_000, 10_800_000) as i64 * random.pick(&[1, -1]),
+                Name::Firewall | Name::SilentLink => spared_peers(targets, random),
                 _ => 0,
             };
             let who = Pid(random.below(targets) as u16);

@@ -19,6 +19,7 @@ use crate::world::Micros;
 struct List {
     /// For each position from the first: when an operation that showed it first completed, and its value if one was seen.
     positions: Vec<(Micros, Option<String>)>,
+    last_write: Micros,
 }
 
 struct Append {
@@ -62,6 +63,18 @@ impl History {
             .count()
     }
 
+    /// When an append to a list was last acknowledged.
+    pub fn last_write(&self, list: usize) -> Micros {
+        self.lists.get(&list).map_or(0, |list| list.last_write)
+    }
+
+    /// Whether a copy of a list has the last value that clients have seen, and so all before it.
+    pub fn is_within(&self, list: usize, element: impl FnOnce(usize) -> Option<Vec<u8>>) -> bool {
+        let positions = self.lists.get(&list).into_iter().flat_map(|list| list.positions.iter().enumerate());
+        let last = positions.rev().find_map(|(index, (_, value))| Some((index, value.as_ref()?)));
+        last.is_none_or(|(index, value)| element(index).is_some_and(|it| it == value.as_bytes()))
+    }
+
     /// A read begins.
     pub fn begin(&self, list: usize) -> Call {
         Call { list, floor: self.length(list) }
@@ -76,6 +89,7 @@ impl History {
     /// An append has made its list so long.
     pub fn appended(&mut self, call: Call, value: &str, length: usize, now: Micros) {
         self.acknowledged += 1;
+        self.lists.entry(call.list).or_default().last_write = now;
         self.read(Call { floor: call.floor + 1, ..call }, length, &[value.to_owned()], now);
     }
 

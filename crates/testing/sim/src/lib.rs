@@ -26,6 +26,7 @@
 //! | scenarios | `scenario.rs`, `scenarios/*.txt` |
 //! | a run's configuration | `settings.rs`, `directive.rs` |
 //! | invariants | `check.rs`, `history.rs` |
+//! | the bound on outages | `availability/` |
 //! | limits on progress | `progress.rs` |
 //! | one run | `run/` |
 //! | the cluster bus with hundreds of nodes | `scale.rs` |
@@ -33,6 +34,7 @@
 //! | many runs and their failures | `campaign.rs` |
 #![forbid(unsafe_code)]
 
+pub mod availability;
 pub mod campaign;
 pub mod check;
 pub mod directive;

@@ -156,6 +156,9 @@ fn many(arguments: &Arguments, scenario: &Scenario, template: &Template) -> Exit
         hashes: arguments.hashes,
     };
     let balance = campaign.run();
+    for (excuse, seeds) in &balance.excused {
+        println!("{} × excused for {excuse}, as in seeds {:?}", seeds.len(), &seeds[..seeds.len().min(10)]);
+    }
     let kinds = balance.kinds();
     for (first, seeds) in &kinds {
         let list: Vec<String> = seeds.iter().map(u64::to_string).collect();

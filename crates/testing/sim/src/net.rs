@@ -68,6 +68,8 @@ struct Conn {
     port: u16,
     /// Which life of the process it is that has accepted.
     life: u32,
+    /// Its packets are dropped for good.
+    is_silent: bool,
 }
 
 /// A firewall rule that answers the packets between two processes with a reset.
@@ -161,6 +163,13 @@ impl Net {
         *count = if begins { *count + 1 } else { count.saturating_sub(1) };
     }
 
+    /// Drops all further packets of the connections between two processes. New connections work.
+    pub fn silence(&mut self, one: Pid, other: Pid) {
+        for conn in &mut self.conns {
+            conn.is_silent |= [one, other].iter().all(|pid| conn.ends.iter().any(|end| end.pid == *pid && end.open));
+        }
+    }
+
     /// Adds a rule to the firewall, or removes it.
     pub fn reject(&mut self, rejection: Rejection, begins: bool) {
         if begins {
@@ -233,7 +242,7 @@ impl Net {
     pub fn connect_direct(&mut self, now: Micros, agenda: &mut Agenda, from: Pid, to: Pid, port: u16) -> ConnId {
         let id = ConnId(self.conns.len() as u32);
         let end = |pid, open| End { pid, open, arrives: 0, lost: VecDeque::new(), patience: RETRY, is_rejected: false };
-        self.conns.push(Conn { ends: [end(from, true), end(to, false)], port, life: 0 });
+        self.conns.push(Conn { ends: [end(from, true), end(to, false)], port, life: 0, is_silent: false });
         self.send(now, agenda, id, CALLER, Packet::Syn);
         id
     }
@@ -274,6 +283,9 @@ impl Net {
         from: usize,
         packet: Packet,
     ) -> Option<Packet> {
+        if self.conns[conn.index()].is_silent {
+            return None;
+        }
         let ends = &self.conns[conn.index()].ends;
         let open = self.is_open(ends[from].pid, ends[1 - from].pid);
         let end = &mut self.conns[conn.index()].ends[from];

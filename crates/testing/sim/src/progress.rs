@@ -6,6 +6,8 @@
 use std::fmt;
 use std::ops::AddAssign;
 
+use crate::availability::excuse::{Excuse, PerExcuse};
+
 /// Fewer runs vary too much for the limits.
 pub const MIN_RUNS: usize = 20;
 
@@ -20,6 +22,8 @@ pub struct Progress {
     pub excused: usize,
     /// Runs that ended without the final checks, because their faults exceeded the guarantee.
     pub stopped: usize,
+    /// Runs with an outage that exceeded the bound, by its excuse.
+    pub outages: PerExcuse,
 }
 
 /// What a scenario demands.
@@ -31,6 +35,8 @@ pub struct Limits {
     pub max_excused_percent: usize,
     /// Of the runs.
     pub max_stopped_percent: usize,
+    /// Of the runs, for each excuse.
+    pub max_outages_percent: PerExcuse,
 }
 
 /// The limit that was missed.
@@ -42,32 +48,41 @@ pub enum Shortfall {
     Excused,
     /// `max-stopped`.
     Stopped,
+    /// `max-outages`.
+    Outages(Excuse),
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Limits { min_writes: 1, max_excused_percent: 0, max_stopped_percent: 0 }
+        Limits {
+            min_writes: 1,
+            max_excused_percent: 0,
+            max_stopped_percent: 0,
+            max_outages_percent: PerExcuse::default(),
+        }
     }
 }
 
 impl Limits {
     /// Below [`MIN_RUNS`] it only demands that some write was acknowledged.
     pub fn check(self, progress: Progress) -> Result<(), Shortfall> {
-        let Progress { runs, acknowledged, excused, stopped } = progress;
+        let Progress { runs, acknowledged, excused, stopped, outages } = progress;
+        let is_frequent = |it: &Excuse| outages[*it as usize] * 100 > self.max_outages_percent[*it as usize] * runs;
         match () {
             () if acknowledged == 0 => Err(Shortfall::Writes),
             () if runs < MIN_RUNS => Ok(()),
             () if acknowledged < self.min_writes * runs => Err(Shortfall::Writes),
             () if excused * 100 > self.max_excused_percent * acknowledged => Err(Shortfall::Excused),
             () if stopped * 100 > self.max_stopped_percent * runs => Err(Shortfall::Stopped),
-            () => Ok(()),
+            () => Excuse::ALL.into_iter().find(is_frequent).map_or(Ok(()), |it| Err(Shortfall::Outages(it))),
         }
     }
 }
 
 impl Progress {
     /// A write that a replaced primary has acknowledged.
-    pub(crate) const EXCUSED_WRITE: Progress = Progress { runs: 0, acknowledged: 1, excused: 1, stopped: 0 };
+    pub(crate) const EXCUSED_WRITE: Progress =
+        Progress { runs: 0, acknowledged: 1, excused: 1, stopped: 0, outages: [0; Excuse::ALL.len()] };
 }
 
 impl AddAssign for Progress {
@@ -76,14 +91,18 @@ impl AddAssign for Progress {
         self.acknowledged += other.acknowledged;
         self.excused += other.excused;
         self.stopped += other.stopped;
+        self.outages.iter_mut().zip(other.outages).for_each(|(sum, runs)| *sum += runs);
     }
 }
 
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Progress { runs, acknowledged, excused, stopped } = *self;
+        let Progress { runs, acknowledged, excused, stopped, outages } = *self;
         let (writes, excused) = (acknowledged / runs.max(1), 100.0 * excused as f64 / acknowledged.max(1) as f64);
-        write!(f, "{writes} acknowledged writes per run, {excused:.1}% excused, {stopped} of {runs} runs stopped early")
+        write!(f, "{writes} acknowledged writes per run, {excused:.1}% excused, ")?;
+        write!(f, "{stopped} of {runs} runs stopped early")?;
+        let mut outages = Excuse::ALL.into_iter().zip(outages).filter(|(_, runs)| *runs > 0);
+        outages.try_for_each(|(excuse, runs)| write!(f, ", {runs} with an outage for {}", excuse.name()))
     }
 }
 
@@ -93,6 +112,9 @@ impl fmt::Display for Shortfall {
             Shortfall::Writes => "fewer writes were acknowledged than min-writes demands",
             Shortfall::Excused => "more writes were excused than max-excused allows",
             Shortfall::Stopped => "more runs stopped early than max-stopped allows",
+            Shortfall::Outages(it) => {
+                return write!(f, "more runs needed the excuse {} than max-outages allows", it.name());
+            }
         })
     }
 }
@@ -103,8 +125,11 @@ mod tests {
 
     #[test]
     fn each_limit_is_enforced() {
-        let limits = Limits { min_writes: 50, max_excused_percent: 10, max_stopped_percent: 5 };
-        let edge = Progress { runs: 20, acknowledged: 1000, excused: 100, stopped: 1 };
+        let each = |n| [n; Excuse::ALL.len()];
+        let limits =
+            Limits { min_writes: 50, max_excused_percent: 10, max_stopped_percent: 5, max_outages_percent: each(10) };
+        let edge = Progress { runs: 20, acknowledged: 1000, excused: 100, stopped: 1, outages: each(2) };
+        assert_eq!(limits.check(Progress { outages: each(3), ..edge }), Err(Shortfall::Outages(Excuse::Founding)));
         assert_eq!(limits.check(edge), Ok(()));
         assert_eq!(limits.check(Progress { acknowledged: 999, ..edge }), Err(Shortfall::Writes));
         assert_eq!(limits.check(Progress { excused: 101, ..edge }), Err(Shortfall::Excused));

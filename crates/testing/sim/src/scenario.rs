@@ -26,6 +26,12 @@
 //!   calm-ms    300           how long nothing happens at first
 //!   run-ms     6000          when faults are over
 //!   heal-ms    20000         how long the survivors may take to agree
+//!   load-ms    20..30000    each run draws how long a load, a snapshot and a full sync take
+//!   outage-ms  10000         with a linearizable history: a healthy majority with the data acknowledges a write within so long
+//!   crash-outage-ms 2000     the same if the only fault is one crash
+//!   faults     one-at-a-time   a fault is skipped unless the deployment has recovered from the last
+//!   faults     often-few     odd seeds keep a quarter of the faults and each sickness, so that a majority is mostly healthy
+//!   max-outages full-sync 10%  of the runs may exceed `outage-ms` with this excuse; none by default
 //!   min-writes 100           acknowledged writes per run, on average; 1 by default
 //!   max-excused 10%          of those writes may be lost with an excuse; none by default
 //!   max-stopped 5%           of the runs may stop before the final checks; none by default, and at most 20%
@@ -37,6 +43,7 @@
 
 use std::fmt;
 
+use crate::availability::excuse::Excuse;
 use crate::directive::{Override, Owner};
 use crate::fault::Name;
 use crate::process::operator::Chores;
@@ -135,6 +142,16 @@ pub struct Scenario {
     pub run_ms: u64,
     /// How long the survivors may take to agree.
     pub heal_ms: u64,
+    /// How long the data take to load.
+    pub load_ms: Span,
+    /// The bound of the availability check, if the scenario has that.
+    pub outage_ms: Option<u64>,
+    /// The bound if the only fault is one crash.
+    pub crash_outage_ms: Option<u64>,
+    /// Whether a fault begins only once the deployment has recovered from the last.
+    pub has_single_faults: bool,
+    /// Whether odd seeds have fewer faults.
+    pub has_sparse_runs: bool,
     /// The progress that its runs must make.
     pub limits: Limits,
     /// The lines of the servers' configuration that every run has.
@@ -196,6 +213,11 @@ impl Scenario {
             calm_ms: 300,
             run_ms: 6000,
             heal_ms: 30_000,
+            load_ms: one(0),
+            outage_ms: None,
+            crash_outage_ms: None,
+            has_single_faults: false,
+            has_sparse_runs: false,
             limits: Limits::default(),
             server: String::new(),
             sentinel: Vec::new(),
@@ -258,6 +280,16 @@ impl Scenario {
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,
             "heal-ms" => self.heal_ms = value.parse().ok()?,
+            "load-ms" => self.load_ms = Span::parse(value)?,
+            "outage-ms" if self.linearizable => self.outage_ms = Some(value.parse().ok()?),
+            "crash-outage-ms" if self.outage_ms.is_some() => self.crash_outage_ms = Some(value.parse().ok()?),
+            "faults" if value == "one-at-a-time" && self.outage_ms.is_some() => self.has_single_faults = true,
+            "faults" if value == "often-few" => self.has_sparse_runs = true,
+            "max-outages" => {
+                let (name, share) = value.split_once(char::is_whitespace)?;
+                let excuse = Excuse::ALL.into_iter().find(|it| it.name() == name)?;
+                self.limits.max_outages_percent[excuse as usize] = share.trim().strip_suffix('%')?.parse().ok()?;
+            }
             "min-writes" => self.limits.min_writes = value.parse().ok()?,
             "max-excused" => self.limits.max_excused_percent = value.strip_suffix('%')?.parse().ok()?,
             "max-stopped" => {

@@ -45,6 +45,8 @@ pub enum Event {
     Timer { pid: Pid, life: u32 },
     /// A process is started again, if it does not run.
     Start { pid: Pid },
+    /// The crash loop with this number in the plan kills its process again.
+    Crash { number: usize },
     /// The plan's fault of this number begins or ends.
     Fault { number: usize, begins: bool },
 }
@@ -117,6 +119,11 @@ impl Clock {
     /// The wall clock jumps.
     pub fn jump(&self, ms: i64) {
         self.offset_ms.fetch_add(ms, Ordering::Relaxed);
+    }
+
+    /// How far the wall clock is ahead.
+    pub fn error_ms(&self) -> i64 {
+        self.offset_ms.load(Ordering::Relaxed)
     }
 
     /// When, in the universe's time, the wall clock will show this.

@@ -22,6 +22,7 @@ mod links;
 mod migrator;
 pub mod operator;
 mod peers;
+pub mod probe;
 pub mod proxy;
 pub mod proxy_client;
 pub mod roamer;
@@ -388,6 +389,12 @@ impl<'s> Process<'s> {
             Some(Program::Client(client)) => Some(client),
             _ => None,
         }
+    }
+
+    /// Sets its wall clock so far ahead of the true time.
+    pub fn set_clock(&mut self, error_ms: i64, u: &mut Universe) {
+        self.clock.jump(error_ms - self.clock.error_ms());
+        self.rearm(u);
     }
 
     /// Its clock was set: what it waits for is due at another moment.

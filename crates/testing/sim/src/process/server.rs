@@ -11,6 +11,8 @@
 //! Invariant: when an event has been handled, mailboxes are empty, everything that may leave has left, and only a slow
 //! command (`threads.rs`) holds a lock. Without one no request is parked: that would be a deadlock.
 
+mod observe;
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -18,17 +20,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use config::directives::aof::AppendFsync;
 use config::directives::security::MEMBER_USER;
 use config::{Endpoint, Mode};
-use journal::{ReplId, ReplOffset};
-use node::control::Role;
 use node::server::Server;
 use node::users;
 use node::worker::NoTurn;
+use persistence::load::LoadError;
 use persistence::save::Job;
+use replication::Target;
 use replication::follower::LinkError;
-use replication::{LinkStage, Target};
 use service::drive::assemble::{self, Parts, assemble};
 use service::drive::control::ServerCron;
 use service::drive::flush;
@@ -45,7 +45,7 @@ use super::peers::Peers;
 use super::sentinel::Watcher;
 use super::site_links::SiteSide;
 use super::threads::{self, Threads};
-use super::wire::Wire;
+use super::wire::{Traffic, Wire};
 use crate::disk::SimDisk;
 use crate::net::{CALLED, CALLER, ConnId};
 use crate::world::{Clock, Micros, Pid, Universe};
@@ -61,6 +61,8 @@ const LOCAL: usize = 0;
 /// How long a snapshot takes, at least and at most.
 const SNAPSHOT: (Micros, Micros) = (1_000, 60_000);
 
+/// How long a shutdown may take without its snapshot: `shutdown-timeout`, and a handover.
+const SHUTDOWN: Micros = 15_000_000;
 /// How long the flush thread takes, at least and at most.
 const FLUSH: (Micros, Micros) = (50, 3_000);
 /// Of a thousand deferred flushes, an I/O thread tries so many itself.
@@ -113,8 +115,11 @@ pub struct ServerProgram<'s> {
     /// The disk call that hangs. No background work is done meanwhile.
     hung_call: Option<u64>,
     touched: Vec<usize>,
-    /// The snapshot that the primary sends.
-    file: Vec<u8>,
+    traffic: Traffic,
+    /// When it will have loaded its files. Until then it answers `LOADING`.
+    loads_until: Option<Micros>,
+    /// When it should have ended, after `SIGTERM`.
+    stops_until: Micros,
     disk: SimDisk,
     has_crashed: bool,
     /// The links to other nodes, in a cluster.
@@ -172,7 +177,9 @@ impl<'s> ServerProgram<'s> {
         clock: Arc<Clock>,
         disk: &SimDisk,
     ) -> Result<Self, String> {
-        if !server.is_sentinel() {
+        let load_time = if server.is_sentinel() { 0 } else { disk.load_time() };
+        let loads_until = (load_time > 0).then(|| clock.micros() + load_time);
+        if !server.is_sentinel() && loads_until.is_none() {
             assemble::recover(server, background(server, assemble::SNAPSHOTS)).map_err(|error| error.to_string())?;
         }
         let mut program = ServerProgram {
@@ -198,7 +205,9 @@ impl<'s> ServerProgram<'s> {
             sync_at: None,
             hung_call: None,
             touched: Vec::new(),
-            file: Vec::new(),
+            traffic: Traffic::default(),
+            loads_until,
+            stops_until: 0,
             disk: disk.clone(),
             has_crashed: false,
         };
@@ -259,7 +268,7 @@ impl<'s> ServerProgram<'s> {
             self.server
                 .replication
                 .set_link_closer(Some(Box::new(move || desk.hung_up.store(true, Ordering::Relaxed))));
-            let began = self.follower.connected(&target, info, &mut Wire { u, conn, file: &mut self.file });
+            let began = self.follower.connected(&target, info, &mut Wire { u, conn, traffic: &mut self.traffic });
             self.link = Link::Stands { conn, target, look: u.now + LOOK };
             self.linked(began, u);
         }
@@ -281,14 +290,24 @@ impl<'s> ServerProgram<'s> {
                 }
                 if matches!(&self.link, Link::Stands { conn: mine, .. } if *mine == conn) {
                     self.heard = u.now;
-                    let went = self.follower.received(bytes, &mut Wire { u, conn, file: &mut self.file });
-                    self.linked(went, u);
+                    self.link_received(conn, bytes, u);
                 } else if !self.arrived(conn, Arrival::Bytes(bytes), u) {
                     self.migrator.received(conn, bytes, u);
                 }
             }
         }
         self.settle(u);
+    }
+
+    /// The link's thread flushes before it acknowledges, so a degraded disk delays the stream.
+    fn link_received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) {
+        self.traffic.received(bytes);
+        let delay = if self.traffic.streams { self.disk.degradation() } else { 0 };
+        if delay > 0 || self.traffic.delayed.is_some() {
+            return self.traffic.delayed.get_or_insert((u.now + delay, Vec::new())).1.extend_from_slice(bytes);
+        }
+        let went = self.follower.received(bytes, &mut Wire { u, conn, traffic: &mut self.traffic });
+        self.linked(went, u);
     }
 
     /// False if the connection is not a link of the bus, a Sentinel or a site, nor that of a request.
@@ -363,6 +382,7 @@ impl<'s> ServerProgram<'s> {
 
     /// `SIGTERM`.
     pub fn terminate(&mut self, u: &mut Universe) {
+        self.stops_until = u.now + SHUTDOWN + self.disk.load_time();
         self.cron.asked_to_end(&self.server.control.load().config.process.shutdown_on_sigterm);
         self.settle(u);
     }
@@ -377,10 +397,11 @@ impl<'s> ServerProgram<'s> {
         let link = match &self.link {
             Link::Idle => Micros::MAX,
             Link::Pause { until, .. } | Link::Connecting { until, .. } => *until,
-            Link::Stands { look, .. } => *look,
+            Link::Stands { look, .. } => self.traffic.delayed.as_ref().map_or(*look, |(until, _)| *until),
         };
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
-        let job = [self.flush_at, self.files_at, self.sync_at].into_iter().flatten().fold(job, Micros::min);
+        let job =
+            [self.flush_at, self.files_at, self.sync_at, self.loads_until].into_iter().flatten().fold(job, Micros::min);
         let job = if self.hung_call.is_some() { Micros::MAX } else { job };
         let bus = self.bus.as_ref().and_then(BusSide::deadline).map_or(Micros::MAX, |at| self.clock.at_wall(at));
         let node = self.server.cluster.as_ref().map_or(Micros::MAX, |node| node.deadline() * 1000).min(bus);
@@ -423,7 +444,13 @@ impl<'s> ServerProgram<'s> {
 
     /// Does the work of the background threads that is due.
     fn work_on_disk(&mut self, u: &Universe) {
-        if self.job.as_ref().is_some_and(|(at, _)| *at <= u.now)
+        if self.loads_until.take_if(|at| *at <= u.now).is_some() {
+            self.load();
+        }
+        let is_cancelled = || self.server.persistence.status().running.is_some_and(|it| it.is_cancelled);
+        // A long snapshot notices that soon.
+        let is_long = |at: Micros| at > u.now + self.disk.delay() + SNAPSHOT.1;
+        if self.job.as_ref().is_some_and(|(at, _)| *at <= u.now || is_long(*at) && is_cancelled())
             && let Some((_, job)) = self.job.take()
         {
             snapshot::work(self.server, background(self.server, assemble::SNAPSHOTS), job);
@@ -436,6 +463,19 @@ impl<'s> ServerProgram<'s> {
         }
         if self.flush_at.take_if(|at| *at <= u.now).is_some() {
             flush::step(self.server);
+        }
+    }
+
+    /// The time of the load is over, so the files are read. Only a fault of the disk may make that fail.
+    fn load(&self) {
+        match assemble::recover(self.server, background(self.server, assemble::SNAPSHOTS)) {
+            Ok(()) | Err(LoadError::Aborted) => {}
+            Err(error) => {
+                assert!(!self.disk.is_writable() || self.disk.is_dark(), "server {} cannot load: {error}", self.pid.0);
+                self.desk.note(&error.to_string());
+                self.server.persistence.set_unrecovered();
+                self.server.stop(1);
+            }
         }
     }
 
@@ -498,9 +538,11 @@ impl<'s> ServerProgram<'s> {
                 }
             }
             if self.job.is_none()
+                && !self.is_loading()
                 && let Some(job) = self.server.persistence.jobs.take()
             {
-                self.job = Some((u.now + self.disk.delay() + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
+                let size = if matches!(job, Job::Save(_)) { self.disk.load_time() } else { 0 };
+                self.job = Some((u.now + size + self.disk.delay() + u.random.between(SNAPSHOT.0, SNAPSHOT.1), job));
             }
             for (at, is_requested) in [
                 (&mut self.flush_at, self.server.persistence.aof.requests.is_pending()),
@@ -589,6 +631,7 @@ impl<'s> ServerProgram<'s> {
             }
         };
         u.close(conn, CALLER);
+        self.traffic = Traffic::default();
         self.follower.closed(Some(&why));
         self.link = Link::Pause { until: u.now + self.follower.delay_ms() * 1000, target };
     }
@@ -600,9 +643,12 @@ impl<'s> ServerProgram<'s> {
         match &mut self.link {
             Link::Stands { conn, look, .. } => {
                 let conn = *conn;
-                if *look <= u.now {
+                if let Some((_, bytes)) = self.traffic.delayed.take_if(|(until, _)| *until <= u.now) {
+                    let went = self.follower.received(&bytes, &mut Wire { u, conn, traffic: &mut self.traffic });
+                    self.linked(went, u);
+                } else if *look <= u.now && self.traffic.delayed.is_none() {
                     *look = u.now + LOOK;
-                    let went = self.follower.poll(&mut Wire { u, conn, file: &mut self.file });
+                    let went = self.follower.poll(&mut Wire { u, conn, traffic: &mut self.traffic });
                     self.linked(went, u);
                 }
             }
@@ -664,90 +710,5 @@ impl<'s> ServerProgram<'s> {
         let text = String::from_utf8_lossy(&client.out.bytes.copy_from(0)).into_owned();
         client.out.bytes.clear();
         text
-    }
-
-    /// The value of a string key, without a trace in the server.
-    pub fn glance(&mut self, key: &[u8]) -> bool {
-        self.threads.length(key).is_some()
-    }
-
-    /// The length of a list, in the same way.
-    pub fn length(&mut self, key: &[u8]) -> usize {
-        self.threads.length(key).unwrap_or(0)
-    }
-
-    /// The elements of a list, in the same way.
-    pub fn elements(&mut self, key: &[u8]) -> Vec<Vec<u8>> {
-        let all = |list: &value::List| (0..list.len()).filter_map(|at| list.get(at, |item| item.to_vec())).collect();
-        self.threads.read_list(key, all).unwrap_or_default()
-    }
-
-    /// Whether it leads under a durability roster.
-    pub fn leads(&self) -> bool {
-        self.server.control.load().authority.leads()
-    }
-
-    /// Whether it takes writes.
-    pub fn is_primary(&self) -> bool {
-        self.server.control.load().role == Role::Primary
-    }
-
-    /// Whether it is about to give its place to a replica (FAILOVER).
-    pub fn hands_over(&self) -> bool {
-        self.server.replication.with(|state| state.is_handing_over())
-    }
-
-    /// Whether whatever it has answered is on its disk.
-    pub fn is_durable(&self) -> bool {
-        let control = self.server.control.load();
-        control.config.aof.appendonly && control.config.aof.appendfsync == AppendFsync::Always
-    }
-
-    /// Whom it follows, and whether the link is up.
-    pub fn follows(&self) -> Option<(Pid, bool)> {
-        match &self.server.control.load().role {
-            Role::Primary => None,
-            Role::Replica { host, online, .. } => Some((host.parse().ok().and_then(pid_of)?, *online)),
-        }
-    }
-
-    /// Whether a snapshot of its primary is on the way, so that what it has is about to go.
-    pub fn is_syncing(&self) -> bool {
-        self.server.replication.with(|state| state.link().stage) == LinkStage::Sync
-    }
-
-    /// Whether it has all that its primary had a moment ago.
-    pub fn is_in_sync(&self) -> bool {
-        self.follows().is_some_and(|(_, online)| online) && !self.server.replication.with(|state| state.is_hollow())
-    }
-
-    /// When its primary was last heard.
-    pub fn heard_primary(&self) -> Micros {
-        self.heard
-    }
-
-    /// Takes the events that a Sentinel has told of: when, which, and about what.
-    pub fn take_events(&self) -> Vec<(Micros, String, String)> {
-        std::mem::take(&mut *self.desk.events.lock())
-    }
-
-    /// Takes the votes that this Sentinel has received: the voter, the candidate and the epoch.
-    pub fn take_received_votes(&mut self) -> Vec<(Pid, String, u64)> {
-        self.watcher.as_mut().map(|watcher| std::mem::take(&mut watcher.votes)).unwrap_or_default()
-    }
-
-    /// Takes the votes that it has told of.
-    pub fn take_votes(&self) -> Vec<(String, u64)> {
-        std::mem::take(&mut *self.desk.votes.lock())
-    }
-
-    /// Whether it has set keys of a slot aside.
-    pub fn set_aside(&self, slot: cluster::Slot) -> bool {
-        self.server.cluster.as_ref().is_some_and(|node| node.aside.has(slot))
-    }
-
-    /// The history and its end here.
-    pub fn position(&self) -> (ReplId, ReplOffset) {
-        (self.server.journal.history().id, self.server.journal.end())
     }
 }

@@ -106,7 +106,7 @@ impl World<'_> {
     pub(super) fn watch_durability(&mut self, pid: Pid) -> Result<(), String> {
         let Some(watch) = &mut self.durable else { return Ok(()) };
         let process = &self.processes[pid.index()];
-        let Some(server) = process.server() else {
+        let Some(server) = process.server().filter(|it| !it.is_loading()) else {
             return watch.record.borrow_mut().history.violation.take().map_or(Ok(()), Err);
         };
         if server.leads() && self.chosen != (pid, process.life) && self.cluster.is_none() {
@@ -210,7 +210,7 @@ impl World<'_> {
     /// Whether each running member of a group has restarted, and a comparison needs a copy that is gone.
     fn awaits_lost_copy(&self, group: GroupId) -> bool {
         let state_of = |pid: Pid| {
-            let server = self.processes[pid.index()].server()?.server;
+            let server = self.processes[pid.index()].server().filter(|it| !it.is_loading())?.server;
             server.durability.with(|it, _| (it.member.is_unverified(), it.member.stored().clone()))
         };
         let exists = |copy: &CopyId| {

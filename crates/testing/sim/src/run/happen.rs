@@ -31,14 +31,19 @@ impl World<'_> {
                 | Name::PauseReplicas
                 | Name::CrashReplicas,
             ) => self.some_primary(fault.side),
+            (true, _, name) if name.is_sickness() || name == Name::StopAll => self.sick_host(&fault),
             (true, ..) => fault.who,
         };
-        if begins && (self.is_spared(fault.name, who) || self.hides_wiped_server(&fault, who)) {
+        let is_early = self.scenario.has_single_faults && !self.is_rested();
+        if begins && (is_early || self.is_spared(fault.name, who) || self.hides_wiped_server(&fault, who)) {
             return Ok(());
         }
         self.active[number] = begins.then_some(who);
         if begins {
             self.hit[number] = Some(who);
+            self.note_fault(fault.name);
+        } else if matches!(fault.name, Name::FullDisk | Name::FailingDisk | Name::DegradedDisk | Name::SlowDisk) {
+            self.availability.note_disk_fault(who, self.u.now);
         }
         let verb = if begins { "begins" } else { "is over" };
         self.u
@@ -47,7 +52,8 @@ impl World<'_> {
         if self.is_group() && self.group_fault(number, who, begins) {
             return Ok(());
         }
-        let all: Vec<Pid> = self.processes[..self.own_processes()].iter().map(|process| process.pid).collect();
+        let all = self.processes[..self.own_processes()].iter().map(|process| process.pid);
+        let all: Vec<Pid> = all.filter(|pid| !self.availability.is_probe(*pid)).collect();
         let is_volatile = self.processes[who.index()].server().is_some_and(|server| !server.is_durable());
         let forgets = match fault.name {
             Name::Crash | Name::CrashPrimary | Name::Power | Name::ReuseAddress => is_volatile,
@@ -152,9 +158,21 @@ impl World<'_> {
             Name::Save if begins => self.begin_save(who),
             Name::Users if begins => self.add_user(who),
             Name::Handovers if begins => self.hand_over_all_shards(),
-            Name::Host | Name::Zone | Name::ShortOutage => unreachable!("the plan has its parts instead"),
+            Name::Kill
+            | Name::CrashLoop
+            | Name::SilentLink
+            | Name::WrongClock
+            | Name::FullDisk
+            | Name::FullDisks
+            | Name::FailingDisk
+            | Name::DegradedDisk => self.sicken(number, who, begins),
+            Name::Host | Name::Zone | Name::ShortOutage | Name::Sickness => {
+                unreachable!("the plan has its parts instead")
+            }
             Name::Wipe | Name::WipeMajority | Name::Blackout | Name::HostLoss => unreachable!("it needs a group"),
-            Name::Terminate | Name::RollBackUnseen | Name::ChangeMembers => unreachable!("it needs a group"),
+            Name::StopAll | Name::Terminate | Name::RollBackUnseen | Name::ChangeMembers => {
+                unreachable!("it needs a group")
+            }
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover | Name::Handovers => {}
             Name::Fuse | Name::Rewrite | Name::Save | Name::Users | Name::Promote | Name::Shutdown => {}
         }

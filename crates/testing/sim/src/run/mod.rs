@@ -5,6 +5,7 @@
 //! ```
 
 mod archive;
+mod availability;
 mod cluster;
 mod cluster_restart;
 mod durable;
@@ -19,6 +20,7 @@ mod outages;
 mod proxy;
 mod recovery;
 mod shared;
+mod sickness;
 mod site_values;
 mod site_watch;
 mod sites;
@@ -51,10 +53,12 @@ use crate::world::{Event, Micros, Pid, Universe};
 const SLICE: Micros = 100_000;
 /// After so long somebody starts a server again that has ended itself.
 const RESTART: Micros = 700_000;
+/// After so long a supervisor does, in a scenario that checks availability.
+const SUPERVISOR: Micros = 100_000;
 /// After so long without agreement the operator looks for groups that have no complete copy.
 const OPERATOR: Micros = 4_000_000;
 /// Lives of servers and Sentinels in one universe.
-const LIVES: usize = 256;
+const LIVES: usize = 4096;
 
 /// What is to be run.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +92,8 @@ pub struct Outcome {
     pub choices: usize,
     /// How long it took to agree after everything was healed.
     pub healed_in: Micros,
+    /// The longest time for which a write was due and none was acknowledged.
+    pub longest_outage: Micros,
     /// Slots of a cluster that went to another primary.
     pub moves: usize,
     /// The longest time for which two nodes took writes for one slot.
@@ -120,7 +126,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
         Err(text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default())
     });
     let mut violation = lived.err().map(|what| Violation { at: world.u.now, what });
-    let mut progress = world.progress;
+    let mut progress = Progress { outages: world.availability.outage.excused, ..world.progress };
     if let Some(watch) = &world.durable {
         progress.acknowledged += watch.record.borrow().history.acknowledged;
         if violation.take_if(|_| watch.is_unprotected && !has_panicked).is_some() {
@@ -142,6 +148,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
         replicated,
         choices: cluster.map_or(world.choices, |watch| watch.promotions),
         healed_in: world.healed_in,
+        longest_outage: world.availability.outage.longest,
         moves: cluster.map_or(0, |watch| watch.bench.borrow().moved),
         both: cluster.map_or(0, |watch| watch.longest_both),
     }
@@ -173,6 +180,7 @@ struct World<'s> {
     progress: Progress,
     maintenance: maintenance::Maintenance,
     outages: outages::Outages,
+    availability: availability::Watch,
     /// What servers have promised to keep in files.
     kept: Vec<files::Kept>,
     /// The server that is to be the primary, by who sees everything, and which life of it.
@@ -207,6 +215,9 @@ impl<'s> World<'s> {
         let clients = scenario.clients.draw(&mut shape) as usize;
         let mut chance = Random::new(orders.seed.rotate_left(32) ^ 0xfa17);
         let mut faults = plan(settings, (servers + sentinels) as u64, &mut chance);
+        if scenario.has_sparse_runs && orders.seed % 2 == 1 {
+            faults.retain(|fault| fault.name.is_sickness() || chance.chance(250));
+        }
         let faults_end = scenario.run_ms * 1000 + stretch(&mut faults, settings.extra.failure_ms * 1000);
         // A longer run has as many writes, so that it does not outweigh the others in the limits on progress.
         let think = scenario.think_ms.draw(&mut shape) * faults_end / scenario.run_ms;
@@ -230,6 +241,7 @@ impl<'s> World<'s> {
             progress: Progress { runs: 1, ..Progress::default() },
             maintenance: maintenance::Maintenance::default(),
             outages: outages::Outages::default(),
+            availability: availability::Watch::default(),
             kept: vec![files::Kept::default(); servers],
             chosen: (Pid(0), 1),
             chosen_at: 0,
@@ -264,9 +276,9 @@ impl<'s> World<'s> {
         });
         let program = match program {
             Ok(program) => program,
-            Err(why) if process.disk.is_full() => {
+            Err(why) if !process.disk.is_writable() => {
                 self.u.trace.say(self.u.now, || format!("server {} cannot start yet: {why}", pid.0));
-                return self.u.later(RESTART, Event::Start { pid });
+                return self.u.later(self.restart_delay(), Event::Start { pid });
             }
             Err(why) => panic!("server {} cannot start: {why}", pid.0),
         };
@@ -279,6 +291,10 @@ impl<'s> World<'s> {
         }
         self.recall(pid);
         self.node_reborn(pid);
+    }
+
+    fn restart_delay(&self) -> Micros {
+        if self.scenario.outage_ms.is_some() { SUPERVISOR } else { RESTART }
     }
 
     fn start_sentinel(&mut self, pid: Pid) {
@@ -371,6 +387,7 @@ impl<'s> World<'s> {
     /// Lets time pass, and then does the periodic work of a cluster's checks or of a group's operator.
     fn step(&mut self, until: Micros) -> Result<(), String> {
         self.pass(until)?;
+        self.check_availability()?;
         if self.cluster.is_some() {
             self.watch_writers()
         } else if self.is_group() {
@@ -426,6 +443,7 @@ impl<'s> World<'s> {
                 self.look_at(pid)?;
             }
             Event::Fault { number, begins } => self.fault(number, begins)?,
+            Event::Crash { number } => self.crash_again(number),
             Event::Start { pid } => self.revive(pid),
         }
         Ok(())
@@ -491,7 +509,7 @@ impl<'s> World<'s> {
             self.u.trace.say(self.u.now, || format!("process {} has ended itself", pid.0));
             self.processes[pid.index()].stop(!dark, &mut self.u);
             self.check_assumptions();
-            self.u.later(RESTART, Event::Start { pid });
+            self.u.later(if dark { RESTART } else { self.restart_delay() }, Event::Start { pid });
         }
         let Some(client) = self.processes[pid.index()].client_mut() else { return Ok(()) };
         let fresh = client.take_settled();
@@ -537,6 +555,7 @@ impl<'s> World<'s> {
 
     fn heal(&mut self) -> Result<(), String> {
         self.end_faults()?;
+        self.await_write()?;
         self.quieten_proxy();
         self.roll.borrow_mut().is_healed = true;
         for process in &mut self.processes[self.servers..] {
@@ -576,6 +595,9 @@ impl<'s> World<'s> {
 
     /// Why the servers do not agree yet.
     fn disagreement(&mut self) -> Option<String> {
+        if let Some(process) = self.processes.iter().find(|it| it.server().is_some_and(ServerProgram::is_loading)) {
+            return Some(format!("server {} is loading", process.pid.0));
+        }
         let is_stopping = |server: &ServerProgram| server.server.life.shutdown.is_under_way();
         if let Some(process) = self.processes[..self.servers].iter().find(|it| it.server().is_some_and(is_stopping)) {
             return Some(format!("server {} is shutting down", process.pid.0));

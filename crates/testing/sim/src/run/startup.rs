@@ -55,7 +55,7 @@ impl World<'_> {
     pub(super) fn begin_faults(&mut self) -> Result<(), String> {
         let limit = self.u.now + READY + 2 * self.settings.extra.sync_ms * 1000;
         // The checks of an asynchronous failover assume that the Sentinels know all replicas.
-        let may_skip = self.durable.is_some() || !self.scenario.has_sentinels();
+        let may_skip = (self.durable.is_some() || !self.scenario.has_sentinels()) && self.scenario.outage_ms.is_none();
         let waits = !(may_skip && self.u.random.chance(250));
         while let Some(why) = waits.then(|| self.unready()).flatten() {
             if self.u.now >= limit {
@@ -63,6 +63,8 @@ impl World<'_> {
             }
             self.step(self.u.now + SLICE)?;
         }
+        self.begin_probing();
+        self.await_rest()?;
         self.schedule_faults();
         Ok(())
     }
@@ -70,6 +72,7 @@ impl World<'_> {
     /// The faults are postponed by as much as the start took longer than `calm-ms`.
     pub(super) fn schedule_faults(&mut self) {
         self.u.trace.say(self.u.now, || "the faults are scheduled".to_owned());
+        self.grow_data();
         let delay = self.u.now.saturating_sub(self.scenario.calm_ms * 1000);
         self.faults_end += delay;
         for (number, fault) in self.faults.iter_mut().enumerate() {

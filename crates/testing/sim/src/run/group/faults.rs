@@ -25,6 +25,14 @@ impl World<'_> {
             (Name::Blackout, true) => self.black_out(&fault),
             (Name::HostLoss, true) => self.lose_host(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
             (Name::Terminate, true) => self.terminate(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
+            (Name::StopAll, true) => {
+                self.group.stopped.insert(who);
+                self.group.deployed.clone().into_iter().for_each(|pid| self.terminate(pid));
+            }
+            (Name::StopAll, false) => {
+                self.group.stopped.remove(&who);
+                self.revive(who);
+            }
             (Name::RollBack, true) => self.restore_backup(),
             (Name::RollBackUnseen, true) => {
                 let (leader, backup) = (self.leader(), self.group.backup.as_ref().map(|(pid, _)| *pid));
@@ -77,6 +85,7 @@ impl World<'_> {
             return false;
         }
         self.lose_ids(pid);
+        self.availability.hosts.lose_directory(pid);
         self.processes[pid.index()].stop(true, &mut self.u);
         true
     }
@@ -214,6 +223,7 @@ impl World<'_> {
         self.group.change_interruption = self.u.random.chance(400).then(|| (*self.u.random.pick(&others), lost));
         if adds {
             self.deploy(spare, &next);
+            self.availability.hosts.lose_directory(spare);
             let delay = self.u.random.below(3_000_000);
             self.u.later(delay, Event::Start { pid: spare });
         }
@@ -261,6 +271,7 @@ impl World<'_> {
             }
         } else if let Some(pid) =
             removed.filter(|pid| self.leader() == Some(*pid) && self.u.now >= self.group.next_stop)
+            && self.availability.is_serving(self.u.now)
         {
             self.group.next_stop = self.u.now + STOP_INTERVAL;
             self.terminate(pid);

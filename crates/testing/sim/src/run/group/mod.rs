@@ -11,7 +11,7 @@
 //! | when a member leads enough copies to commit | its roster has the same group ID as the first that did |
 //! | when any member answers a read | it has what was acknowledged before it was wiped or added, or when all were last in sync |
 //! | ten times a second | a seated witness keeps its ID, unless its directory was wiped or restored |
-//! | after healing | writes are acknowledged without an operator, unless `service.rs` finds that the faults rule that out |
+//! | ten times a second | a healthy majority with the data [acknowledges writes](crate::availability) |
 //! | at the end | every listed member has its copy and its seat, and no other server has either |
 
 mod faults;
@@ -57,6 +57,8 @@ pub(super) struct Group {
     used: usize,
     /// Hosts that stay down until the others have shown whether they can serve.
     absent: BTreeSet<Pid>,
+    /// Hosts whose supervisor does not start a server, until a fault ends.
+    stopped: BTreeSet<Pid>,
     /// The host of each copy ID. After a full sync, it still answers for its former one (rule 13).
     copy_hosts: BTreeMap<CopyId, Pid>,
     /// The IDs that a host answered for when its directory was wiped or restored.
@@ -85,6 +87,13 @@ pub(super) struct Group {
     requests: Rc<RefCell<Requests>>,
 }
 
+impl Group {
+    /// The list that the operator has set, and the one that it is setting. Either may be in effect.
+    pub fn lists(&self) -> impl Iterator<Item = &Vec<Pid>> {
+        std::iter::once(&self.listed).chain(&self.next)
+    }
+}
+
 fn list_of(members: &[Pid]) -> String {
     members.iter().fold(GROUP.to_owned(), |list, pid| format!("{list} {}:{PORT}", address(*pid)))
 }
@@ -96,7 +105,8 @@ impl World<'_> {
 
     /// Whether a server may be started on this host.
     pub(super) fn may_run(&self, pid: Pid) -> bool {
-        !self.is_group() || self.group.deployed.contains(&pid) && !self.group.absent.contains(&pid)
+        let Group { deployed, absent, stopped, .. } = &self.group;
+        !self.is_group() || deployed.contains(&pid) && !absent.contains(&pid) && !stopped.contains(&pid)
     }
 
     pub(super) fn live_as_group(&mut self) -> Result<(), String> {
@@ -113,14 +123,17 @@ impl World<'_> {
             self.u.later(delay, Event::Start { pid });
         }
         self.begin_group_clients();
+        self.begin_probing();
         if self.scenario.calm_ms > 0 {
             self.await_group()?;
+            self.await_rest()?;
         }
         self.schedule_faults();
         while self.u.now < self.faults_end {
             self.step((self.u.now + SLICE).min(self.faults_end))?;
         }
         self.end_faults()?;
+        self.processes[..self.servers].iter_mut().for_each(|it| it.set_clock(0, &mut self.u));
         self.await_service()?;
         if !self.group.absent.is_empty() {
             self.u.trace.say(self.u.now, || "the lost hosts return".to_owned());
@@ -223,7 +236,7 @@ impl World<'_> {
             let built = sentinel::build_for_member(self.template, server, clock.clone(), desk.clone(), &process.disk);
             match built.and_then(|it| ServerProgram::new(pid, self.arena.put(it), desk, clock, &process.disk)) {
                 Ok(program) => process.sentinel = Some(Box::new(program)),
-                Err(_) if process.disk.is_dark() => {}
+                Err(_) if process.disk.is_dark() || !process.disk.is_writable() => {}
                 Err(why) => return Err(format!("the Sentinel of a member cannot start: {}, {why}", pid.0)),
             }
             process.nudge(&mut self.u);
@@ -299,7 +312,8 @@ impl World<'_> {
         }
         let why = self.group.listed.iter().find_map(|pid| {
             let process = &self.processes[pid.index()];
-            let server = process.server().filter(|it| process.is_up() && !it.server.life.shutdown.is_under_way());
+            let server = process.server().filter(|it| process.is_up() && !it.is_loading());
+            let server = server.filter(|it| !it.server.life.shutdown.is_under_way());
             let Some(server) = server else { return Some(format!("server {} is down", pid.0)) };
             let status = server.server.durability.with(|state, at| state.status(at))?;
             let wanted = if *pid == leader { Standing::Leading } else { Standing::Following };

@@ -1,12 +1,14 @@
-//! When a group must serve without an operator.
+//! The return of service after the faults.
 //!
-//! Only a fault can excuse it: the newest roster must name a witness or a copy that was wiped or restored, or whose
-//! host is still lost or was switched off. Once all hosts are back, the operator forces the best copy of a group that
-//! is excused, and that copy must have every write.
+//! The availability check bounds the wait. If it excuses a group for good although all hosts are back, the operator forces the
+//! best copy, and that copy must have every write.
+//!
+//! That check assumes the worst roster that the faults allow. Here the actual roster can reject its excuse, but never supply one.
 
 use roster::Roster;
 
 use super::has_seat;
+use crate::availability::majority::Demand;
 use crate::run::{SLICE, World};
 use crate::world::{Micros, Pid};
 
@@ -18,52 +20,57 @@ const WRITES: usize = 10;
 
 impl World<'_> {
     pub(super) fn await_service(&mut self) -> Result<(), String> {
-        let (before, mut since, mut was_excused) = (self.acknowledged(), self.u.now, false);
-        let began = self.u.now;
+        let (before, began, mut since) = (self.acknowledged(), self.u.now, self.u.now);
         while self.acknowledged() < before + WRITES {
             self.step(self.u.now + SLICE)?;
-            let excuse = self.excuse();
-            if std::mem::replace(&mut was_excused, excuse.is_some()) != was_excused {
+            if self.u.now - began > 2 * self.scenario.heal_ms * 1000 {
+                let (absent, why) = (&self.group.absent, self.defect().unwrap_or_default());
+                return Err(format!("service does not return without an operator: lost hosts {absent:?}, {why}"));
+            } else if !self.needs_help() {
+                since = self.u.now;
+            } else if self.u.now - since > EXCUSED {
+                if !self.group.absent.is_empty() {
+                    return Ok(());
+                }
+                self.force_best_copy()?;
                 since = self.u.now;
             }
-            let limit = self.scenario.heal_ms * 1000;
-            match excuse {
-                _ if self.u.now - began > 3 * limit || excuse.is_none() && self.u.now - since > limit => {
-                    let (absent, why) = (&self.group.absent, self.defect().unwrap_or_default());
-                    return Err(format!("service does not return without an operator: lost hosts {absent:?}, {why}"));
-                }
-                Some(why) if self.u.now - since > EXCUSED => {
-                    self.u.trace.say(self.u.now, || format!("the group cannot serve: {why}"));
-                    if !self.group.absent.is_empty() {
-                        return Ok(());
-                    }
-                    self.force_best_copy()?;
-                    since = self.u.now;
-                }
-                _ => self.healed_in = self.healed_in.max(self.u.now - since),
-            }
         }
+        self.healed_in = self.healed_in.max(self.u.now - began);
         Ok(())
+    }
+
+    /// Whether the group may wait for a lost host or for the operator.
+    fn needs_help(&self) -> bool {
+        let mut servers = self.processes.iter().filter_map(|process| process.server());
+        if servers.any(|it| it.is_loading() || it.is_stopping()) || !self.has_roster_lost_majority() {
+            return false;
+        }
+        match self.availability.demand {
+            Demand::Impossible => true,
+            Demand::Excused(excuse) => !excuse.is_temporary(),
+            Demand::Writes => false,
+        }
     }
 
     pub(super) fn acknowledged(&self) -> usize {
         self.durable.as_ref().map_or(0, |watch| watch.record.borrow().history.acknowledged)
     }
 
-    /// Why the faults leave the group unable to serve.
-    fn excuse(&self) -> Option<&'static str> {
+    /// Whether wiped, restored, lost or retired hosts have taken the majority of a roster's votes or copies.
+    fn has_roster_lost_majority(&self) -> bool {
         let Some(newest) = self.newest_roster() else {
             // A single server goes on serving until the first roster.
-            return (!self.group.absent.is_empty() && !self.is_growing()).then_some("founding needs every member");
+            return !self.group.absent.is_empty() && !self.is_growing();
         };
         // A lost host may be the only one to know that the newest is decided. The others need the witnesses of the one
         // before.
         let running = self.processes[..self.servers].iter().filter_map(|process| process.server());
         let known = running.filter_map(|it| it.server.durability.with(|state, _| state.member.roster().cloned())?);
-        self.excuse_under(&newest).or_else(|| self.excuse_under(&known.max_by_key(Roster::rank)?))
+        self.lacks_majority(&newest) || known.max_by_key(Roster::rank).is_some_and(|it| self.lacks_majority(&it))
     }
 
-    fn excuse_under(&self, roster: &Roster) -> Option<&'static str> {
+    fn lacks_majority(&self, roster: &Roster) -> bool {
         let group = &self.group;
         // A removed host counts until it is switched off.
         let present = || group.deployed.difference(&group.absent).copied();
@@ -73,23 +80,17 @@ impl World<'_> {
             || group.absent.iter().any(|pid| seated(*pid).is_some());
         let votes = present().filter_map(seated).filter(|id| !group.lost_witnesses.contains(*id)).count();
         if has_lost_seat && votes <= roster.witnesses.len() / 2 {
-            return Some("no majority of the witnesses is left");
+            return true;
         }
 
         if roster.generation == 0 && self.leader().is_none() {
-            return (!group.absent.is_empty()).then_some("founding needs every member");
+            return !group.absent.is_empty();
         }
         let listed = |pid: Pid| self.copy_id(pid).filter(|copy| roster.members.contains(copy));
         let is_absent = |copy| group.copy_hosts.get(copy).is_some_and(|host| group.absent.contains(host));
         let has_lost_copy = roster.members.iter().any(|copy| group.lost_copies.contains(copy) || is_absent(copy));
         let is_intact = |pid: &Pid| listed(*pid).is_some_and(|copy| !group.lost_copies.contains(&copy));
-        let is_verified = |pid: Pid| {
-            let server = self.processes[pid.index()].server();
-            server.and_then(|it| it.server.durability.with(|state, _| !state.member.is_unverified())) == Some(true)
-        };
-        let can_lead = present().filter(is_intact).any(is_verified)
-            || present().filter(is_intact).count() > roster.members.len() / 2;
-        (has_lost_copy && !can_lead).then_some("no majority of the roster's copies is left, and no verified one")
+        has_lost_copy && present().filter(is_intact).count() <= roster.members.len() / 2
     }
 
     /// False for a server that has been removed, or has never been a member.
