@@ -130,6 +130,14 @@ groups:
           summary: "{{ $labels.instance }} has no link to site {{ $labels.peer }}"
           description: The sites drift apart, and tombstones stay in memory. See the reason in INFO sites.
 
+      - alert: RubelliteServerImpaired
+        expr: redis_durability_impaired{job="rubellite"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.replica $labels.instance }} is impaired: {{ $labels.reason }}"
+          description: The other copies go on without it if they can, so the next failure may stop writes. rubellite doctor gives the remedy.
+
       - alert: RubelliteTooFewCopies
         expr: redis_durability_copies{job="rubellite"} < 2 and redis_durability_leading{job="rubellite"} == 1
         for: 1m
@@ -157,6 +165,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write its data to disk"
           description: Writes may be rejected with MISCONF. The log names the file and the reason; most often the disk is full.
+
+      - alert: RubelliteDiskLow
+        expr: >-
+          redis_disk_free_bytes{job="rubellite"} < 0.1 * redis_disk_total_bytes{job="rubellite"}
+          or redis_disk_free_bytes{job="rubellite"} < redis_aof_base_size_bytes{job="rubellite"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
+          description: An AOF rewrite needs room for a new base file, and a full disk stops writes. Enlarge the volume, or delete other files.
 
       - alert: RubelliteArchiveBehind
         expr: redis_archive_lag_seconds{job="rubellite"} > 300

@@ -102,7 +102,7 @@ registry! {
         contents: "The deployment's users, with password hashes, and its shared directives. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-shared", version: 1 }),
         on_damage: OnDamage::Exit,
-        if_lost: "The server does not start if `shared.receipt` names a version. The same holds for an older file",
+        if_lost: "The server does not start if `shared.receipt` names a version. The same holds for an older file. A member of a group [refills](group.md#damaged-files) instead, also after damage",
         identity: Identity::None,
     }
     SHARED_RECEIPT {
@@ -128,7 +128,7 @@ registry! {
         feature: "Group",
         contents: "A member's address and role, and its Sentinel's ID, votes and view. Its mode is 0600",
         format: Format::Sealed(Envelope { name: "rubellite-group", version: 1 }),
-        on_damage: OnDamage::Exit,
+        on_damage: OnDamage::Warn,
         if_lost: "The member rejoins with a new Sentinel",
         identity: Identity::Directory,
     }
@@ -140,6 +140,15 @@ registry! {
         on_damage: OnDamage::Tolerate,
         if_lost: "A restart needs a full sync",
         identity: Identity::Directory,
+    }
+    RESERVE {
+        name: "disk.reserve",
+        feature: "Durability",
+        contents: "Nothing. It holds up to 16 MB, which the AOF and the state files use when the disk is full",
+        format: Format::Plain,
+        on_damage: OnDamage::Ignore,
+        if_lost: "It is created again",
+        identity: Identity::None,
     }
     ARCHIVE_ID {
         name: "archive.id",
@@ -171,7 +180,7 @@ registry! {
     DAMAGED {
         name: "<file>.damaged",
         feature: "Recovery",
-        contents: "A file as it was before it was restored from its copy",
+        contents: "A file as it was before it was restored from its copy, or the torn tail of a group member's AOF",
         format: Format::Plain,
         on_damage: OnDamage::Ignore,
         if_lost: "Nothing changes",

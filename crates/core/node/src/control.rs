@@ -115,6 +115,10 @@ pub struct Control {
     pub loading: bool,
     /// Whether that is what this server had when it ended. Until it is there nothing else may come, whoever is followed.
     pub recovering: bool,
+    /// This member of a group has loaded nothing, because a file is damaged. Its files must stay until another member leads.
+    pub is_damaged: bool,
+    /// It has lost the shared users, and those of its own files may have been revoked.
+    pub lacks_users: bool,
     /// Whether one is being loaded beside the present one, which is served meanwhile.
     pub async_loading: bool,
     /// The strongest of the pauses.
@@ -123,6 +127,8 @@ pub struct Control {
     pub pauses: [Paused; 4],
     /// Whether the server may serve, and if not, why.
     pub authority: Authority,
+    /// The clock is in doubt, so keys and fields count as alive whatever their expiry is.
+    pub holds_expiry: bool,
     /// The last save failed; what that forbids is told by [`Control::refuses_unsaved`].
     pub snapshot_failed: bool,
     /// The AOF cannot be written; the error's text.
@@ -180,10 +186,13 @@ impl Control {
             is_harmless: |_| false,
             loading: false,
             recovering: false,
+            is_damaged: false,
+            lacks_users: false,
             async_loading: false,
             pause: Pause::None,
             pauses: Default::default(),
             authority: Authority::new(guard_ms > 0),
+            holds_expiry: false,
             snapshot_failed: false,
             aof_failed: None,
             aof_unsynced: None,

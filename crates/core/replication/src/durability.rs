@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use platform::{DiskThread, Platform};
 use roster::weaken::{Rule, is_weak};
 use roster::{
-    Ack, Claim, Contents, CopyId, Found, Greeting, Member, Moment, Proof, Record, Refusal, Settings, Standing, Status,
-    Stored, Upstream,
+    Ack, Claim, Contents, CopyId, Found, Greeting, Health, Impairment, Member, Moment, Proof, Record, Refusal,
+    Settings, Standing, Status, Stored, Upstream,
 };
 
 use self::member_file::MemberFile;
@@ -44,6 +44,8 @@ pub struct Durability {
     state: Mutex<Option<State>>,
     /// Held during disk I/O. Taken before `state`.
     file: Mutex<Option<MemberFile>>,
+    /// See [`Durability::set_damaged`].
+    is_damaged: AtomicBool,
     disk_thread: Arc<DiskThread>,
     /// Copies of values of the member, updated before its lock is released.
     is_on: AtomicBool,
@@ -65,6 +67,8 @@ pub struct State {
     pub rewrites_config: bool,
     /// This replica was removed from its group. It asks to be dropped instead of acknowledging.
     pub is_retiring: bool,
+    /// This primary is impaired, and asks to be replaced.
+    pub wants_failover: bool,
     settings: Settings,
     file: FileState,
     is_primary: bool,
@@ -159,6 +163,7 @@ impl Durability {
             journal,
             state: Mutex::new(None),
             file: Mutex::new(None),
+            is_damaged: AtomicBool::new(false),
             disk_thread,
             is_on: AtomicBool::new(false),
             has_proof: AtomicBool::new(false),
@@ -175,6 +180,17 @@ impl Durability {
             file.save(&self.platform, &Stored { proof: Proof::None, ..stored }, self.now());
             self.platform.warning("Durability: the AOF is damaged, so this server no longer counts as a complete copy");
         }
+    }
+
+    /// The server starts empty beside damaged files, or is about to give them up. In between it neither leads nor
+    /// acknowledges, and its file stays as it is, because that ranks the data if an operator repairs them.
+    pub fn set_damaged(&self, is_damaged: bool) {
+        self.is_damaged.store(is_damaged, Ordering::SeqCst);
+        self.with(|state, _| {
+            state.member.set_damaged(is_damaged);
+            state.file.is_dirty = true;
+        });
+        self.save();
     }
 
     /// The server last ran on one of these ports, and its file is named accordingly. To be called before the data are loaded.
@@ -195,7 +211,8 @@ impl Durability {
         let found = Found { boot: &self.platform.host.process().boot_id, aof: has_aof, snapshot, id: &id, end, cut };
         let settings = settings_of(config, false);
         let before = stored.as_ref().filter(|stored| stored.roster.is_some()).map(|stored| stored.copy);
-        let member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
+        let mut member = Member::new(stored, &found, settings, is_primary, self.platform.host.entropy(), self.started);
+        member.set_damaged(self.is_damaged.load(Ordering::SeqCst));
         // Only a copy that follows its stream exactly has a proof. Nothing is known about any other.
         let has_diverged = before != Some(member.stored().copy);
         *self.file.lock() = Some(file);
@@ -203,6 +220,7 @@ impl Durability {
             member,
             rewrites_config: false,
             is_retiring: false,
+            wants_failover: false,
             settings,
             file: FileState { place: place_of(config), ..FileState::default() },
             is_primary,
@@ -279,7 +297,7 @@ impl Durability {
         if let Some(config) = moves_to {
             file.relocate(&self.platform, &config, &stored, self.now());
         }
-        if is_dirty {
+        if is_dirty && !self.is_damaged.load(Ordering::SeqCst) {
             file.save(&self.platform, &stored, self.now());
         }
         self.with(|state, _| (state.file.is_being_written, state.file.is_outdated) = (false, file.is_outdated()));
@@ -366,7 +384,7 @@ impl Durability {
         }
     }
 
-    /// The periodic work. `aof_is_sound`: it has no fault, and is where a start looks. `aof_is_complete` is asked under the lock, so
+    /// The periodic work. `aof_is_sound`: it has lost nothing, and is where a start looks. `aof_is_complete` is asked under the lock, so
     /// that its answer cannot be from before a full sync.
     pub fn tick(&self, may_found: bool, aof_is_sound: bool, aof_is_complete: impl FnOnce() -> bool) {
         self.with(|state, at| {
@@ -397,7 +415,7 @@ impl Durability {
         });
     }
 
-    /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on, and its last write succeeded.
+    /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on.
     /// It waits for the disk if the file is behind.
     pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
         let mut guard = self.state.lock();
@@ -444,7 +462,7 @@ impl Durability {
         let proof = if sync_aof(at.end) { Some(Proof::Synced) } else { state.final_snapshot.take() };
         state.member.shut_down(at, proof.filter(|_| !state.has_diverged));
         self.publish(&mut state, at);
-        if let Some(file) = file.as_mut().filter(|_| state.file.is_dirty) {
+        if let Some(file) = file.as_mut().filter(|_| state.file.is_dirty && !self.is_damaged.load(Ordering::SeqCst)) {
             file.save(&self.platform, state.member.stored(), now);
         }
     }
@@ -571,6 +589,13 @@ impl State {
         answer
     }
 
+    /// The earlier connections of the same replica, which it has given up.
+    pub fn superseded_by(&self, client: u64) -> Vec<u64> {
+        let process = |client: &u64| Some(self.replicas.get(client)?.claim?.process);
+        let earlier = self.replicas.range(..client).map(|(other, _)| *other);
+        earlier.filter(|other| process(other).is_some() && process(other) == process(&client)).collect()
+    }
+
     /// False if a client that syncs from this server can never be a member of its roster.
     pub fn may_join(&self, client: u64) -> bool {
         self.replicas.contains_key(&client) || !self.is_primary
@@ -628,6 +653,21 @@ impl State {
         if let Some(copy) = self.replicas.get(&client).and_then(|it| it.copy) {
             self.member.excuse(copy);
         }
+    }
+
+    /// A replica has sent its measurements.
+    pub fn health_reported(&mut self, now: u64, client: u64, health: Health) {
+        if let Some(copy) = self.replicas.get(&client).and_then(|it| it.copy) {
+            self.member.health_reported(now, copy, health);
+        }
+    }
+
+    /// Why a replica cannot do its part.
+    pub fn impairment_of(&self, now: u64, client: u64) -> Option<Impairment> {
+        let connection = self.replicas.get(&client)?;
+        // It sends no acknowledgement during a full sync.
+        let is_expected = |it: &Impairment| *it == Impairment::Silent && connection.announced_at.is_none();
+        self.member.impairment_of(now, connection.copy?).filter(|it| !is_expected(it))
     }
 
     /// The last acknowledgement of a client.

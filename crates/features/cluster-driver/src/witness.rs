@@ -7,12 +7,13 @@
 use std::sync::Arc;
 
 use cluster::{NodeId, Participation, View};
+use config::directives::replication::Durability;
 use node::cluster::ClusterNode;
 use node::cluster_actions::BusHandle;
 use parking_lot::Mutex;
 use platform::LogLevel;
 use replication::durability::WitnessFile;
-use roster::{GroupId, Promotion, Record, Report, Request, Witnesses};
+use roster::{GroupId, Phase, Promotion, Record, Report, Request, Standing, StartupWatch, Witnesses};
 
 /// The protocol repeats requests that are dropped.
 const MOST_WAITING: usize = 4096;
@@ -31,6 +32,8 @@ pub(super) struct Witness {
     /// Added to the time in a poll, so that the answer to a poll of an earlier process is not taken for a recent one.
     salt: Option<u64>,
     next_report_at: u64,
+    /// This replica's primary, and its progress after restarts.
+    startup: Option<(NodeId, StartupWatch)>,
 }
 
 #[derive(Default)]
@@ -50,6 +53,7 @@ impl Witness {
         let view = node.view();
         let (me, group) = (view.me().id, GroupId::named(view.me().shard.as_bytes()));
         let (mut requests, mut records, mut polls) = (Vec::new(), Vec::new(), Vec::new());
+        let mut outgoing = Vec::new();
         for (sender, message) in messages {
             match parse(&message) {
                 Some((of, Message::Request(request))) => requests.push((sender, of, request)),
@@ -59,10 +63,17 @@ impl Witness {
                     self.polled(server, sender, stamp, &record)
                 }
                 Some((of, Message::Report(report))) if of == group => receive_report(server, &view, sender, report),
+                Some((of, Message::AskTime(stamp))) => {
+                    outgoing.push((sender, format!("{of} time {stamp} {}", server.clock.system().unix_millis())))
+                }
+                Some((_, Message::Time(stamp, unix_ms))) => {
+                    server.clock.reported(sender.as_str(), Some(stamp), unix_ms)
+                }
                 _ => {}
             }
         }
-        let mut outgoing = Vec::new();
+        let control = server.control.load();
+        let is_serving = control.authority.leads();
         loop {
             for (asker, of, record) in self.answer(server, &view, std::mem::take(&mut requests)) {
                 match asker == me {
@@ -85,6 +96,10 @@ impl Witness {
                 }
             });
             for (name, request) in asked.into_iter().flatten() {
+                if !is_serving {
+                    // A vote must not arrive before the voter's time.
+                    ask_time(server, me, group, &name, &mut outgoing);
+                }
                 match NodeId::parse(name.as_bytes()) {
                     Some(to) if to != me => outgoing.push((to, format!("{group} request {request}"))),
                     _ => requests.push((me, group, request)),
@@ -96,7 +111,7 @@ impl Witness {
         }
         self.poll(server, &view, polls, &mut outgoing);
         self.report(server, &view, group, &mut outgoing);
-        let is_deposed = server.control.load().authority.is_deposed();
+        self.watch_primary(server, node);
         let part = server.durability.with(|state, at| {
             match candidacy.map(|candidacy| state.member.take_over(at, candidacy.is_planned)) {
                 Some(Promotion::Refused(reason)) => {
@@ -107,14 +122,39 @@ impl Witness {
             Participation {
                 is_active: state.member.roster().is_some(),
                 is_member: state.member.is_member(),
-                is_deposed,
+                is_deposed: control.authority.is_deposed(),
+                is_loading: false,
+                is_taking_over: state.member.roster().is_some() && state.standing(at.now) == Standing::TakingOver,
+                is_impaired: state.member.impairment(at.now).is_some(),
             }
         });
+        let is_loading = control.loading && control.config.replication.durability == Durability::Replicated;
         let now = node.now();
         node.with(|machine, out| {
-            machine.participate(now, part.unwrap_or_default(), out);
+            machine.participate(now, part.unwrap_or(Participation { is_loading, ..Participation::default() }), out);
             outgoing.iter().for_each(|(to, message)| machine.send_durability(now, to, message.as_bytes(), out));
         });
+    }
+
+    /// Starts an election if this replica's primary has restarted and takes too long to lead again.
+    fn watch_primary(&mut self, server: &BusHandle<'_>, node: &ClusterNode) {
+        let (now, primary) = (server.monotonic_ms(), node.ask(|machine| machine.primary_participation()));
+        self.startup.take_if(|(known, _)| primary.is_none_or(|(id, _)| id != *known));
+        let failure = primary.and_then(|(id, part)| {
+            let (_, watch) = self.startup.get_or_insert_with(|| (id, StartupWatch::default()));
+            let phase = match part {
+                Participation { is_loading: true, .. } => Phase::Loading,
+                Participation { is_taking_over: true, .. } => Phase::TakingOver,
+                _ => Phase::Started,
+            };
+            watch.observe(now, phase);
+            let why = watch.failure(now)?;
+            server.durability.with(|state, at| state.member.can_replace_primary(at.now))?.then_some((id, why))
+        });
+        let is_new = node.with(|machine, _| machine.set_overdue_primary(failure.map(|(id, _)| id)));
+        if let Some((id, why)) = failure.filter(|_| is_new) {
+            server.host.log(LogLevel::Warning, &format!("Durability: primary {id} counts as down: it {why}"));
+        }
     }
 
     /// Answers the polls with which leaders renew their read leases, and sends this server's own if they are due. A poll that finds
@@ -150,13 +190,15 @@ impl Witness {
         }
     }
 
-    /// Reports this node's copy to the others of its shard, if that is due.
+    /// Reports this node's copy to the others of its shard, and asks its witnesses for the time, if that is due.
     fn report(&mut self, server: &BusHandle<'_>, view: &View, group: GroupId, outgoing: &mut Vec<(NodeId, String)>) {
         let now = server.monotonic_ms();
         if now < self.next_report_at {
             return;
         }
         self.next_report_at = now + REPORT_MS;
+        let seats = server.durability.with(|state, _| state.member.roster().map(|it| it.witnesses.clone())).flatten();
+        seats.iter().flatten().for_each(|seat| ask_time(server, view.me().id, group, &seat.name, outgoing));
         let Some(report) = server.durability.with(|state, at| state.member.report(at)).flatten() else { return };
         let others = view.nodes().iter().filter(|node| node.shard == view.me().shard && node.id != view.me().id);
         outgoing.extend(others.map(|node| (node.id, format!("{group} copy {report}"))));
@@ -225,6 +267,14 @@ impl Witness {
     }
 }
 
+fn ask_time(server: &BusHandle<'_>, me: NodeId, group: GroupId, witness: &str, outgoing: &mut Vec<(NodeId, String)>) {
+    let now = server.monotonic_ms();
+    match NodeId::parse(witness.as_bytes()) {
+        Some(to) if to != me => outgoing.push((to, format!("{group} ask-time {now}"))),
+        _ => server.clock.reported(witness, Some(now), server.clock.system().unix_millis()),
+    }
+}
+
 fn receive_report(server: &BusHandle<'_>, view: &View, sender: NodeId, report: Report) {
     let Some(node) = view.find(&sender).map(|at| view.node(at)) else { return };
     let address = format!("{}:{}", node.ip.escape_ascii(), node.port_for(node.port == 0));
@@ -239,6 +289,9 @@ enum Message {
     Polled(u64, Record),
     /// Earlier releases ignore it.
     Report(Report),
+    /// Asks for the Unix time in ms. The answer repeats the sender's monotonic time. Earlier releases ignore it.
+    AskTime(u64),
+    Time(u64, i64),
 }
 
 fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
@@ -251,6 +304,11 @@ fn parse(message: &[u8]) -> Option<(GroupId, Message)> {
         ("polled", text) => {
             let (stamp, record) = text.split_once(' ')?;
             Message::Polled(stamp.parse().ok()?, record.parse().ok()?)
+        }
+        ("ask-time", stamp) => Message::AskTime(stamp.parse().ok()?),
+        ("time", text) => {
+            let (stamp, unix_ms) = text.split_once(' ')?;
+            Message::Time(stamp.parse().ok()?, unix_ms.parse().ok()?)
         }
         _ => return None,
     };

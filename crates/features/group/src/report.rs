@@ -58,8 +58,14 @@ pub struct Report {
     /// `group` has been set to nothing. `list` is the last one.
     pub is_dissolving: bool,
     pub is_loading: bool,
+    /// It cannot read its files. It also reports `is_loading`, so that no release founds a group without its data.
+    pub is_damaged: bool,
     /// It has served on its own, and does so until the first roster.
     pub is_standalone: bool,
+    /// See [`crate::Stored::omits_save_points`].
+    pub omits_save_points: bool,
+    /// It is rewriting its AOF.
+    pub is_rewriting: bool,
     pub holds: Holds,
     /// The roster group whose data it has had.
     pub lineage: Option<GroupId>,
@@ -106,7 +112,10 @@ impl Report {
             version: item("version")?.parse().ok()?,
             is_dissolving: is_set("dissolving"),
             is_loading: is_set("loading"),
+            is_damaged: is_set("damaged"),
             is_standalone: is_set("standalone"),
+            omits_save_points: is_set("no-save-points"),
+            is_rewriting: is_set("rewriting"),
             holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
@@ -166,7 +175,10 @@ impl fmt::Display for Report {
         let flags = [
             ("dissolving", self.is_dissolving),
             ("loading", self.is_loading),
+            ("damaged", self.is_damaged),
             ("standalone", self.is_standalone),
+            ("no-save-points", self.omits_save_points),
+            ("rewriting", self.is_rewriting),
             ("linked", self.is_linked),
             ("refusing", self.is_refusing),
             ("leads", self.leads),

@@ -7,6 +7,7 @@ use engine::lease::{Attempt, Taken};
 use journal::Kind;
 use keyspace::RdbFeatures;
 use persistence::export::Tail;
+use persistence::save::SyncNeed;
 use persistence::transfer::Transfer;
 use persistence::version::{ReplicaFormat, ReplicaReads};
 use replication::{Action, Replica, Tick, Wants};
@@ -125,6 +126,17 @@ fn is_time(control: &Control, waiting: &[Replica], now: i64) -> bool {
     !is_streamed(control, waiting) || now - first >= delay || most > 0 && waiting.len() >= most
 }
 
+/// How much the roster needs the snapshot that these replicas wait for.
+fn sync_need(server: &Server, control: &Control, waiting: &[Replica], now: i64) -> SyncNeed {
+    let may_join = |replica: &Replica| server.durability.with(|state, _| state.may_join(replica.id())) == Some(true);
+    match control.authority.on_data().reason() {
+        _ if !control.authority.awaits_commits() || !waiting.iter().any(may_join) => SyncNeed::None,
+        _ if !is_time(control, waiting, now) => SyncNeed::None,
+        Some(_) => SyncNeed::Writes,
+        None => SyncNeed::Copy,
+    }
+}
+
 /// Whether the stream must not move: replicas are to reach its end.
 fn frozen(control: &Control) -> bool {
     [PauseReason::Shutdown, PauseReason::Failover].iter().any(|why| control.pauses[*why as usize].what != Pause::None)
@@ -132,7 +144,7 @@ fn frozen(control: &Control) -> bool {
 
 /// Appends what concerns no data (PING, REPLCONF GETACK), if this server is a primary with replicas. False when the gate could
 /// not be passed at once.
-fn append_notice(executor: &mut Executor<'_>, bytes: &'static [u8]) -> bool {
+fn append_notice(executor: &mut Executor<'_>, bytes: &[u8]) -> bool {
     let server = executor.server;
     if server.replication.replica_count() == 0 {
         return true;
@@ -175,12 +187,21 @@ pub fn append_record(server: &Server, kind: journal::RecordKind, payload: &[u8])
 /// Tells the replica of this name to take over; the others read it, too, and go on. The caller has the global lock, and this
 /// server is a primary.
 pub fn append_take_over(server: &Server, heir: &[u8], force: bool) {
+    append_raw(server, &take_over_command(heir, force));
+}
+
+/// The same without the global lock, for a failover that pauses writes itself. False if the gate was closed.
+pub fn request_take_over(executor: &mut Executor<'_>, successor: &[u8]) -> bool {
+    append_notice(executor, &take_over_command(successor, false))
+}
+
+fn take_over_command(successor: &[u8], force: bool) -> Vec<u8> {
     let mut words = vec![&b"CLUSTER"[..], b"FAILOVER"];
     words.extend(force.then_some(&b"FORCE"[..]));
-    words.extend([&b"REPLICAID"[..], heir]);
+    words.extend([&b"REPLICAID"[..], successor]);
     let mut bytes = Vec::new();
     encode::command(&mut bytes, &words);
-    append_raw(server, &bytes);
+    bytes
 }
 
 /// Asks the replicas how far they are, if anybody of this thread has begun to wait for them.
@@ -260,6 +281,7 @@ impl ReplicationCron {
         let is_unused = server.replication.with(|state| state.is_backlog_unused(&control.config, now));
         let forget = is_unused && !can_be_replaced(server) && !server.durability.is_on();
         let waiting = waiting(server);
+        server.persistence.make_way_for_sync(sync_need(server, control, &waiting, now));
         let cut = !waiting.is_empty() && server.persistence.running().is_none() && is_time(control, &waiting, now);
         if !forget && !cut && self.attempt.is_none() {
             return;

@@ -50,6 +50,11 @@ impl Reader<'_> {
         self.found_aof && !self.is_incomplete
     }
 
+    /// See [`Found::is_altered`].
+    pub fn found_altered_aof(&self) -> bool {
+        self.is_altered
+    }
+
     /// Where the AOF that it has loaded ends, if that was cut: see [`Found::cut`].
     pub fn found_cut(&self) -> Option<(ReplId, ReplOffset)> {
         self.cut
@@ -62,7 +67,7 @@ fn recover_snapshot(reader: &mut Reader<'_>, dump: &Path, resume_journal: bool) 
     reader.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(dump).unwrap_or(0));
     // A replica is sent a DEL for what expires. The base of an AOF is loaded again later, and needs that DEL as well.
     // A DEL would raise an offset that is yet to be compared, and a snapshot would keep it across another restart.
-    let keep_expired = server.is_replica() || server.has_unverified_data() || !resume_journal;
+    let keep_expired = !server.starts_writable() || !resume_journal;
     let options = Options { keep_expired, expire_fields: !keep_expired, resume_journal, ..Options::default() };
     reader.snapshot(dump, options).map_err(|error| {
         if let LoadError::Aborted = error {
@@ -110,7 +115,8 @@ fn continue_log(
     config: &Config,
 ) -> Result<Recovery, LoadError> {
     let (journal, platform) = (&reader.persistence.journal, reader.platform);
-    let Found { digest, has_file, is_copied, recovered, cut } = found;
+    let Found { digest, has_file, is_copied, is_altered, recovered, cut } = found;
+    reader.is_altered = is_altered;
     let is_as_written = !reader.is_incomplete && !reader.importer.was_flushed();
     reader.cut = cut.filter(|_| is_as_written);
     let new_id = replication_id(&*platform.host);

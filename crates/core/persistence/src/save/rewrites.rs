@@ -99,6 +99,7 @@ impl Rewrites {
         let (patience, text) = match trouble {
             Trouble::Elsewhere | Trouble::Gone => (ASTRAY_SECONDS, log_text::aof::ASTRAY),
             Trouble::Lost => (0, log_text::aof::LOST),
+            Trouble::Unsynced => (0, "The fsync of the AOF keeps failing: trying a rewrite into new files"),
         };
         let due = !self.scheduled && now - since >= patience;
         self.scheduled |= due;

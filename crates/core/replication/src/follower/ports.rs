@@ -7,6 +7,7 @@ use config::Config;
 use journal::{ReplId, ReplOffset};
 use session::ClientInfo;
 
+use super::silence::Inquiry;
 use crate::LinkStage;
 use crate::stream::Batch;
 
@@ -17,6 +18,8 @@ pub enum LinkError {
     Lost,
     /// The primary was silent for `repl-timeout` in this stage.
     Timeout(LinkStage),
+    /// Under `durability replicated`, the connection was found dead before that.
+    Silent,
     /// A socket or file operation failed.
     Io(String),
     /// The primary replied with an error, or sent malformed data.
@@ -39,6 +42,7 @@ impl fmt::Display for LinkError {
             LinkError::Timeout(LinkStage::Connected) => log_text::replica::TIMEOUT,
             LinkError::Timeout(LinkStage::Sync) => log_text::replica::SYNC_TIMEOUT,
             LinkError::Timeout(_) => log_text::replica::SHAKE_TIMEOUT,
+            LinkError::Silent => "Durability: the link to the primary is silent. Reconnecting",
             LinkError::Io(why) | LinkError::Protocol(why) | LinkError::Refused(why) => why,
             LinkError::Untrusted { why, .. } => why,
         })
@@ -127,6 +131,8 @@ pub trait Local {
     fn is_over(&self) -> bool;
     /// Whether the primary must not hand over to this server: it is shutting down, has priority 0 or a stalled disk.
     fn declines_promotion(&self) -> bool;
+    /// This server's measurements, for a primary with `durability replicated`.
+    fn health(&self) -> Option<roster::Health>;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;
     /// The offset up to which the AOF is synced, if there is one.
@@ -142,6 +148,8 @@ pub trait Local {
     fn detach(&mut self, is_cut_off: bool);
     /// Whether the link may continue.
     fn is_current(&self) -> bool;
+    /// Asks the primary for its state, in the background and over a new connection.
+    fn ask_primary(&self, inquiry: Inquiry);
     /// Counts received bytes.
     fn received(&mut self, bytes: usize);
 
@@ -154,6 +162,15 @@ pub trait Local {
 
     /// Continues the history `asked`, under the new ID if the primary has sent one.
     fn resume(&mut self, asked: ReplId, id: Option<ReplId>) -> Result<(), LinkError>;
+    /// Creates the file in which the snapshot waits to be loaded, and which then becomes the base of the AOF. Returns
+    /// false if the snapshot is to go to the [`Line`]'s file instead.
+    fn create_base(&mut self) -> bool;
+    /// Appends to it.
+    fn write_base(&mut self, bytes: &[u8]) -> Result<(), LinkError>;
+    /// Syncs it.
+    fn finish_base(&mut self) -> Result<(), LinkError>;
+    /// Reads from the finished file. Returns 0 at its end.
+    fn read_base(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, LinkError>;
     /// Starts to load a snapshot. With `None` it is only decoded, to find out whether it can be loaded.
     fn begin_snapshot(&mut self, load: Option<Load>) -> Result<(), LinkError>;
     /// Takes the next bytes of the snapshot, and returns how many keys they completed.

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use acl::Declared;
 use command::registry::{Mode, Registry};
 use config::Config;
+use node::clock::CheckedClock;
 use node::cluster::ClusterNode;
 use node::control::{Control, Role};
 use node::server::Server;
 use node::server::files::Stored;
 use node::users;
+use persistence::aof::outlasts_failures;
 use persistence::load::LoadError;
 use platform::Platform;
 use platform::disk_monitor::DiskMonitor;
@@ -57,14 +59,23 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let opening = (registry.mode() == Mode::Server).then(|| Opening::new(&mut config, &platform)).transpose()?;
     let users = users::at_start(&config, &declared, &registry, &platform)?;
     let stored = Stored { config, users: Arc::new(users) };
-    let (shared, mut control) = SharedConfig::open(&stored, &registry, &platform)?;
+    let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);
+    let (shared, mut control) = SharedConfig::open(&stored, is_lost, &registry, &platform)?;
     let group = opening.map(|it| it.finish(&mut control, &shared.value(), &registry, &platform)).transpose()?;
     // The last directives may change what commands depend on.
     let control = control.with_config(control.config.clone());
+    let has_data = registry.mode() == Mode::Server;
+    if has_data {
+        platform.disk.keep_reserve(control.config.aof.appendonly && outlasts_failures(&control.config));
+    }
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
     server.features.attach(Arc::new(shared));
-    group.into_iter().for_each(|group| server.features.attach(Arc::new(group)));
+    if let Some((group, damage)) = group {
+        server.features.attach(Arc::new(group));
+        damage.into_iter().for_each(|damage| server.features.attach(Arc::new(damage)));
+    }
     *server.files.stored.get_mut() = stored;
+    *server.files.space.get_mut() = platform.disk.space().filter(|_| has_data);
     Ok(server)
 }
 
@@ -82,6 +93,8 @@ pub(super) fn build(
     monitor: Arc<DiskMonitor>,
 ) -> Result<Server, String> {
     let (config, has_data) = (control.config.clone(), registry.mode() == Mode::Server);
+    let mut platform = platform.clone();
+    let (clock, platform) = (CheckedClock::install(&mut platform), &platform);
     let member = config.cluster.enabled.then(|| ClusterNode::join(&config, platform)).transpose()?;
     (control.loading, control.recovering) = (has_data, has_data);
     if let Some(primary) = config.replication.replicaof.as_ref().filter(|_| has_data) {
@@ -95,6 +108,7 @@ pub(super) fn build(
     });
     server.features.attach(Arc::new(group_port::GroupPort::default()));
     server.cluster = member;
+    server.clock = clock;
     server.files.monitor = monitor;
     group_port::set_listed(&server, config.membership.is_some());
     Ok(server)

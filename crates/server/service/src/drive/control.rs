@@ -25,6 +25,7 @@ use node::server::Server;
 use search_driver::{Builder, Search};
 
 use super::disk_stall::StallCron;
+use super::impairment::ImpairmentCron;
 use super::{cron, disk};
 use crate::defrag::Defragmenter;
 use crate::shutdown;
@@ -55,6 +56,7 @@ pub struct ServerCron<'s> {
     next_tick: u64,
     disk: disk::DiskCron,
     stall: StallCron,
+    impairment: ImpairmentCron,
 }
 
 impl<'s> ServerCron<'s> {
@@ -75,6 +77,7 @@ impl<'s> ServerCron<'s> {
             next_tick: 0,
             disk: disk::DiskCron::default(),
             stall: StallCron::default(),
+            impairment: ImpairmentCron::default(),
         };
         cron.next_tick = cron.millis() + TICK_MS;
         cron
@@ -102,6 +105,7 @@ impl<'s> ServerCron<'s> {
         let clock = self.server.engine.clock();
         let began = clock.nanos();
         self.offset_reporter.tick(&mut self.executor);
+        node::replication::gate::check_clock(&mut self.executor);
         // Estimates of what has outlived its time are made before it goes.
         cron::tick(&mut self.executor, &mut self.attempts, self.server.engine.now());
         let effort = u64::from(self.executor.control().config.memory.active_expire_effort);
@@ -118,6 +122,7 @@ impl<'s> ServerCron<'s> {
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
         self.stall.tick(&mut self.executor);
+        self.impairment.tick(&mut self.executor);
         crate::group_port::work(&mut self.executor);
         self.defragmenter.tick();
         self.builder.run_slice();

@@ -1,5 +1,8 @@
 //! A member of a group. Crate `group` decides; this module describes the server to it, and changes the server.
 
+mod aside;
+mod damage;
+mod housekeeping;
 mod open;
 mod own;
 mod steps;
@@ -18,6 +21,7 @@ use node::server::Server;
 use platform::sockets::Peer;
 use resp::Error;
 
+pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
 pub(crate) use self::steps::enter;
 use crate::{group_port, reconfigure, takeover};
@@ -55,11 +59,16 @@ pub(crate) struct GroupCron {
     attempt: Attempt,
     /// The state at the last decision.
     state: State,
+    save_default: housekeeping::SaveDefault,
 }
 
 impl GroupCron {
     pub fn new(executor: &Executor<'_>) -> Self {
-        GroupCron { attempt: executor.new_attempt(OwnTask::Group), state: State::default() }
+        GroupCron {
+            attempt: executor.new_attempt(OwnTask::Group),
+            state: State::default(),
+            save_default: Default::default(),
+        }
     }
 
     /// Does what is due. Between ticks, that is only what follows from an answer or a new control value.
@@ -82,11 +91,13 @@ impl GroupCron {
             // Until their next call, up to a second away, they would refuse a failover to this member.
             takeover::summon_sentinels(executor);
         }
-        if decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
+        let keeps_default = !self.save_default.is_outdated(&executor.control().config, &group);
+        if keeps_default && decision.is_none_or(|decision| is_in_effect(executor, &decision)) {
             self.attempt.reset();
         } else if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
             // A command may have changed the role, or written the first key, meanwhile.
             decide(executor, &group).into_iter().for_each(|decision| steps::apply(executor, &group, decision));
+            self.save_default.update(executor, &group);
             executor.lease.release();
             self.attempt.reset();
             server.host.wake_control();
@@ -121,12 +132,19 @@ fn decide(executor: &mut Executor<'_>, group: &Group) -> Option<Decision> {
     let own = own::describe(server, &control, group)?;
     let is_member = control.config.membership.is_some();
     let obstacle = (!is_member).then(|| obstacle(server, &control, &control.config)).flatten();
-    let decision = group.decide(&server.handle(), &control, own, obstacle);
+    let is_current = own.report.is_current;
+    let mut decision = group.decide(&server.handle(), &control, own, obstacle);
+    if let Some(damage) = Damage::of(server) {
+        damage.review(control.is_replica(), is_current, &mut decision);
+    }
+    // Outside a group nothing would keep it from serving its empty keyspace.
+    decision.step.take_if(|step| control.is_damaged && *step == Step::Leave);
     if group.with(|member| member.take_dead_link()) {
         server.replication.close_link();
     }
     server.durability.with(|state, _| state.is_retiring = decision.is_retiring);
     group_port::set_listed(server, is_member && !decision.is_excluded);
+    housekeeping::set_turn(server, &decision);
     Some(decision)
 }
 

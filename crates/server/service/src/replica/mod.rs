@@ -12,12 +12,15 @@
 mod load;
 mod parallel;
 mod shared;
+mod stored;
 mod stream;
 mod verify;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use cluster_driver::fanout::peers;
 use config::Config;
 use engine::background::Sleeper;
 use engine::lease::Taken;
@@ -28,19 +31,23 @@ use node::run::call::ControlTable;
 use node::run::{Executor, OwnTask};
 use node::server::{LogLevel, Server};
 use platform::process::Crash;
+use platform::sockets::{PeerReply, PeerRequest};
 use replication::LinkStage;
-use replication::follower::{Introduction, LinkError, Load, Local};
+use replication::follower::{Inquiry, Introduction, LinkError, Load, Local};
 use replication::stream::Batch;
 use session::{Client, ClientInfo, Flag};
 use stats::add;
 
 use self::load::Incoming;
 use self::shared::Fetch;
+use self::stored::StoredBase;
 use self::verify::Check;
 use crate::shared::SharedConfig;
 
 /// A disk error is logged at most this often, in ms.
 const COMPLAINT_MS: i64 = 10_000;
+/// How long a primary whose link is silent has to answer over another connection.
+const INQUIRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Follows the primary of a server.
 pub type Follower<'s> = replication::follower::Follower<'s, Applier<'s>>;
@@ -68,6 +75,7 @@ pub struct Applier<'s> {
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
     incoming: Option<Incoming>,
+    stored: Option<StoredBase>,
     /// `None` without `shared-config`.
     fetch: Option<Fetch<'s>>,
     /// How many more operations are applied one by one.
@@ -99,6 +107,7 @@ impl<'s> Applier<'s> {
             check,
             has_greeted: false,
             incoming: None,
+            stored: None,
             fetch: None,
             operations_alone: 0,
             operations_serial: 0,
@@ -137,6 +146,9 @@ impl<'s> Applier<'s> {
         if control.aof_fault().is_none() && !control.refuses_unsaved() || !self.is_current() {
             return;
         }
+        if self.server.outlasts_disk_failures(&control.config) {
+            return;
+        }
         if !control.config.replication.replica_ignore_disk_write_errors {
             self.server.host.log(LogLevel::Warning, log_text::replica::CANNOT_WRITE);
             self.server.host.crash(Crash::Assertion);
@@ -146,6 +158,11 @@ impl<'s> Applier<'s> {
             self.complained = now;
             self.server.host.log(LogLevel::Warning, log_text::replica::APPLIES_UNWRITTEN);
         }
+    }
+
+    /// Whether the stream waits until the AOF can be written again. What is applied meanwhile would stay in memory.
+    fn awaits_disk(&self) -> bool {
+        self.server.persistence.aof.is_stuck() && self.server.outlasts_disk_failures(&self.config())
     }
 
     /// Calls `take` until it has the locks.
@@ -205,7 +222,12 @@ impl Local for Applier<'_> {
         // Sentinels never promote a replica of priority 0, so its primary must not count on it either.
         let is_excluded = self.server.cluster.is_none() && self.config().replication.replica_priority == 0;
         let has_stalled_disk = self.server.files.monitor.stalled(self.server.engine.clock().nanos()).is_some();
-        self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk
+        let has_failing_disk = self.server.persistence.aof.is_failing();
+        self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk || has_failing_disk
+    }
+
+    fn health(&self) -> Option<roster::Health> {
+        self.has_greeted.then(|| crate::health::sample(self.server, &self.server.control.load()))
     }
 
     fn is_empty(&self) -> bool {
@@ -223,7 +245,7 @@ impl Local for Applier<'_> {
     fn roster_ack(&self) -> Option<roster::Ack> {
         let aof = &self.server.persistence.aof;
         let durability = self.has_greeted.then_some(&self.server.durability)?;
-        let ack = self.follows().then(|| durability.acknowledge(aof.is_on() && !aof.has_failed())).flatten();
+        let ack = self.follows().then(|| durability.acknowledge(aof.is_on())).flatten();
         ack.or_else(|| durability.leaving())
     }
 
@@ -278,6 +300,13 @@ impl Local for Applier<'_> {
         self.follows() && !self.client.info.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
     }
 
+    fn ask_primary(&self, inquiry: Inquiry) {
+        let Some(peer) = crate::shared::upstream(&self.server.control.load()) else { return };
+        let request = peers::request_to(peer, &["INFO", "replication", "durability"], INQUIRY_TIMEOUT);
+        let done = move |reply: PeerReply| _ = inquiry.set(reply.ok());
+        self.server.host.ask(PeerRequest { max_age: Duration::ZERO, ..request }, Box::new(done));
+    }
+
     fn received(&mut self, bytes: usize) {
         let now = self.server.engine.now().0;
         self.server.replication.with(|state| state.link_received(now));
@@ -288,7 +317,7 @@ impl Local for Applier<'_> {
 
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
         if self.has_greeted {
-            self.check.greeted(self.server, replies)
+            self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())
         } else {
             self.check.probed(self.server, replies)
         }
@@ -335,6 +364,27 @@ impl Local for Applier<'_> {
         self.go_online();
         self.executor.lease.release();
         Ok(())
+    }
+
+    fn create_base(&mut self) -> bool {
+        // With save points, `dbfilename` is expected to have the current data too.
+        let config = Some(self.config()).filter(|config| config.snapshot.save.is_empty());
+        let file = config.and_then(|config| self.server.persistence.aof.receive(&config).ok()?);
+        self.stored = file.map(StoredBase::Arriving);
+        self.stored.is_some()
+    }
+
+    fn write_base(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
+        self.stored.as_mut().ok_or(LinkError::Lost)?.write(bytes)
+    }
+
+    fn finish_base(&mut self) -> Result<(), LinkError> {
+        self.stored = Some(self.stored.take().ok_or(LinkError::Lost)?.finish()?);
+        Ok(())
+    }
+
+    fn read_base(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, LinkError> {
+        self.stored.as_ref().ok_or(LinkError::Lost)?.read(offset, into)
     }
 
     fn begin_snapshot(&mut self, load: Option<Load>) -> Result<(), LinkError> {

@@ -20,7 +20,7 @@ use resp::error::{self, Error};
 use resp::reply::Proto;
 use session::{Client, Flag};
 
-use self::write_check::{Refusal, check_disk, check_write, error_for};
+use self::write_check::{Refusal, check_health, check_message, check_write, error_for};
 use crate::cluster::route;
 use crate::control::{Control, PRODUCT, Pause, PauseReason, Role};
 use crate::feature::ShadowOwner;
@@ -172,7 +172,10 @@ pub fn judge(
     }
     let verdict = match () {
         () if writes || exec_writes => check_write(server, control),
-        () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_disk(control),
+        () if row.is(Traits::TELLS_HEALTH) && !control.is_replica() => check_health(server, control, client),
+        () if flags.contains(Flags::PUBSUB.union(Flags::MAY_REPLICATE)) => {
+            check_message(control, args.get(1).unwrap_or_default())
+        }
         () => Ok(()),
     };
     match verdict {
@@ -232,6 +235,7 @@ pub fn judge(
     }
     match control.authority.on_data() {
         Verdict::Open => Admission::Run,
+        _ if control.is_damaged && needs_own_data(row) => Refuse(error::group::WAITING),
         _ if !is_on_data(server, client, row) => Admission::Run,
         Verdict::Hold(_) => Admission::Pause,
         Verdict::Refuse(reason) if reason.allows_committed_reads() && only_reads(client, row, flags) => {
@@ -263,6 +267,12 @@ fn ask_shadow_owner(
         Verdict::Refuse(reason) if is_on_data(server, client, row) => Some(Admission::Refuse(error_for(reason))),
         _ => owner.refusal(row, args).map(Admission::Refuse),
     }
+}
+
+/// Whether a command would let the keyspace replace the files, or the data of other servers.
+fn needs_own_data(row: &Row) -> bool {
+    matches!(row.fullname, "save" | "bgsave" | "bgrewriteaof" | "sync" | "psync" | "durability|force")
+        || row.fullname.starts_with("debug")
 }
 
 /// Whether this request has no effect but its reply.
