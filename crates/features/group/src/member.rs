@@ -26,6 +26,7 @@ use sentinel::member::View;
 
 use crate::founder::{self, Peer};
 use crate::housekeeping::Housekeeping;
+use crate::joining::Joining;
 use crate::newer::NewerList;
 use crate::polls::{Answer, Polls};
 use crate::report::{Holds, Report};
@@ -54,6 +55,8 @@ pub struct Own {
     pub seats: Vec<String>,
     /// Its group port is closed, because it cannot connect to the leader's.
     pub cannot_relay: bool,
+    /// The members that it knows to have a bad disk, link or clock.
+    pub impaired: Vec<Endpoint>,
     /// `durability replicated` is set.
     pub is_replicated: bool,
     /// That mode is off, also for the witnesses.
@@ -122,6 +125,7 @@ pub struct Member {
     /// The run ID that was last seen there; empty if that server has only been unreachable.
     upstream_run: Option<String>,
     has_dead_link: bool,
+    joining: Option<Joining>,
     state: (State, u64),
 }
 
@@ -190,6 +194,7 @@ impl Member {
             Some(address) => self.take_part(now, &list, (&address, own), &mut it),
             None => {}
         }
+        self.finish_joining(now, &list, &own.report, &mut it);
         if self.membership().is_some() {
             self.remember(own, &it);
             self.settle_durability(own, &mut it);
@@ -201,6 +206,23 @@ impl Member {
             self.state = (it.status.state, now);
         }
         Decision { list: Some(list), ..it }
+    }
+
+    fn finish_joining(&mut self, now: u64, list: &GroupList, own: &Report, it: &mut Decision) {
+        let (before, has_joined) = (self.joining.take(), it.status.state == State::Joining && own.has_joined);
+        let (true, Some(address), Some(primary)) = (has_joined, &it.address, &it.status.primary) else { return };
+        let mut joining = Joining::under(primary, before, now);
+        if !joining.is_finished {
+            let peers = self.peers(now, list, (address, own), &mut Status::default());
+            joining.check(&peers, &self.polls, |other| self.is_unreached(now, other));
+        }
+        if self.joining.insert(joining).is_finished {
+            it.status.state = State::Member;
+        }
+    }
+
+    fn is_unreached(&self, now: u64, address: &Endpoint) -> bool {
+        self.unreached.iter().any(|(it, since)| it.is(address) && now >= since + RECONNECT_MS)
     }
 
     /// Whether the server that it syncs from has restarted since the last call. A replica sends nothing while it awaits
@@ -315,13 +337,12 @@ impl Member {
             }
         }
         for (address, report) in &peers {
-            let is_unreached = self.unreached.iter().any(|(it, since)| it.is(address) && now >= since + RECONNECT_MS);
             let troubles = [
                 // A change of the list reaches the members one after another.
                 (Reason::ListsDiffer, !report.list.is(list) && report.version >= me.1.version && !address.is(me.0)),
                 (Reason::Damaged, report.is_damaged),
                 (Reason::Loading, report.is_loading),
-                (Reason::NoSentinel, report.sentinel.is_none() || is_unreached),
+                (Reason::NoSentinel, report.sentinel.is_none() || self.is_unreached(now, address)),
             ];
             for (reason, _) in troubles.into_iter().filter(|(_, applies)| *applies) {
                 status.note(reason, [Endpoint::clone(address)]);
@@ -405,17 +426,14 @@ impl Member {
         if foreign.iter().any(|(other, _)| other.is(address)) {
             return;
         }
-        it.status.state = match it.status.primary {
-            None => State::Waiting,
-            Some(_) if report.has_joined => State::Member,
-            Some(_) => State::Joining,
-        };
+        it.status.state = State::Joining;
         if it.status.primary.is_none() || report.leads && !report.is_current {
             it.status.state = State::Waiting;
             it.status.note(Reason::NoPrimary, []);
         } else if own.cannot_relay {
             it.status.note(Reason::NoGroupPort, it.status.primary.clone());
         }
+        own.impaired.iter().for_each(|member| it.status.note(Reason::Impaired, [member.clone()]));
         // An answer from before the last change of role may name the primary that has just been replaced.
         let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);
         if let Some((leader, theirs)) = leader.filter(|(leader, _)| !leader.is(address) && !report.follows(leader))
