@@ -3,6 +3,8 @@
 //! A supervisor restarts a crashed primary before any failure timeout, and the new process answers pings while it loads. It
 //! cannot ask for a failover itself, so its Sentinels, or its replicas in a cluster, watch its progress across restarts.
 
+use crate::weaken::{Rule, is_weak};
+
 /// A load that is shorter than this ends before a failover would.
 const LOADING_MS: u64 = 300;
 /// How long a primary may fail to lead in all, however often it restarts meanwhile.
@@ -52,6 +54,7 @@ impl StartupWatch {
     pub fn failure(&self, now: u64) -> Option<&'static str> {
         let is_in_loop = self.restarts[0].is_some_and(|first| self.since <= first + LOOP_WINDOW_MS);
         match self.last? {
+            (Phase::Loading, _) if is_weak(Rule::Replace) => None,
             _ if is_in_loop && now < self.since + ELECTION_MS => Some("restarts in a loop"),
             (Phase::Loading, at) if at >= self.since + LOADING_MS => Some("is loading its data"),
             (Phase::TakingOver, at) if at >= self.since + STARTING_MS => Some("has not led since its restart"),

@@ -51,12 +51,14 @@ pub enum Rule {
     Stamps,
     /// Rule 24: a group is founded by a majority of its members instead of all.
     Found,
+    /// Rule 27: a primary that is loading counts as serving.
+    Replace,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 23] = [
+    pub const NUMBERED: [(u8, Rule); 24] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -80,6 +82,7 @@ impl Rule {
         (22, Rule::Majority),
         (23, Rule::Stamps),
         (24, Rule::Found),
+        (27, Rule::Replace),
     ];
 }
 

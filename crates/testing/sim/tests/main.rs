@@ -2,6 +2,7 @@
 
 mod aof_position;
 mod append_only;
+mod availability;
 mod early_failover;
 mod export;
 mod nodes_file;

@@ -44,6 +44,8 @@ struct State {
     no_claim_before: u64,
     /// The duration of the last fsync. An I/O thread may fsync only after a fast one.
     fsync_nanos: Option<u64>,
+    /// The part of each fsync that the clock does not show.
+    hidden_fsync_nanos: u64,
 }
 
 impl FlushRequests {
@@ -103,7 +105,13 @@ impl FlushRequests {
 
     /// Any thread has made an fsync of the log between these times.
     pub(super) fn note_fsync(&self, began: u64, ended: u64) {
-        self.state.lock().fsync_nanos = Some(ended.saturating_sub(began));
+        let mut state = self.state.lock();
+        state.fsync_nanos = Some(ended.saturating_sub(began) + state.hidden_fsync_nanos);
+    }
+
+    /// Adds so much to the measured duration of each fsync. The simulator's clock stands still during a disk call.
+    pub fn set_hidden_fsync_time(&self, nanos: u64) {
+        self.state.lock().hidden_fsync_nanos = nanos;
     }
 
     /// The duration of the last fsync of the log.

@@ -511,6 +511,7 @@ impl<'s> ServerProgram<'s> {
 
     /// Lets everything come to rest.
     fn settle(&mut self, u: &mut Universe) {
+        self.server.persistence.aof.requests.set_hidden_fsync_time(self.disk.degradation() * 1000);
         for _ in 0..10_000 {
             self.threads.turn(&mut u.random);
             self.flush(u);

@@ -42,7 +42,7 @@ impl World<'_> {
         if begins {
             self.hit[number] = Some(who);
             self.note_fault(fault.name);
-        } else if matches!(fault.name, Name::FullDisk | Name::FailingDisk | Name::DegradedDisk | Name::SlowDisk) {
+        } else if matches!(fault.name, Name::FullDisk | Name::FailingDisk | Name::DegradedDisk) {
             self.availability.note_disk_fault(who, self.u.now);
         }
         let verb = if begins { "begins" } else { "is over" };

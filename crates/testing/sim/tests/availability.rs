@@ -1,0 +1,33 @@
+//! The availability check notices a deployment that waits for its primary to load.
+
+use roster::weaken::Rule;
+use sim::process::Template;
+use sim::run::{Orders, run};
+use sim::scenario::Scenario;
+
+const SCENARIOS: [&str; 3] = [
+    include_str!("../scenarios/group-sick.txt"),
+    include_str!("../scenarios/replicated-sentinel-sick.txt"),
+    include_str!("../scenarios/replicated-cluster-sick.txt"),
+];
+
+/// The primary crashes at 4 s. It restarts when the faults end, at most 100 ms later, and loads for 6 s.
+const SCHEDULE: &str = "calm-ms 4000\nrun-ms 4100\nload-ms 6000\nfault crash-primary 1";
+
+#[test]
+fn a_loading_primary_that_counts_as_serving_is_caught() {
+    for text in SCENARIOS {
+        let lines = Vec::from_iter(text.lines().filter(|line| !line.starts_with("fault ")).chain([SCHEDULE]));
+        let violation = |weakened| {
+            let scenario = Scenario { weakened, ..Scenario::parse("loading", &lines.join("\n")).expect("it is valid") };
+            run(&scenario, &Template::new(&scenario.server), &Orders::default()).violation
+        };
+        assert_eq!(violation(None), None, "{}", lines[0]);
+        let caught = violation(Some(Rule::Replace));
+        assert!(
+            caught.as_ref().is_some_and(|it| it.what.contains("one crash stops writes")),
+            "{}: {caught:?}",
+            lines[0]
+        );
+    }
+}
