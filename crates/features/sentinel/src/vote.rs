@@ -16,7 +16,7 @@
 //! group then keep the others from voting. Such a refusal counts as a lost vote here, so the candidate tries again.
 //!
 //! A primary that comes back may go on because we have just named it. Then nobody gets our vote for a second, in which
-//! all candidates see that it is back.
+//! all candidates see that it is back. That does not apply to the primary of a roster that is replaced for a failed start.
 //!
 //! Where the original counts votes of the newest epoch that it knows, and asks for votes in it, here both are of the
 //! failover's own epoch: the two differ when somebody else has begun a later one meanwhile.
@@ -44,7 +44,9 @@ impl Sentinel {
     ) -> (Option<Vec<u8>>, u64) {
         self.raise_epoch(id, epoch, out);
         let group = self.group(id);
+        // Each restart of a crash loop would renew the wait. Under a roster, a replaced primary commits nothing anyway.
         let vouched = group.vouched_until.is_some_and(|until| self.now < until)
+            && self.startup_failure(id).is_none()
             && (!candidate.eq_ignore_ascii_case(&self.myid) || group.failover.mode == Mode::Elected);
         if group.leader_epoch.max(group.config_epoch) < epoch && group.first_epoch <= epoch && !vouched {
             let generation = self.next_save();

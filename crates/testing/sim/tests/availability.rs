@@ -31,3 +31,12 @@ fn a_loading_primary_that_counts_as_serving_is_caught() {
         );
     }
 }
+
+/// In this run the primary restarts several times a second, and its Sentinels confirm its role each time.
+#[test]
+fn sentinels_elect_a_successor_during_a_fast_crash_loop() {
+    let scenario = Scenario::parse("loop", SCENARIOS[1]).expect("it is valid");
+    let outcome = run(&scenario, &Template::new(&scenario.server), &Orders { seed: 14, ..Orders::default() });
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.choices > 0);
+}
