@@ -87,6 +87,9 @@ struct State {
     degraded_micros: u64,
     load_micros: u64,
     fails_writes: bool,
+    has_reserve: bool,
+    /// Only appends and small files fit.
+    is_on_reserve: bool,
 }
 
 impl State {
@@ -168,10 +171,16 @@ impl SimDisk {
         self.0.lock().is_full = full;
     }
 
+    /// The same, except for the reserve if the server keeps one. The few writes of a run never use that up.
+    pub fn fill_to_reserve(&self, full: bool) {
+        let mut state = self.0.lock();
+        (state.is_on_reserve, state.is_full) = (full && state.has_reserve, full && !state.has_reserve);
+    }
+
     /// Whether writes and syncs succeed.
     pub fn is_writable(&self) -> bool {
         let state = self.0.lock();
-        !(state.is_full || state.is_sick || state.fails_writes)
+        !(state.is_full || state.is_on_reserve || state.is_sick || state.fails_writes)
     }
 
     /// Every write fails with an I/O error, or succeeds again.
@@ -349,6 +358,14 @@ impl ScratchFile for Scratch {
 }
 
 impl Disk for SimDisk {
+    fn keep_reserve(&self, is_wanted: bool) {
+        self.0.lock().has_reserve = is_wanted;
+    }
+
+    fn is_on_reserve(&self) -> bool {
+        self.0.lock().is_on_reserve
+    }
+
     fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
         Ok(Box::new(Scratch(Vec::new())))
     }
@@ -586,7 +603,8 @@ impl NewFile for Fresh {
     fn write(&mut self, bytes: &[u8]) -> Result<()> {
         let (mut state, what) = (self.disk.0.lock(), Use(Operation::Write, &self.path));
         what.step(&mut state)?;
-        if state.is_full {
+        let is_snapshot = self.path.extension().is_some_and(|it| it == "rdb" || it == "aof");
+        if state.is_full || state.is_on_reserve && is_snapshot {
             return Err(what.full());
         }
         if let Some(node) = state.nodes.get_mut(&self.node) {

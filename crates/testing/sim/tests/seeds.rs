@@ -189,7 +189,8 @@ fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         let template = Template::new(&scenario.server);
         let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        assert!((0..200).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
+        // Odd seeds have few faults.
+        assert!((0..400).step_by(2).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
     }
 }
 

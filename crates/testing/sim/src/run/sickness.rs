@@ -24,8 +24,8 @@ impl World<'_> {
         match fault.name {
             Name::Kill if begins => self.kill(who),
             Name::CrashLoop if begins => self.crash_again(number),
-            Name::FullDisk => process.disk.fill(begins),
-            Name::FullDisks => self.processes[..self.servers].iter().for_each(|it| it.disk.fill(begins)),
+            Name::FullDisk => process.disk.fill_to_reserve(begins),
+            Name::FullDisks => self.processes[..self.servers].iter().for_each(|it| it.disk.fill_to_reserve(begins)),
             Name::FailingDisk if is_variant => process.disk.sicken(begins),
             Name::FailingDisk => process.disk.fail_writes(begins),
             Name::DegradedDisk => process.disk.degrade(if begins { fault.amount as u64 } else { 0 }),
