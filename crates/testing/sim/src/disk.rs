@@ -29,6 +29,8 @@ use platform::disk::{
 use crate::random::Random;
 
 const FULL: &str = "No space left on device";
+/// The end of the name of each list in a linearizable history.
+const LIST: &[u8] = b":list";
 const GONE: &str = "Input/output error";
 
 #[derive(Clone, Default, Debug)]
@@ -82,6 +84,12 @@ struct State {
     is_dark: bool,
     power_failures: u32,
     delay_micros: u64,
+    degraded_micros: u64,
+    load_micros: u64,
+    fails_writes: bool,
+    has_reserve: bool,
+    /// Only appends and small files fit.
+    is_on_reserve: bool,
 }
 
 impl State {
@@ -163,9 +171,44 @@ impl SimDisk {
         self.0.lock().is_full = full;
     }
 
-    /// Whether nothing more fits.
-    pub fn is_full(&self) -> bool {
-        self.0.lock().is_full
+    /// The same, except for the reserve if the server keeps one. The few writes of a run never use that up.
+    pub fn fill_to_reserve(&self, full: bool) {
+        let mut state = self.0.lock();
+        (state.is_on_reserve, state.is_full) = (full && state.has_reserve, full && !state.has_reserve);
+    }
+
+    /// Whether writes and syncs succeed.
+    pub fn is_writable(&self) -> bool {
+        let state = self.0.lock();
+        !(state.is_full || state.is_on_reserve || state.is_sick || state.fails_writes)
+    }
+
+    /// Every write fails with an I/O error, or succeeds again.
+    pub fn fail_writes(&self, fails: bool) {
+        self.0.lock().fails_writes = fails;
+    }
+
+    /// Sets how long each flush takes, also on a replica's link.
+    pub fn degrade(&self, micros: u64) {
+        self.0.lock().degraded_micros = micros;
+    }
+
+    /// That time, in microseconds.
+    pub fn degradation(&self) -> u64 {
+        self.0.lock().degraded_micros
+    }
+
+    /// Sets how long it takes to load the data, or to write a snapshot of them.
+    pub fn set_load_time(&self, micros: u64) {
+        self.0.lock().load_micros = micros;
+    }
+
+    /// That time, in microseconds. It is zero until a file has some of the clients' lists.
+    pub fn load_time(&self) -> u64 {
+        let state = self.0.lock();
+        let has_list = |node: &Node| node.bytes.windows(LIST.len()).any(|bytes| bytes == LIST);
+        let mut files = state.names.values().filter_map(|id| state.nodes.get(id));
+        if state.load_micros > 0 && files.any(has_list) { state.load_micros } else { 0 }
     }
 
     /// It says that it syncs and does not, or does again.
@@ -180,7 +223,8 @@ impl SimDisk {
 
     /// That delay, in microseconds.
     pub fn delay(&self) -> u64 {
-        self.0.lock().delay_micros
+        let state = self.0.lock();
+        state.delay_micros + state.degraded_micros
     }
 
     /// Syncing what was appended fails, or succeeds again.
@@ -292,7 +336,7 @@ impl Use<'_> {
 
     /// Counts an operation, if there is power.
     fn step(&self, state: &mut State) -> Result<()> {
-        if state.step() { Ok(()) } else { Err(self.gone()) }
+        if state.step() && !state.fails_writes { Ok(()) } else { Err(self.gone()) }
     }
 }
 
@@ -314,6 +358,14 @@ impl ScratchFile for Scratch {
 }
 
 impl Disk for SimDisk {
+    fn keep_reserve(&self, is_wanted: bool) {
+        self.0.lock().has_reserve = is_wanted;
+    }
+
+    fn is_on_reserve(&self) -> bool {
+        self.0.lock().is_on_reserve
+    }
+
     fn scratch(&self) -> Result<Box<dyn ScratchFile>> {
         Ok(Box::new(Scratch(Vec::new())))
     }
@@ -551,7 +603,8 @@ impl NewFile for Fresh {
     fn write(&mut self, bytes: &[u8]) -> Result<()> {
         let (mut state, what) = (self.disk.0.lock(), Use(Operation::Write, &self.path));
         what.step(&mut state)?;
-        if state.is_full {
+        let is_snapshot = self.path.extension().is_some_and(|it| it == "rdb" || it == "aof");
+        if state.is_full || state.is_on_reserve && is_snapshot {
             return Err(what.full());
         }
         if let Some(node) = state.nodes.get_mut(&self.node) {

@@ -46,6 +46,7 @@ scenarios! {
     files: "files.txt",
     group_five: "group-five.txt",
     group_founding: "group-founding.txt",
+    group_sick: "group-sick.txt",
     group_three: "group-three.txt",
     planned: "planned.txt",
     replicated_cluster: "replicated-cluster.txt",
@@ -53,6 +54,7 @@ scenarios! {
     replicated_cluster_members: "replicated-cluster-members.txt",
     replicated_cluster_min_copies: "replicated-cluster-min-copies.txt",
     replicated_cluster_recovery: "replicated-cluster-recovery.txt",
+    replicated_cluster_sick: "replicated-cluster-sick.txt",
     replicated_cluster_zones: "replicated-cluster-zones.txt",
     replicated_disks: "replicated-disks.txt",
     replicated_members: "replicated-members.txt",
@@ -63,6 +65,7 @@ scenarios! {
     replicated_recovery: "replicated-recovery.txt",
     replicated_reshard: "replicated-reshard.txt",
     replicated_sentinel: "replicated-sentinel.txt",
+    replicated_sentinel_sick: "replicated-sentinel-sick.txt",
     proxy_cluster: "proxy-cluster.txt",
     proxy_sentinel: "proxy-sentinel.txt",
     replication: "replication.txt",
@@ -186,7 +189,8 @@ fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         let template = Template::new(&scenario.server);
         let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        assert!((0..200).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
+        // Odd seeds have few faults.
+        assert!((0..400).step_by(2).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
     }
 }
 
