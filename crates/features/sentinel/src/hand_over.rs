@@ -474,11 +474,13 @@ impl Sentinel {
     /// Whether a primary can be told something now, and no hand-over of somebody else is under way.
     fn can_be_told(&self, primary: InstanceId) -> bool {
         let (instance, link) = (self.instance(primary), self.link(primary));
+        // A primary with a failing disk answers PING with an error, and can still hand over.
+        let answered_at = if crate::witness::is_impaired(instance) { link.last_pong } else { link.last_avail };
         instance.hand_over == HandOver::Idle
             && !link.disconnected()
             && link.oldest_pending().is_none_or(|(what, _)| what != Asked::Hello)
             && link.auth_error.is_none()
-            && self.now - link.last_avail <= self.periods.ping * 2
+            && self.now - answered_at <= self.periods.ping * 2
     }
 }
 

@@ -518,6 +518,18 @@ fn a_primary_that_is_shutting_down_is_replaced_in_one_election() {
 }
 
 #[test]
+fn an_impaired_primary_hands_over_although_it_fails_its_pings() {
+    let mut it = willing(68, FailsOver::AtOnce);
+    (0..3).for_each(|node| assert!(it.sentinel(node, "set mymaster down-after-milliseconds 30000").is_ok()));
+    it.server(1).extra_info = "durability_impairment:disk-failing\r\n".to_owned();
+    it.run(4_000);
+    it.server(1).extra_info += "durability_wants_failover:1\r\n";
+    it.publish(1, sentinel::STOPPING);
+    it.run_until(1_000, |it| it.any_heard("+promoted-slave", 0));
+    assert_eq!(it.server(1).orders, ["failover"]);
+}
+
+#[test]
 fn after_a_durable_hand_over_all_members_follow_at_once_and_the_new_primary_keeps_its_clients() {
     for is_durable in [false, true] {
         let mut it = Universe::new(3, FILE, 70).with_servers(3);

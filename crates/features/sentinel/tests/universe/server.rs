@@ -269,6 +269,7 @@ fn run(servers: &mut BTreeMap<Place, Server>, place: Place, args: &[Vec<u8>]) ->
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words.as_slice() {
         ["PING"] if servers[&place].loading => error("LOADING the dataset"),
+        ["PING"] if servers[&place].extra_info.contains("disk-failing") => error("MISCONF Errors writing to the AOF"),
         ["PING"] => Value::Simple(b"PONG".to_vec()),
         ["INFO"] => {
             replicate(servers);
