@@ -399,8 +399,11 @@ fn render(info: &str, open: bool) -> String {
         }
     }
     let impaired = BTreeSet::from_iter(fields.iter().filter_map(|(field, value)| impaired_labels(field, value)));
-    if !impaired.is_empty() {
+    if let Some(own) = known.get("durability_impairment") {
         page.head(IMPAIRED, Gauge, IMPAIRED_HELP);
+        if *own == "none" {
+            page.line(IMPAIRED, &label("reason", own), "0");
+        }
         impaired.iter().for_each(|labels| page.line(IMPAIRED, labels, "1"));
     }
     for (prefix, name, parts) in FAMILIES {
@@ -491,6 +494,13 @@ fn label(name: &str, value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_impaired_replica_is_named_in_a_label() {
+        let page = render("durability_impairment:none\ndurability_impaired0:ip=db3,port=6379,reason=disk-slow", false);
+        assert!(page.contains("redis_durability_impaired{reason=\"none\"} 0\n"), "{page}");
+        assert!(page.contains("redis_durability_impaired{replica=\"db3:6379\",reason=\"disk-slow\"} 1\n"), "{page}");
+    }
 
     const INFO: &str = "# Server\r\nredis_version:7.2.4\r\nrun_id:ab\r\n# Stats\r\nkeyspace_hits:7\r\nexpired_stale_perc:1.50\r\n\
         rdb_last_bgsave_status:err\r\ndbsize:3\r\ncmdstat_get:calls=2,usec=30,rejected_calls=0,failed_calls=1\r\n\

@@ -47,6 +47,16 @@ tests:
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="RubelliteDiskLow"}', value: 2 }]
 
+  - name: a replica has a slow disk
+    interval: 1m
+    input_series:
+      - { series: 'redis_durability_impaired{job="rubellite", instance="a", reason="none"}', values: 0+0x10 }
+      - { series: 'redis_durability_impaired{job="rubellite", instance="a", replica="b", reason="disk-slow"}', values: 1+0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="RubelliteServerImpaired"}', value: 1 }]
+
   - name: a member has no vote
     interval: 1m
     input_series:
