@@ -61,7 +61,8 @@ pub const CHECKS: &[Check] = &[
               space for two more copies.",
         look: Look::Data(|server| {
             let has_both = server.config.is("appendonly", "yes") && server.config.is("save", "3600 1 300 100 60 10000");
-            (server.is_member() && has_both).then(|| {
+            // A new member learns the default of its group when it joins.
+            (server.info.is("group_state", "member") && has_both).then(|| {
                 Case::new("save has its default beside appendonly yes").tell(server, "CONFIG SET save ''").say(
                     "Also put save \"\" into each member's file. Keep the save points if a script copies dump.rdb.",
                 )
