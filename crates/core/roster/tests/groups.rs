@@ -1,4 +1,4 @@
-//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 26).
+//! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 25).
 
 use roster::weaken::{self, Rule};
 use roster::{Reason, Record, Request, Settings, Standing, Witnesses};

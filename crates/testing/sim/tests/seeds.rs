@@ -185,12 +185,17 @@ fn a_replica_that_acknowledges_shared_users_without_fetching_them_is_caught() {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
-    for (rule, file) in [(Rule::Found, "group-five.txt"), (Rule::Stamps, "group-three.txt")] {
-        let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
+    for (rule, text, fault) in [
+        (Rule::Found, include_str!("../scenarios/group-five.txt"), "fault wipe-majority 2"),
+        (Rule::Stamps, include_str!("../scenarios/group-three.txt"), "fault roll-back-unseen 1"),
+    ] {
+        // These faults are skipped unless the group is whole, which is rare among the others.
+        let lines = text.lines().filter(|line| !line.starts_with("fault")).chain(["calm-ms 10000", "load-ms 1", fault]);
+        let scenario = Scenario::parse(fault, &Vec::from_iter(lines).join("\n")).expect("it is valid");
+        let scenario = Scenario { weakened: Some(rule), ..scenario };
         let template = Template::new(&scenario.server);
         let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        // Odd seeds have few faults.
-        assert!((0..400).step_by(2).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
+        assert!((0..20).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
     }
 }
 
