@@ -58,7 +58,8 @@ impl Deployment {
         }
         match (kind, self.setup.topology) {
             (Kind::Server, Topology::Cluster) => lines.push("cluster-enabled yes"),
-            (Kind::Server, Topology::Group) => lines.push("group $LIST"),
+            // As in the production guide.
+            (Kind::Server, Topology::Group) => lines.push("group $LIST; save \"\""),
             (Kind::Server, _) if id != primary => lines.push("replicaof $PRIMARY"),
             _ => (),
         }
