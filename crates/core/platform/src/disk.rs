@@ -113,7 +113,7 @@ impl Space {
     /// Whether a temporary file of `len` bytes would take the AOF's last space by growing by `more`. A small file may
     /// leave as little as its own size, because abandoning it would gain no more.
     pub fn is_exhausted_by(self, len: u64, more: usize) -> bool {
-        // A privileged process can write on after none is reported. For any other, the write fails by itself.
+        // A privileged process can write on after none is reported. For any other, the write itself fails.
         self.free > 0 && self.free < more as u64 + Self::HEADROOM.min(self.total / 32).min(len)
     }
 }

@@ -10,7 +10,7 @@ use crate::founder::Peer;
 use crate::polls::Polls;
 use crate::report::Report;
 
-/// Begins anew whenever the member has lost its copy, its seat or its link, or has another primary.
+/// Restarts whenever the member has lost its copy, its seat or its link, or has another primary.
 #[derive(Debug)]
 pub(crate) struct Joining {
     primary: Endpoint,

@@ -131,7 +131,7 @@ pub(crate) struct State {
     waiters: Vec<Waiter>,
     /// The server exits after the next save.
     then_exit: Option<Exit>,
-    /// No save starts by itself, because a full sync comes first.
+    /// No automatic save starts, because a full sync comes first.
     yields_to_sync: bool,
     /// A save was cancelled for a full sync, and none has run to its end since.
     was_interrupted: bool,
