@@ -1,7 +1,7 @@
 //! The sorted set against an ordered map.
 
 use proptest::prelude::*;
-use rand::{Rng, SeedableRng, rngs::SmallRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 use structures::ranked::{Change, Member, SortedSet};

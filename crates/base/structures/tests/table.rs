@@ -1,7 +1,7 @@
 //! The table against a map: contents, scans, snapshots, flags and drops, through growth, splits, merges and shrinking.
 
 use proptest::prelude::*;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 use structures::entry::{Entry, Payload};

@@ -17,7 +17,7 @@ mod table;
 
 use grammar::Node;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 pub use table::Comparison;
 

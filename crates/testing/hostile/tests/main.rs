@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use hostile::TARGETS;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Changed copies that each target takes. `HOSTILE_COPIES` asks for more, `RUBELLITE_SEED` for others.
 const COPIES: usize = if cfg!(long_tests) { 600 } else { 20 };

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use client::{Address, Client, Value};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::options::{End, Fuzz, FuzzLevel, Options};
 use crate::screen::Screen;

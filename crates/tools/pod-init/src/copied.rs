@@ -104,7 +104,8 @@ fn new_ids(line: &str, own: &str) -> String {
     let is_separator = |c: char| !c.is_ascii_hexdigit();
     let replace = |piece: &str| match piece.trim_end_matches(is_separator) {
         id if id.len() == ID_LENGTH => {
-            format!("{:x}", Sha256::digest(format!("{id} {domain}")))[..ID_LENGTH].to_owned() + &piece[ID_LENGTH..]
+            let hash = Sha256::digest(format!("{id} {domain}"));
+            hash[..ID_LENGTH / 2].iter().map(|byte| format!("{byte:02x}")).collect::<String>() + &piece[ID_LENGTH..]
         }
         _ => piece.to_owned(),
     };

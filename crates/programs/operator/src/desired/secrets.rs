@@ -106,5 +106,5 @@ impl Secrets {
 
 /// SHA-256 in hexadecimal.
 pub fn hash(bytes: impl AsRef<[u8]>) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }

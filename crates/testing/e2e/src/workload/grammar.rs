@@ -1,6 +1,6 @@
 //! The notation of forms: read once into a tree, written as often as wanted.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 

@@ -12,7 +12,7 @@
 //! What would end the server, the connection or the run is left out, and so is what blocks.
 
 use command::row::{Arg, ArgFlags, ArgKind, Flags, Group, Row};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use e2e::{Connection, Reply, Server, dataset};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{CREATE, field, ok, start};
 use crate::support::slot_migration as migration;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::features::{ANY, FEATURES, Feature, Setup, Topology};
 use super::steps::{FAILURES, GROUP, OPERATIONS, Step};

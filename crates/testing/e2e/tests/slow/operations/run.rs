@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use e2e::Program;
 use e2e::load::Outcome;
-use rand::Rng;
+use rand::RngExt;
 
 use super::checks::data::{self, Snapshot};
 use super::checks::resources::{self, Usage};

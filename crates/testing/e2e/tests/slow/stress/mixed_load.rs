@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use e2e::dataset::{digest, wait_until_equal};
 use e2e::{Builder, Connection, Reply, Server, encode, words};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::support::archive::{self, Archive};
 

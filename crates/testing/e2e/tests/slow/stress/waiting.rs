@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use e2e::{Server, wait};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const SCRIPT_CLIENTS: usize = 3;
 const SCRIPT: &str = "redis.call('INCR', KEYS[1]) for i = 1, 3000000 do end";
