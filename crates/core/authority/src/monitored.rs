@@ -203,7 +203,7 @@ impl Monitored {
         has_sentinel_client: impl FnOnce() -> bool,
     ) -> Admission {
         let is_stale = self.claims.is_some();
-        let is_ahead = position.is_some_and(|(id, offset)| match history.second {
+        let is_ahead = position.is_some_and(|(id, offset)| match history.second() {
             _ if offset.0 == 0 || history.covers(&id, offset) => false,
             Some((former, _)) => id == former,
             None => self.origin == Origin::Empty,

@@ -202,7 +202,7 @@ impl Durability {
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool, cut: Option<(ReplId, ReplOffset)>) {
         let (file, stored) = MemberFile::open(&self.platform, config);
         let history = self.journal.history();
-        let (id, offset) = history.second.unwrap_or((history.id, self.journal.end()));
+        let (id, offset) = history.second().unwrap_or((history.id, self.journal.end()));
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);
@@ -410,7 +410,7 @@ impl Durability {
         self.with(|state, _| {
             // Under the lock, so that an ID from before a full sync is not taken for a later one.
             let history = self.journal.history();
-            let former_id = history.second.map(|(id, offset)| (id.to_string(), offset.0));
+            let former_id = history.second().map(|(id, offset)| (id.to_string(), offset.0));
             state.member.set_contents(Contents { has_keys, id: history.id.to_string(), former_id });
         });
     }

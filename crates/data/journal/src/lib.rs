@@ -36,7 +36,7 @@ mod sync;
 mod tail;
 pub mod watermark;
 
-pub use history::{History, ReplId};
+pub use history::{History, Relation, ReplId};
 pub use holds::SpillWork;
 pub use level::{Level, Levels, Progress};
 pub use log::{Backlog, Hold, Journal, Reader};

@@ -81,7 +81,8 @@ impl Feed {
         if let Some((run, hold)) = &mut state.run
             && hold.advance(ReplOffset(run.start))
         {
-            if let Some((parent, fork)) = history.second.filter(|(parent, _)| parent.as_bytes() == run.id.as_bytes()) {
+            if let Some((parent, fork)) = history.second().filter(|(parent, _)| parent.as_bytes() == run.id.as_bytes())
+            {
                 run.origin.parents.insert(0, Fork { id: parent.to_string(), offset: fork.0 });
                 run.origin.parents.truncate(PARENTS);
                 run.followed = (run.followed + 1).min(PARENTS);
@@ -95,7 +96,7 @@ impl Feed {
         let is_from_start = std::mem::take(&mut state.has_just_loaded);
         let backlog = self.journal.backlog().filter(|_| is_from_start);
         let start = backlog.map_or_else(|| self.journal.end(), |backlog| backlog.start);
-        let parents = history.second.iter().map(|(id, fork)| Fork { id: id.to_string(), offset: fork.0 }).collect();
+        let parents = history.second().iter().map(|(id, fork)| Fork { id: id.to_string(), offset: fork.0 }).collect();
         let origin = Origin { began: now, parents, floor: if is_from_start { now } else { 0 } };
         state.runs += 1;
         let run = Run { serial: state.runs, id, origin, start: start.0, is_from_start, followed: 0 };

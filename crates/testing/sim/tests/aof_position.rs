@@ -142,7 +142,7 @@ fn after_a_power_failure_the_old_id_covers_only_what_the_files_hold() {
         primary.disk.restart();
         let Some(again) = restarted(&primary.disk) else { continue };
         let (start, (old, limit)) =
-            (again.backlog().expect("it is awake").start, again.history().second.expect("two ids"));
+            (again.backlog().expect("it is awake").start, again.history().second().expect("two ids"));
         assert_eq!((again.history().id, old), (id(2), id(1)));
         assert_eq!(bytes(&again, start, limit), bytes(&primary.journal, start, limit), "{operations}, {seed}");
         recovered += 1;
@@ -164,7 +164,7 @@ fn an_edit_ends_the_old_history_before_it() {
         primary.edit(edit);
         // The SELECT and the two writes after the rewrite.
         let before = ReplOffset(primary.journal.end().0 - 23 - 2 * 27);
-        let limit = restarted(&primary.disk).and_then(|again| again.history().second).map(|(_, limit)| limit);
+        let limit = restarted(&primary.disk).and_then(|again| again.history().second()).map(|(_, limit)| limit);
         assert!(limit.is_none_or(|limit| limit <= before), "{limit:?}");
     }
 }
@@ -176,7 +176,7 @@ fn what_another_program_appended_is_sent_to_replicas_under_the_new_id() {
     let appended = "*2\r\n$3\r\nDEL\r\n$1\r\ne\r\n";
     primary.edit(|text| text + appended);
     let (again, end) = (restarted(&primary.disk).expect("an offset"), primary.journal.end());
-    assert_eq!(again.history(), History { id: id(2), second: Some((id(1), end)) });
+    assert_eq!((again.history().id, again.history().second()), (id(2), Some((id(1), end))));
     assert_eq!(bytes(&again, end, again.end()), format!("*2\r\n$6\r\nSELECT\r\n$1\r\n5\r\n{appended}").as_bytes());
 }
 

@@ -170,10 +170,10 @@ impl Monitored {
 
     /// This server's data set, to compare with another.
     pub fn dataset(&self, own: Own) -> Dataset {
-        let ids = [own.history.id].into_iter().chain(own.history.second.map(|(id, _)| id));
+        let ids = [own.history.id].into_iter().chain(own.history.second().map(|(id, _)| id));
         Dataset {
             history: ids.map(|id| id.as_bytes().to_vec()).collect(),
-            fork: own.history.second.map(|(_, fork)| fork.0),
+            fork: own.history.second().map(|(_, fork)| fork.0),
             end: own.end,
             keys: own.keys,
             origin: self.origin,

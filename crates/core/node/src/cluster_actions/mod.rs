@@ -197,7 +197,7 @@ fn data_loaded(executor: &mut Executor<'_>, loaded_offset: u64) {
     let Some(node) = &server.cluster else { return };
     let is_primary = !executor.control().is_replica();
     // After the offset of its snapshot, a primary has only the deletions of keys that expired meanwhile.
-    let offset = match server.journal.history().second {
+    let offset = match server.journal.history().second() {
         Some((_, saved)) if is_primary && !executor.control().config.aof.appendonly => saved.0,
         _ => loaded_offset,
     };

@@ -113,7 +113,7 @@ impl Server {
 
     /// The data are loaded. Returns whether writes have to wait for the Sentinels.
     pub fn recall_sentinels(&self, control: &Control) -> bool {
-        let is_untracked = self.journal.history().second.is_none() && control.config.aof.appendonly;
+        let is_untracked = self.journal.history().second().is_none() && control.config.aof.appendonly;
         let is_empty = self.engine.counts().is_empty() || self.persistence.aof.is_unshared();
         self.watched.with(|monitored| monitored.loaded(is_empty, is_untracked));
         if control.cluster.is_some() || self.is_sentinel() {

@@ -192,7 +192,7 @@ impl Recorder {
     fn write(&mut self, journal: &Journal, checkpoints: Vec<Checkpoint>) {
         // Read after the bytes that the checkpoints are about: a newer id also names everything before it.
         let history = journal.history();
-        let second = history.second.map(|(id, limit)| (id.digits(), limit.0));
+        let second = history.second().map(|(id, limit)| (id.digits(), limit.0));
         let (id, before) = (history.id.digits(), self.is_exact.then_some(self.digest.before));
         let bytes =
             Position { id, second, stream: self.stream, before, checkpoints, is_local: !self.is_wanted }.to_bytes();

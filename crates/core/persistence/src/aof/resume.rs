@@ -235,8 +235,11 @@ fn recover<E: From<DiskError>>(
 fn history_of(position: &Position, offset: u64) -> Option<History> {
     let id = ReplId::parse(&position.id)?;
     let Some((second, limit)) = position.second else { return Some(History::new(id)) };
-    let second = ReplId::parse(&second)?;
-    Some(if limit > offset { History::new(second) } else { History { id, second: Some((second, ReplOffset(limit))) } })
+    let mut history = History::new(ReplId::parse(&second)?);
+    if limit <= offset {
+        history.follow(id, ReplOffset(limit));
+    }
+    Some(history)
 }
 
 impl Backlog {

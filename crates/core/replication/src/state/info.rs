@@ -82,7 +82,7 @@ impl State {
 /// Reports the replication IDs and the backlog. `end` is the offset that the other fields were given.
 pub fn backlog_info(journal: &Journal, spill: SpillStatus, config: &Config, end: u64, put: Put<'_>) {
     let history = journal.history();
-    let (second, limit) = history.second.map_or((ReplId::NONE, -1), |(id, limit)| (id, limit.next_byte() as i64));
+    let (second, limit) = history.second().map_or((ReplId::NONE, -1), |(id, limit)| (id, limit.next_byte() as i64));
     put("master_replid", history.id.to_string());
     put("master_replid2", second.to_string());
     put("master_repl_offset", end.to_string());

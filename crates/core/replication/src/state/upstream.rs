@@ -174,7 +174,7 @@ impl State {
         // After a restart, or a promotion without a write, the position is also in the previous history, and other servers may know
         // only that one. The target of a failover has followed this server under the current ID.
         let is_private = !self.upstream.is_id_shared && !self.is_handing_over();
-        match history.second {
+        match history.second() {
             Some((id, limit)) if is_private && limit == end => (id, end),
             _ => (history.id, end),
         }

@@ -21,11 +21,11 @@ pub(crate) fn loaded(server: &Handle<'_>, archive: &Archive, is_aof: bool) {
     let history = journal.history();
     let position = match is_aof {
         true if control.is_replica() => Some((history.id, journal.end())),
-        true => history.second.map(|(id, _)| (id, journal.end())),
+        true => history.second().map(|(id, _)| (id, journal.end())),
         false => peek::snapshot_position(server.disk, &control.config),
     };
     // Keys that have expired during the load were in the file, and their deletions are in the journal.
-    let has_expired = history.second.is_some_and(|(_, fork)| !is_aof && fork < journal.end());
+    let has_expired = history.second().is_some_and(|(_, fork)| !is_aof && fork < journal.end());
     if !control.is_replica() {
         journal.wake(replication_id(server.host));
     }

@@ -87,7 +87,11 @@ impl Bench {
             position.as_ref().map(|it| (ReplId::parse(it.id.as_bytes()).expect("an ID"), ReplOffset(it.offset)));
         let loaded =
             Loaded { is_empty: position.is_none(), position: position.clone(), is_aof: false, place: place.into() };
-        let mut server = self.server(History { id: id(number), second }, second.map_or(0, |it| it.1.0), files, loaded);
+        let mut history = History::new(second.map_or(id(number), |it| it.0));
+        if let Some((_, fork)) = second {
+            history.shift(id(number), fork);
+        }
+        let mut server = self.server(history, second.map_or(0, |it| it.1.0), files, loaded);
         (server.situation.is_primary, server.situation.snapshot) = (true, position);
         server
     }

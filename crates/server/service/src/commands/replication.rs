@@ -231,7 +231,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
     if !call.executor.control().is_replica() {
         // Who asks again has not heard that we have: were it refused, there would be two primaries.
         let has_taken_over = wish.is_some_and(|(id, from)| {
-            history.second.is_some_and(|(second, _)| second == id) && server.journal.can_continue(&id, from)
+            history.second().is_some_and(|(second, _)| second == id) && server.journal.can_continue(&id, from)
         });
         let has_taken_over = has_taken_over || call.client.request.is_replicated() && server.durability.is_on();
         return if has_taken_over { Ok(()) } else { Err(error::replication::PSYNC_FAILOVER_PRIMARY) };
@@ -388,7 +388,7 @@ fn refuse_partial(executor: &Executor<'_>, name: &str, wish: Option<(ReplId, Rep
             log_text::primary::unable_to_partial(name, &id.to_string(), from.next_byte())
         }
         Some((id, _)) => {
-            let second = history.second.map_or(ReplId::NONE, |(id, _)| id).to_string();
+            let second = history.second().map_or(ReplId::NONE, |(id, _)| id).to_string();
             log_text::primary::id_mismatch(&id.to_string(), &history.id.to_string(), &second)
         }
     };
@@ -640,10 +640,10 @@ mod tests {
         let before = node.server.journal.end();
         assert_eq!(node.say(a, "REPLICAOF NO ONE"), "+OK\r\n");
         let history = node.server.journal.history();
-        assert_eq!(history.second, Some((ReplId::parse(ID).expect("an id"), before)));
+        assert_eq!(history.second(), Some((ReplId::parse(ID).expect("an id"), before)));
         let server = node.server;
         let resume_point = || Some(server.replication.with(|state| state.resume_point(history, server.journal.end())));
-        assert_eq!(resume_point(), history.second, "the former history is here to its end");
+        assert_eq!(resume_point(), history.second(), "the former history is here to its end");
         assert_eq!(node.say(a, "SET k 3"), "+OK\r\n");
         assert_eq!(resume_point(), Some((history.id, node.server.journal.end())));
     }

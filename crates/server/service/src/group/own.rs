@@ -73,7 +73,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         },
         lineage,
         offset: server.journal.end().0,
-        history: [history.id].into_iter().chain(history.second.map(|(id, _)| id)).map(|id| id.to_string()).collect(),
+        history: [history.id].into_iter().chain(history.second().map(|(id, _)| id)).map(|id| id.to_string()).collect(),
         upstream: upstream(control),
         is_linked,
         is_refusing: server.watched.with(|monitored| monitored.distrusts_primary()),

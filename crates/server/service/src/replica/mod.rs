@@ -351,7 +351,7 @@ impl Local for Applier<'_> {
             let text = log_text::replica::second_id(&history.id.to_string(), at.next_byte(), &id.to_string());
             server.host.log(LogLevel::Warning, &text);
             if id != asked {
-                history.shift(id, at);
+                history.follow(id, at);
             }
             server.journal.set_history(history);
             if self.has_greeted {

@@ -190,7 +190,7 @@ impl World<'_> {
     fn weigh(&mut self, chosen: Pid, leader: Pid, at: Micros) -> Result<(), String> {
         let Some(server) = self.processes[chosen.index()].server() else { return Ok(()) };
         let history = server.server.journal.history();
-        let former = history.second.map_or(history.id, |(id, _)| id);
+        let former = history.second().map_or(history.id, |(id, _)| id);
         let among: Vec<Pid> = (0..self.servers)
             .map(|n| Pid(n as u16))
             .filter(|pid| *pid != chosen && self.processes[pid.index()].is_up())

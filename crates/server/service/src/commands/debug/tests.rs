@@ -83,7 +83,7 @@ fn the_history_can_be_given_up() {
     let before = node.server.journal.history();
     assert_eq!(node.say(a, "DEBUG CHANGE-REPL-ID"), "+OK\r\n");
     let after = node.server.journal.history();
-    assert!(before.id != after.id && after.second.is_none());
+    assert!(before.id != after.id && after.second().is_none());
 }
 
 #[test]
