@@ -77,6 +77,7 @@ struct State {
     next: u32,
     is_full: bool,
     lies: bool,
+    reorders: bool,
     is_sick: bool,
     is_crowded: bool,
     /// So many operations until the power fails.
@@ -254,6 +255,10 @@ impl SimDisk {
             if same {
                 let more = random.below((node.bytes.len() - node.kept.len()) as u64 + 1) as usize;
                 node.bytes.truncate(node.kept.len() + more);
+                if state.reorders && more > 0 && random.chance(300) {
+                    let [a, b] = [(); 2].map(|()| node.kept.len() + random.below(more as u64) as usize);
+                    node.bytes[a.min(b)..=a.max(b)].fill(0);
+                }
             } else {
                 node.bytes.clone_from(&node.kept);
             }
@@ -290,6 +295,34 @@ impl SimDisk {
         state.names.retain(|path, _| keep.iter().any(|name| path.ends_with(name)));
         state.kept_names = state.names.clone();
         state.pending.clear();
+    }
+
+    /// Changes one element of the clients' lists in an incremental AOF file. False if there is none.
+    pub fn flip_bit(&self, random: &mut Random) -> bool {
+        let mut state = self.0.lock();
+        let mut places = Vec::new();
+        for (_, id) in state.names.iter().filter(|(path, _)| path.to_string_lossy().ends_with(".incr.aof")) {
+            let bytes = &state.nodes[id].kept;
+            let keys = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(LIST));
+            // The key and the length of the element each end a line.
+            places.extend(
+                keys.filter_map(|key| Some((*id, (key..bytes.len()).filter(|at| bytes[at - 1] == b'\n').nth(1)?))),
+            );
+        }
+        if places.is_empty() {
+            return false;
+        }
+        let &(id, at) = random.pick(&places);
+        state.nodes.entry(id).and_modify(|node| {
+            node.bytes[at] ^= 1;
+            node.kept[at] ^= 1;
+        });
+        true
+    }
+
+    /// From now on a power failure can leave zeros before later unsynced bytes.
+    pub fn reorder_writes(&self) {
+        self.0.lock().reorders = true;
     }
 
     /// A copy of all files, as a process would read them.

@@ -119,6 +119,8 @@ pub enum Name {
     Terminate,
     /// A member is cut off. At the end another is restored from a backup, and the host of a third is lost.
     RollBackUnseen,
+    /// A member of a whole group is killed, and one bit of a value in its AOF flips before it starts again.
+    FlipBit,
     /// A member is added, replaced or removed.
     ChangeMembers,
     /// A server is killed, and its supervisor restarts it at once.
@@ -209,6 +211,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::HostLoss, "host-loss"),
     (Name::Terminate, "terminate"),
     (Name::RollBackUnseen, "roll-back-unseen"),
+    (Name::FlipBit, "flip-bit"),
     (Name::ChangeMembers, "change-members"),
     (Name::Kill, "kill"),
     (Name::CrashLoop, "crash-loop"),

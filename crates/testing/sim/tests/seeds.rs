@@ -46,6 +46,7 @@ scenarios! {
     files: "files.txt",
     group_five: "group-five.txt",
     group_founding: "group-founding.txt",
+    group_log: "group-log.txt",
     group_sick: "group-sick.txt",
     group_three: "group-three.txt",
     planned: "planned.txt",

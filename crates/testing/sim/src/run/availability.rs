@@ -1,6 +1,7 @@
 //! Samples the hosts ten times a second for the [availability check](crate::availability), in scenarios with `outage-ms`.
 //!
-//! A group may have any faults. Other deployments have one at a time, so they must always serve.
+//! A group may have any faults. Other deployments have one at a time, so they must always serve. No server may need a full sync
+//! while all have kept their files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,12 +40,25 @@ pub(super) struct Watch {
     disk_faults: BTreeMap<Pid, (u32, Micros)>,
     /// When a process crashed in a rested deployment, unless another fault has begun since.
     lone_crash: Option<Micros>,
+    /// No directory has been added, lost or damaged since the deployment was last rested.
+    are_files_intact: bool,
 }
 
 impl Watch {
     /// Whether a write was acknowledged in the last second.
     pub fn is_serving(&self, now: Micros) -> bool {
         now <= self.last_write + 1_000_000
+    }
+
+    /// A host of a group gets an empty or an earlier directory.
+    pub fn lose_directory(&mut self, pid: Pid) {
+        self.hosts.lose_directory(pid);
+        self.allow_full_syncs();
+    }
+
+    /// Until the deployment is rested. It applies to all hosts, because one that was refilled has no log for the others.
+    pub fn allow_full_syncs(&mut self) {
+        self.are_files_intact = false;
     }
 
     /// A fault of a host's disk is over.
@@ -125,6 +139,7 @@ impl World<'_> {
         }
         let writes = (0..durable.tags.len()).map(|list| durable.record.borrow().history.last_write(list));
         let (now, last_write) = (self.u.now, writes.min().unwrap_or(0));
+        self.check_full_syncs()?;
         let (demand, healthy) = if self.is_group() { self.sample_group(last_write) } else { self.sample_servers() };
         let watch = &mut self.availability;
         if (demand, &healthy) != (watch.demand, &watch.healthy) {
@@ -149,8 +164,22 @@ impl World<'_> {
         Err(format!("{what} for over {bound_ms} ms although hosts {hosts:?} are healthy; the last was at {at:.3} s"))
     }
 
+    fn check_full_syncs(&mut self) -> Result<(), String> {
+        let is_listed = |pid: &Pid| !self.is_group() || self.group.lists().all(|list| list.contains(pid));
+        let mut servers = self.processes[..self.servers].iter().filter(|it| is_listed(&it.pid));
+        match servers.find(|it| it.server().is_some_and(|server| server.has_full_sync())) {
+            Some(it) if self.availability.are_files_intact => {
+                return Err(format!("a full sync between intact copies, to server {}", it.pid.0));
+            }
+            Some(_) => {}
+            None => self.availability.are_files_intact |= self.is_rested(),
+        }
+        Ok(())
+    }
+
     fn sample_servers(&mut self) -> (Demand, BTreeSet<Pid>) {
         let healthy = BTreeSet::from_iter(self.healthy_hosts());
+        self.processes.iter_mut().filter_map(Process::server_mut).for_each(|it| _ = it.take_full_sync());
         let is_syncing = self.processes.iter().filter_map(Process::server).any(|it| it.sends_snapshot());
         if healthy.len() < self.servers || is_syncing || healthy.iter().any(|pid| self.lacks(*pid).is_some()) {
             self.availability.disturbed_at = self.u.now;

@@ -25,6 +25,11 @@ impl ServerProgram<'_> {
         self.traffic.streams
     }
 
+    /// Whether its link has been in a full sync since the last [`Self::take_full_sync`].
+    pub fn has_full_sync(&self) -> bool {
+        self.traffic.has_full_sync
+    }
+
     /// Whether its link has been in a full sync since the last call.
     pub fn take_full_sync(&mut self) -> bool {
         let is_over = self.traffic.streams;

@@ -20,6 +20,8 @@ impl World<'_> {
                 self.wipe(member, fault.side);
                 self.active[number] = Some(member);
             }
+            (Name::FlipBit, true) => self.flip_bit(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
+            (Name::FlipBit, false) => {}
             (Name::Wipe, false) => self.revive(who),
             (Name::WipeMajority, true) => self.wipe_majority(number, &fault),
             (Name::Blackout, true) => self.black_out(&fault),
@@ -85,7 +87,7 @@ impl World<'_> {
             return false;
         }
         self.lose_ids(pid);
-        self.availability.hosts.lose_directory(pid);
+        self.availability.lose_directory(pid);
         self.processes[pid.index()].stop(true, &mut self.u);
         true
     }
@@ -101,6 +103,17 @@ impl World<'_> {
         let is_stale = draw >> 8 & 1 == 1 && self.group.former.contains(&pid);
         let list = if is_stale { self.group.former.clone() } else { self.group.listed.clone() };
         self.deploy(pid, &list);
+    }
+
+    /// The AOF still parses, so only a checksum can find the damage.
+    fn flip_bit(&mut self, pid: Pid) {
+        if self.defect().is_none() && self.processes[pid.index()].disk.flip_bit(&mut self.u.random) {
+            self.u.trace.say(self.u.now, || format!("a bit flips in the AOF of server {}", pid.0));
+            self.group.requests.borrow_mut().floors.remove(&pid);
+            self.availability.allow_full_syncs();
+            self.processes[pid.index()].stop(true, &mut self.u);
+            self.revive(pid);
+        }
     }
 
     /// Most members restart empty, while the others are cut off.
@@ -223,7 +236,7 @@ impl World<'_> {
         self.group.change_interruption = self.u.random.chance(400).then(|| (*self.u.random.pick(&others), lost));
         if adds {
             self.deploy(spare, &next);
-            self.availability.hosts.lose_directory(spare);
+            self.availability.lose_directory(spare);
             let delay = self.u.random.below(3_000_000);
             self.u.later(delay, Event::Start { pid: spare });
         }

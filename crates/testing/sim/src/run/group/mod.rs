@@ -177,6 +177,7 @@ impl World<'_> {
     fn deploy(&mut self, pid: Pid, list: &[Pid]) {
         let text = format!("{ACCESS}{}group {}\n", self.scenario.server, list_of(list));
         self.processes[pid.index()].disk.place(CONFIG, text.into_bytes());
+        self.processes[pid.index()].disk.reorder_writes();
         self.group.deployed.insert(pid);
         self.raise_floor(pid, self.processes[pid.index()].life + 1);
     }

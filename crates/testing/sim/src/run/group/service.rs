@@ -108,6 +108,7 @@ impl World<'_> {
             return Err("the members have destroyed the last complete copy".to_owned());
         }
         self.u.trace.say(self.u.now, || format!("the operator forces server {}", pid.0));
+        self.availability.allow_full_syncs();
         self.order(pid, &["DURABILITY", "FORCE"]);
         self.look_at(pid)
     }
