@@ -83,6 +83,7 @@ impl LongOperation {
             return attempt.is_waiting();
         }
         attempt.waits_for_all()
+            || attempt.waits_for_lag()
             || attempt.waits_for_script(self.client)
             || attempt.shard().is_some_and(|id| self.shards.lock().contains(&id))
     }

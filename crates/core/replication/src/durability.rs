@@ -415,9 +415,9 @@ impl Durability {
         });
     }
 
-    /// A replica's acknowledgement of all that it has applied and stored. `aof_works`: the AOF is on.
+    /// A replica's acknowledgement of what it has stored up to `offset`. `aof_works`: the AOF is on.
     /// It waits for the disk if the file is behind.
-    pub fn acknowledge(&self, aof_works: bool) -> Option<Ack> {
+    pub fn acknowledge(&self, offset: u64, aof_works: bool) -> Option<Ack> {
         let mut guard = self.state.lock();
         let state = guard.as_mut().filter(|state| state.is_fit() && !state.is_leaving())?;
         let at = Moment { now: self.now(), end: self.journal.end().0 };
@@ -425,7 +425,7 @@ impl Durability {
             state.member.limit_proof(&Proof::None);
         }
         let level = if aof_works { self.level(&state.aim) } else { u64::MAX };
-        let ack = state.member.acknowledge(at.now, at.end.min(level));
+        let ack = state.member.acknowledge(at.now, offset.min(level));
         let ack = ack.filter(|_| state.member.is_member() || !state.awaits_proof());
         self.publish(state, at);
         if state.is_saving() {
@@ -648,7 +648,7 @@ impl State {
         }
     }
 
-    /// This server has kept a client from acknowledging since the last tick.
+    /// Since the last tick, this server has kept a client from acknowledging, or the client has been applying its lag.
     pub fn excuse(&mut self, client: u64) {
         if let Some(copy) = self.replicas.get(&client).and_then(|it| it.copy) {
             self.member.excuse(copy);

@@ -6,28 +6,39 @@
 //!
 //! The driver owns the connection: a thread with a blocking socket, or the simulator. It passes a [`Line`] for output. The data go
 //! to a [`Local`]. Every error ends the link. Durations use the monotonic clock, so a step of the wall clock ends no link.
+//!
+//! While applying is slow, a [`Receiver`] stores the stream ahead of it. All of that is applied before
+//! [`Follower::received`] returns, and so before the next handshake.
 
+mod acknowledgement;
 mod backoff;
 mod dual_channel;
 mod full_sync;
+mod inbox;
 mod ports;
+mod receiver;
 mod silence;
+
+use std::sync::Arc;
 
 use config::directives::replication::PropagationErrorBehavior;
 use engine::Clock;
 use journal::{Journal, ReplId, ReplOffset};
+use parking_lot::{Mutex, MutexGuard};
 use platform::{Host, LogLevel};
 use resp::encode;
 use session::ClientInfo;
 
+use self::acknowledgement::Acknowledgement;
 use self::backoff::Backoff;
 use self::dual_channel::Channel;
 use self::full_sync::Destination;
-pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData};
+use self::inbox::Inbox;
+pub use self::ports::{Introduction, Line, LinkError, Load, Local, OldData, Store};
+pub use self::receiver::{DRAIN_BYTES, HANDOVER_MS, Next, Receiver};
 pub use self::silence::Inquiry;
 use self::silence::Silence;
 use crate::link::{Action, Link, Settings};
-use crate::stream::{Batch, Cutter};
 use crate::{LinkStage, NEWER_DATA, Replication, Target};
 
 /// How often [`Follower::poll`] is to be called while connected, in ms.
@@ -36,6 +47,8 @@ pub const PATIENCE_MS: u64 = 50;
 const ACK_MS: u64 = 1000;
 /// With this many bytes to apply at once, the replica counts as behind.
 const BEHIND_BYTES: usize = 64 * 1024;
+/// This many bytes may take longer to apply than [`HANDOVER_MS`].
+const SLOW_BYTES: usize = 1 << 20;
 /// How much of the stream is buffered during a client pause. The primary keeps the rest.
 const MOST_HELD: usize = 64 << 20;
 /// The newest Valkey version whose data this server reads.
@@ -61,7 +74,7 @@ struct Session {
     link: Link,
     /// The second connection, during a dual-channel sync.
     channel: Option<Channel>,
-    cutter: Cutter,
+    inbox: Arc<Mutex<Inbox>>,
     /// The history that the primary was asked to continue.
     asked: Option<ReplId>,
     /// The primary has accepted `PSYNC`.
@@ -74,9 +87,7 @@ struct Session {
     acked_ms: u64,
     /// The last acknowledgement declined a promotion.
     has_declined: bool,
-    /// The operations that a client pause has postponed.
-    paused: Option<Batch>,
-    /// Bytes that are received and wait for the end of that pause.
+    /// Bytes that are received and wait for the end of a client pause.
     held: usize,
 }
 
@@ -163,7 +174,7 @@ impl<'s, L: Local> Follower<'s, L> {
         self.session = Some(Session {
             link: Link::connected(settings, &mut actions),
             channel: None,
-            cutter: Cutter::default(),
+            inbox: Arc::default(),
             asked: resume.map(|(id, _)| id),
             is_accepted: false,
             position: None,
@@ -172,7 +183,6 @@ impl<'s, L: Local> Follower<'s, L> {
             silence: Silence::since(self.now_ms()),
             acked_ms: 0,
             has_declined: false,
-            paused: None,
             held: 0,
         });
         self.act(actions, line)
@@ -194,6 +204,20 @@ impl<'s, L: Local> Follower<'s, L> {
         self.poll(line)
     }
 
+    /// The second reader of this connection, if the primary's commits may wait for this server.
+    pub fn receiver(&self) -> Option<Receiver<'s, L::Store>> {
+        let session = self.session.as_ref().filter(|_| self.local.is_awaited())?;
+        Some(Receiver::new(session.inbox.clone(), self.local.store().clone(), self.journal, self.clock))
+    }
+
+    /// Lends the connection to the receiver, if that can use it, until the next [`Follower::received`] has applied all.
+    /// A driver with one thread calls this to let time pass before it applies.
+    pub fn lend(&self) -> bool {
+        let may_lend = self.local.is_awaited() && !self.local.awaits_shared_config();
+        let session = self.session.as_ref().filter(|session| may_lend && session.streams_since.is_some());
+        session.inspect(|session| session.inbox.lock().lend(self.journal.end().0)).is_some()
+    }
+
     /// Checks timers, and whether the link is still wanted.
     pub fn poll(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         if !self.local.is_current() {
@@ -201,14 +225,14 @@ impl<'s, L: Local> Follower<'s, L> {
             return Err(LinkError::Lost);
         }
         let (now, config) = (self.now_ms(), self.local.config());
-        let declines = self.local.declines_promotion();
+        let declines = self.local.store().declines_promotion();
         let is_fetching = self.local.awaits_shared_config();
         let session = self.session.as_mut().ok_or(LinkError::Lost)?;
         if now.saturating_sub(session.silence.since) > u64::from(config.replication.repl_timeout) * 1000 {
             return Err(LinkError::Timeout(self.replication.with(|state| state.link().stage)));
         }
         if self.local.is_awaited() {
-            let unapplied = session.paused.as_ref().map_or(0, Batch::size) + session.cutter.len();
+            let unapplied = session.inbox.lock().size();
             let received = session.streams_since.map(|_| self.journal.end().0 + unapplied as u64);
             if session.silence.is_dead(now, &config, received, |inquiry| self.local.ask_primary(inquiry)) {
                 return Err(LinkError::Silent);
@@ -219,7 +243,7 @@ impl<'s, L: Local> Follower<'s, L> {
             self.acknowledge(line)?;
         }
         self.drain_main(line)?;
-        if self.session()?.paused.is_some() { self.apply_buffered(line) } else { Ok(()) }
+        if self.session()?.held > 0 { self.apply_buffered(line) } else { Ok(()) }
     }
 
     /// The connection is closed, or was never established.
@@ -323,7 +347,7 @@ impl<'s, L: Local> Follower<'s, L> {
     }
 
     fn stream(&mut self, bytes: &[u8], line: &mut dyn Line) -> Result<(), LinkError> {
-        self.session()?.cutter.feed(bytes);
+        self.session()?.inbox.lock().cutter.feed(bytes);
         self.apply_buffered(line)?;
         while self.session()?.held > MOST_HELD {
             line.pause(PATIENCE_MS);
@@ -348,62 +372,92 @@ impl<'s, L: Local> Follower<'s, L> {
 
     /// Applies the complete operations that have arrived.
     fn apply_buffered(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
-        let session = self.session.as_mut().ok_or(LinkError::Lost)?;
-        let (mut is_asked, is_behind) = (false, session.cutter.len() >= BEHIND_BYTES);
+        let mut is_asked = false;
         loop {
-            let next = match session.paused.take() {
-                None => session.cutter.next_batch(self.local.batch_size(is_behind && !session.cutter.is_empty())),
-                paused => Ok(paused),
-            };
-            let next = next.map_err(|e| LinkError::Protocol(String::from_utf8_lossy(e.text()).into_owned()))?;
-            let Some(mut batch) = next else { break };
-            let applied = self.local.apply(&mut batch);
+            let applied = self.apply_batches();
             self.needs_full_sync |= matches!(applied, Err(LinkError::Refused(_)));
-            is_asked |= applied? || self.local.is_awaited();
-            if batch.size() > 0 {
-                session.paused = Some(batch);
-                if !self.local.awaits_shared_config() {
-                    break;
-                }
-                self.local.rest();
-                if !Self::await_shared_config(&mut self.local, line)? {
-                    break;
-                }
-                is_asked = true;
+            while self.apply_next_stored() {}
+            self.local.rest();
+            is_asked |= applied?;
+            if let Some(error) = self.session()?.inbox.lock().error.take() {
+                return Err(error);
             }
+            let stops_at_record = self.local.awaits_shared_config() && !self.session()?.inbox.lock().batches.is_empty();
+            if !stops_at_record || !Self::await_shared_config(&mut self.local, line)? {
+                break;
+            }
+            is_asked = true;
         }
-        self.local.rest();
-        let held = session.paused.as_ref().map_or(0, |batch| batch.size() + session.cutter.len());
+        let session = self.session.as_mut().ok_or(LinkError::Lost)?;
+        let mut inbox = session.inbox.lock();
+        if inbox.uncounted > 0 {
+            self.local.received(std::mem::take(&mut inbox.uncounted));
+            session.silence = Silence::since(self.clock.nanos() / 1_000_000);
+        }
+        let held = if inbox.batches.is_empty() { 0 } else { inbox.size() };
+        drop(inbox);
         if std::mem::replace(&mut session.held, held) != held {
             self.replication.with(|state| state.stream_held(held));
         }
         if is_asked && !self.local.awaits_shared_config() { self.acknowledge(line) } else { Ok(()) }
     }
 
+    /// Applies operations until none is left, or one has to wait. Returns whether to acknowledge them.
+    fn apply_batches(&mut self) -> Result<bool, LinkError> {
+        let is_lent = self.lend();
+        let mut inbox = self.session.as_ref().ok_or(LinkError::Lost)?.inbox.lock();
+        let (mut is_asked, is_behind) = (false, inbox.cutter.len() >= BEHIND_BYTES);
+        if is_lent && inbox.cutter.len() >= SLOW_BYTES {
+            self.replication.wake_receiver();
+        }
+        loop {
+            if inbox.error.is_some() {
+                return Ok(false);
+            }
+            let max = self.local.batch_size(is_behind && !inbox.cutter.is_empty());
+            let Some(mut batch) = inbox.next_to_apply(max)? else { return Ok(is_asked) };
+            let size = batch.size();
+            let applied = MutexGuard::unlocked(&mut inbox, || self.local.apply(&mut batch));
+            let is_stopped = batch.size() == size;
+            if batch.size() > 0 {
+                inbox.batches.push_front(batch);
+            }
+            is_asked |= applied? || self.local.is_awaited();
+            if is_stopped {
+                return Ok(is_asked);
+            }
+        }
+    }
+
+    /// Ends the loan, and applies one batch of what the receiver has stored, whatever has become of the link. Returns
+    /// false if there is none. [`Follower::received`] reports a failure.
+    pub fn apply_next_stored(&mut self) -> bool {
+        let Some(mut inbox) = self.session.as_ref().map(|session| session.inbox.lock()) else { return false };
+        inbox.loan = None;
+        if self.local.store().lag().applied().is_none() {
+            return false;
+        }
+        let mut batch = inbox.batches.pop_front().expect("what is stored stays queued until it is applied");
+        if let Err(error) = self.local.apply(&mut batch) {
+            self.needs_full_sync |= matches!(error, LinkError::Refused(_));
+            inbox.error = Some(error);
+        }
+        self.local.unlock();
+        if batch.size() > 0 {
+            inbox.batches.push_front(batch);
+        }
+        true
+    }
+
     fn acknowledge(&mut self, line: &mut dyn Line) -> Result<(), LinkError> {
         if !Self::await_shared_config(&mut self.local, line)? {
             return Ok(());
         }
-        let (now, declines) = (self.now_ms(), self.local.declines_promotion());
+        let (now, declines) = (self.now_ms(), self.local.store().declines_promotion());
         let session = self.session()?;
         (session.acked_ms, session.has_declined) = (now, declines);
-        let end = self.journal.end().to_string();
-        let fsynced = self.local.durable_offset().map(|offset| offset.to_string());
-        let ack = self.local.roster_ack().map(|ack| ack.to_string());
-        let health = self.local.health().map(|health| health.to_string());
-        let mut args = vec![&b"REPLCONF"[..], b"ACK", end.as_bytes()];
-        args.extend(fsynced.iter().flat_map(|offset| [&b"FACK"[..], offset.as_bytes()]));
-        if declines {
-            args.extend([&b"STOPPING"[..], b"1"]);
-        }
-        // The primary would take a member that the list omits for a standby.
-        let config = self.local.config();
-        if config.member_address().zip(config.group.list.as_ref()).is_some_and(|(own, list)| !list.has(own)) {
-            args.extend([&b"MEMBER"[..], b"1"]);
-        }
-        args.extend(health.iter().flat_map(|health| [&b"HEALTH"[..], health.as_bytes()]));
-        args.extend(ack.iter().flat_map(|ack| [&b"DURABILITY"[..], ack.as_bytes()]));
-        send(line, &args)
+        let ack = Acknowledgement { offset: self.journal.end().0, declines, is_limited: false };
+        line.send(&ack.encode(&**self.local.store()))
     }
 
     /// The link ends. If that is for a shutdown, a primary that waits for this replica is told. Failing that, it waits a timeout.

@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use engine::background::Sleeper;
 use engine::ticket::Wake;
 use journal::Journal;
 use keyspace::DbIndex;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::{Action, Replica, Role, State, Tick};
 
@@ -28,6 +29,8 @@ pub struct Replication {
     has_local_writes: AtomicBool,
     local_expiries: Mutex<BTreeSet<Key>>,
     link_thread: Sleeper,
+    /// Whether the receiver has been woken.
+    receiver: (Mutex<bool>, Condvar),
     close_link: Mutex<Option<Box<dyn Fn() + Send>>>,
 }
 
@@ -43,6 +46,7 @@ impl Replication {
             has_local_writes: AtomicBool::new(false),
             local_expiries: Mutex::default(),
             link_thread: Sleeper::default(),
+            receiver: Default::default(),
             close_link: Mutex::default(),
         }
     }
@@ -98,12 +102,12 @@ impl Replication {
         self.may_throttle(journal)
     }
 
-    /// How many bytes at the end of the applied stream change no data, such as `PING` and the hellos of Sentinels.
+    /// How many bytes at the end of the stored stream change no data, such as `PING` and the hellos of Sentinels.
     pub fn keepalive_bytes(&self) -> u64 {
         self.keepalive_bytes.load(Ordering::Relaxed)
     }
 
-    /// Sets that number. Only the link's thread, or the holder of the global lock, does.
+    /// Sets that number. Only a thread that appends the stream, or the holder of the global lock, does.
     pub fn set_keepalive_bytes(&self, bytes: u64) {
         self.keepalive_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -152,6 +156,19 @@ impl Replication {
     /// Makes the link's thread check whether there is a primary to connect to.
     pub fn wake_link(&self) {
         self.link_thread.wake(0);
+    }
+
+    /// Blocks the receiver's thread until [`Replication::wake_receiver`], or for `timeout`.
+    pub fn wait_as_receiver(&self, timeout: Duration) {
+        let mut is_woken = self.receiver.0.lock();
+        self.receiver.1.wait_while_for(&mut is_woken, |is_woken| !*is_woken, timeout);
+        *is_woken = false;
+    }
+
+    /// Reports that applying may take long, or that the link has ended.
+    pub fn wake_receiver(&self) {
+        *self.receiver.0.lock() = true;
+        self.receiver.1.notify_one();
     }
 
     /// Registers how other threads shut the socket of the current link down.

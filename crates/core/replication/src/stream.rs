@@ -10,11 +10,15 @@
 //! Memory is allocated per batch, not per command.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use resp::args::{ArgRange, Args};
 use resp::error::Error;
 use resp::request::{Parsed, Parser, RequestLimits};
+
+/// The most operations in a batch. Readers wait for all of them if it is divided among threads.
+pub const LARGEST_BATCH: usize = 4096;
 
 /// One command: its bytes in the batch, and its arguments among the batch's ranges.
 #[derive(Debug)]
@@ -30,21 +34,26 @@ struct End {
     requests: usize,
 }
 
-/// Consecutive operations of the stream, which are taken from the front.
-#[derive(Debug)]
+/// Consecutive operations of the stream, which are taken from the front. A clone shares them, and has its own front.
+#[derive(Clone, Debug)]
 pub struct Batch {
+    all: Arc<Operations>,
+    taken: usize,
+}
+
+#[derive(Debug)]
+struct Operations {
     bytes: Bytes,
     ranges: Vec<ArgRange>,
     requests: Vec<Request>,
     /// The start, then the end of each operation.
     bounds: Vec<End>,
-    taken: usize,
 }
 
 /// What is applied completely or not at all: one command, a transaction, or an empty line.
 #[derive(Clone, Copy)]
 pub struct Operation<'b> {
-    batch: &'b Batch,
+    batch: &'b Operations,
     start: End,
     end: End,
 }
@@ -70,12 +79,16 @@ impl Batch {
     /// The operations that have not been taken.
     #[inline]
     pub fn operations(&self) -> impl ExactSizeIterator<Item = Operation<'_>> {
-        self.bounds[self.taken..].windows(2).map(|pair| Operation { batch: self, start: pair[0], end: pair[1] })
+        self.all.bounds[self.taken..].windows(2).map(|pair| Operation {
+            batch: &self.all,
+            start: pair[0],
+            end: pair[1],
+        })
     }
 
     /// The bytes of the first `count` of them, as they came.
     pub fn bytes(&self, count: usize) -> Bytes {
-        self.bytes.slice(self.bounds[self.taken].bytes..self.bounds[self.taken + count].bytes)
+        self.all.bytes.slice(self.all.bounds[self.taken].bytes..self.all.bounds[self.taken + count].bytes)
     }
 
     /// Whether the first `count` of them may include a Pub/Sub message. A `PING` can announce one that has been renamed.
@@ -93,9 +106,18 @@ impl Batch {
         self.taken += count;
     }
 
+    /// Frees unused capacity, unless there is a clone.
+    pub(crate) fn shrink_to_fit(&mut self) {
+        if let Some(all) = Arc::get_mut(&mut self.all) {
+            all.ranges.shrink_to_fit();
+            all.requests.shrink_to_fit();
+            all.bounds.shrink_to_fit();
+        }
+    }
+
     /// The length of all of them in bytes.
     pub fn size(&self) -> usize {
-        self.bytes.len() - self.bounds[self.taken].bytes
+        self.all.bytes.len() - self.all.bounds[self.taken].bytes
     }
 }
 
@@ -167,7 +189,8 @@ impl Cutter {
         self.requests.extend(rest.map(|it| Request { bytes: shift(it.bytes, end.bytes), args: shift(it.args, args) }));
         self.ranges.extend(ranges.drain(args..));
         self.at -= end.bytes;
-        Batch { bytes: self.buffer.split_to(end.bytes).freeze(), ranges, requests, bounds, taken: 0 }
+        let bytes = self.buffer.split_to(end.bytes).freeze();
+        Batch { all: Arc::new(Operations { bytes, ranges, requests, bounds }), taken: 0 }
     }
 }
 

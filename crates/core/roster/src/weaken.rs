@@ -53,12 +53,16 @@ pub enum Rule {
     Found,
     /// Rule 27: a primary that is loading counts as serving.
     Replace,
+    /// A replica leads before it has applied all that it has stored.
+    Apply,
+    /// A rewrite labels its base with the stored offset, although less is applied.
+    Base,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 24] = [
+    pub const NUMBERED: [(u8, Rule); 26] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -83,6 +87,8 @@ impl Rule {
         (23, Rule::Stamps),
         (24, Rule::Found),
         (27, Rule::Replace),
+        (40, Rule::Apply),
+        (41, Rule::Base),
     ];
 }
 

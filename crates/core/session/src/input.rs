@@ -22,6 +22,8 @@ pub struct Input {
     pub ranges: Vec<ArgRange>,
     /// The delay of its writes for a lagging replica.
     pub throttled: Option<Throttled>,
+    /// The offset that this replica had stored when input last arrived, or 0 if that was applied.
+    pub unapplied_offset: u64,
 }
 
 /// One delay for a lagging replica. It is shared by all input that has arrived when a delayed write passes.

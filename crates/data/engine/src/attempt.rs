@@ -16,6 +16,7 @@ use keyspace::Shard;
 use crate::gate::Gate;
 use crate::hot::Heat;
 use crate::id::ShardId;
+use crate::lag::ApplyLag;
 use crate::shard::{Shards, Turn};
 use crate::ticket::Ticket;
 use crate::wait_queue::{Cause, Conflict, WaitQueue};
@@ -28,6 +29,8 @@ pub(crate) enum Queue {
     Gate(Arc<Gate>),
     /// The queue for the global lock.
     Global(Arc<Gate>),
+    /// The reads that wait until this offset is applied.
+    Lag(Arc<ApplyLag>, u64),
 }
 
 /// A ticket in a queue; dropping it removes the ticket and wakes the next in line.
@@ -52,6 +55,7 @@ impl Queue {
         match self {
             Queue::Shard(shards, shard) => shards.cancel(Turn { shard, ticket }),
             Queue::Gate(gate) | Queue::Global(gate) => gate.cancel(ticket),
+            Queue::Lag(lag, offset) => lag.cancel(offset, ticket),
         }
     }
 }
@@ -76,6 +80,8 @@ pub struct Attempt {
     /// How often the operation has been parked at a shard.
     pub(crate) parked: u32,
     wait: Option<Box<Wait>>,
+    /// Its last request for the global lock pins the journal.
+    pub(crate) pins_journal: bool,
     /// Outlasts the operation: it describes the owner.
     pub(crate) heat: Heat,
 }
@@ -83,7 +89,13 @@ pub struct Attempt {
 impl Attempt {
     /// The first try of an operation. `ticket` is unique among the operations that may be parked at the same time.
     pub fn new(ticket: u64) -> Self {
-        Attempt { place: Place { ticket, queue: None }, parked: 0, wait: None, heat: Heat::default() }
+        Attempt {
+            place: Place { ticket, queue: None },
+            parked: 0,
+            wait: None,
+            pins_journal: false,
+            heat: Heat::default(),
+        }
     }
 
     /// Whether the owner's operations keep contending for the same few shards ([`crate::hot`]).
@@ -113,6 +125,11 @@ impl Attempt {
     #[inline]
     pub fn waits_for_global_lock(&self) -> bool {
         matches!(self.place.queue, Some(Queue::Global(_)))
+    }
+
+    /// Whether the operation waits for the replica to apply its stream.
+    pub fn waits_for_lag(&self) -> bool {
+        matches!(self.place.queue, Some(Queue::Lag(..)))
     }
 
     /// Whether the operation is in the queue of a lock or in the wait queue.

@@ -10,6 +10,7 @@ use structures::record::NameTable;
 
 use crate::gate::Gate;
 use crate::hot::HotLock;
+use crate::lag::ApplyLag;
 use crate::shard::Shards;
 
 /// Where time comes from. Implemented by the runtime and by the simulator.
@@ -61,6 +62,8 @@ impl Latest {
 pub struct Engine {
     /// Where operations register before they run.
     pub gate: Arc<Gate>,
+    /// What a replica has stored and not yet applied.
+    pub lag: Arc<ApplyLag>,
     /// The keyspace.
     pub shards: Arc<Shards<Shard>>,
     /// Makes threads take turns with the clients that share hot keys.
@@ -100,8 +103,10 @@ impl Engine {
             watched.push(shard.watched.count());
             shard
         });
+        let gate = Arc::new(Gate::new(executors));
         Engine {
-            gate: Arc::new(Gate::new(executors)),
+            lag: Arc::new(ApplyLag::new(gate.clone())),
+            gate,
             shards: Arc::new(shards_of_keys),
             hot: HotLock::default(),
             counts,

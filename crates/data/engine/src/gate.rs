@@ -34,6 +34,9 @@
 //! it: others need not stand still for as long as it takes. It closes when the long one leaves, also while a younger long operation
 //! runs; so scripts that follow each other without end do not keep CONFIG SET out.
 //!
+//! A global operation that cannot pin the journal (`lag.rs`) is *postponed*. The gate stays open for the replica's applier, and the
+//! operation is queued again when the lag ends.
+//!
 //! An executor may stay entered over many operations of one turn (a lease), if it reads [`Gate::global_lock_wanted`] between two of
 //! them and leaves when it is set. It never sleeps while it is entered: an operation for which it would wait may be parked here.
 //!
@@ -71,6 +74,10 @@ struct Queues {
     passes: HashSet<u64>,
     /// Executors whose operations run for long, and how many operations had wanted the global lock when those began.
     long: Vec<(ExecutorId, u64)>,
+    /// The journal is ahead of the data. Never together with `is_pinned`.
+    has_lag: bool,
+    is_pinned: bool,
+    postponed: Vec<Ticket>,
 }
 
 impl Queues {
@@ -173,11 +180,7 @@ impl Gate {
         let mut queues = self.queues.lock();
         let id = ticket.id;
         if !queues.global.iter().any(|wish| wish.ticket.id == id) {
-            let number = self.wishes.load(Ordering::SeqCst);
-            queues.global.push_back(Wish { ticket, number, woken: false });
-            self.wanted.store(u32::from(queues.close()), Ordering::SeqCst);
-            // Whoever counts it comes too late to be let in before it.
-            self.wishes.store(number + 1, Ordering::SeqCst);
+            self.enqueue(&mut queues, ticket);
         }
         match self.due(&mut queues) {
             Some(head) if head.id == id => Parking::Retry,
@@ -188,6 +191,36 @@ impl Gate {
             }
             None => Parking::Parked,
         }
+    }
+
+    fn enqueue(&self, queues: &mut Queues, ticket: Ticket) {
+        let number = self.wishes.load(Ordering::SeqCst);
+        queues.global.push_back(Wish { ticket, number, woken: false });
+        self.wanted.store(u32::from(queues.close()), Ordering::SeqCst);
+        // An executor that counts it comes too late to be let in before it.
+        self.wishes.store(number + 1, Ordering::SeqCst);
+    }
+
+    /// Lets the journal get ahead of the data. False if it is pinned, or if a global operation is about to start.
+    pub fn begin_lag(&self) -> bool {
+        let mut queues = self.queues.lock();
+        queues.has_lag = !queues.is_pinned && queues.global.front().is_none_or(|wish| !wish.woken);
+        queues.has_lag
+    }
+
+    /// The data have reached the journal's end. The postponed operations are queued again.
+    pub fn end_lag(&self) {
+        let mut queues = self.queues.lock();
+        queues.has_lag = false;
+        for ticket in std::mem::take(&mut queues.postponed) {
+            self.enqueue(&mut queues, ticket);
+        }
+        self.advance(queues);
+    }
+
+    /// Whether a global operation waits for the end of the lag.
+    pub fn has_postponed(&self) -> bool {
+        !self.queues.lock().postponed.is_empty()
     }
 
     /// Starts the global lock operation with this ticket if it is the first in the queue and nobody runs; otherwise a wake will come.
@@ -229,6 +262,7 @@ impl Gate {
         queues.passes.remove(&ticket);
         queues.parked.retain(|parked| parked.id != ticket);
         queues.global.retain(|wish| wish.ticket.id != ticket);
+        queues.postponed.retain(|postponed| postponed.id != ticket);
         self.advance(queues);
     }
 
@@ -301,10 +335,25 @@ pub struct GlobalLock<'a> {
     gate: &'a Gate,
 }
 
+impl GlobalLock<'_> {
+    /// Keeps the journal from getting ahead of the data, or allows that again. Returns whether it is pinned: never during a lag.
+    pub fn pin_journal(&self, pins: bool) -> bool {
+        let mut queues = self.gate.queues.lock();
+        queues.is_pinned = pins && !queues.has_lag;
+        queues.is_pinned
+    }
+
+    /// Ends the operation, which asks for the lock again after the lag.
+    pub fn postpone(self, ticket: Ticket) {
+        let mut queues = self.gate.queues.lock();
+        if queues.has_lag { queues.postponed.push(ticket) } else { self.gate.enqueue(&mut queues, ticket) }
+    }
+}
+
 impl Drop for GlobalLock<'_> {
     fn drop(&mut self) {
         let mut queues = self.gate.queues.lock();
-        queues.global_runs = false;
+        (queues.global_runs, queues.is_pinned) = (false, false);
         queues.cohort_due = true;
         self.gate.advance(queues);
     }

@@ -130,7 +130,7 @@ impl<'e> Lease<'e> {
     #[inline(never)]
     fn come_in(&mut self, attempt: &mut Attempt) -> Taken {
         if self.global.is_some() && !self.batch.is_open || attempt.waits_for_global_lock() {
-            return self.take_global_lock(attempt);
+            return self.lock_globally(attempt, attempt.pins_journal);
         }
         if self.batch.is_open || self.entered && self.engine.gate.global_lock_wanted() {
             self.release();
@@ -300,8 +300,53 @@ impl<'e> Lease<'e> {
         }
     }
 
-    /// Takes the global lock: the whole keyspace, alone.
+    /// Takes the global lock: the whole keyspace, alone, with the data at the journal's end ([`crate::lag`]).
     pub fn take_global_lock(&mut self, attempt: &mut Attempt) -> Taken {
+        self.lock_globally(attempt, true)
+    }
+
+    /// The same for an operation that uses only the data. A replica goes on storing its stream meanwhile.
+    pub fn take_global_lock_for_data(&mut self, attempt: &mut Attempt) -> Taken {
+        self.lock_globally(attempt, false)
+    }
+
+    /// Whether the lease has the global lock and the data are at the journal's end. They then stay there.
+    pub fn pin_journal(&self) -> bool {
+        self.global.as_ref().is_some_and(|global| global.pin_journal(true))
+    }
+
+    /// Parks a read until the replica has applied what it had `stored` when the read arrived.
+    pub fn await_applied(&self, stored: u64, attempt: &mut Attempt) -> Taken {
+        let lag = &self.engine.lag;
+        let Some(offset) = lag.awaited_by_read(stored) else {
+            if attempt.waits_for_lag() {
+                attempt.leave();
+            }
+            return Taken::Yes;
+        };
+        attempt.reset();
+        attempt.move_to(Queue::Lag(lag.clone(), offset));
+        match lag.park(offset, self.ticket(attempt)) {
+            Parking::Parked => Taken::Parked,
+            Parking::Retry => Taken::Again,
+        }
+    }
+
+    fn lock_globally(&mut self, attempt: &mut Attempt, pins_journal: bool) -> Taken {
+        attempt.pins_journal = pins_journal;
+        // The previous operation of a batch may have left its pin.
+        let sets_pin = pins_journal || self.batch.is_open;
+        let taken = self.pass_barrier(attempt);
+        let Some(global) = self.global.take_if(|it| sets_pin && it.pin_journal(pins_journal) != pins_journal) else {
+            return taken;
+        };
+        self.release();
+        attempt.move_to(Queue::Global(self.engine.gate.clone()));
+        global.postpone(self.ticket(attempt));
+        Taken::Parked
+    }
+
+    fn pass_barrier(&mut self, attempt: &mut Attempt) -> Taken {
         if self.global.is_some() {
             attempt.leave();
             if std::mem::take(&mut self.batch.is_open) {
@@ -328,7 +373,7 @@ impl<'e> Lease<'e> {
     /// Takes the whole keyspace for an operation that was to run beside others. What was found out about it since it has entered
     /// holds no longer, because it leaves the gate for this: when it has the global lock it keeps it, and begins again.
     pub fn take_global_lock_after_all(&mut self, attempt: &mut Attempt) -> Taken {
-        match self.take_global_lock(attempt) {
+        match self.take_global_lock_for_data(attempt) {
             Taken::Yes => Taken::Again,
             other => other,
         }

@@ -19,6 +19,7 @@ mod engine;
 pub mod gate;
 pub mod hot;
 pub mod id;
+pub mod lag;
 pub mod lease;
 pub mod operation;
 pub mod shard;

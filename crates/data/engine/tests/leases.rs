@@ -51,6 +51,9 @@ mod hot;
 #[path = "../src/id.rs"]
 mod id;
 #[allow(dead_code)]
+#[path = "../src/lag.rs"]
+mod lag;
+#[allow(dead_code)]
 #[path = "../src/lease.rs"]
 mod lease;
 #[allow(dead_code)]
@@ -82,6 +85,7 @@ const SCHEDULES: usize = if cfg!(long_tests) { 1500 } else { 30 };
 /// What a lease is a hold on.
 pub struct Engine {
     gate: Arc<Gate>,
+    lag: Arc<lag::ApplyLag>,
     shards: Arc<Shards<Shard>>,
     map: ShardMap,
     /// Operations that have begun.
@@ -96,8 +100,10 @@ pub struct Engine {
 
 impl Engine {
     fn new(executors: usize, shards: usize) -> Arc<Self> {
+        let gate = Arc::new(Gate::new(executors));
         Arc::new(Engine {
-            gate: Arc::new(Gate::new(executors)),
+            lag: Arc::new(lag::ApplyLag::new(gate.clone())),
+            gate,
             shards: Arc::new(Shards::new(shards, |_| Shard::new(1, ShardMap::new(1)))),
             map: ShardMap::new(shards),
             started: AtomicU32::new(0),
@@ -232,6 +238,7 @@ fn operation(engine: &Engine, lease: &mut Lease<'_>, client: &mut Client) -> Aft
         shuttle::thread::yield_now();
         shard.last_offset = before + 1;
     }
+    assert!(!global || engine.lag.applied().is_none(), "the journal is ahead of the data");
     engine.alone.store(false, Ordering::SeqCst);
     engine.running.fetch_sub(1, Ordering::SeqCst);
     lease.end_operation();
@@ -322,6 +329,22 @@ fn one_shard_is_shared_by_leases_that_keep_it() {
     const WORK: &[&[Work]] =
         &[&[ONE, Paused(&[0]), Paused(&[0]), ONE], &[ONE, Paused(&[0]), ONE], &[ONE; 12], &[ONE; 3]];
     explore(1, WORK, |engine| assert_eq!(engine.operations(0), 22));
+}
+
+#[test]
+fn the_global_lock_waits_for_a_lag_and_keeps_another_from_beginning() {
+    let store_and_apply = |engine: &Engine| {
+        for end in 0..3 {
+            engine.lag.extend(end, || end + 1);
+            worker(engine, 2, &[ONE], false);
+            if engine.lag.applied().is_some() {
+                engine.lag.advance(1);
+            }
+        }
+    };
+    explore_with(1, &[&[Global, Global, ONE], &[DiesAlone, Global]], store_and_apply, |engine| {
+        assert!(engine.operations(0) == 4 && !engine.gate.has_postponed());
+    });
 }
 
 /// However long a turn is: a waiter is let in between two operations.

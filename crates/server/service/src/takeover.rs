@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use authority::{Evidence, Verdict};
 use command::registry::RowId;
-use engine::lease::{Attempt, Taken};
+use engine::lease::{Attempt, Lease, Taken};
 use group::driver::Group;
 use node::cluster_actions::carry_out;
 use node::control::Role;
@@ -18,6 +18,7 @@ use node::server::{LogLevel, Server};
 use resp::args::OwnedArgs;
 use resp::error::{self, Error};
 use resp::reply::Reply;
+use roster::weaken::{Rule, is_weak};
 use roster::{Promotion, Reason, Standing};
 use session::{Flag, Message};
 
@@ -113,7 +114,8 @@ pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
             return executor.lease.release();
         }
     }
-    if executor.lease.take_global_lock(attempt) == Taken::Yes {
+    let take = if is_weak(Rule::Apply) { Lease::take_global_lock_for_data } else { Lease::take_global_lock };
+    if take(&mut executor.lease, attempt) == Taken::Yes {
         apply(executor);
         executor.lease.release();
         attempt.reset();

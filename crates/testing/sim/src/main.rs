@@ -6,7 +6,7 @@
 //!   sim … --seeds N --shrink N             makes so many failures small (3 without it)
 //!   sim … --seeds N --hashes               a line for each universe: what two builds do can be compared
 //!   sim … --keep 0,3,7                     of the faults that the seed draws, only these
-//!   sim … --weaken N                       without rule N (2 to 24, or 27) of the durability protocol: universes must fail
+//!   sim … --weaken N                       without rule N (see `roster::weaken`) of the durability protocol: universes must fail
 //!   sim … --loud                           tells everything
 //!   sim --scale 100,300 [--seed N]         bus traffic and recovery times of clusters with so many nodes
 //! ```

@@ -63,6 +63,7 @@ scenarios! {
     replicated_migration: "replicated-migration.txt",
     replicated_min_copies: "replicated-min-copies.txt",
     replicated_power: "replicated-power.txt",
+    replicated_slow_apply: "replicated-slow-apply.txt",
     replicated_recovery: "replicated-recovery.txt",
     replicated_reshard: "replicated-reshard.txt",
     replicated_sentinel: "replicated-sentinel.txt",
@@ -156,7 +157,8 @@ fn a_weakened_durability_rule_is_caught() {
     let failures = [Rule::Commit, Rule::Drop, Rule::Add, Rule::TakeOver, Rule::Follow, Rule::Restart]
         .map(|rule| (rule, "replicated-sentinel.txt"));
     let disks = [Rule::Compare, Rule::Unique, Rule::Await, Rule::Intent].map(|rule| (rule, "replicated-disks.txt"));
-    for (rule, file) in failures.into_iter().chain(disks) {
+    let lags = [Rule::Apply, Rule::Base].map(|rule| (rule, "replicated-slow-apply.txt"));
+    for (rule, file) in failures.into_iter().chain(disks).chain(lags) {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         let template = Template::new(&scenario.server);
         let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();

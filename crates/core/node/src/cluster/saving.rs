@@ -82,7 +82,7 @@ impl ClusterNode {
     }
 
     /// Makes all changes so far durable. Returns the pass that does.
-    pub(crate) fn sync_config(&self, disk: &DiskThread) -> u64 {
+    pub fn sync_config(&self, disk: &DiskThread) -> u64 {
         let mut save = self.pending_save.lock();
         if save.unsynced_since.is_some() { save.request(disk, Write::Synced) } else { save.sync_pass }
     }

@@ -30,7 +30,7 @@ use platform::replication_id;
 pub fn carry_out(executor: &mut Executor<'_>) -> bool {
     let server = executor.server;
     let Some(node) = &server.cluster else { return true };
-    node.drain(executor.lease.global().is_some(), |action| carry(executor, node, action), || server.host.wake_control())
+    node.drain(executor.lease.pin_journal(), |action| carry(executor, node, action), || server.host.wake_control())
 }
 
 fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {

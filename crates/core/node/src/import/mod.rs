@@ -20,7 +20,7 @@ use std::ops::Range;
 
 use command::binding::Class;
 use command::registry::{Lookup, RowId};
-use command::row::Row;
+use command::row::{Flags, Row};
 use engine::lease::{Scope, Taken};
 use journal::{BadRecord, Record};
 use keyspace::shadow;
@@ -149,6 +149,20 @@ impl<'a> Resolved<'a> {
         self.steps.iter().find_map(|(step, _)| if let Step::BadRecord(bad) = step { Some(bad) } else { None })
     }
 
+    /// Whether this server can run all of it, and loading it from the AOF would restore all its lasting effects.
+    pub fn can_be_applied_later(&self, server: &Server) -> bool {
+        self.steps.iter().all(|(step, args)| match step {
+            Step::Run(id) => match server.registry.row(*id) {
+                // The caller follows the database by this name.
+                row if row.fullname == "select" => args.at(0).eq_ignore_ascii_case(b"select"),
+                row if row.fullname == "trimslots" || row.fullname.starts_with("cluster|") => false,
+                row => row.flags.intersects(Flags::WRITE.union(Flags::MAY_REPLICATE)),
+            },
+            Step::Frame(_) | Step::Shadow(_) | Step::Skip => true,
+            Step::Note(..) | Step::Select | Step::Unknown(_) | Step::BadRecord(_) => false,
+        })
+    }
+
     /// Takes the locks, with the client's attempt. Unless that returns `Yes` it is called again: at once, or after a wake if `Parked`.
     pub fn lock(&self, executor: &mut Executor<'_>, client: &mut Client) -> Taken {
         let server = executor.server;
@@ -168,7 +182,9 @@ impl<'a> Resolved<'a> {
                 Step::Select if self.follows_links(server) => None,
                 _ => continue,
             };
-            let Some(planned) = planned else { return executor.lease.take_global_lock(&mut client.request.attempt) };
+            let Some(planned) = planned else {
+                return executor.lease.take_global_lock_for_data(&mut client.request.attempt);
+            };
             shards.extend(planned);
         }
         shards.sort_unstable();
@@ -183,7 +199,7 @@ impl<'a> Resolved<'a> {
 
     /// Whether a primary changes keys without their shadows, in a way that a node of a site would not.
     fn is_plain_write(&self, server: &Server) -> bool {
-        use command::row::{Flags, Group};
+        use command::row::Group;
         let is_shared = |id: &RowId| match server.registry.row(*id) {
             row if row.group == Group::Stream => matches!(row.fullname, "xadd" | "xdel"),
             row => {

@@ -9,6 +9,7 @@ use command::registry::RowId;
 use command::row::Flags;
 use resp::error;
 use roster::Standing;
+use roster::weaken::{Rule, is_weak};
 use session::Flag;
 
 use crate::control::{Control, Role};
@@ -20,6 +21,7 @@ use platform::replication_id;
 /// Changes the role. The executor holds the global lock.
 pub fn change_role(executor: &mut Executor<'_>, role: Role) {
     let server = executor.server;
+    assert!(executor.lease.pin_journal() || is_weak(Rule::Apply), "the role changes with all stored writes applied");
     let was_replica = executor.control().is_replica();
     let promoted = role == Role::Primary;
     server.durability.with(|state, at| {

@@ -7,6 +7,7 @@ use engine::operation::Sink;
 use journal::Journal;
 use platform::disk;
 use replication::feed::Source;
+use roster::weaken::{Rule, is_weak};
 use session::Message;
 
 use super::Server;
@@ -81,7 +82,15 @@ impl Server {
 
     /// Updates what this server reports about its data under `durability replicated`.
     pub fn describe_data(&self) {
-        self.durability.describe_data(self.engine.counts().values().any(|count| count.keys > 0));
+        let has_unapplied_writes = self.engine.lag.bytes() > self.replication.keepalive_bytes();
+        self.durability.describe_data(has_unapplied_writes || self.engine.counts().values().any(|it| it.keys > 0));
+    }
+
+    /// Whether a test has weakened the rule that this command waits until all stored writes are applied.
+    #[inline]
+    pub(crate) fn skips_pin(command: &str) -> bool {
+        is_weak(Rule::Apply) && matches!(command, "exec" | "replicaof" | "slaveof")
+            || is_weak(Rule::Base) && command == "bgrewriteaof"
     }
 
     /// Tells the roster's machine in which shard this cluster node is, and which nodes there are.

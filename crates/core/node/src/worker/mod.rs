@@ -214,6 +214,9 @@ impl<'s> Worker<'s> {
     /// Counts what was appended to the input, and returns how many bytes that is.
     fn count_input(&self, client: &mut Client) -> u64 {
         let fresh = client.input.count_new() as u64;
+        if fresh > 0 {
+            client.input.unapplied_offset = self.executor.server.engine.lag.stored();
+        }
         crate::clients::count(&client.info.bytes_in, fresh);
         add(&self.executor.counters.bytes_in, fresh);
         add(&self.executor.counters.reads, 1);

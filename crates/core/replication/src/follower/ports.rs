@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use config::Config;
+use engine::lag::ApplyLag;
 use journal::{ReplId, ReplOffset};
 use session::ClientInfo;
 
@@ -53,7 +54,7 @@ impl fmt::Display for LinkError {
 pub trait Line {
     /// Sends bytes to the primary.
     fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError>;
-    /// Whether it can open a second connection. Without that, the four methods for it are never called.
+    /// Whether it can open a second connection. Without that, the three methods for it are never called.
     fn has_channel(&self) -> bool {
         false
     }
@@ -121,26 +122,51 @@ pub struct Introduction {
     pub needs_full_sync: bool,
 }
 
+/// The journal and the files of the server that a link feeds. Both threads of the link use it. Its methods may wait for
+/// the disk, but never for a command.
+pub trait Store {
+    /// What is stored and not yet applied.
+    fn lag(&self) -> &ApplyLag;
+    /// Appends the operations of a batch that the journal lacks, as far as they begin before `ceiling` and can be applied
+    /// later. The batch ends at the offset `end`. Returns the journal's end.
+    fn store_ahead(&self, batch: Batch, end: u64, ceiling: u64) -> u64;
+    /// Writes the state files and the AOF, and returns up to which offset.
+    fn flush(&self) -> u64;
+    /// How long that takes.
+    fn fsync_ms(&self) -> u64;
+    /// Bytes have arrived from the primary.
+    fn note_input(&self);
+
+    /// Whether the primary must not hand over to this server: it is shutting down, has priority 0 or a stalled disk.
+    fn declines_promotion(&self) -> bool;
+    /// This server's measurements, for a primary with `durability replicated`.
+    fn health(&self) -> Option<roster::Health>;
+    /// The offset up to which the AOF is synced, if there is one.
+    fn durable_offset(&self) -> Option<u64>;
+    /// Whether this server is a member of a group whose list omits it.
+    fn is_unlisted_member(&self) -> bool;
+    /// What this server acknowledges of the stream up to `offset` under `durability replicated`, if anything. Called after
+    /// [`Store::flush`] or [`Local::rest`].
+    fn roster_ack(&self, offset: u64) -> Option<roster::Ack>;
+}
+
 /// The server that a link feeds. Its methods may block for locks.
 pub trait Local {
+    /// The part that needs no lock of the keyspace.
+    type Store: Store;
+
+    /// That of the current connection.
+    fn store(&self) -> &Arc<Self::Store>;
     /// The current configuration.
     fn config(&self) -> Arc<Config>;
     /// Whether the server is loading data.
     fn is_loading(&self) -> bool;
     /// Whether the server is exiting.
     fn is_over(&self) -> bool;
-    /// Whether the primary must not hand over to this server: it is shutting down, has priority 0 or a stalled disk.
-    fn declines_promotion(&self) -> bool;
-    /// This server's measurements, for a primary with `durability replicated`.
-    fn health(&self) -> Option<roster::Health>;
     /// Whether the server has no keys.
     fn is_empty(&self) -> bool;
-    /// The offset up to which the AOF is synced, if there is one.
-    fn durable_offset(&self) -> Option<u64>;
     /// Whether the primary's replies may be waiting for this server, which then acknowledges after every batch.
     fn is_awaited(&self) -> bool;
-    /// What this server acknowledges under `durability replicated`, if anything. Called after [`Local::rest`].
-    fn roster_ack(&self) -> Option<roster::Ack>;
 
     /// A connection is established, and becomes the client `info`.
     fn attach(&mut self, generation: u64, info: ClientInfo) -> Introduction;
@@ -186,8 +212,11 @@ pub trait Local {
     /// How many operations the next batch should have at most. `is_behind`: much of the stream has arrived at once, or has waited.
     fn batch_size(&mut self, is_behind: bool) -> usize;
     /// Applies and takes the operations of the batch, but none while clients are paused. Locks may be kept for the next batch. Returns
-    /// whether the primary asks for an acknowledgement.
+    /// whether the primary asks for an acknowledgement. During a lag it always takes an operation, even if that fails,
+    /// and it returns when the lag ends.
     fn apply(&mut self, batch: &mut Batch) -> Result<bool, LinkError>;
-    /// Releases the locks, and writes what was applied to the AOF.
+    /// Releases the locks.
+    fn unlock(&mut self);
+    /// Releases the locks, and writes what was applied to the AOF. There is no lag.
     fn rest(&mut self);
 }

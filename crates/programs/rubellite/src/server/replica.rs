@@ -2,24 +2,26 @@
 //!
 //! It sleeps while there is nobody to follow. A short time limit on reads lets it look at the clock (acknowledgements,
 //! time-outs) and at whether it is still wanted; what must not happen after a change of role is prevented behind the gate,
-//! not here.
+//! not here. Under `durability replicated` each connection has a second thread, for the receiver.
 
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use node::server::Server;
+use parking_lot::Mutex;
 use replication::Target;
-use replication::follower::{Line, LinkError, PATIENCE_MS};
+use replication::follower::{DRAIN_BYTES, HANDOVER_MS, Line, LinkError, Next, PATIENCE_MS};
 use runtime::dial::Dial;
 use runtime::files::Replacement;
 use runtime::{Stream, clock, errno, files, stream};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use service::replica::{self, Follower};
+use service::replica::{self, Follower, Receiver};
 use session::ClientInfo;
 
 use super::tls::keys;
@@ -27,14 +29,12 @@ use super::tls::keys;
 /// How long a read, or an attempt to connect, waits before the clock is looked at.
 const PATIENCE: Duration = Duration::from_millis(PATIENCE_MS);
 const READ: usize = 256 * 1024;
-/// The most that is read between two fsyncs.
-const LARGEST_BATCH: usize = 64 * READ;
 
 /// A connection to a primary, and the file of the snapshot that it sends.
 struct Wire<'s> {
     server: &'s Server,
     target: &'s Target,
-    stream: Stream,
+    stream: &'s Mutex<Stream>,
     /// The second connection, during a dual-channel sync.
     channel: Option<Stream>,
     /// The name that the file gets.
@@ -99,22 +99,54 @@ fn follow(server: &Server, follower: &mut Follower<'_>, target: &Target) -> Resu
     let mut info = ClientInfo::new(id, 0, stream.as_raw_fd(), server.engine.now().0);
     info.addr = stream.peer_addr().ok().flatten();
     info.laddr = stream.local_addr().ok().flatten();
-    let mut wire = Wire { server, target, stream, channel: None, name: PathBuf::new(), file: None, opened: None };
+    let stream = &Mutex::new(stream);
+    let new_wire = || Wire { server, target, stream, channel: None, name: PathBuf::new(), file: None, opened: None };
+    let mut wire = new_wire();
     follower.connected(target, info, &mut wire)?;
+    let Some(receiver) = follower.receiver() else { return read_and_apply(follower, &mut wire, false) };
+    let socket = stream.lock().as_fd().try_clone_to_owned().map_err(socket_error)?;
+    let has_ended = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("receiver".to_owned());
+        let work = || store_ahead(receiver, &mut new_wire(), &socket, &has_ended);
+        thread.spawn_scoped(scope, work).map_err(socket_error)?;
+        let result = read_and_apply(follower, &mut wire, true);
+        has_ended.store(true, Ordering::SeqCst);
+        server.replication.wake_receiver();
+        result
+    })
+}
+
+fn read_and_apply(follower: &mut Follower<'_>, wire: &mut Wire<'_>, has_receiver: bool) -> Result<(), LinkError> {
     let mut buffer = Vec::with_capacity(READ);
     loop {
-        server.life.sleep.wait();
+        wire.server.life.sleep.wait();
         buffer.clear();
         buffer.shrink_to(2 * READ);
         let channel = wire.channel.as_mut().filter(|_| follower.reads_channel());
         let is_channel = channel.is_some();
-        match receive(channel.unwrap_or(&mut wire.stream), &mut buffer, READ)? {
-            true if is_channel => follower.received_on_channel(&buffer, &mut wire)?,
+        let has_read = receive(channel.unwrap_or(&mut wire.stream.lock()), &mut buffer, READ)?;
+        match has_read {
+            true if is_channel => follower.received_on_channel(&buffer, wire)?,
             true => {
-                wire.extend_batch(&mut buffer);
-                follower.received(&buffer, &mut wire)?;
+                wire.extend_batch(&mut buffer, has_receiver);
+                follower.received(&buffer, wire)?;
             }
-            false => follower.poll(&mut wire)?,
+            false => follower.poll(wire)?,
+        }
+    }
+}
+
+/// The receiver's thread.
+fn store_ahead(mut receiver: Receiver<'_>, wire: &mut Wire<'_>, socket: &OwnedFd, has_ended: &AtomicBool) {
+    let pause = Duration::from_millis(HANDOVER_MS);
+    while !has_ended.load(Ordering::SeqCst) {
+        wire.server.life.sleep.wait();
+        match receiver.step(wire) {
+            Next::Now => {}
+            Next::Input => _ = poll(&mut [PollFd::new(socket, PollFlags::IN)], pause.try_into().ok().as_ref()),
+            Next::Soon => std::thread::sleep(pause),
+            Next::Idle => wire.server.replication.wait_as_receiver(PATIENCE),
         }
     }
 }
@@ -129,22 +161,24 @@ fn file_error(error: io::Error) -> LinkError {
 
 impl Wire<'_> {
     fn is_readable(&self) -> bool {
-        self.stream.holds_input()
-            || poll(&mut [PollFd::new(&self.stream, PollFlags::IN)], Some(&Timespec::default())) == Ok(1)
+        let stream = self.stream.lock();
+        stream.holds_input() || poll(&mut [PollFd::new(&*stream, PollFlags::IN)], Some(&Timespec::default())) == Ok(1)
     }
 
     /// Each batch costs an fsync, so a replica with a slow disk keeps up only with larger ones. It adds what has already
-    /// arrived, up to one read for each 4 ms of an fsync, which is about the time to apply it.
-    fn extend_batch(&mut self, buffer: &mut Vec<u8>) {
+    /// arrived, up to one read for each 4 ms of an fsync, which is about the time to apply it. With a receiver, that time
+    /// delays no acknowledgement.
+    fn extend_batch(&mut self, buffer: &mut Vec<u8>, has_receiver: bool) {
         if buffer.len() < READ / 32 {
             return;
         }
         let fsync_ms = service::health::sample(self.server, &self.server.control.load()).fsync_ms.unwrap_or(0) as usize;
-        let limit = (fsync_ms / 4).saturating_mul(READ).min(LARGEST_BATCH);
+        let limit = if has_receiver { DRAIN_BYTES } else { (fsync_ms / 4).saturating_mul(READ).min(DRAIN_BYTES) };
         // The next read reports an error again.
-        while buffer.len() < limit && self.is_readable() && matches!(receive(&mut self.stream, buffer, READ), Ok(true))
-        {
-        }
+        while buffer.len() < limit
+            && self.is_readable()
+            && matches!(receive(&mut self.stream.lock(), buffer, READ), Ok(true))
+        {}
     }
 }
 
@@ -171,13 +205,13 @@ impl Line for Wire<'_> {
             return Ok(None);
         }
         let mut bytes = Vec::new();
-        let has_read = receive(&mut self.stream, &mut bytes, max.min(READ))?;
+        let has_read = receive(&mut self.stream.lock(), &mut bytes, max.min(READ))?;
         bytes.shrink_to_fit();
         Ok(has_read.then_some(bytes))
     }
 
     fn send(&mut self, bytes: &[u8]) -> Result<(), LinkError> {
-        self.stream.write_all(bytes).map_err(socket_error)
+        self.stream.lock().write_all(bytes).map_err(socket_error)
     }
 
     fn create_file(&mut self, name: &[u8]) -> Result<(), LinkError> {

@@ -145,6 +145,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                             let is_member =
                                 |ack: &Ack| state.member.roster().is_some_and(|it| it.members.contains(&ack.copy));
                             let ack = ack.filter(|ack| is_listed || is_member(ack) || has_flag(b"member"));
+                            let before = has_flag(b"applying").then(|| state.ack_of(client)).flatten();
+                            if before.zip(ack).is_some_and(|(before, ack)| before.offset < ack.offset) {
+                                state.excuse(client);
+                            }
                             state.acknowledged(at, client, ack);
                         });
                     }

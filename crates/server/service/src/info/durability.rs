@@ -42,6 +42,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("durability_committed_offset", committed);
     let sent = Vec::from_iter(replicas.iter().filter_map(|it| Some(it.sent()?.to_string())));
     page.field("durability_sent_offsets", if sent.is_empty() { "none".to_owned() } else { sent.join("/") });
+    page.field("durability_unapplied_bytes", server.engine.lag.bytes());
     page.field("durability_group", roster.map_or("none".to_owned(), |roster| roster.group.to_string()));
     page.field("durability_history", copy.epoch.map_or("none".to_owned(), |epoch| epoch.to_string()));
     page.field("durability_data_offset", copy.offset);

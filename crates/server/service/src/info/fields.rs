@@ -273,6 +273,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("durability_committed_offset", "Primary: the replication offset that every in-sync copy has."),
         ("durability_sent_offsets",
             "The offsets up to which the replicas were sent the stream, separated by `/`, or `none`. A replica whose link is silent looks for its own."),
+        ("durability_unapplied_bytes", "On a replica, how much of the stream is stored and not yet applied. Its reads wait for that."),
         ("durability_group", "ID of the group, or `none` without a roster."),
         ("durability_history", "Identifies the primary whose writes the data end with; `none` if that is unknown."),
         ("durability_data_offset",

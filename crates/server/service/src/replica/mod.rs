@@ -3,12 +3,13 @@
 //! One executor applies the stream in order, and sleeps when it has to wait for a lock. It has other threads help with a backlog.
 //!
 //! Invariants
-//! 1. Nothing is applied or journaled unless, under its locks, the link's generation is still current.
-//! 2. An operation's bytes are journaled under the locks of its commands, so the journal ends where the applied stream ends.
+//! 1. Nothing is journaled unless the link's generation is still current, and all that is journaled is applied.
+//! 2. An operation's bytes are journaled under the locks of its commands, or earlier as part of the [lag](engine::lag).
 //! 3. A snapshot is loaded without a lock, and replaces the data in one step. Until then clients get `LOADING`, or are served from the
 //!    old data (`Control::async_loading`).
 //! 4. With `shared-config`, nothing is applied or acknowledged until the primary's value of that moment is saved.
 
+mod intake;
 mod load;
 mod parallel;
 mod shared;
@@ -17,7 +18,6 @@ mod stream;
 mod verify;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cluster_driver::fanout::peers;
@@ -33,11 +33,12 @@ use node::server::{LogLevel, Server};
 use platform::process::Crash;
 use platform::sockets::{PeerReply, PeerRequest};
 use replication::LinkStage;
-use replication::follower::{Inquiry, Introduction, LinkError, Load, Local};
-use replication::stream::Batch;
+use replication::follower::{Inquiry, Introduction, LinkError, Load, Local, Store};
+use replication::stream::{Batch, LARGEST_BATCH};
 use session::{Client, ClientInfo, Flag};
 use stats::add;
 
+pub use self::intake::Intake;
 use self::load::Incoming;
 use self::shared::Fetch;
 use self::stored::StoredBase;
@@ -51,6 +52,9 @@ const INQUIRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Follows the primary of a server.
 pub type Follower<'s> = replication::follower::Follower<'s, Applier<'s>>;
+
+/// Stores the stream while the follower is busy.
+pub type Receiver<'s> = replication::follower::Receiver<'s, Intake<'s>>;
 
 /// The follower of a server. It uses executor `me`, which no other thread may use.
 pub fn follower(server: &Server, controls: ControlTable, me: usize) -> Follower<'_> {
@@ -70,6 +74,9 @@ pub struct Applier<'s> {
     sleeper: Arc<Sleeper>,
     /// The primary as a client. Its database is the stream's.
     client: Box<Client>,
+    intake: Arc<Intake<'s>>,
+    /// A command of the stream has failed, so the data need a history of their own.
+    has_diverged: bool,
     generation: u64,
     check: Check,
     /// The link began with the handshake of `durability replicated`.
@@ -102,6 +109,8 @@ impl<'s> Applier<'s> {
             server,
             executor,
             sleeper,
+            intake: Intake::new(server, 0, false, client.info.clone()),
+            has_diverged: false,
             client,
             generation: 0,
             check,
@@ -120,7 +129,12 @@ impl<'s> Applier<'s> {
 
     /// Whether this server still follows the link's primary, even if the connection was killed.
     fn follows(&self) -> bool {
-        self.generation == self.server.replication.generation() && !self.server.is_over()
+        self.intake.follows()
+    }
+
+    /// Whether the next operation is in the journal already. It then has to be applied, whatever has become of the link.
+    fn is_lagging(&self) -> bool {
+        self.server.engine.lag.applied().is_some()
     }
 
     /// The stream begins. The executor holds the global lock.
@@ -188,7 +202,7 @@ impl<'s> Applier<'s> {
 
     /// Under the locks: releases them if the link is over.
     fn check_current(&mut self) -> Result<(), LinkError> {
-        if self.is_current() {
+        if self.is_current() || self.is_lagging() {
             return Ok(());
         }
         self.executor.lease.release();
@@ -198,6 +212,9 @@ impl<'s> Applier<'s> {
     /// Sleeps until a wake. That may be for a change of the control value that this executor has queued, and for which all later
     /// requests for the global lock wait.
     fn sleep(&mut self) {
+        if self.has_greeted {
+            self.server.replication.wake_receiver();
+        }
         self.sleeper.sleep();
         if self.executor.waits_for_global_lock() {
             self.executor.make_changes();
@@ -205,7 +222,13 @@ impl<'s> Applier<'s> {
     }
 }
 
-impl Local for Applier<'_> {
+impl<'s> Local for Applier<'s> {
+    type Store = Intake<'s>;
+
+    fn store(&self) -> &Arc<Intake<'s>> {
+        &self.intake
+    }
+
     fn config(&self) -> Arc<Config> {
         self.server.control.load().config.clone()
     }
@@ -218,35 +241,12 @@ impl Local for Applier<'_> {
         self.server.is_over()
     }
 
-    fn declines_promotion(&self) -> bool {
-        // Sentinels never promote a replica of priority 0, so its primary must not count on it either.
-        let is_excluded = self.server.cluster.is_none() && self.config().replication.replica_priority == 0;
-        let has_stalled_disk = self.server.files.monitor.stalled(self.server.engine.clock().nanos()).is_some();
-        let has_failing_disk = self.server.persistence.aof.is_failing();
-        self.server.life.shutdown.is_under_way() || is_excluded || has_stalled_disk || has_failing_disk
-    }
-
-    fn health(&self) -> Option<roster::Health> {
-        self.has_greeted.then(|| crate::health::sample(self.server, &self.server.control.load()))
-    }
-
     fn is_empty(&self) -> bool {
         self.server.engine.counts().is_empty()
     }
 
-    fn durable_offset(&self) -> Option<u64> {
-        self.server.persistence.aof.durable_offset()
-    }
-
     fn is_awaited(&self) -> bool {
         self.has_greeted
-    }
-
-    fn roster_ack(&self) -> Option<roster::Ack> {
-        let aof = &self.server.persistence.aof;
-        let durability = self.has_greeted.then_some(&self.server.durability)?;
-        let ack = self.follows().then(|| durability.acknowledge(aof.is_on())).flatten();
-        ack.or_else(|| durability.leaving())
     }
 
     fn attach(&mut self, generation: u64, info: ClientInfo) -> Introduction {
@@ -266,6 +266,7 @@ impl Local for Applier<'_> {
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();
+        self.intake = Intake::new(self.server, generation, self.has_greeted, self.client.info.clone());
         durability.describe_data(!self.is_empty());
         let report = durability.with(|it, at| it.member.report(at)).flatten();
         let probes = self.check.probes(greeting.as_ref(), report.as_ref());
@@ -297,7 +298,7 @@ impl Local for Applier<'_> {
     }
 
     fn is_current(&self) -> bool {
-        self.follows() && !self.client.info.is(Flag::CloseAsap) && (self.has_greeted || !self.server.durability.is_on())
+        self.intake.is_current()
     }
 
     fn ask_primary(&self, inquiry: Inquiry) {
@@ -308,9 +309,7 @@ impl Local for Applier<'_> {
     }
 
     fn received(&mut self, bytes: usize) {
-        let now = self.server.engine.now().0;
-        self.server.replication.with(|state| state.link_received(now));
-        self.client.info.last_seen.store(now, Ordering::Relaxed);
+        self.intake.note_input();
         node::clients::count(&self.client.info.bytes_in, bytes as u64);
         add(&self.executor.counters.repl_bytes_in, bytes as u64);
     }
@@ -408,15 +407,22 @@ impl Local for Applier<'_> {
     }
 
     fn batch_size(&mut self, is_behind: bool) -> usize {
-        if is_behind && self.may_divide() { parallel::BATCH } else { stream::RUN }
+        if is_behind && self.may_divide() { LARGEST_BATCH } else { stream::RUN }
     }
 
     fn apply(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
         self.apply_batch(batch)
     }
 
+    fn unlock(&mut self) {
+        self.executor.lease.release();
+    }
+
     fn rest(&mut self) {
         self.executor.lease.release();
+        if std::mem::take(&mut self.has_diverged) {
+            self.leave_history();
+        }
         self.executor.hold(self.server.journal.end().0);
         // A member must not forget a CLUSTER SETSLOT that it has acknowledged.
         self.executor.pending.rests_on_nodes |= self.has_greeted;

@@ -11,9 +11,6 @@ use replication::stream::Batch;
 
 use super::Applier;
 
-/// The most operations in a batch that is divided. Readers wait for all of them.
-pub(super) const BATCH: usize = 4096;
-
 /// After a batch could not be divided, the next attempt comes after this many times the least number of operations.
 const BACKOFF: usize = 16;
 
@@ -61,10 +58,8 @@ impl Applier<'_> {
             size += operation.size();
             (size, db)
         });
-        let (bytes, ends) = (batch.bytes(operations), ends.collect::<Vec<_>>());
-        let (_, end) = self.server.journal.append_parsed(&bytes, &ends, batch.may_have_messages(operations));
-        self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
-        self.server.replication.set_keepalive_bytes(0);
+        let end = self.intake.applied(batch, &Vec::from_iter(ends));
+        self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
     }
 }
 

@@ -17,7 +17,6 @@ use journal::{History, Journal};
 use node::cluster::route;
 use node::control::{Control, Pause, PauseReason};
 use node::import::{self, Event, Refused, Renamed, Resolved, Source};
-use node::replication::gate;
 use node::run::Executor;
 use node::run::execution::busy::NoOtherClients;
 use node::server::LogLevel;
@@ -30,6 +29,7 @@ use smallvec::SmallVec;
 use stats::add;
 
 use super::Applier;
+use super::intake::is;
 
 /// The most operations in a run.
 pub(super) const RUN: usize = 32;
@@ -40,8 +40,10 @@ const UNITS_ALONE: usize = 256;
 impl Applier<'_> {
     /// Returns whether the primary asks for an acknowledgement.
     pub(super) fn apply_batch(&mut self, batch: &mut Batch) -> Result<bool, LinkError> {
-        let mut asks = false;
-        while batch.size() > 0 && !self.awaits_shared_config() && !self.awaits_disk() {
+        let (mut asks, was_lagging) = (false, self.is_lagging());
+        while batch.size() > 0
+            && (self.is_lagging() || !was_lagging && !self.awaits_shared_config() && !self.awaits_disk())
+        {
             if let Some(operations) = self.apply_in_parallel(batch)? {
                 batch.take(operations);
                 continue;
@@ -50,10 +52,12 @@ impl Applier<'_> {
                 Some(run) => run,
                 None => (self.lock_first(batch)?, 1),
             };
-            if self.fetch.as_mut().is_some_and(|fetch| operations == 1 && fetch.stops_at(self.server, &resolved)) {
+            let may_stop = operations == 1 && !self.is_lagging();
+            if self.fetch.as_mut().is_some_and(|fetch| may_stop && fetch.stops_at(self.server, &resolved)) {
                 break;
             }
-            if !self.apply_locked(batch, &resolved, operations)? {
+            let (operations, refusal) = self.apply_locked(batch, &resolved, operations)?;
+            if operations == 0 {
                 break;
             }
             asks |=
@@ -61,6 +65,10 @@ impl Applier<'_> {
             drop(resolved);
             batch.take(operations);
             self.operations_serial = self.operations_serial.saturating_sub(operations);
+            if let Some(why) = refusal {
+                self.has_diverged = true;
+                return Err(LinkError::Refused(why));
+            }
         }
         Ok(asks)
     }
@@ -102,14 +110,19 @@ impl Applier<'_> {
         Ok(resolved)
     }
 
-    /// Applies and journals the first `operations` of the batch. Returns false if clients are paused.
-    fn apply_locked(&mut self, batch: &Batch, resolved: &Resolved<'_>, operations: usize) -> Result<bool, LinkError> {
-        let server = self.server;
+    /// Applies and journals the first `operations` of the batch. Returns how many have run, which is none if clients are
+    /// paused, and why the last one ends the link.
+    fn apply_locked(
+        &mut self,
+        batch: &Batch,
+        resolved: &Resolved<'_>,
+        operations: usize,
+    ) -> Result<(usize, Option<String>), LinkError> {
         self.check_current()?;
         let control = self.executor.control();
-        if control.pauses[PauseReason::Client as usize].what != Pause::None {
+        if control.pauses[PauseReason::Client as usize].what != Pause::None && !self.is_lagging() {
             self.executor.lease.release();
-            return Ok(false);
+            return Ok((0, None));
         }
         let (mut refusal, mut size, mut next) = (None, 0, 0);
         let mut ends = SmallVec::<[_; 32]>::new();
@@ -138,37 +151,23 @@ impl Applier<'_> {
                 break;
             }
         }
-        let (_, end) =
-            server.journal.append_parsed(&batch.bytes(ends.len()), &ends, batch.may_have_messages(ends.len()));
-        self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end.0);
-        let is_keepalive = resolved.commands().all(|args| changes_no_data(&args));
-        let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
-        server.replication.set_keepalive_bytes(keepalive);
+        let end = self.intake.applied(batch, &ends);
+        self.executor.lease.all_shards().for_each(|shard| shard.last_offset = end);
         resolved.commit(&mut self.executor, &mut self.client);
-        if is_keepalive && let Some(roster) = resolved.commands().find_map(|args| gate::announced(&args)) {
-            server.durability.with(|state, at| state.member.announced(at, &roster));
-        }
         if self.executor.lease.global().is_some() || refusal.is_some() {
             self.executor.lease.release();
         }
-        if let Some(why) = refusal {
-            // The data have diverged from the primary's history, so no server may continue from here.
-            self.lock_globally()?;
-            server.journal.set_history(History::new(replication_id(&*server.host)));
-            server.disconnect_replicas();
-            self.executor.lease.release();
-            return Err(LinkError::Refused(why));
-        }
-        Ok(true)
+        Ok((ends.len(), refusal))
     }
-}
 
-fn is(args: &Args<'_>, at: usize, word: &[u8]) -> bool {
-    args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word))
-}
-
-fn changes_no_data(args: &Args<'_>) -> bool {
-    [&b"ping"[..], b"replconf", b"select", b"publish"].iter().any(|name| is(args, 0, name))
+    /// The data have diverged from the primary's history, so no server may continue from here.
+    pub(super) fn leave_history(&mut self) {
+        if self.lock_globally().is_ok() {
+            self.server.journal.set_history(History::new(replication_id(&*self.server.host)));
+            self.server.disconnect_replicas();
+            self.executor.lease.release();
+        }
+    }
 }
 
 /// Why the link ends before this operation, while the data are still the primary's.

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod ahead;
+mod apply_lag;
 mod archive;
 mod authority;
 mod backlog;

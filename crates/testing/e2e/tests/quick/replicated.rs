@@ -46,6 +46,24 @@ fn refusal(server: &Server, line: &str) -> String {
 }
 
 #[test]
+fn writes_commit_while_a_script_blocks_the_replica() {
+    // One script has the global lock, and the other only the key's shard.
+    for read in ["redis.call('KEYS', '*')", "redis.call('GET', 'n')"] {
+        let aof = ["--appendonly", "yes", "--appendfsync", "always", "--busy-reply-threshold", "10", "--threads", "2"];
+        let (primary, replica) = pair(&[PATIENT, &aof].concat());
+        let (mut reader, mut writer) = (replica.connect(), primary.connect());
+        reader.send(&["EVAL_RO", &format!("{read} while true do end"), "0"]).unwrap();
+        wait::until("the script to run", || replica.run("GET n").is_error());
+        (1..=20).for_each(|n| writer.expect("INCR n", &format!("(integer) {n}")));
+        assert!(refusal(&replica, "GET n").contains("BUSY"));
+        replica.connect().expect("SCRIPT KILL", "OK");
+        wait::until("the script to end", || !replica.run("GET n").is_error());
+        assert_eq!(replica.run("GET n").to_string(), primary.run("GET n").to_string());
+        assert_eq!(primary.info("durability_drops"), "0");
+    }
+}
+
+#[test]
 fn whatever_reveals_a_write_waits_for_the_replica() {
     let (primary, replica) = pair(PATIENT);
     primary.connect().expect("SET settled 1", "OK");

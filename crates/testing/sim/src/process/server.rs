@@ -12,6 +12,7 @@
 //! command (`threads.rs`) holds a lock. Without one no request is parked: that would be a deadlock.
 
 mod observe;
+mod slow_apply;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -104,6 +105,7 @@ pub struct ServerProgram<'s> {
     cron: ServerCron<'s>,
     follower: Follower<'s>,
     link: Link,
+    slow_apply: Option<slow_apply::SlowApply<'s>>,
     tokens: Vec<Option<ConnId>>,
     conns: BTreeMap<ConnId, usize>,
     job: Option<(Micros, Job)>,
@@ -197,6 +199,7 @@ impl<'s> ServerProgram<'s> {
             desk,
             follower: replica::follower(server, service::commands::table(), background(server, assemble::LINK)),
             link: Link::Idle,
+            slow_apply: None,
             tokens: Vec::new(),
             conns: BTreeMap::new(),
             job: None,
@@ -303,6 +306,9 @@ impl<'s> ServerProgram<'s> {
     fn link_received(&mut self, conn: ConnId, bytes: &[u8], u: &mut Universe) {
         self.traffic.received(bytes);
         let delay = if self.traffic.streams { self.disk.degradation() } else { 0 };
+        if (delay == 0 || self.slow_apply.is_some()) && self.applies_late(bytes, u) {
+            return;
+        }
         if delay > 0 || self.traffic.delayed.is_some() {
             return self.traffic.delayed.get_or_insert((u.now + delay, Vec::new())).1.extend_from_slice(bytes);
         }
@@ -359,9 +365,10 @@ impl<'s> ServerProgram<'s> {
             Link::Connecting { conn: mine, .. } if *mine == conn => {
                 self.linked(Err(LinkError::Io("Error condition on socket for SYNC: Connection refused".to_owned())), u);
             }
-            Link::Stands { conn: mine, .. } if *mine == conn => {
-                self.linked(Err(LinkError::Lost), u);
-            }
+            Link::Stands { conn: mine, .. } if *mine == conn => match &mut self.slow_apply {
+                Some(slow) => slow.is_closed = true,
+                None => self.linked(Err(LinkError::Lost), u),
+            },
             _ => {}
         }
         self.arrived(conn, Arrival::Closed(reset), u);
@@ -400,6 +407,7 @@ impl<'s> ServerProgram<'s> {
             Link::Pause { until, .. } | Link::Connecting { until, .. } => *until,
             Link::Stands { look, .. } => self.traffic.delayed.as_ref().map_or(*look, |(until, _)| *until),
         };
+        let link = self.slow_apply.as_ref().map_or(link, |slow| slow.due);
         let job = self.job.as_ref().map_or(Micros::MAX, |(at, _)| *at);
         let job =
             [self.flush_at, self.files_at, self.sync_at, self.loads_until].into_iter().flatten().fold(job, Micros::min);
@@ -534,7 +542,9 @@ impl<'s> ServerProgram<'s> {
                 self.peers.submit(self.pid, request, done, u);
             }
             if self.threads.is_calm() {
-                self.look_after_link(u);
+                if !self.step_slow_apply(u) && self.threads.is_calm() {
+                    self.look_after_link(u);
+                }
                 if let Some(site) = self.site.as_mut().filter(|_| self.threads.is_calm()) {
                     site.turn(u);
                 }
@@ -698,6 +708,7 @@ impl<'s> ServerProgram<'s> {
         self.calm_down(u);
         self.feed(LOCAL, &bytes);
         self.settle(u);
+        self.end_slow_apply(u);
         // A command can wait for the disk before it runs, and its reply afterwards.
         for _ in 0..2 {
             if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|it| {

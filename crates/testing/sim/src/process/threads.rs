@@ -97,7 +97,7 @@ impl<'s> Threads<'s> {
         );
         let (mut attempt, lease) = (executor.new_attempt(OwnTask::InPassing), &mut executor.lease);
         let taken = match random.below(4) {
-            0 => lease.take_global_lock(&mut attempt),
+            0 => lease.take_global_lock_for_data(&mut attempt),
             1 => lease.enter(&mut attempt),
             _ => {
                 assert_eq!(lease.enter(&mut attempt), Taken::Yes);

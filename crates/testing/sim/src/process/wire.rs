@@ -16,6 +16,8 @@ pub(super) struct Traffic {
     pub streams: bool,
     /// Bytes that wait for a slow disk, and until when.
     pub delayed: Option<(Micros, Vec<u8>)>,
+    /// Bytes that wait in the socket while applying is slow.
+    pub unread: Vec<u8>,
 }
 
 impl Traffic {
@@ -40,6 +42,10 @@ impl Line for Wire<'_> {
         self.traffic.streams = self.traffic.streams || contains(bytes, b"\nACK\r");
         self.u.send(self.conn, CALLER, bytes.to_vec());
         Ok(())
+    }
+
+    fn receive_ready(&mut self, _: usize) -> Result<Option<Vec<u8>>, LinkError> {
+        Ok(Some(std::mem::take(&mut self.traffic.unread)).filter(|bytes| !bytes.is_empty()))
     }
 
     fn create_file(&mut self, _: &[u8]) -> Result<(), LinkError> {

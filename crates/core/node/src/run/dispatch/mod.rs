@@ -22,7 +22,7 @@ use session::{Client, Flag, Obstacle, Wait};
 use crate::cluster::route;
 use crate::control::Control;
 use crate::handlers::Bound;
-use crate::run::admission::{Admission, Circumstances, judge, login, may_enter, reserve};
+use crate::run::admission::{Admission, Circumstances, is_on_data, judge, login, may_enter, reserve};
 use crate::run::effects::accounts::{Cost, show_command};
 use crate::run::effects::denials;
 use crate::run::eviction;
@@ -30,7 +30,7 @@ use crate::run::execution::busy::OtherClients;
 use crate::run::execution::task;
 use crate::run::locking::plan::{Cursor, Plan, Planned};
 use crate::run::{Executor, Outcome, Purpose, Ready, transaction};
-use crate::server::LogLevel;
+use crate::server::{LogLevel, Server};
 use stats::add;
 
 impl Executor<'_> {
@@ -142,16 +142,17 @@ impl Executor<'_> {
         };
         // Opening a transaction and queueing its commands take no time, and so do not end a batch.
         let stays = self.lease.has_open_batch() && (queues || row.fullname == "multi");
-        let taken = if class == Class::Global || stays {
-            self.lease.take_global_lock(&mut client.request.attempt)
-        } else {
+        let taken = if class != Class::Global && !stays {
             self.lease.enter(&mut client.request.attempt)
+        } else if stays || uses_only_data(client, row) || Server::skips_pin(row.fullname) {
+            self.lease.take_global_lock_for_data(&mut client.request.attempt)
+        } else {
+            self.lease.take_global_lock(&mut client.request.attempt)
         };
         Outcome::unless_taken(taken, client)?;
         let control = self.control();
         self.admit(client, &control, ready)?;
-        self.op.skips_commit =
-            self.server.durability.is_on() && !crate::run::admission::is_on_data(self.server, client, row);
+        self.op.skips_commit = self.server.durability.is_on() && !self.await_fresh_data(client, row)?;
         if queues {
             self.form_group(client, &control, cursor);
             self.enqueue(client, &control, ready);
@@ -168,6 +169,17 @@ impl Executor<'_> {
             Class::Cursor if self::scan::is_walk(ready) => self.run_scan(client, &control, ready),
             _ => self.run_alone(client, &control, ready, class, cursor, meanwhile),
         }
+    }
+
+    /// Returns whether a request is on data. It then waits for the writes that this replica had acknowledged at its arrival.
+    #[inline]
+    fn await_fresh_data(&self, client: &mut Client, row: &Row) -> Result<bool, Outcome> {
+        let (is_on_data, offset) = (is_on_data(self.server, client, row), client.input.unapplied_offset);
+        // A whole transaction can follow its `MULTI` without being dispatched.
+        if (offset != 0 || client.request.attempt.waits_for_lag()) && (is_on_data || row.fullname == "multi") {
+            Outcome::unless_taken(self.lease.await_applied(offset, &mut client.request.attempt), client)?;
+        }
+        Ok(is_on_data)
     }
 
     /// The command of a request. Refuses an unknown one, a wrong arity, and a client that may not run any yet.
@@ -360,6 +372,14 @@ impl Executor<'_> {
         }
         client.out.error(e);
         Outcome::Done
+    }
+}
+
+/// Whether a request can neither start a snapshot nor change the role.
+fn uses_only_data(client: &Client, row: &Row) -> bool {
+    match &client.multi {
+        Some(multi) if row.is(Traits::RUNS_QUEUE) => !multi.flags.intersects(Flags::ADMIN.union(Flags::WRITE)),
+        _ => (row.has(Flags::READONLY) || row.is(Traits::RUNS_SCRIPT)) && !row.has(Flags::ADMIN),
     }
 }
 

@@ -8,12 +8,16 @@ use persistence::{Dataset, StoredCatalog};
 use crate::cluster::encode_imports;
 use crate::control::Control;
 use crate::run::Executor;
+use crate::server::Server;
 
 impl Executor<'_> {
     /// What a snapshot or an export starts from. The executor holds the global lock.
     pub fn dataset(&mut self) -> Dataset<'_> {
         let (server, now) = (self.server, self.lease.now());
-        debug_assert!(self.lease.global().is_some(), "a snapshot starts under the global lock");
+        assert!(
+            self.lease.pin_journal() || Server::skips_pin("bgrewriteaof"),
+            "a snapshot starts with all stored writes applied"
+        );
         Dataset {
             map: server.engine.map,
             config: self.control().config.clone(),
@@ -91,7 +95,7 @@ impl Executor<'_> {
         if control.config.snapshot.save.is_empty() {
             return;
         }
-        let can_save = alone && server.persistence.running().is_none() && self.lease.global().is_some();
+        let can_save = alone && server.persistence.running().is_none() && self.lease.pin_journal();
         if !(can_save && self.save_emptied().is_ok()) {
             server.persistence.schedule_save();
             server.host.wake_control();

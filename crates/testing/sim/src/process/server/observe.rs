@@ -43,23 +43,26 @@ impl ServerProgram<'_> {
 
     /// The value of a string key, without a trace in the server.
     pub fn glance(&mut self, key: &[u8]) -> bool {
-        self.threads.length(key).is_some()
+        self.threads.length(key).is_some() || !self.unapplied(key).is_empty()
     }
 
     /// The length of a list, in the same way.
     pub fn length(&mut self, key: &[u8]) -> usize {
-        self.threads.length(key).unwrap_or(0)
+        self.threads.length(key).unwrap_or(0) + self.unapplied(key).len()
     }
 
     /// One element of a list, in the same way.
     pub fn element(&mut self, key: &[u8], index: usize) -> Option<Vec<u8>> {
-        self.threads.read_list(key, |list| list.get(index, |item| item.to_vec()))?
+        match index.checked_sub(self.threads.length(key).unwrap_or(0)) {
+            Some(beyond) => self.unapplied(key).into_iter().nth(beyond),
+            None => self.threads.read_list(key, |list| list.get(index, |item| item.to_vec()))?,
+        }
     }
 
     /// The elements of a list, in the same way.
     pub fn elements(&mut self, key: &[u8]) -> Vec<Vec<u8>> {
         let all = |list: &value::List| (0..list.len()).filter_map(|at| list.get(at, |item| item.to_vec())).collect();
-        self.threads.read_list(key, all).unwrap_or_default()
+        [self.threads.read_list(key, all).unwrap_or_default(), self.unapplied(key)].concat()
     }
 
     /// Whether it leads under a durability roster.
