@@ -203,13 +203,22 @@ impl ClusterNode {
 
     /// Performs the queued actions in order, up to the first that needs a global lock which the caller lacks. Links and packets are
     /// queued for the bus, and `wake_bus` is called. Returns whether the queue is empty.
-    pub fn drain(&self, has_global_lock: bool, mut perform: impl FnMut(Action), wake_bus: impl FnOnce()) -> bool {
+    pub fn drain(
+        &self,
+        has_lock_for: impl Fn(&Action) -> bool,
+        mut perform: impl FnMut(Action),
+        wake_bus: impl FnOnce(),
+    ) -> bool {
         let hand = self.hand.lock();
         let mut for_bus = false;
         let done = loop {
             let next = {
                 let mut state = self.state.lock();
-                if state.pending.front().is_some_and(|action| needs(action) == Needs::GlobalLock && !has_global_lock) {
+                if state
+                    .pending
+                    .front()
+                    .is_some_and(|action| needs(action) == Needs::GlobalLock && !has_lock_for(action))
+                {
                     break false;
                 }
                 state.pending.pop_front()

@@ -92,6 +92,14 @@ impl<'e, 's> BusLocks<'e, 's> {
         if !self.attempt.is_queued() && !node.data_arrived() && carry_out(self.executor) && !wants_lock {
             return Taken::Yes;
         }
+        if self.executor.lease.take_global_lock_for_data(self.attempt) != Taken::Yes {
+            return Taken::Parked;
+        }
+        if !self.executor.lease.pin_journal() && !wants_lock && !node.data_arrived() && carry_out(self.executor) {
+            self.executor.lease.release();
+            self.attempt.reset();
+            return Taken::Yes;
+        }
         let taken = self.executor.lease.take_global_lock(self.attempt);
         if taken == Taken::Yes {
             if let Some(offset) = node.take_arrival() {

@@ -30,7 +30,10 @@ use platform::replication_id;
 pub fn carry_out(executor: &mut Executor<'_>) -> bool {
     let server = executor.server;
     let Some(node) = &server.cluster else { return true };
-    node.drain(executor.lease.pin_journal(), |action| carry(executor, node, action), || server.host.wake_control())
+    let (is_global, is_pinned) = (executor.lease.global().is_some(), executor.lease.pin_journal());
+    // Pongs and votes are queued behind a new view, and must not wait until a replica has applied its lag.
+    let has_lock_for = |action: &Action| is_pinned || is_global && matches!(action, Action::ViewChanged(_));
+    node.drain(has_lock_for, |action| carry(executor, node, action), || server.host.wake_control())
 }
 
 fn carry(executor: &mut Executor<'_>, node: &ClusterNode, action: Action) {

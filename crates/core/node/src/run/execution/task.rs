@@ -312,10 +312,17 @@ impl FeatureCall<'_, '_> {
     }
 
     fn take(&mut self, lock: &Lock) -> Taken {
-        let FeatureCall { executor, client, .. } = self;
+        let FeatureCall { executor, client, row, .. } = self;
         match lock {
             _ if executor.op.purpose != Purpose::Client => Taken::Yes,
             Lock::Nothing => Taken::Yes,
+            Lock::Global if !row.has(command::row::Flags::READONLY) && !executor.lease.pin_journal() => {
+                match executor.lease.take_global_lock(&mut client.request.attempt) {
+                    // It has left the gate, so it is admitted again.
+                    Taken::Yes => Taken::Again,
+                    other => other,
+                }
+            }
             Lock::Global if executor.lease.global().is_some() => Taken::Yes,
             Lock::Global => executor.lease.take_global_lock_after_all(&mut client.request.attempt),
             Lock::Shards(ids) => executor.take(client, &mut locking::ascending(ids.iter().copied()), &[]),
