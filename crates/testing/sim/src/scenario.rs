@@ -136,6 +136,8 @@ pub struct Scenario {
     pub administrators: usize,
     /// How long a client thinks between two writes, on average, in ms.
     pub think_ms: Span,
+    /// Of a thousand reads from its primary, a durable replica applies so many late.
+    pub slow_apply: u64,
     /// How long nothing happens at first.
     pub calm_ms: u64,
     /// When faults are over.
@@ -210,6 +212,7 @@ impl Scenario {
             proxy_clients: 0,
             administrators: 0,
             think_ms: one(20),
+            slow_apply: 20,
             calm_ms: 300,
             run_ms: 6000,
             heal_ms: 30_000,
@@ -276,6 +279,7 @@ impl Scenario {
             "clients" => self.clients = Span::parse(value)?,
             "proxy-clients" => self.proxy_clients = value.parse().ok()?,
             "administrators" => self.administrators = value.parse().ok()?,
+            "slow-apply" => self.slow_apply = value.parse().ok()?,
             "think-ms" => self.think_ms = Span::parse(value)?,
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,

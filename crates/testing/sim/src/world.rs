@@ -196,6 +196,8 @@ pub struct Universe {
     pub trace: Trace,
     /// How many events have happened.
     pub events: u64,
+    /// Of a thousand reads from its primary, a durable replica applies so many late.
+    pub slow_apply: u64,
 }
 
 impl Universe {
@@ -211,6 +213,7 @@ impl Universe {
             net,
             trace: Trace { loud, ..Trace::default() },
             events: 0,
+            slow_apply: 0,
         }
     }
 

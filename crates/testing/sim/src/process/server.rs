@@ -708,9 +708,11 @@ impl<'s> ServerProgram<'s> {
         self.calm_down(u);
         self.feed(LOCAL, &bytes);
         self.settle(u);
-        self.end_slow_apply(u);
         // A command can wait for the disk before it runs, and its reply afterwards.
         for _ in 0..2 {
+            if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|it| it.request.attempt.is_queued()) {
+                self.end_slow_apply(u);
+            }
             if self.threads.of(LOCAL).peek(LOCAL).is_some_and(|it| {
                 !it.replies.is_empty() || it.request.progress().is_some_and(|it| it.file_input.is_some())
             }) {

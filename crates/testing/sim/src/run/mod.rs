@@ -201,6 +201,7 @@ struct World<'s> {
 impl<'s> World<'s> {
     fn new(settings: &'s Settings, template: &'s Template, orders: &Orders, arena: &'s Arena) -> Self {
         let (scenario, mut u) = (&settings.scenario, Universe::new(orders.seed, orders.loud));
+        u.slow_apply = scenario.slow_apply;
         u.trace.say(0, || format!("servers have {:?}, Sentinels {:?}", scenario.server, scenario.sentinel));
         let mut shape = u.random.fork();
         let shards = scenario.shards.draw(&mut shape) as usize;
@@ -614,6 +615,9 @@ impl<'s> World<'s> {
             .map(|process| process.pid)
             .collect();
         let [primary] = primaries[..] else { return Some(format!("primaries are {primaries:?}")) };
+        if self.processes[primary.index()].server()?.is_contended() {
+            return Some("the primary may have parked writes".to_owned());
+        }
         let (id, end) = self.processes[primary.index()].server()?.position();
         for process in &self.processes[..self.servers] {
             let Some(server) = process.server() else { return Some(format!("server {} is down", process.pid.0)) };
@@ -645,7 +649,8 @@ impl<'s> World<'s> {
             digests.push(server.ask(&["DEBUG", "DIGEST"], &mut self.u));
         }
         if digests.iter().any(|digest| *digest != digests[0]) {
-            return Err(format!("equal offsets, different data: {digests:?}"));
+            let ends = Vec::from_iter(self.processes[..self.servers].iter().map(|it| Some(it.server()?.position().1)));
+            return Err(format!("equal offsets, different data: {digests:?}, now at {ends:?}"));
         }
         if !digests[0].starts_with('+') {
             return Err(format!("no digest: {}", digests[0]));

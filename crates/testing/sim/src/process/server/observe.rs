@@ -65,6 +65,11 @@ impl ServerProgram<'_> {
         [self.threads.read_list(key, all).unwrap_or_default(), self.unapplied(key)].concat()
     }
 
+    /// Whether requests may be parked behind a slow command.
+    pub fn is_contended(&self) -> bool {
+        !self.threads.is_calm()
+    }
+
     /// Whether it leads under a durability roster.
     pub fn leads(&self) -> bool {
         self.server.control.load().authority.leads()

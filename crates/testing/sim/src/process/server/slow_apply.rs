@@ -1,6 +1,8 @@
 //! Now and then a durable replica is slow to apply. Its link's thread does nothing meanwhile, not even notice that the
 //! connection has closed, and the receiver stores and acknowledges the stream.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use journal::{Hold, ReplOffset};
 use replication::follower::{HANDOVER_MS, LinkError};
 use replication::stream::Cutter;
@@ -9,9 +11,7 @@ use service::replica::Receiver;
 use super::{Link, ServerProgram, Wire};
 use crate::world::{Micros, Universe};
 
-/// Of a thousand reads from the primary, so many are applied late.
-const SLOW_PER_MILLE: u64 = 20;
-/// How late, at least and at most.
+/// How long applying is delayed, at least and at most.
 const SLOW: (Micros, Micros) = (1_000, 300_000);
 
 /// One such period.
@@ -34,7 +34,7 @@ impl ServerProgram<'_> {
             // The thread of an archive would sleep for the global lock.
             && self.server.control.load().config.archive.url.is_none()
             && self.traffic.delayed.is_none()
-            && u.random.chance(SLOW_PER_MILLE)
+            && u.random.chance(u.slow_apply)
             && self.follower.lend()
         {
             let until = u.now + u.random.between(SLOW.0, SLOW.1);
@@ -52,7 +52,9 @@ impl ServerProgram<'_> {
         let (Some(slow), &Link::Stands { conn, .. }) = (&mut self.slow_apply, &self.link) else { return false };
         if slow.until > u.now && self.disk.degradation() == 0 {
             if slow.due <= u.now {
-                slow.receiver.step(&mut Wire { u, conn, traffic: &mut self.traffic });
+                if !self.desk.hung_up.load(Relaxed) {
+                    slow.receiver.step(&mut Wire { u, conn, traffic: &mut self.traffic });
+                }
                 let has_work = !self.traffic.unread.is_empty();
                 slow.due = if has_work { slow.until.min(u.now + HANDOVER_MS * 1000) } else { slow.until };
             }
@@ -61,7 +63,7 @@ impl ServerProgram<'_> {
         slow.due = u.now;
         // Operations that have waited for the lag run before the link goes on, which would sleep for them.
         if self.follower.apply_next_stored() {
-            self.desk.woken.store(true, std::sync::atomic::Ordering::Relaxed);
+            self.desk.woken.store(true, Relaxed);
             return true;
         }
         let is_closed = self.slow_apply.take().is_some_and(|slow| slow.is_closed);
