@@ -2,6 +2,7 @@
 
 use command::family::{self, Family};
 use config::Config;
+use journal::{History, Relation, ReplId, ReplOffset};
 use keyspace::RdbFeatures;
 
 /// The `REPLCONF capa` with which a replica tells a restarted primary that it has newer data.
@@ -9,6 +10,10 @@ pub const NEWER_DATA: &[u8] = b"newer-data";
 
 /// The `REPLCONF capa` of a replica with `shared-config yes`.
 pub(crate) const SHARED_CONFIG: &[u8] = b"shared-config";
+
+/// The start of the `REPLCONF capa` that carries a replica's [`History`]. Other servers ignore an unknown capability,
+/// whereas they would count an unknown option as an error.
+pub(crate) const HISTORY: &str = "history=";
 
 /// What a snapshot may hold beside the keys, with the `REPLCONF capa` of a replica that loads it, and its name in messages.
 pub(crate) const CATALOGS: [(RdbFeatures, &[u8], &str); 2] = [
@@ -37,6 +42,8 @@ pub struct Announced {
     pub verifies_primary: bool,
     /// It saves the shared configuration before it acknowledges the record of a change.
     pub shares_config: bool,
+    /// The history of its log. It expects the primary's in return.
+    pub history: Option<Box<History>>,
     /// It wants the snapshot and no stream.
     pub rdb_only: bool,
     /// The parts of the snapshot that it wants.
@@ -105,12 +112,22 @@ impl Announced {
         }
     }
 
-    /// Notes a `REPLCONF capa` that may declare data types or `shared-config`.
+    /// Notes a `REPLCONF capa` that may declare data types, `shared-config` or a history.
     pub fn declare(&mut self, capability: &[u8]) {
+        if let Some(text) = capability.strip_prefix(HISTORY.as_bytes()) {
+            self.history = History::parse(text).map(Box::new);
+        }
         self.shares_config |= capability == SHARED_CONFIG;
         let types = RdbFeatures::EXTENSIONS.types().filter(|known| known.capability.as_bytes() == capability);
         CATALOGS.iter().for_each(|(of, word, _)| self.knows |= of.when(capability == *word));
         types.for_each(|known| self.knows |= RdbFeatures::of_type(known));
+    }
+
+    /// The position of its `PSYNC`, under the ID of a log that continues it. That log may never have had the replica's
+    /// current ID, if the replica has no byte of that either.
+    pub fn position_in(&self, log: &History, (id, from): (ReplId, ReplOffset)) -> (ReplId, ReplOffset) {
+        let is_prefix = |own: &History| own.covers(&id, from) && own.compare(from, log, from) == Relation::Same;
+        (if self.history.as_deref().is_some_and(is_prefix) { log.id } else { id }, from)
     }
 
     /// Whether it stores the snapshot as a file, and never asks for the stream.

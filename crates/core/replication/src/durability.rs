@@ -202,7 +202,10 @@ impl Durability {
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool, cut: Option<(ReplId, ReplOffset)>) {
         let (file, stored) = MemberFile::open(&self.platform, config);
         let history = self.journal.history();
-        let (id, offset) = history.second().unwrap_or((history.id, self.journal.end()));
+        // A replica's second ID may be one that only its primary has had.
+        let is_recorded = stored.as_ref().is_some_and(|stored| stored.history.has_id(&history.id.to_string()));
+        let has_new_id = is_primary || config.aof.appendonly && !is_recorded;
+        let (id, offset) = history.second().filter(|_| has_new_id).unwrap_or((history.id, self.journal.end()));
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);

@@ -157,6 +157,7 @@ impl<'s, L: Local> Follower<'s, L> {
             dual_channel: options.dual_channel_replication_enabled && may_use_channel,
             skips_ping: self.backoff.is_primary_full,
             resume,
+            history: Some(history),
             probes,
         };
         let mut actions = Vec::new();
@@ -275,6 +276,7 @@ impl<'s, L: Local> Follower<'s, L> {
                     self.session()?.link.proceed(&mut next);
                     self.act(next, line)?;
                 }
+                Action::History(history) => self.local.note_history(*history),
                 Action::OpenChannel => self.open_channel(line)?,
                 Action::Continue(id) if self.session()?.channel.is_some() => self.main_resumed(id)?,
                 Action::Stream(bytes) if self.session()?.channel.is_some() => self.buffer(bytes)?,

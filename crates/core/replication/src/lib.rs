@@ -30,6 +30,7 @@ mod shared;
 mod state;
 pub mod stream;
 mod sync_guard;
+mod sync_reason;
 
 pub use announced::{Announced, NEWER_DATA, Version, Wants};
 pub use screen::Screen;
@@ -39,3 +40,4 @@ pub use state::{
     backlog_info,
 };
 pub use sync_guard::SyncGuard;
+pub use sync_reason::FullSyncReason;

@@ -11,11 +11,14 @@
 //! With [`Settings::probes`] the link sends those commands before PSYNC, reports their replies and waits for [`Link::proceed`].
 //! That is how a replica verifies which server it has reached before that server starts a snapshot.
 //!
+//! A replica declares its [`History`] as a capability. A primary that knows this sends `+HISTORY` with its own before it
+//! answers PSYNC.
+//!
 //! Bytes go in, [`Action`]s come out, in order. Empty lines between replies are a primary's sign of life while it prepares
 //! its snapshot.
 
 use config::directives::security::MEMBER_USER;
-use journal::{ReplId, ReplOffset};
+use journal::{History, ReplId, ReplOffset};
 use resp::encode;
 use resp::error::proxy::is_connection_limit;
 
@@ -49,6 +52,8 @@ pub struct Settings {
     pub skips_ping: bool,
     /// The history that is here already, and up to where.
     pub resume: Option<(ReplId, ReplOffset)>,
+    /// The chain of its replication IDs.
+    pub history: Option<History>,
     /// Commands to send before PSYNC. Each must reply with a bulk string or a single line.
     pub probes: Vec<Vec<String>>,
 }
@@ -62,6 +67,8 @@ pub enum Action {
     Log(String),
     /// The replies to [`Settings::probes`], in order; `None` for an error. The driver calls [`Link::proceed`] or ends the link.
     Probed(Vec<Option<Vec<u8>>>),
+    /// The primary's history, which precedes its answer to PSYNC.
+    History(Box<History>),
     /// The data will be replaced by a snapshot of this position.
     Full(ReplId, ReplOffset),
     /// The primary asks for a second connection.
@@ -143,7 +150,7 @@ impl Link {
 
     /// The second connection of this link stands.
     pub fn channel(&self, out: &mut Vec<Action>) -> Self {
-        let settings = Settings { probes: Vec::new(), ..self.settings.clone() };
+        let settings = Settings { probes: Vec::new(), history: None, ..self.settings.clone() };
         Link::begin(settings, true, out)
     }
 
@@ -321,6 +328,8 @@ impl Link {
         capabilities.dedup();
         capabilities.push(b"verifies-primary");
         capabilities.extend(self.settings.shares_config.then_some(crate::announced::SHARED_CONFIG));
+        let history = self.settings.history.map(|history| format!("{}{history}", crate::announced::HISTORY));
+        capabilities.extend(history.as_ref().map(String::as_bytes));
         let dual = (self.settings.dual_channel && !self.is_channel).then_some(&b"dual-channel"[..]);
         let words = capabilities.into_iter().chain(dual).flat_map(|name| [&b"capa"[..], name]);
         let words = words.chain([&b"rdb-only"[..], b"1", b"rdb-channel", b"1"].into_iter().filter(|_| self.is_channel));
@@ -405,6 +414,10 @@ impl Link {
     fn answered(&mut self, line: &[u8], text: &str, out: &mut Vec<Action>) {
         let mut words = line.split(|b| *b == b' ').filter(|word| !word.is_empty());
         match words.next() {
+            Some(b"+HISTORY") => match words.next().and_then(History::parse) {
+                Some(history) => out.push(Action::History(Box::new(history))),
+                None => self.fail(log_text::replica::unexpected_reply(text), out),
+            },
             Some(b"+FULLRESYNC") => {
                 let id = words.next().and_then(ReplId::parse);
                 // PSYNC and ACK carry it as a signed number, which also leaves room to count on from it.

@@ -55,9 +55,14 @@ impl History {
         is_new
     }
 
+    /// Whether the stream has had this replication ID.
+    pub fn has_id(&self, id: &str) -> bool {
+        self.ids.contains(&crc64(0, id.as_bytes()))
+    }
+
     /// Data were loaded up to `end` of this replication ID. Returns whether a reign is gone.
     pub(crate) fn truncate(&mut self, id: &str, end: u64) -> bool {
-        let (before, is_known) = (self.reigns.len(), self.ids.contains(&crc64(0, id.as_bytes())));
+        let (before, is_known) = (self.reigns.len(), self.has_id(id));
         self.reigns.retain(|(_, from)| is_known && *from <= end);
         if self.reigns.is_empty() {
             self.ids.clear();

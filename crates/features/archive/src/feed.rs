@@ -83,6 +83,8 @@ impl Feed {
         {
             if let Some((parent, fork)) = history.second().filter(|(parent, _)| parent.as_bytes() == run.id.as_bytes())
             {
+                // A replica may be promoted before it reaches a fork that it has copied from its primary.
+                run.origin.parents.iter_mut().for_each(|older| older.offset = older.offset.min(fork.0));
                 run.origin.parents.insert(0, Fork { id: parent.to_string(), offset: fork.0 });
                 run.origin.parents.truncate(PARENTS);
                 run.followed = (run.followed + 1).min(PARENTS);

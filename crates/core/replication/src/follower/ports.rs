@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use config::Config;
-use journal::{ReplId, ReplOffset};
+use journal::{History, ReplId, ReplOffset};
 use session::ClientInfo;
 
 use super::silence::Inquiry;
@@ -155,6 +155,8 @@ pub trait Local {
 
     /// Judges the replies to the probes; `None` is an error reply.
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError>;
+    /// The primary has sent its history.
+    fn note_history(&mut self, history: History);
     /// Judges the position that `+FULLRESYNC` announces.
     fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError>;
     /// Completes or aborts a `FAILOVER` that waits for the reply to `PSYNC`.

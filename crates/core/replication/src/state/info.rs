@@ -27,6 +27,10 @@ impl State {
                 put("replica_announced", u8::from(config.replication.replica_announced).to_string());
             }
         }
+        if !self.full_syncs().is_empty() {
+            let counts = self.full_syncs().iter().map(|(reason, count)| format!("{}={count}", reason.name()));
+            put("full_sync_reasons", Vec::from_iter(counts).join(","));
+        }
         let replicas = || self.replicas.iter().filter(|replica| !replica.is_closing());
         put("connected_slaves", replicas().count().to_string());
         put("replicas_waiting_psync", self.channels_waiting().to_string());

@@ -1,9 +1,12 @@
 //! The state of a replica's link to its primary, and how its data relate to that primary's.
 
+use std::collections::BTreeMap;
+
 use journal::{History, ReplId, ReplOffset};
 
 use super::State;
 use super::missed::Missed;
+use crate::FullSyncReason;
 
 /// The progress of the link to the primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -67,6 +70,7 @@ pub(super) struct Upstream {
     pub missed: Missed,
     /// The most that was buffered in a dual-channel sync.
     pub buffer_peak: u64,
+    full_syncs: BTreeMap<FullSyncReason, u64>,
     is_hollow: bool,
     retry_now: bool,
     /// The current replication ID came from a primary, so other servers know it.
@@ -119,6 +123,16 @@ impl State {
             self.upstream.failure = Some(why);
             self.upstream.has_refused |= is_refusal;
         }
+    }
+
+    /// This replica begins a full sync.
+    pub fn count_full_sync(&mut self, reason: FullSyncReason) {
+        *self.upstream.full_syncs.entry(reason).or_default() += 1;
+    }
+
+    /// How many full syncs this process has begun as a replica.
+    pub fn full_syncs(&self) -> &BTreeMap<FullSyncReason, u64> {
+        &self.upstream.full_syncs
     }
 
     pub(crate) fn snapshot_announced(&mut self, length: Option<u64>) {

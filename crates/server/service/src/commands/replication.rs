@@ -321,6 +321,10 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if announced.wants != Wants::All && !announced.eof {
         return Err(error::replication::FILTER_NEEDS_EOF);
     }
+    let wish = wish.map(|wish| announced.position_in(&server.journal.history(), wish));
+    if announced.history.is_some() && !announced.old_sync {
+        client.out.raw(format!("+HISTORY {}\r\n", server.journal.history()).as_bytes());
+    }
     let (config, history) = (call.executor.control().config.clone(), server.journal.history().id);
     let wish = server.replication.with(|state| {
         state.announce(client.id()).assume_modules(&config);
@@ -579,6 +583,21 @@ mod tests {
         assert_eq!(node.streamed(replica), "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n2\r\n");
         assert!(node.say(a, "CLIENT LIST ID 2").contains(" flags=S "));
         assert!(node.say(a, "ROLE").contains("$9\r\n127.0.0.1\r\n$4\r\n7777\r\n"));
+    }
+
+    #[test]
+    fn a_replica_that_has_no_byte_of_its_current_id_continues_by_its_history() {
+        let mut node = awake();
+        let (a, id, other) = (node.connect(), String::from_utf8_lossy(ID), "b".repeat(40));
+        node.say(a, "SET k 1");
+        let end = node.server.journal.end();
+        for (fork, continues) in [(end.0, true), (end.0 - 1, false)] {
+            let replica = node.connect();
+            node.say(replica, &format!("REPLCONF capa psync2 capa history={other},{id}:{fork}"));
+            let answer = node.say(replica, &format!("PSYNC {other} {}", end.next_byte()));
+            let rest = answer.strip_prefix(&format!("+HISTORY {id}\r\n")).expect("the history comes first");
+            assert_eq!(rest == format!("+CONTINUE {id}\r\n"), continues, "{answer}");
+        }
     }
 
     #[test]

@@ -138,7 +138,8 @@ impl Applier<'_> {
         self.retire_old_data();
         let told = staged.install(&mut self.executor);
         let db = DbIndex(told.stream_db.unwrap_or(0));
-        server.persistence.aof.restart_with(|| server.journal.restart(History::new(load.id), load.offset, Some(db)));
+        let history = self.history_of(load.id).unwrap_or(History::new(load.id));
+        server.persistence.aof.restart_with(|| server.journal.restart(history, load.offset, Some(db)));
         server.replication.with(|state| state.snapshot_installed());
         server.replication.take_local_writes();
         server.replication.set_keepalive_bytes(0);

@@ -9,6 +9,7 @@
 //!    old data (`Control::async_loading`).
 //! 4. With `shared-config`, nothing is applied or acknowledged until the primary's value of that moment is saved.
 
+mod history;
 mod load;
 mod parallel;
 mod shared;
@@ -74,6 +75,8 @@ pub struct Applier<'s> {
     check: Check,
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
+    /// What the primary of this link has sent with its answer to `PSYNC`.
+    primary_history: Option<History>,
     incoming: Option<Incoming>,
     stored: Option<StoredBase>,
     /// `None` without `shared-config`.
@@ -106,6 +109,7 @@ impl<'s> Applier<'s> {
             generation: 0,
             check,
             has_greeted: false,
+            primary_history: None,
             incoming: None,
             stored: None,
             fetch: None,
@@ -266,6 +270,7 @@ impl Local for Applier<'_> {
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();
+        self.primary_history = None;
         durability.describe_data(!self.is_empty());
         let report = durability.with(|it, at| it.member.report(at)).flatten();
         let probes = self.check.probes(greeting.as_ref(), report.as_ref());
@@ -323,9 +328,13 @@ impl Local for Applier<'_> {
         }
     }
 
+    fn note_history(&mut self, history: History) {
+        self.primary_history = Some(history);
+    }
+
     fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError> {
         self.sync_began = self.server.engine.clock().nanos();
-        self.check.full_sync(self.server, id, offset)
+        self.check.full_sync(self.server, id, offset).inspect(|()| self.note_full_sync(offset))
     }
 
     fn end_failover(&mut self, is_accepted: bool) {
@@ -342,24 +351,7 @@ impl Local for Applier<'_> {
     fn resume(&mut self, asked: ReplId, id: Option<ReplId>) -> Result<(), LinkError> {
         self.lock_globally()?;
         let server = self.server;
-        let (mut history, id) = (server.journal.history(), id.unwrap_or(asked));
-        if id != history.id {
-            let at = server.journal.end();
-            if asked != history.id {
-                history = History::new(asked);
-            }
-            let text = log_text::replica::second_id(&history.id.to_string(), at.next_byte(), &id.to_string());
-            server.host.log(LogLevel::Warning, &text);
-            if id != asked {
-                history.follow(id, at);
-            }
-            server.journal.set_history(history);
-            if self.has_greeted {
-                // The state file has to know the ID before the AOF has writes under it.
-                server.describe_data();
-            }
-            server.disconnect_replicas();
-        }
+        self.continue_history(asked, id.unwrap_or(asked));
         server.persistence.aof.record_position();
         self.go_online();
         self.executor.lease.release();

@@ -1,0 +1,74 @@
+//! A replica takes over its primary's history, and records why it could not continue its own log.
+
+use journal::{History, ReplId, ReplOffset};
+use node::server::LogLevel;
+use replication::FullSyncReason;
+use replication::follower::Local;
+
+use super::Applier;
+
+impl Applier<'_> {
+    /// The history of the primary's stream with this ID, if the primary has sent it.
+    pub(super) fn history_of(&self, id: ReplId) -> Option<History> {
+        self.primary_history.filter(|history| history.id == id)
+    }
+
+    /// The primary continues the history `asked` under `id`. The executor holds the global lock.
+    pub(super) fn continue_history(&self, asked: ReplId, id: ReplId) {
+        let server = self.server;
+        let (own, at) = (server.journal.history(), server.journal.end());
+        if id == own.id {
+            return server.journal.set_history(self.history_of(id).unwrap_or(own));
+        }
+        let text = log_text::replica::second_id(&asked.to_string(), at.next_byte(), &id.to_string());
+        server.host.log(LogLevel::Warning, &text);
+        let mut inferred = if asked == own.id { own } else { History::new(asked) };
+        if id != asked {
+            inferred.follow(id, at);
+        }
+        server.journal.set_history(self.history_of(id).unwrap_or(inferred));
+        if self.has_greeted {
+            // The state file has to know the ID before the AOF has writes under it.
+            server.describe_data();
+        }
+        server.disconnect_replicas();
+    }
+
+    /// Logs and counts a full sync to this offset.
+    pub(super) fn note_full_sync(&self, offset: ReplOffset) {
+        let (server, journal) = (self.server, &self.server.journal);
+        let reason = match FullSyncReason::of(&journal.history(), journal.end(), self.primary_history.as_ref(), offset)
+        {
+            FullSyncReason::OtherRelease | FullSyncReason::UnknownHistory if self.is_empty() => FullSyncReason::Empty,
+            _ if server.durability.with(|state, _| state.needs_full_sync()) == Some(true) => FullSyncReason::Unverified,
+            reason => reason,
+        };
+        server.replication.with(|state| state.count_full_sync(reason));
+        server.host.log(LogLevel::Notice, &reason.log_line());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::tests::attached;
+    use crate::testing::Node;
+
+    #[test]
+    fn a_fork_is_exact_only_if_the_primary_has_sent_it() {
+        let [a, b] = [b'a', b'b'].map(|digit| ReplId::parse(&[digit; 40]).expect("an id"));
+        let sent = format!("{b},{a}:100");
+        for (sent, recorded, reason) in [(&*sent, &sent, "backlog"), ("", &format!("{b},{a}~50"), "other-release")] {
+            let mut node = Node::start("");
+            let client = node.connect();
+            node.say(client, "SET k 1\r\nREPLICAOF 127.0.0.1 7000");
+            node.server.journal.restart(History::new(a), ReplOffset(50), None);
+            let mut applier = attached(&node);
+            applier.primary_history = History::parse(sent.as_bytes());
+            assert!(applier.resume(a, Some(b)).is_ok());
+            assert_eq!(node.server.journal.history().to_string(), *recorded);
+            assert!(applier.verify_full_sync(b, ReplOffset(200)).is_ok());
+            assert!(node.say(client, "INFO replication").contains(&format!("full_sync_reasons:{reason}=1\r\n")));
+        }
+    }
+}
