@@ -51,7 +51,7 @@ BYSTANDERS = [
 # Shares of the time, where they are not 1: more for those whose coverage grows for long.
 SHARES = {"commands": 8, "server": 8, "restored": 3, "sentinel": 3, "debugger": 2, "lua": 2, "eval": 2}
 SHARES |= dict.fromkeys(["rdb", "regex", "restore"], 1.5)
-SHARES |= dict.fromkeys(["aof_manifest", "aof_scan", "ciphers", "client_hello", "glob", "plaintext", "private_key"], 0.4)
+SHARES |= dict.fromkeys(["aof_frames", "aof_manifest", "aof_scan", "ciphers", "client_hello", "glob", "plaintext", "private_key"], 0.4)
 # An input is a few kilobytes: what takes more than this for it has no bound.
 LIMITS = ["-malloc_limit_mb=256", "-rss_limit_mb=2048", "-timeout=60"]
 # Of a processor, for each share. By the clock, a slice on a busy machine would be over before it has read its corpus.

@@ -18,14 +18,15 @@
 //!   command or transaction, to which a truncated file is cut back.
 //! - [`position`]: the replication ID and offset of the files.
 //! - [`annotation`]: comment lines between commands.
+//! - [`frame`]: the annotations that give each flush its replication offset and a checksum.
 //!
 //! Invariants:
 //! 1. No input panics, and memory is bounded by the bytes received.
-//! 2. Valkey and Redis 7 or later could have written every file that this crate writes. Annotations appear only with
-//!    `aof-timestamp-enabled`.
+//! 2. Valkey and Redis 7 or later load every file that this crate writes.
 #![forbid(unsafe_code)]
 
 pub mod annotation;
+pub mod frame;
 pub mod manifest;
 pub mod name;
 pub mod position;

@@ -276,9 +276,14 @@ impl Manifest {
         self.history.splice(..0, retired);
     }
 
-    /// Forgets what is to be deleted, and tells it.
-    pub fn take_history(&mut self) -> Vec<File> {
-        std::mem::take(&mut self.history)
+    /// Keeps only the first `count` increments.
+    pub fn truncate_increments(&mut self, count: usize) {
+        self.increments.truncate(count);
+    }
+
+    /// Removes the history files that are not to be kept, and returns them.
+    pub fn take_history_except(&mut self, is_kept: impl Fn(&File) -> bool) -> Vec<File> {
+        self.history.extract_if(.., |file| !is_kept(file)).collect()
     }
 }
 
@@ -362,7 +367,7 @@ mod tests {
             file appendonly.aof.1.incr.aof seq 1 type h\n\
             file appendonly.aof.6.incr.aof seq 6 type i\n"
         );
-        assert_eq!(manifest.take_history().len(), 4);
+        assert_eq!(manifest.take_history_except(|_| false).len(), 4);
         assert_eq!(manifest.files().count(), 2);
     }
 

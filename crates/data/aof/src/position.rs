@@ -6,6 +6,7 @@
 //!   before 6b02…                a digest of the files before that increment
 //!   at 17 9c1e… 2a00            a checkpoint: the increment's length, a digest of all files up to there, the offset there
 //!   at 3f 05ab… 2a28
+//!   key 3e7a…                   the secret of the checks in the increments' frames
 //!   local                       no other server has had these data: the position is kept for the archive
 //!   sum 41d3…                   of the lines above
 //! ```
@@ -13,11 +14,13 @@
 //! Numbers are hexadecimal. The file is one disk sector long, padded with spaces, and is overwritten in place.
 //!
 //! A checkpoint names the content that it is about. It stays true whatever happens to the files later, and matches nothing after
-//! they were cut or edited before it. The increments themselves hold no position, so they remain what Redis and Valkey write.
+//! they were cut or edited before it. The trailers after it (`frame`) extend it to the last flush.
 
 use std::io::Write;
 
 use xxhash_rust::xxh3::xxh3_64;
+
+use crate::frame::Key;
 
 /// The length of the file.
 pub const LEN: usize = 512;
@@ -63,6 +66,8 @@ pub struct Position {
     pub before: Option<u64>,
     /// Only the first four are written.
     pub checkpoints: Vec<Checkpoint>,
+    /// 0.6.0 writes neither this nor frames.
+    pub key: Option<Key>,
     /// The AOF has never been replicated.
     pub is_local: bool,
 }
@@ -97,6 +102,9 @@ impl Position {
         for Checkpoint { len, digest, offset } in self.checkpoints.iter().take(MAX_CHECKPOINTS) {
             writeln!(out, "at {len:x} {digest:x} {offset:x}")?;
         }
+        if let Some(Key(key)) = self.key {
+            writeln!(out, "key {key:x}")?;
+        }
         if self.is_local {
             writeln!(out, "local")?;
         }
@@ -115,7 +123,7 @@ impl Position {
         if digest(sum)? != xxh3_64(lines.as_bytes()) {
             return None;
         }
-        let (mut ids, mut stream, mut before, mut checkpoints) = (None, None, None, Vec::new());
+        let (mut ids, mut stream, mut before, mut key, mut checkpoints) = (None, None, None, None, Vec::new());
         for line in lines.lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["replid", first] => ids = Some((id(first)?, None)),
@@ -125,6 +133,7 @@ impl Position {
                     stream = Some(Stream { start: number(start)?, offset: number(offset)?, db });
                 }
                 ["before", sum] => before = Some(digest(sum)?),
+                ["key", secret] => key = Some(Key(digest(secret)?)),
                 ["at", len, sum, offset] => {
                     checkpoints.push(Checkpoint { len: number(len)?, digest: digest(sum)?, offset: number(offset)? });
                 }
@@ -133,7 +142,7 @@ impl Position {
         }
         let (id, second) = ids?;
         let is_local = lines.lines().any(|line| line == "local");
-        Some(Position { id, second, stream: stream?, before, checkpoints, is_local })
+        Some(Position { id, second, stream: stream?, before, checkpoints, key, is_local })
     }
 }
 
@@ -149,6 +158,7 @@ mod tests {
             stream: Stream { start: most, offset: most, db: Some(u16::MAX) },
             before: Some(u64::MAX),
             checkpoints: vec![Checkpoint { len: most, digest: u64::MAX, offset: most }; MAX_CHECKPOINTS],
+            key: Some(Key(u64::MAX)),
             is_local: true,
         }
     }
@@ -161,6 +171,7 @@ mod tests {
             stream: Stream::default(),
             before: None,
             checkpoints: Vec::new(),
+            key: None,
             is_local: false,
         };
         for position in [smallest, largest()] {

@@ -202,6 +202,11 @@ impl Scanner {
         self.base + self.at as u64
     }
 
+    /// The bytes of the item that [`Scanner::next`] has just returned, which began at `offset`.
+    pub fn bytes_since(&self, offset: u64) -> &[u8] {
+        &self.buffer[(offset - self.base) as usize..self.at]
+    }
+
     /// Where the last complete unit ends, annotations behind it included.
     pub fn good_up_to(&self) -> u64 {
         self.good_up_to

@@ -124,6 +124,15 @@ impl History {
         }
     }
 
+    /// The history of the log's first `end` bytes: without the IDs that begin later.
+    pub fn up_to(mut self, end: ReplOffset) -> Self {
+        while let Some(fork) = self.forks[0].take_if(|fork| fork.at > end) {
+            self.id = fork.id;
+            self.forks.rotate_left(1);
+        }
+        self
+    }
+
     /// Whether a log that has `id` up to `from` has the same bytes as this one.
     pub fn covers(&self, id: &ReplId, from: ReplOffset) -> bool {
         *id == self.id || self.forks.iter().flatten().any(|fork| fork.id == *id && from <= fork.at)

@@ -94,6 +94,23 @@ pub fn aof_manifest(bytes: &[u8]) {
     }
 }
 
+/// The frames of an increment. Each line that parses is written with a valid check after the input, and must be found there.
+pub fn aof_frames(bytes: &[u8]) {
+    use aof::frame::{self, Key, Line};
+    let _ = frame::is_unframed(bytes, bytes.len() as u64);
+    for line in bytes.split(|byte| *byte == b'\n').filter_map(Line::parse).take(8) {
+        let mut file = bytes.to_vec();
+        match line {
+            Line::Header(header) => header.write(&mut file, Key(1), bytes.len() as u64),
+            Line::Trailer(trailer) => trailer.write(&mut file, Key(1)),
+        }
+        let (place, found) =
+            frame::find(&file, 0, Key(1)).find(|(place, _)| place.start == bytes.len()).expect("its check is valid");
+        assert_eq!(place.end, file.len());
+        assert!(found == line || matches!(line, Line::Header(header) if header.history.len() > 900));
+    }
+}
+
 /// A log of commands in chunks of a size that the first byte chooses.
 pub fn aof_scan(bytes: &[u8]) {
     let Some((&choice, file)) = bytes.split_first() else { return };

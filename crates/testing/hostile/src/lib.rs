@@ -31,6 +31,7 @@ pub struct Target {
 /// All of them.
 pub const TARGETS: &[Target] = &[
     Target { name: "acl_file", run: texts::acl_file },
+    Target { name: "aof_frames", run: files::aof_frames },
     Target { name: "aof_manifest", run: files::aof_manifest },
     Target { name: "aof_scan", run: files::aof_scan },
     Target { name: "archive", run: archives::archive },

@@ -73,7 +73,7 @@ impl Primary {
             platform(Desk::new(Random::new(1), false), &disk, Universe::new(1, false).new_clock()),
             Arc::default(),
         );
-        aof.resume(&config, Manifest::default(), found(&disk).digest, false).expect("it opens");
+        aof.resume(&config, Manifest::default(), found(&disk).files, false).expect("it opens");
         Primary { disk, journal, aof, config }
     }
 

@@ -10,6 +10,7 @@
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::Read;
+use std::ops::Range;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
@@ -18,6 +19,7 @@ use aof::{Annotation, Item, Lack, Manifest, Scanner};
 use client::os_text;
 use command::registry::{Mode as CommandMode, Registry};
 
+use crate::checksums::Checksums;
 use crate::console::Console;
 use crate::snapshot;
 
@@ -68,7 +70,14 @@ pub fn run(console: &mut Console<'_>, args: &[OsString], now: i64) -> i32 {
         },
         _ => return usage(console, args, 1),
     };
-    let mut check = Check { console, mode, now, registry: Registry::new(CommandMode::Server), unknown: None };
+    let mut check = Check {
+        console,
+        mode,
+        now,
+        registry: Registry::new(CommandMode::Server),
+        unknown: None,
+        checksums: Checksums::default(),
+    };
     i32::from(check.path(Path::new(path)).is_err())
 }
 
@@ -86,6 +95,7 @@ struct Check<'c, 't> {
     registry: Registry,
     /// Where the first command stands that the server does not have, and what a start would say of it.
     unknown: Option<(u64, String)>,
+    checksums: Checksums,
 }
 
 impl Check<'_, '_> {
@@ -176,6 +186,7 @@ impl Check<'_, '_> {
         if size == 0 {
             return Ok(Outcome::Empty);
         }
+        self.checksums = Checksums::default();
         let mut scanner = Scanner::new(0);
         if snapshot {
             let Some(checked) = snapshot::preamble(self.console, path, &mut file, self.now) else {
@@ -217,13 +228,23 @@ impl Check<'_, '_> {
         self.unless_refused(name, good, Outcome::Cut)
     }
 
-    /// The outcome of a file of this length, unless a start would meet a command in it that the server does not have.
+    /// The outcome of a file of this length, unless it has a wrong checksum or a command that the server does not have.
     fn unless_refused(&mut self, name: &str, len: u64, outcome: Outcome) -> Result<Outcome, Aborted> {
-        let Some((_, why)) = self.unknown.take().filter(|(at, _)| *at < len) else { return Ok(outcome) };
+        let why = match (
+            self.unknown.take().filter(|(at, _)| *at < len),
+            self.checksums.wrong.take().filter(|it| it.end <= len),
+        ) {
+            (Some((_, why)), _) => format!("the server will not load it: {why}"),
+            (None, Some(Range { start, end })) => format!(
+                "its checksum is wrong: the first change is between offsets {start} and {end}. Unless you have edited the \
+                 file, restore it from a replica or a backup"
+            ),
+            (None, None) => return Ok(outcome),
+        };
         if outcome != Outcome::Good {
             self.tell(outcome, name, "AOF");
         }
-        self.abort(&format!("AOF {name} is well-formed, but the server will not load it: {why}"))
+        self.abort(&format!("AOF {name} is well-formed, but {why}"))
     }
 
     fn cut(&mut self, path: &Path, name: &str, len: u64) -> Result<(), Aborted> {
@@ -262,6 +283,7 @@ impl Check<'_, '_> {
                         // An annotation inside a unit cuts before the unit.
                         return self.late(start.min(unit), path, last);
                     }
+                    self.checksums.add(scanner.bytes_since(start));
                     continue;
                 }
                 Ok(Some(Item::Command(args, _))) => {
@@ -272,6 +294,7 @@ impl Check<'_, '_> {
                         let error = String::from_utf8_lossy(&error).into_owned();
                         self.unknown = Some((start, log_text::aof::unreadable(name, start, &error)));
                     }
+                    self.checksums.add(scanner.bytes_since(start));
                     continue;
                 }
                 Ok(None) => {}

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod aof_files;
+mod checksums;
 mod console;
 #[cfg(test)]
 mod hostile;

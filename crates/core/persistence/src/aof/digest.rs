@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use ::aof::frame::RunningDigest;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64_with_seed};
 
 use platform::disk::{Disk, DiskError};
@@ -14,16 +15,16 @@ const READ: usize = 1 << 20;
 
 /// The digest of a base and of the increments after it.
 #[derive(Clone, Default)]
-pub struct Digest {
+pub(super) struct Digest {
     /// Of the files before the last increment.
     pub(super) before: u64,
-    increment: Xxh3Default,
+    pub(super) increment: RunningDigest,
 }
 
 impl Digest {
     /// Of a base and an empty increment.
     pub(super) fn after(base: u64) -> Self {
-        Digest { before: base, increment: Xxh3Default::new() }
+        Digest { before: base, increment: RunningDigest::default() }
     }
 
     /// The last increment has grown by these bytes.
@@ -38,7 +39,7 @@ impl Digest {
 
     /// Of the last increment alone.
     pub(super) fn of_increment(&self) -> u64 {
-        self.increment.digest()
+        self.increment.value()
     }
 
     /// Of all files.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   stream              SET a 1 │ PUBLISH chat hello │ SET b 2
-//!   AOF                 SET a 1 │ #GAP:38            │ SET b 2      the annotation only on a server that replicates
+//!   AOF                 SET a 1 │ #GAP:38            │ SET b 2      the annotation only on a server that replicates or archives
 //!   backlog at restart  SET a 1 │ PING xxxxxxxx…     │ SET b 2      38 bytes, so all offsets stay the same
 //! ```
 //!

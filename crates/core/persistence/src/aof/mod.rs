@@ -17,6 +17,8 @@
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
+//! | a torn tail or damage | `verify.rs` |
+//! | an offset in the files | `index.rs`, `cursor.rs`; before they are loaded, `stored.rs` |
 //! | what a disk promises | [`platform::disk`] |
 
 use std::collections::VecDeque;
@@ -36,20 +38,25 @@ use parking_lot::Mutex;
 use platform::disk::{self, Disk, DiskError};
 use platform::{DiskThread, Platform};
 
+mod cursor;
 mod digest;
 mod error;
 mod faults;
+mod index;
+mod inserts;
 mod messages;
 mod orders;
 mod position;
 pub mod received;
 mod requests;
 pub mod resume;
+pub mod stored;
+pub(crate) mod verify;
 mod writer;
 
-use digest::Digest;
 pub use error::AofError;
 pub use faults::outlasts_failures;
+use index::Index;
 use orders::Order;
 pub use requests::FlushRequests;
 use writer::Writer;
@@ -65,6 +72,8 @@ pub struct Aof {
     state: Mutex<Option<State>>,
     orders: Mutex<VecDeque<Order>>,
     health: Mutex<Health>,
+    /// Never held during disk I/O.
+    index: Arc<Mutex<Index>>,
     /// The thread of the state files, whose fences hold the journal back.
     state_files: Arc<DiskThread>,
     /// Calls of [`Aof::finish`] that have not been carried out.
@@ -154,6 +163,7 @@ impl Aof {
             state: Mutex::new(None),
             orders: Mutex::default(),
             health: Mutex::default(),
+            index: Arc::default(),
             state_files,
             finishing: AtomicU64::new(0),
             syncing: Mutex::new(()),
@@ -211,23 +221,31 @@ impl Aof {
         first_base: bool,
         at: ReplOffset,
     ) -> Result<Writer, AofError> {
-        let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base, at)?;
+        let mut log =
+            Writer::open(&self.platform, &self.journal, config, manifest, first_base, at, self.index.clone())?;
         log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
         log.position.is_archived = config.archive.url.is_some();
         Ok(log)
     }
 
-    /// Continues the files that were loaded at startup, which have this digest. `replicates`: they have a position file.
+    /// Continues the files that were loaded at startup. `replicates`: they have a position file.
     pub fn resume(
         &self,
         config: &Config,
         manifest: Manifest,
-        digest: Digest,
+        files: resume::Files,
         replicates: bool,
     ) -> Result<(), AofError> {
         self.replicates.fetch_or(replicates, Ordering::Relaxed);
         self.open(config, manifest, false)?;
-        self.lock().iter_mut().flat_map(State::logs).for_each(|log| log.position.resume(digest.clone()));
+        if let Some(State { log, .. }) = &mut *self.lock() {
+            let is_past_checkpoint = files.is_past_checkpoint;
+            log.position.resume(files);
+            if is_past_checkpoint {
+                // The next sync records this end, even if nothing is written.
+                log.recorder(&self.journal);
+            }
+        }
         Ok(())
     }
 
@@ -449,7 +467,7 @@ impl Aof {
         self.sync_log()?;
         if let Some(state) = &mut *self.lock() {
             self.tell_durable(&state.log);
-            state.log.position.sync();
+            state.log.position.sync(&self.journal);
         }
         Ok(())
     }
@@ -565,6 +583,7 @@ impl Aof {
         log.recorder(&self.journal).prepare_base(&self.journal, digest);
         let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
+        log.store_history(&self.journal, log.position.history(&self.journal));
         log.first_base = false;
         let orders = self.orders.lock();
         self.incomplete.store(orders.iter().any(Order::needs_base), Ordering::Release);
@@ -667,7 +686,7 @@ fn finish(
 }
 
 fn collect(platform: &Platform, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), AofError> {
-    let history = manifest.take_history();
+    let history = manifest.take_history_except(|_| false);
     if history.is_empty() {
         return Ok(());
     }

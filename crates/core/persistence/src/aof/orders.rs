@@ -171,6 +171,7 @@ impl Aof {
             }
             (Order::Finish(end, config), _) => {
                 let result = slot.take().map_or(Ok(()), |state| self.close(state, *end, config));
+                self.index.lock().0.clear();
                 if result.is_err() {
                     self.journal.abandon_waits();
                 }
@@ -190,7 +191,9 @@ impl Aof {
                 state.log.restart(&self.journal, &*self.platform.disk, start.at)?;
             }
             (Order::RecordPosition, Some(state)) => {
-                state.logs().for_each(|log| log.recorder(&self.journal).share(&self.journal));
+                let before = state.log.appended;
+                state.logs().for_each(|log| log.share(&self.journal));
+                self.current_size.fetch_add(state.log.appended - before, Ordering::Relaxed);
             }
             (Order::Diverge, Some(state)) => state.logs().for_each(|log| log.position.diverge()),
             (Order::BaseDiverges, Some(state)) => state.logs().for_each(|log| log.position.next_is_exact = false),
@@ -206,7 +209,7 @@ impl Aof {
         state.limit = end;
         self.write(&mut state, config)?;
         state.log.settle(&self.journal)?;
-        state.log.position.sync();
+        state.log.position.sync(&self.journal);
         self.tell_durable(&state.log);
         Ok(())
     }

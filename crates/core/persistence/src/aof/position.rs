@@ -1,23 +1,30 @@
-//! Keeps the position file (`aof::position`) up to date while the AOF is written.
+//! Records where the AOF stands in the replication stream: in the frame of each flush (`aof::frame`), and in the position file.
 //!
 //! ```text
-//!   increment   ──────┬───────────┬───────────┐
-//!                   synced      written     upcoming      three checkpoints, recorded before the upcoming bytes are written
+//!   increment   ──────┬───────────┬─────┬─────┬─────┐
+//!                   synced      written   later flushes      two checkpoints, then trailers
 //! ```
 //!
-//! After `kill -9` the increment ends at `written` or at `upcoming`; after a power failure `synced` is usually still there. Whatever
-//! is lost, a checkpoint is never wrong (it is only not found), so the file is synced only when the ids or the files change.
+//! The position file ties the increments to their base, shows when their end was cut off, and is all that 0.6.0 reads. It is written
+//! with the sync of each second. An old one is never wrong, because trailers extend it, so it is synced only when the IDs or the
+//! files change.
 //!
 //! Invariants
-//! 1. A checkpoint is recorded only while loading the files would give exactly the data of its offset ([`Recorder::is_exact`]).
-//! 2. A server that neither replicates nor archives has no position file and pays only for the digest.
+//! 1. A checkpoint or frame is written only while loading the files would give exactly the data of its offset ([`Recorder::is_exact`]).
+//! 2. A server that neither replicates nor archives has neither, and pays only for the digest.
+//! 3. A new ID is stored with its first byte, or when another server learns it. A start alone stores none.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use ::aof::frame::{self, Header, Key, Trailer};
 use ::aof::position::{Checkpoint, Position, Stream};
 use journal::{History, Journal, ReplOffset};
+use parking_lot::Mutex;
 
 use super::digest::{Digest, combine};
+use super::index::{Entry, HEADER_INTERVAL, Index};
+use super::resume::Files;
 use platform::Platform;
 use platform::disk::{DiskError, FixedFile};
 
@@ -30,12 +37,40 @@ pub(super) struct Point {
     offset: u64,
 }
 
+/// What a flush is about to append.
+pub(super) struct Flush<'f> {
+    /// The name of the increment, and its length so far.
+    pub(super) name: &'f Path,
+    pub(super) start: u64,
+    pub(super) from: ReplOffset,
+    pub(super) to: ReplOffset,
+    /// Its bytes without the frame, and how many at their start are not from the journal.
+    pub(super) len: u64,
+    pub(super) added: usize,
+    /// It is the first in this file or of this process.
+    pub(super) begins: bool,
+    /// `None` if it gets no frame.
+    pub(super) history: Option<&'f History>,
+}
+
 /// See the head of this file.
 pub(super) struct Recorder {
     platform: Platform,
     path: PathBuf,
     file: Option<Box<dyn FixedFile>>,
     digest: Digest,
+    key: Option<Key>,
+    /// The IDs that the files have, while their end is recorded.
+    history: Option<History>,
+    index: Arc<Mutex<Index>>,
+    /// The length of the increment from which a flush gets a header; 0 until it has one.
+    header_due: u64,
+    /// How much of the increment this process has seen synced.
+    synced_len: u64,
+    /// The position file is behind `synced` or `written`.
+    is_stale: bool,
+    /// After a power failure, the position file leads to the frames.
+    is_linked: bool,
     stream: Stream,
     synced: Option<Point>,
     written: Option<Point>,
@@ -55,12 +90,19 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// Records nothing until it knows the files: by [`Recorder::resume`], or by a new base.
-    pub(super) fn new(platform: &Platform, path: PathBuf) -> Self {
+    pub(super) fn new(platform: &Platform, path: PathBuf, index: Arc<Mutex<Index>>) -> Self {
         Recorder {
             platform: platform.clone(),
             path,
             file: None,
             digest: Digest::default(),
+            key: None,
+            history: None,
+            index,
+            header_due: 0,
+            synced_len: 0,
+            is_stale: false,
+            is_linked: false,
             stream: Stream::default(),
             synced: None,
             written: None,
@@ -74,26 +116,36 @@ impl Recorder {
         }
     }
 
-    /// The files were loaded at startup and have this digest.
-    pub(super) fn resume(&mut self, digest: Digest) {
-        (self.digest, self.is_exact) = (digest, true);
+    /// Continues the files that were loaded at startup.
+    pub(super) fn resume(&mut self, files: Files) {
+        (self.digest, self.key, self.history, self.is_exact) = (files.digest, files.key, files.history, true);
+        self.is_linked = files.key.is_some() && files.history.is_some();
+        *self.index.lock() = files.index;
     }
 
     /// The data have changed in a way that is not in the journal.
     pub(super) fn diverge(&mut self) {
         (self.is_exact, self.next_is_exact) = (false, false);
+        self.end_frames();
+    }
+
+    /// What is appended from now on does not continue the frames so far.
+    pub(super) fn end_frames(&mut self) {
+        if self.history.is_some() {
+            (self.history, self.is_linked) = (None, false);
+            self.index.lock().0.clear();
+        }
     }
 
     /// An empty increment begins.
     pub(super) fn next_increment(&mut self) {
         self.digest.next_increment();
-        (self.synced, self.written) = (None, None);
+        (self.synced, self.written, self.header_due, self.synced_len) = (None, None, 0, 0);
     }
 
     /// The increment is `len` bytes long and ends at `at`. After `head` more bytes, its commands are the stream.
     pub(super) fn begin_stream(&mut self, journal: &Journal, len: u64, head: usize, at: ReplOffset) {
-        let db = journal.boundary_at_or_before(at).and_then(|boundary| boundary.db);
-        self.stream = Stream { start: len + head as u64, offset: at.0, db: db.map(|db| db.0) };
+        self.stream = stream_at(journal, len + head as u64, at);
         self.reached(len, at);
         self.synced = self.written;
     }
@@ -105,21 +157,82 @@ impl Recorder {
         digest
     }
 
-    /// Records that the increment is about to end at `len` and `at`, between two transactions.
-    pub(super) fn announce(&mut self, journal: &Journal, digest: &Digest, len: u64, at: ReplOffset) {
-        if self.is_kept() {
-            self.record(journal, Some(Point { len, hash: digest.of_increment(), offset: at.0 }));
+    /// Whether flushes get frames.
+    pub(super) fn is_framing(&self) -> bool {
+        self.is_kept() && self.is_exact
+    }
+
+    /// The IDs that the files have, or else those of the journal.
+    pub(super) fn history(&self, journal: &Journal) -> History {
+        self.history.unwrap_or_else(|| journal.history())
+    }
+
+    /// Whether the increment has yet to get a header with these IDs.
+    pub(super) fn lacks_header(&self, history: &History) -> bool {
+        self.header_due == 0 || self.history.as_ref() != Some(history)
+    }
+
+    /// Appends the first line of a flush. Returns its place if it is a header.
+    pub(super) fn open_frame(&mut self, journal: &Journal, flush: &Flush<'_>, out: &mut Vec<u8>) -> Option<Stream> {
+        let history = flush.history?;
+        if !flush.begins && flush.start < self.header_due && !self.lacks_header(history) {
+            frame::write_length(out, flush.len);
+            return None;
+        }
+        let (stream, ids) = (stream_at(journal, flush.start, flush.from), history.to_string());
+        let header = Header {
+            len: flush.len,
+            offset: stream.offset,
+            db: stream.db,
+            added: flush.added as u64,
+            history: ids.as_bytes(),
+        };
+        header.write(out, self.key(), flush.start);
+        Some(stream)
+    }
+
+    /// Appends its last line, and adds that to the digest.
+    pub(super) fn close_frame(&mut self, flush: &Flush<'_>, digest: &mut Digest, out: &mut Vec<u8>) {
+        if flush.history.is_some() {
+            let start = out.len();
+            Trailer { offset: flush.to.0, synced: self.synced_len, digest: digest.increment.short() }
+                .write(out, self.key());
+            digest.update(&out[start..]);
         }
     }
 
-    /// The bytes of [`Recorder::digest_with`] were appended.
-    pub(super) fn appended(&mut self, digest: Digest) {
+    /// The flush was appended, and the increment now has this digest and length.
+    pub(super) fn appended(
+        &mut self,
+        journal: &Journal,
+        flush: &Flush<'_>,
+        header: Option<Stream>,
+        digest: Digest,
+        len: u64,
+    ) {
+        if let Some(stream) = header {
+            let mut index = self.index.lock();
+            if self.history.is_none() {
+                index.0.clear();
+            }
+            index.0.push(Entry { name: flush.name.into(), stream, digest: self.digest.increment.clone() });
+            (self.history, self.header_due) = (flush.history.copied(), flush.start + HEADER_INTERVAL);
+        }
         self.digest = digest;
+        self.reached(len, flush.to);
+        if header.is_some() {
+            self.record(journal);
+        }
+    }
+
+    fn key(&mut self) -> Key {
+        *self.key.get_or_insert_with(|| Key(self.platform.host.entropy()))
     }
 
     /// The increment ends at `len` and `at`, between two transactions.
     pub(super) fn reached(&mut self, len: u64, at: ReplOffset) {
         self.written = Some(Point { len, hash: self.digest.of_increment(), offset: at.0 });
+        self.is_stale = true;
     }
 
     /// What a sync that begins now will make durable.
@@ -127,34 +240,35 @@ impl Recorder {
         self.written
     }
 
-    /// That sync has succeeded.
-    pub(super) fn synced(&mut self, point: Option<Point>) {
+    /// That sync has succeeded, for `len` bytes of the increment.
+    pub(super) fn synced(&mut self, point: Option<Point>, len: u64) {
+        (self.synced_len, self.is_stale) = (len, true);
         self.synced = point.filter(|point| point.offset >= self.stream.offset).or(self.synced);
     }
 
     /// Another server is about to hold the data under the current id. If the files do not give those data, their checkpoints go: that
     /// server could otherwise continue from one of them.
-    pub(super) fn share(&mut self, journal: &Journal) {
-        let was_local = !std::mem::replace(&mut self.is_wanted, true) && self.is_archived;
+    pub(super) fn share(&mut self, journal: &Journal, was_local: bool) {
         match self.is_exact {
-            true => self.record(journal, None),
+            true => self.record(journal),
             false => self.write(journal, Vec::new()),
         }
-        if was_local {
+        if was_local || self.is_exact && !self.is_linked {
             self.durable = None;
-            self.sync();
+            self.sync_file();
         }
     }
 
-    fn is_kept(&self) -> bool {
+    /// Whether this server has a use for its position.
+    pub(super) fn is_kept(&self) -> bool {
         self.is_wanted || self.is_archived
     }
 
     /// Writes the position file.
-    pub(super) fn record(&mut self, journal: &Journal, upcoming: Option<Point>) {
-        if self.is_kept() && self.is_exact {
+    fn record(&mut self, journal: &Journal) {
+        if self.is_framing() && self.written.is_some() {
             let before = self.digest.before;
-            let points = [upcoming, self.written, self.synced].into_iter().flatten();
+            let points = [self.written, self.synced].into_iter().flatten();
             self.write(journal, points.map(|point| point.checkpoint(before)).collect());
         }
     }
@@ -169,7 +283,7 @@ impl Recorder {
         let checkpoints = befores.flat_map(|before| points.clone().map(move |point| point.checkpoint(before)));
         self.write(journal, checkpoints.collect());
         self.durable = None;
-        self.sync();
+        self.sync_file();
     }
 
     /// The manifest names it.
@@ -178,25 +292,34 @@ impl Recorder {
         self.is_exact = std::mem::take(&mut self.next_is_exact);
     }
 
+    /// Brings the position file up to date, after a sync of the increment.
+    pub(super) fn sync(&mut self, journal: &Journal) {
+        if self.is_stale && self.history.is_some() {
+            self.record(journal);
+        }
+        self.sync_file();
+    }
+
     /// Syncs the position file if its ids or files have changed since the last time.
-    pub(super) fn sync(&mut self) {
+    fn sync_file(&mut self) {
         if self.recorded != self.durable
             && let Some(file) = &self.file
         {
             self.durable = self.recorded;
             let result = file.sync();
+            self.is_linked = result.is_ok() && (self.is_exact || self.next_is_exact);
             self.check(result);
         }
     }
 
     fn write(&mut self, journal: &Journal, checkpoints: Vec<Checkpoint>) {
-        // Read after the bytes that the checkpoints are about: a newer id also names everything before it.
-        let history = journal.history();
+        let (history, key) = (self.history(journal), Some(self.key()));
         let second = history.second().map(|(id, limit)| (id.digits(), limit.0));
         let (id, before) = (history.id.digits(), self.is_exact.then_some(self.digest.before));
-        let bytes =
-            Position { id, second, stream: self.stream, before, checkpoints, is_local: !self.is_wanted }.to_bytes();
+        let bytes = Position { id, second, stream: self.stream, before, checkpoints, key, is_local: !self.is_wanted }
+            .to_bytes();
         let result = self.open().and_then(|file| file.overwrite(&bytes));
+        self.is_stale = result.is_err();
         self.recorded = Some((history, self.digest.before));
         self.check(result);
     }
@@ -221,6 +344,11 @@ impl Recorder {
             self.platform.warning(log_text::aof::position_not_written(&self.path.display().to_string(), &error.text));
         }
     }
+}
+
+fn stream_at(journal: &Journal, start: u64, at: ReplOffset) -> Stream {
+    let db = journal.boundary_at_or_before(at).and_then(|boundary| boundary.db);
+    Stream { start, offset: at.0, db: db.map(|db| db.0) }
 }
 
 impl Point {

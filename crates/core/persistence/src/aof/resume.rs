@@ -2,28 +2,31 @@
 //!
 //! ```text
 //!   increments   ───────┬────────────────────────┬─────────────┐
-//!                       stream                   checkpoint    end
+//!                       stream                   verified      end
 //!                       └─ backlog, recorded id ─┴─ surplus ───┘
 //! ```
 //!
-//! Only bytes before a checkpoint whose digest matches belong to the recorded history. A *surplus* after it (left by a power failure,
-//! appended by Redis, or edited by hand) was loaded as well, so it becomes the start of a new history: a replica that stands at or
-//! before the checkpoint receives it, and any other needs a full sync.
+//! Only the bytes that `verify.rs` accepts belong to the recorded history. A *surplus* after them (appended by Redis or an earlier
+//! release, or a torn tail that the loader has kept) was loaded as well, so it becomes the start of a new history: a replica that
+//! stands before it receives it, and any other needs a full sync.
 //!
 //! A primary always continues under a new id, because its replicas may have received more than its files hold.
 
 use std::collections::VecDeque;
 use std::path::Path;
 
-use ::aof::position::{self, Checkpoint, Position};
+use ::aof::frame::{Key, Line};
+use ::aof::position::{self, Position, Stream};
 use ::aof::{Item, Manifest, Names, Place, Scanner};
 use bytes::Bytes;
 use journal::{DbIndex, History, Journal, ReplId, ReplOffset};
 use structures::number;
 
-use super::digest::{self, Digest};
+use super::digest::Digest;
+use super::index::Index;
 use super::messages;
-use platform::disk::{self, Disk, DiskError};
+use super::verify::{Pause, Point, Verifier};
+use platform::disk::{Disk, DiskError};
 
 const READ: usize = 1 << 20;
 /// The backlog is collected in pieces of about this size.
@@ -31,18 +34,33 @@ const PIECE: usize = 64 * 1024;
 /// No checkpoint bounds the length of a message in the surplus.
 const LONGEST_GAP: u64 = 1 << 30;
 
-/// Called between two reads, so that the server answers INFO and PING meanwhile.
-pub type Pause<'p, E> = &'p mut dyn FnMut() -> Result<(), E>;
+/// What a writer needs to continue the files.
+pub struct Files {
+    pub(super) digest: Digest,
+    pub(super) key: Option<Key>,
+    /// The IDs at their end, if the journal continues from there.
+    pub(super) history: Option<History>,
+    pub(super) index: Index,
+    /// Only trailers state that end.
+    pub(super) is_past_checkpoint: bool,
+}
+
+impl Files {
+    /// The journal does not continue from their recorded end.
+    pub(crate) fn forget_position(&mut self) {
+        (self.history, self.index, self.is_past_checkpoint) = (None, Index::default(), false);
+    }
+}
 
 /// What the files say about replication.
 pub struct Found {
-    /// The digest of all files.
-    pub digest: Digest,
+    /// For [`Aof::resume`](super::Aof::resume).
+    pub files: Files,
     /// Whether there is a position file, other than that of an AOF that was never replicated.
     pub has_file: bool,
     /// That file is [`position::COPIED`], so a missing position is no sign of damage.
     pub is_copied: bool,
-    /// That file has checkpoints, and the files match none. So bytes that were synced are missing or changed.
+    /// Bytes that were synced are missing or changed.
     pub is_altered: bool,
     /// The position, if a checkpoint matches.
     pub recovered: Option<Recovered>,
@@ -54,7 +72,7 @@ pub struct Found {
 /// A position in the replication stream, and the bytes before it.
 pub struct Recovered {
     history: History,
-    /// The offset of the checkpoint, or of the end of an increment that is shorter.
+    /// The offset of the last checkpoint or trailer, or of the end of an increment that is shorter.
     verified: ReplOffset,
     backlog: Backlog,
 }
@@ -71,126 +89,110 @@ struct Backlog {
     size: u64,
 }
 
-/// Reads the increments of a loaded AOF again. `backlog_size` bytes of the stream are kept.
+/// Verifies the increments. `backlog_size` bytes of the stream are kept.
 pub fn find<E: From<DiskError>>(
     disk: &dyn Disk,
-    (dir, names, manifest): (&Path, &Names, &Manifest),
+    files: (&Path, &Names, &Manifest),
     backlog_size: u64,
     pause: Pause<'_, E>,
 ) -> Result<Found, E> {
-    let path = |name: &[u8]| dir.join(disk::path(name));
-    let file = disk.open(&path(&names.position())).ok().flatten();
-    let mut bytes = [0; position::LEN];
-    let len = file.as_ref().and_then(|file| file.read_at(0, &mut bytes).ok()).unwrap_or(0);
-    let (position, is_copied) = (Position::parse(&bytes[..len]), &bytes[..len] == position::COPIED);
-    let mut checkpoints = position.as_ref().map(|position| position.checkpoints.clone()).unwrap_or_default();
-    checkpoints.sort_by_key(|checkpoint| checkpoint.len);
-    let base = manifest.base().map(|base| digest::of_base(disk, &path(&base.name), base.name.ends_with(b".rdb")));
-    let mut digest = Digest::after(base.transpose()?.unwrap_or(0));
-    let increments: Vec<_> = manifest.increments().iter().map(|file| path(&file.name)).collect();
-    let mut newest = None;
-    for (index, increment) in increments.iter().enumerate() {
-        if index > 0 {
-            digest.next_increment();
-        }
-        let matching = hash(disk, increment, &mut digest, &checkpoints, pause)?;
-        newest = matching.map(|checkpoint| (index, checkpoint)).or(newest);
-    }
-    let has_file = file.is_some() && !position.as_ref().is_some_and(|position| position.is_local);
-    let (mut recovered, mut cut) = (None, None);
-    if let Some((position, (index, checkpoint))) = position.as_ref().zip(newest) {
-        recovered = recover(disk, &increments[index..], position, checkpoint, backlog_size, pause)?;
-        recovered.take_if(|it| it.verified.0 != checkpoint.offset);
-    } else if let Some(position) = position.filter(|position| position.before == Some(digest.before))
-        && let Some((last, first)) = increments.last().zip(checkpoints.first())
-        && disk.len(last).is_some_and(|len| (position.stream.start..first.len).contains(&len))
-    {
-        cut = recover(disk, std::slice::from_ref(last), &position, *first, 0, pause)?.map(|it| it.position());
-    }
-    let is_altered = newest.is_none() && !checkpoints.is_empty();
-    Ok(Found { digest, has_file, is_copied, is_altered, recovered, cut })
+    conclude(Verifier::new(disk, files)?, backlog_size, pause)
 }
 
-/// Gives `each` a file piece by piece.
+/// The same with the verifier that has run ahead of the loader.
+pub(crate) fn conclude<E: From<DiskError>>(
+    verifier: Verifier<'_>,
+    backlog_size: u64,
+    pause: Pause<'_, E>,
+) -> Result<Found, E> {
+    let verifier = verifier.finish(pause)?;
+    let position = verifier.position.as_ref();
+    let first = position.and_then(|position| position.checkpoints.iter().min_by_key(|checkpoint| checkpoint.len));
+    let (mut recovered, mut cut) = (None, None);
+    if let (Some(position), Some((number, _)), Some(end)) = (position, verifier.checkpoint, verifier.end) {
+        let header = verifier.index.since(end.offset.saturating_sub(backlog_size)).unwrap_or(&verifier.index.0).first();
+        let header = header.and_then(|entry| Some((verifier.number_of(&entry.name)?, entry.stream)));
+        recovered = recover(&verifier, header.unwrap_or((number, position.stream)), end, backlog_size, pause)?;
+        recovered.take_if(|it| it.verified.0 != end.offset);
+    } else if let (Some(position), Some(first), [earlier @ .., last]) = (position, first, &verifier.reached[..])
+        && position.before == Some(last.before)
+        && !verifier.increments.is_empty()
+        && (position.stream.start..first.len).contains(&(verifier.bytes() - last.start))
+    {
+        let end = Point { byte: last.start + first.len, offset: first.offset };
+        cut = recover(&verifier, (earlier.len(), position.stream), end, 0, pause)?.map(|it| it.position());
+    }
+    let has_file = verifier.position_file.is_some() && !position.is_some_and(|position| position.is_local);
+    let is_copied = verifier.position_file.as_deref() == Some(position::COPIED);
+    let is_altered = verifier.end.is_none() && first.is_some();
+    let has_tail = verifier.end.is_none_or(|end| end.byte < verifier.bytes());
+    let mut files = Files {
+        key: verifier.key(),
+        history: recovered.as_ref().map(|it| it.history),
+        is_past_checkpoint: verifier.end != verifier.checkpoint.map(|(_, point)| point),
+        digest: verifier.digest,
+        index: verifier.index,
+    };
+    if has_tail || recovered.is_none() {
+        files.forget_position();
+    }
+    Ok(Found { files, has_file, is_copied, is_altered, recovered, cut })
+}
+
+/// Gives `each` a file piece by piece, from byte `at` on.
 fn read<E: From<DiskError>>(
     disk: &dyn Disk,
     path: &Path,
+    mut at: u64,
     pause: Pause<'_, E>,
     mut each: impl FnMut(&[u8]),
 ) -> Result<(), E> {
-    let Some(mut file) = disk.open(path)? else { return Ok(()) };
+    let Some(file) = disk.open(path)? else { return Ok(()) };
     let mut buffer = vec![0; READ];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(()),
-            n => each(&buffer[..n]),
-        }
+    while let len @ 1.. = file.read_at(at, &mut buffer)? {
+        each(&buffer[..len]);
+        at += len as u64;
         pause()?;
     }
+    Ok(())
 }
 
-/// Adds an increment to the digest, and returns the last of the checkpoints (sorted by length) that matches it.
-fn hash<E: From<DiskError>>(
-    disk: &dyn Disk,
-    path: &Path,
-    digest: &mut Digest,
-    checkpoints: &[Checkpoint],
-    pause: Pause<'_, E>,
-) -> Result<Option<Checkpoint>, E> {
-    let (mut ahead, mut len, mut matching) = (checkpoints.iter().peekable(), 0, None);
-    let mut take = |mut bytes: &[u8]| {
-        while let Some(checkpoint) = ahead.next_if(|checkpoint| checkpoint.len <= len + bytes.len() as u64) {
-            let (before, after) = bytes.split_at((checkpoint.len - len) as usize);
-            digest.update(before);
-            (bytes, len) = (after, checkpoint.len);
-            if digest.value() == checkpoint.digest {
-                matching = Some(*checkpoint);
-            }
-        }
-        digest.update(bytes);
-        len += bytes.len() as u64;
-    };
-    take(&[]);
-    read(disk, path, pause, take)?;
-    Ok(matching)
-}
-
-/// Collects the backlog from the increment that holds the checkpoint, and from those after it.
+/// Collects the backlog from `stream` on, which is in the increment with the number `first`.
 fn recover<E: From<DiskError>>(
-    disk: &dyn Disk,
-    increments: &[std::path::PathBuf],
-    position: &Position,
-    checkpoint: Checkpoint,
+    verifier: &Verifier<'_>,
+    (first, stream): (usize, Stream),
+    end: Point,
     size: u64,
     pause: Pause<'_, E>,
 ) -> Result<Option<Recovered>, E> {
-    let stream = position.stream;
     let (start, db) = (stream.offset, stream.db.map(DbIndex));
     let mut backlog = Backlog { pieces: VecDeque::new(), open: Vec::new(), db, start, sealed: start, size };
     let (mut verified, mut is_sound) = (start, true);
-    for (index, path) in increments.iter().enumerate() {
-        let mut scanner = Scanner::new(0);
-        // A file is loaded with database 0 selected, wherever the stream is.
+    for (number, (name, reached)) in verifier.increments.iter().zip(&verifier.reached).enumerate().skip(first) {
+        let mut stream_start = if number == first { stream.start } else { 0 };
+        // Only the whole file shows in which database a surplus begins: it is loaded with database 0 selected.
+        let from = if end.byte < verifier.bytes() { 0 } else { stream_start };
+        let mut scanner = Scanner::new(from);
         let (mut file_db, mut in_surplus, mut in_transaction) = (DbIndex(0), false, false);
-        read(disk, path, pause, |bytes| {
+        read(verifier.disk, &verifier.dir.join(name), from, pause, |bytes| {
             scanner.feed(bytes);
             while is_sound {
                 let at = scanner.offset();
+                let is_surplus = reached.start + at >= end.byte;
                 let (args, place) = match scanner.next() {
                     Ok(Some(Item::Command(args, place))) => (args, place),
                     Ok(Some(Item::Annotation(annotation))) => {
-                        let is_recorded = index == 0 && (stream.start..checkpoint.len).contains(&at);
-                        if let Some(len) = messages::gap(annotation).filter(|_| is_recorded) {
-                            is_sound = len <= checkpoint.offset.saturating_sub(backlog.end());
-                            if is_sound {
+                        match (messages::gap(annotation), Line::parse(scanner.bytes_since(at))) {
+                            // Servers compare offsets to find the newest data, so the surplus keeps its length.
+                            (Some(len @ ..=LONGEST_GAP), _) if is_surplus => backlog.fill(len, in_transaction),
+                            _ if is_surplus || at < stream_start => {}
+                            (Some(len), _) if len > end.offset.saturating_sub(backlog.end()) => is_sound = false,
+                            (Some(len), _) => {
                                 backlog.fill(len, in_transaction);
                                 verified = backlog.end();
                             }
-                        } else if let Some(len) = messages::gap(annotation).filter(|len| *len <= LONGEST_GAP)
-                            && (index > 0 || at >= checkpoint.len)
-                        {
-                            // Servers compare offsets to find the newest data, so the surplus keeps its length.
-                            backlog.fill(len, in_transaction);
+                            (_, Some(Line::Header(header))) => stream_start = scanner.offset() + header.added,
+                            _ => {}
                         }
                         continue;
                     }
@@ -201,7 +203,6 @@ fn recover<E: From<DiskError>>(
                     }
                 };
                 in_transaction = matches!(place, Place::Opens | Place::Inside);
-                let is_surplus = index > 0 || at >= checkpoint.len;
                 let selected = args.get(1).filter(|_| args.at(0).eq_ignore_ascii_case(b"select"));
                 let selected = selected.and_then(number::parse_i64).map(|db| DbIndex(db as u16));
                 file_db = selected.unwrap_or(file_db);
@@ -213,8 +214,8 @@ fn recover<E: From<DiskError>>(
                     in_surplus = true;
                     backlog.select(file_db);
                 }
-                if is_surplus || at >= stream.start {
-                    args.encode_into(&mut backlog.open);
+                if is_surplus || at >= stream_start {
+                    backlog.open.extend_from_slice(scanner.bytes_since(at));
                     backlog.db = selected.or(backlog.db);
                     if !in_transaction && backlog.open.len() >= PIECE {
                         backlog.seal();
@@ -227,18 +228,17 @@ fn recover<E: From<DiskError>>(
         })?;
     }
     backlog.seal();
-    let history = history_of(position, verified).filter(|_| is_sound);
-    Ok(history.map(|history| Recovered { history, verified: ReplOffset(verified), backlog }))
+    let verified = ReplOffset(verified);
+    let history = verifier.history().or_else(|| history_of(verifier.position.as_ref()?)).filter(|_| is_sound);
+    Ok(history.map(|history| Recovered { history: history.up_to(verified), verified, backlog }))
 }
 
-/// The ids that were valid at an offset.
-fn history_of(position: &Position, offset: u64) -> Option<History> {
+/// The two IDs in a position file.
+fn history_of(position: &Position) -> Option<History> {
     let id = ReplId::parse(&position.id)?;
     let Some((second, limit)) = position.second else { return Some(History::new(id)) };
     let mut history = History::new(ReplId::parse(&second)?);
-    if limit <= offset {
-        history.follow(id, ReplOffset(limit));
-    }
+    history.follow(id, ReplOffset(limit));
     Some(history)
 }
 
@@ -286,7 +286,7 @@ impl Recovered {
         (self.history.id, self.verified)
     }
 
-    /// Bytes that were loaded after the checkpoint.
+    /// Bytes that were loaded after the verified part.
     pub fn surplus(&self) -> u64 {
         self.backlog.end() - self.verified.0
     }

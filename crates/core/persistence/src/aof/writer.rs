@@ -24,15 +24,18 @@ use ::aof::manifest::Manifest;
 use ::aof::{File, Names};
 use bytes::Bytes;
 use config::Config;
-use journal::{Chunk, Hold, Journal, ReplOffset};
+use journal::{Chunk, History, Hold, Journal, ReplOffset};
+use parking_lot::Mutex;
 
-use super::position::{Point, Recorder};
+use super::index::Index;
+use super::inserts::Inserts;
+use super::position::{Flush, Point, Recorder};
 use super::{AofError, messages, write_manifest};
 use platform::Platform;
 use platform::disk::{self, AppendFile, Disk, DiskError, Syncer};
 
-/// So many annotations are remembered for the case that they must be written again; a log that is never synced has more.
-const REMEMBERED: usize = 1000;
+/// A flush up to this size is copied into its frame, so that it takes one system call.
+const COPIED: u64 = 64 * 1024;
 
 /// So many attempts are made to write again what a sync has lost, before a new base is wanted as well.
 const ATTEMPTS: u32 = 3;
@@ -115,8 +118,9 @@ pub(super) struct Writer {
     pub(super) at: ReplOffset,
     /// The increment is whole up to here.
     whole: u64,
-    /// What stands between the journal's bytes since the last good sync, and before which offset.
-    heads: Vec<(ReplOffset, Vec<u8>)>,
+    inserts: Inserts,
+    /// Reused by each flush.
+    buffer: Vec<u8>,
     /// Pub/Sub messages from this offset on leave an annotation.
     gaps_from: u64,
     /// Bytes appended to all its increments.
@@ -124,6 +128,8 @@ pub(super) struct Writer {
     /// Up to here everything is on the disk, since the last good sync of this increment.
     synced: Option<Mark>,
     unsynced: Unsynced,
+    /// All inserts since the start of the last sync are remembered.
+    has_inserts: bool,
     /// The present increment begins here.
     pub(super) start: ReplOffset,
     /// Keeps the journal from forgetting what has not been written.
@@ -153,6 +159,7 @@ impl Writer {
         mut manifest: Manifest,
         first_base: bool,
         at: ReplOffset,
+        index: Arc<Mutex<Index>>,
     ) -> Result<Self, AofError> {
         let disk = &*platform.disk;
         let (dir, names) = place(disk, config)?;
@@ -166,7 +173,7 @@ impl Writer {
         };
         let whole = file.len();
         Ok(Writer {
-            position: Recorder::new(platform, dir.join(disk::path(&names.position()))),
+            position: Recorder::new(platform, dir.join(disk::path(&names.position())), index),
             gaps_from: u64::MAX,
             appended: 0,
             dir,
@@ -179,10 +186,12 @@ impl Writer {
             is_over: false,
             at,
             whole,
-            heads: Vec::new(),
+            inserts: Inserts::default(),
+            buffer: Vec::new(),
             // What an earlier life has left is not in the journal.
             synced: (whole == 0).then_some(Mark { at, len: 0 }),
             unsynced: Unsynced::Written,
+            has_inserts: false,
             start: at,
             hold: journal.hold(at),
             cut: None,
@@ -254,13 +263,18 @@ impl Writer {
         config: &Config,
         chunk: &Chunk,
     ) -> Result<(), AofError> {
-        if self.position.is_wanted {
+        if self.position.is_kept() {
             self.gaps_from = self.gaps_from.min(self.at.0);
         }
         let stored = messages::omit(chunk, journal.may_have_messages(chunk.start), self.gaps_from);
+        if !self.position.is_framing() {
+            self.position.end_frames();
+        }
         if !stored.pieces.is_empty() {
-            let head = self.head(platform, journal, config);
-            self.append_pieces(journal, head, &stored.pieces, chunk.end)?;
+            let timestamp = self.timestamp(platform, config);
+            // Read after the chunk: a newer ID also names everything before it.
+            let history = self.position.is_framing().then(|| journal.history().up_to(chunk.end));
+            self.append_pieces(journal, timestamp, &stored.pieces, chunk.end, history.as_ref())?;
         }
         self.at = chunk.end;
         match &mut self.synced {
@@ -268,44 +282,85 @@ impl Writer {
             Some(mark) if mark.len == self.whole && self.unsynced == Unsynced::Written => mark.at = self.at,
             _ => self.dirty = true,
         }
-        match stored.loses_offsets {
-            true => self.position.begin_stream(journal, self.whole, 0, self.at),
-            false => self.position.reached(self.whole, self.at),
+        if stored.loses_offsets {
+            self.position.begin_stream(journal, self.whole, 0, self.at);
         }
         self.let_go();
         Ok(())
     }
 
+    /// Appends one flush: `added`, then the journal's pieces up to `to`. It gets a frame if it has a `history`.
     fn append_pieces(
         &mut self,
         journal: &Journal,
-        head: Vec<u8>,
+        mut added: Vec<u8>,
         pieces: &[Bytes],
-        end: ReplOffset,
+        to: ReplOffset,
+        history: Option<&History>,
     ) -> Result<(), AofError> {
         if self.file.len() > self.whole {
             self.file.truncate(self.whole)?;
         }
-        let begins = std::mem::take(&mut self.begins);
-        if begins {
-            self.position.begin_stream(journal, self.whole, head.len(), self.at);
+        if self.begins {
+            self.select(journal, &mut added);
         }
-        let all = || std::iter::once(&head[..]).chain(pieces.iter().map(|piece| &piece[..]));
-        let (digest, len) = (self.position.digest_with(all()), all().map(|piece| piece.len() as u64).sum::<u64>());
-        self.position.announce(journal, &digest, self.whole + len, end);
-        if let Err(short) = all().filter(|piece| !piece.is_empty()).try_for_each(|piece| self.file.append(piece)) {
-            self.begins = begins || !head.is_empty();
+        let flush = Flush {
+            name: disk::path(self.manifest.increments().last().map_or(&[], |file| &file.name)),
+            start: self.whole,
+            from: self.at,
+            to,
+            len: (added.len() + pieces.iter().map(Bytes::len).sum::<usize>()) as u64,
+            added: added.len(),
+            begins: self.begins,
+            history,
+        };
+        let out = &mut self.buffer;
+        out.clear();
+        let header = self.position.open_frame(journal, &flush, out);
+        out.extend_from_slice(&added);
+        let head_len = out.len();
+        if self.begins {
+            self.position.begin_stream(journal, self.whole, head_len, self.at);
+        }
+        let (copied, linked) = pieces.split_at(if history.is_some() && flush.len <= COPIED { pieces.len() } else { 0 });
+        copied.iter().for_each(|piece| out.extend_from_slice(piece));
+        let mut digest = self.position.digest_with(parts(out, linked, &[]));
+        let trailer_start = out.len();
+        self.position.close_frame(&flush, &mut digest, out);
+        let (before, after) = out.split_at(if linked.is_empty() { out.len() } else { head_len });
+        if let Err(short) = parts(before, linked, after).try_for_each(|part| self.file.append(part)) {
+            self.stamped = 0;
             // Behind half a chunk the next one could not be read. If this fails, it is done before that is written.
             let _ = self.file.truncate(self.whole);
             return Err(short.into());
         }
-        if !head.is_empty() {
-            self.remember(head);
+        (self.whole, self.begins) = (self.file.len(), false);
+        self.appended += self.whole - flush.start;
+        if self.inserts.is_full() {
+            (self.inserts, self.synced, self.has_inserts) = (Inserts::default(), None, false);
         }
-        self.whole = self.file.len();
-        self.appended += len;
-        self.position.appended(digest);
+        if !out.is_empty() && (self.synced.is_some() || self.has_inserts) {
+            self.inserts.push(flush.from, flush.start, &out[..head_len]);
+            self.inserts.push(to, self.whole - (out.len() - trailer_start) as u64, &out[trailer_start..]);
+        }
+        self.position.appended(journal, &flush, header, digest, self.whole);
         Ok(())
+    }
+
+    /// Stores these IDs in a flush without commands, unless the increment has them. If that fails, the next flush stores them.
+    pub(super) fn store_history(&mut self, journal: &Journal, history: History) {
+        let history = history.up_to(self.at);
+        if self.position.is_framing() && self.position.lacks_header(&history) {
+            self.dirty |= self.append_pieces(journal, Vec::new(), &[], self.at, Some(&history)).is_ok();
+            self.stamped = 0;
+        }
+    }
+
+    /// Another server knows the journal's current ID.
+    pub(super) fn share(&mut self, journal: &Journal) {
+        let was_local = !std::mem::replace(&mut self.position.is_wanted, true) && self.position.is_archived;
+        self.store_history(journal, journal.history());
+        self.recorder(journal).share(journal, was_local);
     }
 
     /// The recorder, aware of an increment to which nothing was written yet.
@@ -316,16 +371,6 @@ impl Writer {
         &mut self.position
     }
 
-    fn remember(&mut self, head: Vec<u8>) {
-        if self.heads.len() == REMEMBERED {
-            self.heads.clear();
-            self.synced = None;
-        }
-        if self.synced.is_some() {
-            self.heads.push((self.at, head));
-        }
-    }
-
     /// The journal may forget what nobody will ask for again.
     fn let_go(&self) {
         if let (Some(hold), Unsynced::Written) = (&self.hold, self.unsynced) {
@@ -333,24 +378,25 @@ impl Writer {
         }
     }
 
-    /// What is written before the next operation: the time, if it is wanted and has changed; behind what is of another moment the
-    /// database that the stream is in.
-    fn head(&mut self, platform: &Platform, journal: &Journal, config: &Config) -> Vec<u8> {
+    /// The annotation of the time, if it is wanted and has changed.
+    fn timestamp(&mut self, platform: &Platform, config: &Config) -> Vec<u8> {
         let mut out = Vec::new();
         let now = config.aof.aof_timestamp_enabled.then(|| platform.clock.unix_millis() / 1000);
         if let Some(now) = now.filter(|now| self.begins || *now != self.stamped) {
             self.stamped = now;
             Annotation::Timestamp(now).write(&mut out);
         }
-        if self.begins {
-            let boundary = journal.boundary_at_or_before(self.at).filter(|boundary| boundary.at == self.at);
-            // A file is read with database 0 selected.
-            let assumed = if self.whole == 0 { 0 } else { u16::MAX };
-            if let Some(db) = boundary.and_then(|boundary| boundary.db).filter(|db| db.0 != assumed) {
-                resp::encode::command(&mut out, &[&b"SELECT"[..], db.0.to_string().as_bytes()]);
-            }
-        }
         out
+    }
+
+    /// Selects the database that the stream is in, where the file may be in another.
+    fn select(&self, journal: &Journal, out: &mut Vec<u8>) {
+        let boundary = journal.boundary_at_or_before(self.at).filter(|boundary| boundary.at == self.at);
+        // A file is read with database 0 selected.
+        let assumed = if self.whole == 0 { 0 } else { u16::MAX };
+        if let Some(db) = boundary.and_then(|boundary| boundary.db).filter(|db| db.0 != assumed) {
+            resp::encode::command(out, &[&b"SELECT"[..], db.0.to_string().as_bytes()]);
+        }
     }
 
     /// What follows goes into a new increment, as soon as a start would find it there. After an error everything is as it
@@ -383,7 +429,7 @@ impl Writer {
         self.position.next_increment();
         self.start = self.at;
         self.whole = 0;
-        self.heads.clear();
+        self.inserts = Inserts::default();
         self.synced = Some(Mark { at: self.at, len: 0 });
         if self.unsynced != Unsynced::Lost {
             self.unsynced = Unsynced::Written;
@@ -434,7 +480,7 @@ impl Writer {
             }
             return Err(why);
         }
-        self.dirty = false;
+        (self.dirty, self.has_inserts) = (false, true);
         let to = Mark { at: self.at, len: self.whole };
         let syncer = self.syncer.take().map_or_else(|| self.file.syncer(), Ok).inspect_err(|_| self.dirty = true)?;
         Ok(Sync { syncer, to, from: self.synced, file: self.file_id, point: self.position.written() })
@@ -442,13 +488,13 @@ impl Writer {
 
     /// A sync has succeeded or failed.
     pub(super) fn end_sync(&mut self, sync: Sync, good: bool, journal: &Arc<Journal>) {
-        let same = sync.file == self.file_id && sync.from == self.synced;
+        let same = sync.file == self.file_id && sync.from == self.synced && self.has_inserts;
         match (good, same) {
             (true, true) if self.unsynced != Unsynced::Lost => {
                 self.unsynced = Unsynced::Written;
                 self.synced = Some(sync.to);
-                self.position.synced(sync.point);
-                self.heads.retain(|(at, _)| *at >= sync.to.at);
+                self.position.synced(sync.point, sync.to.len);
+                self.inserts.forget_before(sync.to.len);
                 self.let_go();
             }
             // Another sync came between them, and has seen more.
@@ -480,7 +526,7 @@ impl Writer {
         let (Some(mark), Unsynced::Doubtful(_)) = (self.synced, self.unsynced) else { return };
         if self.file.truncate(mark.len).is_ok() {
             (self.at, self.whole) = (mark.at, mark.len);
-            self.heads.clear();
+            self.inserts = Inserts::default();
             self.begins = true;
             self.position.diverge();
             self.unsynced = Unsynced::Written;
@@ -495,8 +541,7 @@ impl Writer {
             Unsynced::Doubtful(_) => {}
         }
         let Some(Mark { mut at, len: mut place }) = self.synced else { return Err(AofError::Lost) };
-        let heads = self.heads.iter().map(|(before, head)| (*before, &head[..]));
-        for (until, head) in heads.chain([(self.at, &[][..])]) {
+        for (until, head) in self.inserts.iter().chain([(self.at, &[][..])]) {
             let chunk = journal.read(at, (until.0 - at.0) as usize).map_err(|_| AofError::Trimmed)?;
             let stored = messages::omit(&chunk, true, self.gaps_from);
             for piece in stored.pieces.iter().map(|piece| &piece[..]).chain([head]).filter(|piece| !piece.is_empty()) {
@@ -522,6 +567,12 @@ impl Writer {
             disk.remove(&self.dir.join(disk::path(&file.name)));
         }
     }
+}
+
+/// The parts of a flush that have bytes.
+fn parts<'b>(before: &'b [u8], pieces: &'b [Bytes], after: &'b [u8]) -> impl Iterator<Item = &'b [u8]> {
+    let pieces = pieces.iter().map(|piece| &piece[..]);
+    std::iter::once(before).chain(pieces).chain(std::iter::once(after)).filter(|part| !part.is_empty())
 }
 
 /// Where the files are, and what they are called. The folder is made.

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use ::aof::{Item, Manifest, Names, Place, Role, Scanner, Tail, begins_with_snapshot};
 use config::Config;
+use config::directives::aof::AppendFsync;
 use config::directives::replication::PropagationErrorBehavior;
 use journal::{ReplId, ReplOffset};
 use platform::Platform;
@@ -11,7 +12,8 @@ use platform::disk::{self, DiskError};
 use resp::args::{Args, OwnedArgs};
 
 use super::{Context, Importer, LoadError, Loader, Options, Refused, Summary, tail};
-use crate::aof::{read_manifest, resume};
+use crate::aof::verify::Verifier;
+use crate::aof::{outlasts_failures, read_manifest, resume};
 use crate::{Persistence, origin};
 
 /// The most bytes that are read at a time.
@@ -28,8 +30,10 @@ pub struct Reader<'a> {
     pub(super) is_incomplete: bool,
     /// Startup has found an AOF manifest, and has cut no damage off its files.
     pub(super) found_aof: bool,
-    /// The torn tail of a member's AOF had whole commands in it.
+    /// The torn tail of a member's AOF had whole commands in it, and no frames to show that they were not synced.
     pub has_cut_commands: bool,
+    /// Runs ahead of the load at startup.
+    pub(super) verifier: Option<Verifier<'a>>,
     pub(super) is_altered: bool,
     pub(super) cut: Option<(ReplId, ReplOffset)>,
 }
@@ -47,6 +51,7 @@ impl<'a> Reader<'a> {
             is_incomplete: false,
             found_aof: false,
             has_cut_commands: false,
+            verifier: None,
             is_altered: false,
             cut: None,
         }
@@ -116,7 +121,8 @@ impl<'a> Reader<'a> {
             let began = self.platform.micros();
             let is_base = file.role == Role::Base;
             let is_last = index + 1 == files.len();
-            self.log_file(&dir.join(disk::path(&file.name)), config, is_last)?;
+            let increment = index.checked_sub(usize::from(manifest.base().is_some()));
+            self.log_file(&dir.join(disk::path(&file.name)), config, increment, is_last)?;
             let name = String::from_utf8_lossy(&file.name);
             let seconds = (self.platform.micros() - began) as f64 / 1e6;
             self.platform.notice(match is_base {
@@ -128,8 +134,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Loads one file of an append-only log: a snapshot, commands, or both. The last file is truncated to where its
-    /// last complete operation ends, if the configuration allows it.
-    pub(super) fn log_file(&mut self, path: &Path, config: &Config, is_last: bool) -> Result<(), LoadError> {
+    /// last complete operation ends, if the configuration allows it. `increment` is its number among the increments.
+    pub(super) fn log_file(
+        &mut self,
+        path: &Path,
+        config: &Config,
+        increment: Option<usize>,
+        is_last: bool,
+    ) -> Result<(), LoadError> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let fail = |e: DiskError| LoadError::OpenAof { name: name.clone(), error: Some(e) };
         let Some(mut file) = self.platform.disk.open(path).map_err(fail)? else {
@@ -179,7 +191,20 @@ impl<'a> Reader<'a> {
         let may_truncate = is_last && config.aof.aof_load_truncated;
         let feed = if may_truncate { Scanner::feed_padded } else { Scanner::feed };
         let is_member = config.membership.is_some();
-        'file: loop {
+        // Other servers keep the whole commands of a torn tail, as Redis does: an edit of unsynced bytes looks the same.
+        let cuts_torn_flushes =
+            may_truncate && (is_member || outlasts_failures(config) && config.aof.appendfsync != AppendFsync::No);
+        let (mut read, mut torn_at) = (0, None);
+        'file: while torn_at.is_none() {
+            if let Some((verifier, number)) = self.verifier.as_mut().zip(increment) {
+                let pause = &mut || self.importer.pause(0);
+                verifier.advance(number, read + n as u64, pause)?;
+                if cuts_torn_flushes {
+                    torn_at = verifier.torn_before(read + n as u64, pause)?;
+                }
+                n = torn_at.map_or(n, |at| at.saturating_sub(read) as usize);
+                read += n as u64;
+            }
             match rest.take() {
                 Some(bytes) => feed(&mut scanner, &bytes),
                 None if n == 0 => break,
@@ -232,6 +257,7 @@ impl<'a> Reader<'a> {
             self.pause(n, std::mem::take(&mut commands))?;
             n = file.read(&mut buffer).map_err(fail)?;
         }
+        let mut end = torn_at;
         if let Tail::CutOff { good_up_to, in_multi } = scanner.tail() {
             if in_multi {
                 self.platform.warning(log_text::aof::reverted(&name));
@@ -244,8 +270,11 @@ impl<'a> Reader<'a> {
             {
                 return Err(LoadError::Truncated { name, good_up_to, is_last });
             }
-            if is_member {
-                self.has_cut_commands |= tail::hides_commands(&*self.platform.disk, path, &scanner)?;
+            self.has_cut_commands |= is_member && tail::hides_commands(&*self.platform.disk, path, &scanner)?;
+            end = Some(good_up_to);
+        }
+        if let Some(good_up_to) = end {
+            if is_member || torn_at.is_some() {
                 tail::keep(self.platform, path, good_up_to);
             }
             self.platform.warning(log_text::aof::short_read(&name));

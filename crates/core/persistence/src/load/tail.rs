@@ -1,6 +1,4 @@
-//! The unreadable end of a member's AOF: an interrupted write, or damage?
-//!
-//! One power failure can tear the last write of every member, so a torn tail must not cost a copy its proof.
+//! The unreadable end of a member's AOF that has no frames, as 0.6.0 writes it. With frames, `aof/verify.rs` decides.
 //!
 //! ```text
 //!   commands │ anything without a complete command               torn
