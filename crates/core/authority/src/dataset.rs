@@ -68,7 +68,7 @@ impl Dataset {
                 b"rdb_saves" => has_saved = value != b"0",
                 b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
                 b"master_repl_origin" => {
-                    let all = [Origin::Empty, Origin::Loaded, Origin::Untracked, Origin::Unverified];
+                    let all = [Origin::Empty, Origin::Loaded, Origin::Leftover, Origin::Untracked, Origin::Unverified];
                     origin = all.into_iter().find(|origin| origin.name().as_bytes() == value);
                 }
                 _ if name.starts_with(b"sentinel_watcher") && it.watchers.len() < MOST_WATCHERS => {
@@ -80,6 +80,9 @@ impl Dataset {
                 }
                 _ => {}
             }
+        }
+        if origin == Some(Origin::Leftover) {
+            it.keys = 0;
         }
         let has_snapshot = has_saved || origin == Some(Origin::Loaded);
         it.is_cache = !has_aof && !has_snapshot && !may_save && !has_archive;

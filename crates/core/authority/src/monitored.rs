@@ -119,6 +119,16 @@ impl Monitored {
         self.memory.last_heard().is_some()
     }
 
+    /// This replica has loaded the file of an earlier full sync.
+    pub fn loaded_leftover(&mut self) {
+        self.origin = Origin::Leftover;
+    }
+
+    /// Whether it has only the keys of that file.
+    pub fn has_only_leftover(&self) -> bool {
+        self.origin == Origin::Leftover
+    }
+
     /// This replica has loaded an AOF that goes on past its recorded position.
     pub fn loaded_unverified(&mut self) {
         self.origin = Origin::Unverified;
@@ -133,7 +143,7 @@ impl Monitored {
     pub fn loaded(&mut self, is_empty: bool, is_untracked: bool) {
         self.origin = match self.origin {
             _ if is_empty => Origin::Empty,
-            Origin::Loaded => Origin::Loaded,
+            Origin::Loaded | Origin::Leftover => self.origin,
             _ if is_untracked => Origin::Untracked,
             Origin::Unverified => Origin::Unverified,
             _ => Origin::Loaded,
@@ -153,8 +163,16 @@ impl Monitored {
     /// The link to a primary is up, so the data have that primary's replication ID.
     pub fn synced(&mut self) {
         self.trust = Trust::default();
+        self.accept_leftover();
         if matches!(self.origin, Origin::Untracked | Origin::Unverified) {
             self.origin = Origin::Loaded;
+        }
+    }
+
+    /// A sync or a promotion has made the keys in memory the current ones.
+    pub fn accept_leftover(&mut self) {
+        if self.has_only_leftover() {
+            self.origin = Origin::Empty;
         }
     }
 

@@ -8,6 +8,9 @@ pub enum Origin {
     Empty,
     /// Keys from a file. Had they been replicated, and were the file intact, it would have named the history.
     Loaded,
+    /// Keys that an earlier full sync has left on a replica without persistence. They may have been deleted long ago, so
+    /// they count as none.
+    Leftover,
     /// Keys from an AOF that does not record a replication ID.
     Untracked,
     /// Keys from a replica's AOF that goes on past its recorded position, as after a power failure. The replica has a new
@@ -21,6 +24,7 @@ impl Origin {
         match self {
             Origin::Empty => "empty",
             Origin::Loaded => "loaded",
+            Origin::Leftover => "leftover",
             Origin::Untracked => "untracked",
             Origin::Unverified => "unverified",
         }

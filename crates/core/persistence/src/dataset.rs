@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::Config;
+use journal::History;
 use keyspace::{AccessClock, Db, DbIndex, RdbFeatures, Shard, ShardMap, UnixMillis};
 use rdb::{Form, Version};
 use value::extension::AuxRecord;
@@ -26,6 +27,8 @@ pub struct Dataset<'a> {
     pub functions: Vec<Arc<[u8]>>,
     /// The number of changes since startup.
     pub changes: u64,
+    /// The replication IDs that a snapshot records.
+    pub history: History,
     /// A writable replica has made changes that are not in the journal.
     pub has_local_writes: bool,
     /// How often cluster keys that were set aside have been put back.

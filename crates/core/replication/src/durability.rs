@@ -443,9 +443,11 @@ impl Durability {
     }
 
     /// The snapshot of the shutdown is about to be cut, or has been given up. A replica acknowledges nothing that it would lack.
-    pub fn begin_final_snapshot(&self, begins: bool) {
-        let history = self.journal.history().id.to_string();
-        self.with(|state, at| state.final_snapshot = begins.then_some(Proof::Saved { history, offset: at.end }));
+    /// `id` is the replication ID that it will record.
+    pub fn begin_final_snapshot(&self, id: Option<ReplId>) {
+        self.with(|state, at| {
+            state.final_snapshot = id.map(|id| Proof::Saved { history: id.to_string(), offset: at.end });
+        });
     }
 
     /// The process ends, after its final snapshot if one was begun. `sync_aof` returns whether the AOF now holds everything up to an offset, durably.

@@ -22,6 +22,7 @@ pub struct Replication {
     /// Copies of values of `state`, updated before its lock is released.
     generation: AtomicU64,
     replica_count: AtomicUsize,
+    has_had_replicas: AtomicBool,
     /// The last result of [`State::write_ceiling`]. The ceiling may have risen since.
     write_ceiling: AtomicU64,
     keepalive_bytes: AtomicU64,
@@ -38,6 +39,7 @@ impl Replication {
             state: Mutex::new(State::new(role)),
             generation: AtomicU64::new(0),
             replica_count: AtomicUsize::new(0),
+            has_had_replicas: AtomicBool::new(false),
             write_ceiling: AtomicU64::new(u64::MAX),
             keepalive_bytes: AtomicU64::new(0),
             has_local_writes: AtomicBool::new(false),
@@ -55,6 +57,7 @@ impl Replication {
         if before != (state.generation(), state.replicas().len()) {
             self.generation.store(state.generation(), Ordering::Release);
             self.replica_count.store(state.replicas().len(), Ordering::Relaxed);
+            self.has_had_replicas.fetch_or(!state.replicas().is_empty(), Ordering::Relaxed);
         }
         result
     }
@@ -62,6 +65,11 @@ impl Replication {
     /// A copy of the list of replicas.
     pub fn replicas(&self) -> Vec<Replica> {
         self.state.lock().replicas().to_vec()
+    }
+
+    /// Whether a replica has connected since the start.
+    pub fn has_had_replicas(&self) -> bool {
+        self.has_had_replicas.load(Ordering::Relaxed)
     }
 
     /// The number of replicas, without locking.

@@ -104,6 +104,13 @@ impl History {
         self.forks[0].map(|fork| (fork.id, fork.at))
     }
 
+    /// The history before the current ID.
+    pub fn previous(mut self) -> Option<History> {
+        self.id = self.forks[0].take()?.id;
+        self.forks.rotate_left(1);
+        Some(self)
+    }
+
     /// Continues under an ID that this server has created at `at`, the end of its log.
     pub fn shift(&mut self, id: ReplId, at: ReplOffset) {
         self.push(id, at, true);

@@ -85,6 +85,8 @@ pub(crate) struct Identity {
     pub judged: Option<Vec<u8>>,
     /// That process was already running while the member was here, so it is not the member restarted.
     pub predates: bool,
+    /// The server here has no persistence. This survives a restart of the Sentinel.
+    pub is_cache: bool,
     /// Until when a pause that this Sentinel has ordered, and not yet ended, lasts.
     pub paused_until: Option<Ms>,
 }

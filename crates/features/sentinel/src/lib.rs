@@ -93,6 +93,7 @@ pub use authority::offset_report::OFFSET_CHANNEL;
 pub use event::{Action, Broken, ConnId, ConnKind, Environment, Event, Now, Outbox, Own, ScriptEnd, ScriptId};
 pub use logins::Login;
 pub use machine::Sentinel;
+pub use settings::caches::without_caches;
 pub use settings::seal::{is_cut, seal};
 
 /// What a reply of another server may cost: the longest that we ask for is an INFO text.

@@ -58,6 +58,7 @@ impl Sentinel {
         }
         let foreign = self.check_foreign(id, out);
         self.judge_primary(group, out);
+        self.note_persistence(id);
         self.hurry_failover(id);
         self.call_server(id, out);
         if self.tilt.since.is_some() || foreign {

@@ -15,7 +15,8 @@
 //! An *empty* server has a history that no primary of the group has had, or none of that history's stream: it is new, or a full
 //! sync has flushed it and has not ended. Redis Sentinel promotes it if there is no other replica, and a primary that then returns
 //! loses its data in a full sync. Here the group waits for its primary, or for `SENTINEL FAILOVER <name> FORCE`. If the primary is
-//! known to have nothing to lose, as in a cache, it waits only for twice the failover timeout: until the second attempt.
+//! known to have nothing to lose, as in a cache, it waits only while a silent server may still have the data in memory, and for
+//! at most twice the failover timeout.
 //!
 //! Offsets count bytes of one history, so they are compared within one only: a replica that has never synced with this
 //! primary may show a large offset of another life.
@@ -31,6 +32,7 @@ use crate::instance::{GroupId, Instance, InstanceId, Ms, NOTHING, Role, place_in
 use crate::machine::Sentinel;
 use crate::succession::Verdict;
 use crate::witness::is_impaired;
+use authority::compare::Loss;
 use std::cmp::Reverse;
 
 /// How long candidates have to answer the INFO before the choice.
@@ -104,6 +106,17 @@ impl Sentinel {
         self.best(id, !empty, heard.filter(|replica| empty || !self.is_empty(id, replica)))
     }
 
+    /// The replicas that have data which the primary lacks, and that a failover would accept in its place.
+    pub(crate) fn successors_with_more(&self, id: GroupId) -> impl Iterator<Item = (&Instance, Loss)> {
+        self.eligible(id).filter(|it| it.priority != 0).filter_map(move |it| Some((it, self.loss(id, it)?)))
+    }
+
+    /// Whether a failover that has found only empty replicas would now succeed.
+    pub(crate) fn has_last_resort(&self, id: GroupId) -> bool {
+        let is_allowed = |replica| self.may_promote_empty(id, self.instance(replica));
+        self.candidate(id, true).is_some_and(is_allowed) || self.has_last_replica_at_primary(id, None)
+    }
+
     /// Whether a server that is listed as a replica leads the roster, as after `DURABILITY FORCE`. An elected failover adopts it.
     pub(crate) fn has_leading_replica(&self, id: GroupId) -> bool {
         self.reachable(id).any(|server| is_stray(server) && server.calls.part.leads())
@@ -122,7 +135,7 @@ impl Sentinel {
             && server.data.keys > 0
             && (place_in(&group.chain, &server.data.history).is_some() || verdict.serves() && follows_empty())
             && self.takes_orders(server.id)
-            && self.is_primary_overdue(id)
+            && (self.is_primary_overdue(id) || verdict.serves() && self.are_all_replicas_empty(id))
             && chosen.is_none_or(|chosen| self.is_empty(id, self.instance(chosen)))
     }
 
@@ -133,6 +146,9 @@ impl Sentinel {
             return false;
         }
         let group = self.group(id);
+        if group.succession.verdict == Verdict::Stale && !server.data.loading && self.loss(id, server).is_some() {
+            return false;
+        }
         let end = if is_stray(server) { server.data.end } else { server.offset };
         let newest = server.data.history.first();
         let sharing = group.replicas.values().filter(|id| self.instance(**id).data.history.first() == newest).count();
@@ -144,13 +160,11 @@ impl Sentinel {
             && !is_copy
             && server.data.origin == Origin::Untracked
             && server.data.keys > 0;
-        let beats_primary = group.succession.verdict == Verdict::Stale && self.loss(id, server).is_some();
-        let is_outside = sharing < 2 && !has_reloaded && !beats_primary && group.is_outside(&server.data.history);
+        let is_outside = sharing < 2 && !has_reloaded && group.is_outside(&server.data.history);
         // A Sentinel that has just started knows no history, but hellos alone advance the offset of a replica that has synced.
         let has_never_synced = group.chain.is_empty() && server.data.keys == 0 && end <= NOTHING;
         // They also advance that of a server that has restarted as an empty primary, and of its replicas.
         let has_started_over = (server.data.keys == 0 || is_stray(server) && server.data.origin == Origin::Empty)
-            && !beats_primary
             && server.data.fork.is_none_or(|fork| fork <= NOTHING)
             && group.place_in_chain(&server.data.history).is_none()
             && !self.follows(server, self.primary_of(id));
@@ -161,7 +175,7 @@ impl Sentinel {
     fn may_promote_empty(&self, id: GroupId, replica: &Instance) -> bool {
         let (group, primary) = (self.group(id), self.primary_of(id));
         // The replica's settings count too, because the last INFO from the primary's address may be another server's.
-        let is_cache = primary.data.is_cache && replica.data.is_cache;
+        let is_cache = primary.identity.is_cache && replica.data.is_cache;
         let is_current = primary.info_refresh.is_some_and(|at| self.now - at <= self.periods.info * 2)
             && !self.link(primary.id).disconnected()
             && group.succession.verdict.serves();
@@ -170,7 +184,16 @@ impl Sentinel {
             && (primary.data.keys == 0 || primary.primary_link_up && self.follows(primary, replica));
         // Its link has been up, so it only looks empty: this Sentinel has missed the primary's last replication ID.
         let has_synced = replica.data.keys > 0 && self.follows(replica, primary) && replica.primary_link_down_ms > 0;
-        group.failover.plan.insists || self.is_primary_overdue(id) && (is_cache || has_nothing_to_lose || has_synced)
+        group.failover.plan.insists
+            || (has_nothing_to_lose || is_lost_cache(primary)) && self.are_all_replicas_empty(id)
+            || self.is_primary_overdue(id) && (is_cache || has_nothing_to_lose || has_synced)
+    }
+
+    /// Whether each known replica answers without the group's data, or has lost them for good.
+    fn are_all_replicas_empty(&self, id: GroupId) -> bool {
+        let answers = |it: &Instance| self.is_identified(it.id) && !it.s_down && !it.foreign && !it.data.loading;
+        let mut replicas = self.group(id).replicas.values().map(|id| self.instance(*id));
+        replicas.all(|it| is_lost_cache(it) || answers(it) && (it.data.keys == 0 || self.is_empty(id, it)))
     }
 
     /// Whether the primary has been down for twice the failover timeout.
@@ -188,18 +211,23 @@ impl Sentinel {
     /// The same, with those that are not connected at this moment.
     pub(crate) fn alive(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
         let is_durable = self.is_durable(id);
-        self.group(id).replicas.values().map(|id| self.instance(*id)).filter(move |replica| {
-            let link = self.link(replica.id);
-            !replica.s_down
-                && !replica.foreign
-                && (self.is_member(replica) || !self.follows_outsider(replica))
-                && link.auth_error.is_none()
-                && self.now - link.last_avail <= self.periods.ping * 5
+        self.eligible(id).filter(move |replica| {
+            self.now - self.link(replica.id).last_avail <= self.periods.ping * 5
                 && match is_durable {
                     // A primary reports no priority, and the last one may be from before it became a member.
                     true => replica.calls.part.is_member && (replica.priority != 0 || is_stray(replica)),
                     false => replica.priority != 0,
                 }
+        })
+    }
+
+    /// The replicas that are up, belong to this group, and accept this Sentinel's login.
+    fn eligible(&self, id: GroupId) -> impl Iterator<Item = &Instance> {
+        self.group(id).replicas.values().map(|id| self.instance(*id)).filter(|replica| {
+            !replica.s_down
+                && !replica.foreign
+                && (self.is_member(replica) || !self.follows_outsider(replica))
+                && self.link(replica.id).auth_error.is_none()
         })
     }
 
@@ -255,6 +283,11 @@ impl Sentinel {
             })
             .map(|replica| replica.id)
     }
+}
+
+/// Whether a server without persistence has been down since before this Sentinel started.
+fn is_lost_cache(server: &Instance) -> bool {
+    server.identity.is_cache && server.identity.judged.is_none() && server.s_down
 }
 
 /// Whether a server that should follow says that it is a primary.

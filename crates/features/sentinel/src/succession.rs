@@ -139,6 +139,7 @@ impl Sentinel {
             let it = &mut group.succession;
             (it.verified, it.seen, it.offset) = (runid, Some(now), Some(data.end));
         }
+        self.note_persistence(primary);
         if !reason.is_empty() {
             self.log(LogLevel::Warning, text!(self.described(primary), " ", reason), out);
         }
@@ -210,9 +211,8 @@ impl Sentinel {
                 || replica.refuses_since.is_some() && self.follows(replica, primary)
                 || primary.guard == Guard::Stale
         };
-        let can_replace =
-            |replica: &Instance| is_fresh(replica) && !replica.s_down && replica.priority != 0 && is_certain(replica);
-        if let Some((replica, loss)) = ahead().find(|(replica, _)| can_replace(replica)) {
+        let mut successors = self.successors_with_more(id);
+        if let Some((replica, loss)) = successors.find(|(replica, _)| is_fresh(replica) && is_certain(replica)) {
             let what = match loss {
                 Loss::Behind => "has restarted with older data than replica ",
                 Loss::Unrelated => "has restarted without the data of replica ",

@@ -445,7 +445,27 @@ fn an_empty_replica_replaces_a_primary_that_has_returned_as_an_empty_replica() {
     it.run(20_000);
     it.server(1).restart_empty();
     it.server(1).primary = Some(server_at(2));
-    it.await_switch("mymaster", 2, 400_000);
+    it.await_switch("mymaster", 2, 60_000);
+}
+
+#[test]
+fn restarted_sentinels_do_not_wait_for_a_primary_without_persistence() {
+    let mut it = only_an_empty_replica(83, [CACHE; 2]);
+    (0..3).for_each(|node| it.crash(node));
+    it.start_all();
+    it.await_switch("mymaster", 2, 30_000);
+}
+
+#[test]
+fn a_replica_that_makes_the_primary_stale_is_promoted_even_at_offset_zero() {
+    let mut it = settled(84);
+    it.server(1).offset = 5_000;
+    it.run(12_000);
+    (1..=3).for_each(|number| it.kill(number));
+    it.server(1).restart_empty();
+    (it.server(2).offset, it.server(2).keys, it.server(2).keeps_data) = (0, 50, true);
+    it.server(2).alive = true;
+    it.await_switch("mymaster", 2, 30_000);
 }
 
 #[test]

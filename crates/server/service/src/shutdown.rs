@@ -85,7 +85,7 @@ pub fn abort(server: &Server) -> bool {
 /// The last snapshot is over. True when the server ends now.
 pub(crate) fn saved(server: &Server, good: bool, exit: Exit) -> bool {
     if !good {
-        server.durability.begin_final_snapshot(false);
+        server.durability.begin_final_snapshot(None);
     }
     if good || exit.force {
         leave(server);
@@ -169,7 +169,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
         }
         Stage::Save => {
             set_stage(server, Stage::Saves);
-            server.durability.begin_final_snapshot(true);
+            server.durability.begin_final_snapshot(Some(server.history_to_store().id));
             pause_writes(executor);
             let asks = server.life.shutdown.progress().is_some_and(|shutdown| shutdown.has_waiters);
             server.persistence.save_before_exit(Some(Exit { force: wish.force, asks }));
@@ -183,7 +183,7 @@ pub fn tick(executor: &mut Executor<'_>, hand_over_attempt: &mut Option<Attempt>
                 let error = Some(error::server::SHUTDOWN_FAILED);
                 server.clients.mailboxes[thread].post(Message::Answered { client, error, offset: 0 });
             }
-            server.durability.begin_final_snapshot(false);
+            server.durability.begin_final_snapshot(None);
             server.host.shutdown_aborted();
             resume_writes(executor);
         }

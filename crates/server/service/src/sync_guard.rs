@@ -10,12 +10,13 @@ use resp::error::{self, Error};
 /// What this server knows of its data as a replica.
 pub fn own(server: &Server) -> Own {
     let fresh_until = server.replication.with(|state| state.link().fresh_until);
+    let has_only_leftover = server.watched.with(|monitored| monitored.has_only_leftover());
     Own {
         history: server.journal.history(),
         end: server.journal.end().0,
         // Sentinels compare whole offsets, and must not promote a replica that has begun a full sync.
         ignored_bytes: if server.has_sentinel_client() { 0 } else { server.replication.keepalive_bytes() },
-        keys: server.engine.counts().values().map(|tally| tally.keys as u64).sum(),
+        keys: if has_only_leftover { 0 } else { server.engine.counts().values().map(|tally| tally.keys as u64).sum() },
         age_ms: (fresh_until != 0).then(|| server.engine.now().0 - fresh_until),
         is_electable: server.control.load().config.replication.replica_priority != 0,
     }

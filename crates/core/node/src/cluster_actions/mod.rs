@@ -232,6 +232,7 @@ pub fn standing(server: &Server) -> ::cluster::Replication {
     // Whoever has no version of the data has no offset, whatever the journal was at.
     let end = if hollow { 0 } else { server.journal.end().0 };
     let data_offset = match end.saturating_sub(server.replication.keepalive_bytes()) {
+        _ if server.watched.with(|monitored| monitored.has_only_leftover()) => 0,
         // A primary's offset stays 0 until it has a replica, so a first full sync can bring keys at offset 0.
         0 if !hollow => u64::from(server.engine.counts().values().any(|tally| tally.keys > 0)),
         offset => offset,

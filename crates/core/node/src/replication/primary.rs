@@ -153,7 +153,10 @@ fn append_notice(executor: &mut Executor<'_>, bytes: &[u8]) -> bool {
     if server.engine.gate.global_lock_wanted() || executor.lease.enter(&mut attempt) != Taken::Yes {
         return false;
     }
-    if !executor.control().is_replica() && !frozen(&executor.control()) {
+    let control = executor.control();
+    // The offset that this primary has loaded is yet to be compared with those of its other replicas.
+    let is_withheld = !control.authority.allows_own_writes() && server.has_unused_id();
+    if !control.is_replica() && !frozen(&control) && !is_withheld {
         append_raw(server, bytes);
     }
     true

@@ -41,6 +41,7 @@ pub fn change_role(executor: &mut Executor<'_>, role: Role) {
             server.describe_data();
         }
         server.replication.set_keepalive_bytes(0);
+        server.watched.with(|monitored| monitored.accept_leftover());
         let at = server.journal.end().next_byte();
         server.host.log(LogLevel::Warning, &log_text::replica::second_id(&old.to_string(), at, &id.to_string()));
         take_log_over(server, &executor.control().config);

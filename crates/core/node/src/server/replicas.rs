@@ -106,6 +106,20 @@ impl Server {
         self.durability.with(|it, _| it.member.roster().is_none()) == Some(true)
     }
 
+    /// The replication IDs for a snapshot. A primary stores a new ID only once it has written under it, or a replica or
+    /// the archive may know it. So restarts alone do not change what its files say.
+    pub fn history_to_store(&self) -> journal::History {
+        let (history, control) = (self.journal.history(), self.control.load());
+        let is_known =
+            control.is_replica() || self.replication.has_had_replicas() || control.config.archive.url.is_some();
+        history.previous().filter(|_| !is_known && self.has_unused_id()).unwrap_or(history)
+    }
+
+    /// Whether nothing has been journaled since the replication ID changed.
+    pub fn has_unused_id(&self) -> bool {
+        self.journal.history().second().is_some_and(|(_, fork)| fork == self.journal.end())
+    }
+
     /// Whether a Sentinel is connected. After a restart without its directory, a server has no other sign of them until a hello.
     pub fn has_sentinel_client(&self) -> bool {
         self.clients.connected.all().iter().any(|info| watched::is_sentinel(info))

@@ -25,6 +25,9 @@ use crate::aof::{AofError, BEGAN_EMPTY, read_manifest, write_manifest};
 pub enum Recovery {
     /// Nothing casts doubt on them.
     Clean,
+    /// A replica without persistence has loaded a snapshot of Redis, Valkey or an earlier release. They keep the file of
+    /// a full sync, however old it gets.
+    Leftover,
     /// A replica's AOF has writes beyond its recorded replication offset.
     Unverified,
     /// A primary's AOF no longer matches its recorded replication offset, as after a repair.
@@ -39,10 +42,13 @@ impl Reader<'_> {
         if config.aof.appendonly {
             return recover_log(self, &config, began);
         }
-        if recover_snapshot(self, disk::path(&config.snapshot.dbfilename), true)?.is_some() {
-            self.platform.notice(log_text::snapshot::loaded_in((self.platform.micros() - began) as f64 / 1e6));
-        }
-        Ok(Recovery::Clean)
+        let Some(summary) = recover_snapshot(self, disk::path(&config.snapshot.dbfilename), true)? else {
+            return Ok(Recovery::Clean);
+        };
+        self.platform.notice(log_text::snapshot::loaded_in((self.platform.micros() - began) as f64 / 1e6));
+        let is_cache = config.snapshot.save.is_empty() && !config.replication.repl_sync_guard;
+        let is_leftover = is_cache && self.server.is_replica() && summary.history.is_none();
+        Ok(if is_leftover { Recovery::Leftover } else { Recovery::Clean })
     }
 
     /// Whether [`Reader::recover`] has loaded an existing AOF and left nothing out.

@@ -151,8 +151,9 @@ impl Persistence {
         fields.extend(self.journal.stream_db().map(|db| ("repl-stream-db", db.0.to_string())));
         // While the journal sleeps, its position says nothing about the data.
         if self.journal.is_awake() {
-            fields.push(("repl-id", self.journal.history().id.to_string()));
+            fields.push(("repl-id", data.history.id.to_string()));
             fields.push(("repl-offset", self.journal.end().0.to_string()));
+            fields.push(("repl-history", data.history.to_string()));
         }
         fields.extend(origin_field(data));
         if is_aof_base && self.aof.is_unshared() {

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! The trial decodes the payload without keeping it, so the old data are flushed only for a snapshot that is known to load.
-//! With an AOF and no save points, the file becomes the base of the AOF instead of `dbfilename`.
+//! With an AOF and no save points, the file becomes the base of the AOF instead of `dbfilename`. With neither it is
+//! deleted: nothing would update it, and a restart would bring its old values back.
 
 use config::directives::replication::DisklessLoad;
 
@@ -95,7 +96,9 @@ impl<L: Local> Follower<'_, L> {
         }
         let config = self.local.config();
         let keeps_no_files = config.snapshot.save.is_empty() && !config.aof.appendonly;
-        if destination != Destination::Parser && config.snapshot.rdb_del_sync_files && keeps_no_files {
+        // During a migration, the file may become the last copy.
+        let is_unwanted = config.snapshot.rdb_del_sync_files || !config.replication.repl_sync_guard;
+        if destination != Destination::Parser && is_unwanted && keeps_no_files {
             self.note(log_text::replica::FILE_REMOVED);
             line.remove_file();
         }

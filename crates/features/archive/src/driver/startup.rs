@@ -25,7 +25,8 @@ pub(crate) fn loaded(server: &Handle<'_>, archive: &Archive, is_aof: bool) {
         false => peek::snapshot_position(server.disk, &control.config),
     };
     // Keys that have expired during the load were in the file, and their deletions are in the journal.
-    let has_expired = history.second().is_some_and(|(_, fork)| !is_aof && fork < journal.end());
+    let has_expired =
+        !control.is_replica() && history.second().is_some_and(|(_, fork)| !is_aof && fork < journal.end());
     if !control.is_replica() {
         journal.wake(replication_id(server.host));
     }

@@ -134,6 +134,9 @@ impl SentinelHost {
         if let Some(file) = &witness {
             machine.restore_witness(file.load(disk, host));
         }
+        if let Some(text) = host.process().config_file.as_deref().and_then(|path| disk.read(path).ok()?) {
+            machine.restore_caches(&text);
+        }
         SentinelHost::with_files(machine, config, driver, witness, None)
     }
 
@@ -337,7 +340,7 @@ impl SentinelHost {
         let users = server.user_lines(config);
         let generated: Vec<Generated> = std::iter::once(users).chain(lines).collect();
         let file = server.host.process().config_file.as_deref().ok_or(log_text::start::SENTINEL_WITHOUT_FILE)?;
-        let new = |old: &[u8]| config::rewrite(old, config, &generated, Mode::Sentinel, false);
+        let new = |old: &[u8]| config::rewrite(&crate::without_caches(old), config, &generated, Mode::Sentinel, false);
         Ok(state_file::save(server.disk, file, &new)?)
     }
 }

@@ -85,6 +85,7 @@ pub(crate) fn lines(sentinel: &Sentinel) -> Vec<Generated> {
         lines.put("sentinel-user", quoted(user));
     }
     lines.put_passwords("sentinel-pass", b"", &sentinel.auth);
+    lines.0.push(sentinel.cache_lines());
     lines.0
 }
 

@@ -15,6 +15,7 @@
 //! `sentinel-pass`) line: of two, the first is the former password, still tried when the second is refused. The
 //! original takes the last.
 
+pub mod caches;
 mod lines;
 mod read;
 pub mod seal;

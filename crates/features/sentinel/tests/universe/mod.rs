@@ -93,13 +93,15 @@ pub struct Universe {
 pub fn load(text: &[u8], seed: u64, now: Now) -> Result<Sentinel, String> {
     let loaded = config::load(text, Mode::Sentinel, &mut NoFiles).map_err(|error| error.to_string())?;
     let own = Own { port: 26379, log_level: Some(LogLevel::Verbose), ..Own::default() };
-    Sentinel::new(&loaded.sentinel, own, seed, now, &mut Hosts).map_err(|error| error.to_string())
+    let mut machine = Sentinel::new(&loaded.sentinel, own, seed, now, &mut Hosts).map_err(|error| error.to_string())?;
+    machine.restore_caches(text);
+    Ok(machine)
 }
 
 /// The file after a save.
 pub fn rewritten(old: &[u8], lines: &[config::Generated]) -> Vec<u8> {
     let loaded = config::load(old, Mode::Sentinel, &mut NoFiles).expect("it was read before");
-    config::rewrite(old, &loaded.config, lines, Mode::Sentinel, false)
+    config::rewrite(&sentinel::without_caches(old), &loaded.config, lines, Mode::Sentinel, false)
 }
 
 impl Universe {

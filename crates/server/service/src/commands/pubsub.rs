@@ -87,9 +87,9 @@ fn publish(call: &mut Call<'_, '_>) -> Done {
 
 fn send(call: &mut Call<'_, '_>, verb: &[u8], publication: Publication<'_>) {
     let executor = &mut *call.executor;
-    // A hello would raise an offset that is yet to be compared. Sentinels publish on the replicas too.
-    let is_withheld =
-        publication.channel == sentinel::HELLO_CHANNEL && executor.control().authority.awaits_confirmation();
+    // A message would raise an offset that is yet to be compared. Sentinels publish their hellos on the replicas too.
+    let is_withheld = !executor.control().authority.allows_own_writes()
+        && (publication.channel == sentinel::HELLO_CHANNEL || executor.server.has_unused_id());
     if executor.server.cluster.is_none() && !is_withheld {
         executor.log(call.client.db, &[verb, publication.channel, publication.message], true);
     }

@@ -38,6 +38,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     server.notify(Event::Loaded { from_aof });
     match recovery {
         Recovery::Clean => {}
+        Recovery::Leftover => server.watched.with(|monitored| monitored.loaded_leftover()),
         Recovery::Unverified => server.watched.with(|monitored| monitored.loaded_unverified()),
         Recovery::Altered => server.watched.with(|monitored| monitored.loaded_altered()),
     }

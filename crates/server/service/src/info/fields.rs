@@ -224,7 +224,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("sentinel_watcher<n>",
             "ID of a Sentinel that monitors this server, its IP address, and the local address of its connection."),
         ("master_repl_origin",
-            "What the process started with: `empty` (no keys, or an AOF that began empty and was never replicated), `loaded`, `untracked` (an AOF without a replication ID) or `unverified` (a replica's AOF after a power failure)."),
+            "What the process started with: `empty` (no keys, or an AOF that began empty and was never replicated), `loaded`, `leftover` (the file of an earlier full sync, on a replica without persistence), `untracked` (an AOF without a replication ID) or `unverified` (a replica's AOF after a power failure)."),
         ("master_replid master_repl_offset", "Current replication ID and offset."),
         ("master_replid2 second_repl_offset", "Previous replication ID, and the offset up to which it is valid."),
         ("repl_throttling repl_throttled_ms", "Whether writes were delayed for a lagging replica in the last 10 s, and the sum of all such delays."),

@@ -175,3 +175,36 @@ fn an_announced_number_of_keys_costs_no_memory() {
         assert!(memory(announced).abs_diff(grown) < grown / 10, "{announced}");
     }
 }
+
+/// A server that has started from this snapshot.
+fn restarted(config: &str, dump: &[u8]) -> (Node<'static>, Peer) {
+    let mut node = Node::with_files(config, &[("dump.rdb", dump)]);
+    crate::drive::assemble::recover(node.server, 1).expect("a good file");
+    let client = node.connect();
+    (node, client)
+}
+
+#[test]
+fn a_snapshot_keeps_the_replication_ids_under_which_something_was_written() {
+    let (mut dump, mut expected) = (strings(0, std::iter::empty()), "a".repeat(40));
+    for writes in [false, false, true, false, true, false] {
+        let (mut node, client) = restarted("", &dump);
+        let history = node.server.journal.history();
+        assert_eq!(history.previous().expect("it has a new ID").to_string(), expected);
+        if writes {
+            node.say(client, "INCR counter");
+            expected = history.to_string();
+        }
+        assert_eq!(node.say(client, "SAVE"), "+OK\r\n");
+        dump = node.disk.get("dump.rdb").expect("it was saved");
+    }
+}
+
+#[test]
+fn a_replica_without_persistence_does_not_protect_a_snapshot_of_an_earlier_release() {
+    let dump = strings(1, [("k".to_owned(), "v".to_owned(), None)].into_iter());
+    for (config, protected) in [("save ''", 0), ("save 60 1", 1), ("save ''\nrepl-sync-guard yes", 1)] {
+        let (node, _) = restarted(&format!("replicaof 127.0.0.1 1\n{config}"), &dump);
+        assert_eq!(crate::sync_guard::own(node.server).keys, protected, "{config}");
+    }
+}

@@ -252,7 +252,7 @@ fn the_data_offset_shows_which_server_has_more_after_a_crash() {
         primary.run(&format!("PUBLISH __sentinel__:hello {}", "x".repeat(10_000)));
 
         let offsets = |field| [&primary, &replica].map(|server| server.info(field).parse::<u64>().unwrap());
-        assert!(offsets("master_repl_offset")[0] > offsets("master_repl_offset")[1]);
+        assert!(offsets("master_repl_offset")[0] < offsets("master_repl_offset")[1], "the hello is not journaled");
         assert!(offsets("durability_data_offset")[0] < offsets("durability_data_offset")[1], "{has_snapshot}");
     }
 }
