@@ -198,6 +198,15 @@ impl Durability {
         MemberFile::follow_port_change(&self.platform, config, former_ports);
     }
 
+    /// The replica that this server would be with an AOF that ends at this position. Nothing that it does is saved.
+    pub fn preview(&self, config: &Config, id: ReplId, end: ReplOffset) -> Option<Member> {
+        let (stored, boot) = (MemberFile::open(&self.platform, config).1?, &self.platform.host.process().boot_id);
+        let found = Found { boot, aof: true, id: &id.to_string(), end: end.0, ..Found::default() };
+        let copy = stored.copy;
+        let member = Member::new(Some(stored), &found, settings_of(config, false), false, 1, self.started);
+        (member.roster().is_some() && member.stored().copy == copy).then_some(member)
+    }
+
     /// The data are loaded. `has_aof`: from an existing AOF, and all of it. `cut`: see [`Found::cut`].
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool, cut: Option<(ReplId, ReplOffset)>) {
         let (file, stored) = MemberFile::open(&self.platform, config);
@@ -387,6 +396,11 @@ impl Durability {
         }
     }
 
+    /// [`Member::commit_report`], as far as this server's own disk has it too.
+    pub fn commit_report(&self, state: &mut State, at: Moment) -> Option<u64> {
+        Some(state.member.commit_report(at)?.min(self.level(&state.aim)))
+    }
+
     /// The periodic work. `aof_is_sound`: it has lost nothing, and is where a start looks. `aof_is_complete` is asked under the lock, so
     /// that its answer cannot be from before a full sync.
     pub fn tick(&self, may_found: bool, aof_is_sound: bool, aof_is_complete: impl FnOnce() -> bool) {
@@ -543,7 +557,7 @@ impl State {
     }
 
     /// Whether a replica's data are exactly what its stream gives.
-    fn is_fit(&self) -> bool {
+    pub fn is_fit(&self) -> bool {
         !self.may_diverge && !self.has_diverged
     }
 

@@ -238,6 +238,9 @@ impl<'s, L: Local> Follower<'s, L> {
         }
         self.local.detach(!is_refusal);
         self.replication.with(|state| state.stream_buffered(0));
+        if error == Some(&LinkError::LogCut) {
+            self.backoff = Backoff::default();
+        }
         if let Some(delay) = self.backoff.end(streamed_ms, is_refusal, now) {
             self.note(log_text::replica::rests(delay / 1000));
         }

@@ -21,6 +21,8 @@ pub enum FullSyncReason {
     BelowBase,
     /// That tail may hold committed writes.
     BelowCommit,
+    /// That tail moves cluster slots.
+    Slots,
 }
 
 impl FullSyncReason {
@@ -45,6 +47,7 @@ impl FullSyncReason {
             Self::Diverged => "diverged",
             Self::BelowBase => "below-base",
             Self::BelowCommit => "below-commit",
+            Self::Slots => "slots",
         }
     }
 
@@ -59,6 +62,7 @@ impl FullSyncReason {
             Self::Diverged => "this replica has a part of the stream that the primary lacks",
             Self::BelowBase => "this replica has writes that the primary lacks, and no AOF from before them",
             Self::BelowCommit => "this replica has writes that the primary lacks, and they may have been committed",
+            Self::Slots => "this replica has writes that the primary lacks, and slots were being moved",
         };
         format!("Reason for the full sync ({}): {why}", self.name())
     }

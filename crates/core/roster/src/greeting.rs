@@ -8,10 +8,12 @@
 //! ```
 //!
 //! An earlier release answers a form that it does not know with an error, so a replica sends all three of its forms. The first claim
-//! on a connection counts.
+//! on a connection counts. If the replica has declared a history, the reply has the primary's on a second line.
 
 use std::fmt;
 use std::str::FromStr;
+
+use journal::History;
 
 use crate::id::{CopyId, ProcessId};
 use crate::roster::Roster;
@@ -68,6 +70,12 @@ impl Greeting {
 
     pub fn roster(&self) -> Option<&Roster> {
         self.roster.as_ref()
+    }
+
+    /// Reads a reply to the handshake.
+    pub fn with_history(reply: &[u8]) -> Option<(Greeting, Option<History>)> {
+        let mut lines = str::from_utf8(reply).ok()?.lines();
+        Some((lines.next()?.parse().ok()?, lines.next().and_then(|line| History::parse(line.as_bytes()))))
     }
 
     /// Whether this answer tells the replica to give up its copy ID.

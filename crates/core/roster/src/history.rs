@@ -60,14 +60,19 @@ impl History {
         self.ids.contains(&crc64(0, id.as_bytes()))
     }
 
-    /// Data were loaded up to `end` of this replication ID. Returns whether a reign is gone.
-    pub(crate) fn truncate(&mut self, id: &str, end: u64) -> bool {
-        let (before, is_known) = (self.reigns.len(), self.has_id(id));
-        self.reigns.retain(|(_, from)| is_known && *from <= end);
+    /// The stream now ends at this offset. Returns whether a reign is gone.
+    pub(crate) fn cut(&mut self, end: u64) -> bool {
+        let before = self.reigns.len();
+        self.reigns.retain(|(_, from)| *from <= end);
         if self.reigns.is_empty() {
             self.ids.clear();
         }
         self.reigns.len() < before
+    }
+
+    /// Data were loaded up to `end` of this replication ID. Returns whether a reign is gone.
+    pub(crate) fn truncate(&mut self, id: &str, end: u64) -> bool {
+        self.cut(if self.has_id(id) { end } else { 0 })
     }
 }
 

@@ -96,6 +96,8 @@ pub(crate) struct Leader {
     pub progress_at: u64,
     /// The stream needs a byte, for the lease or to show that a replica is alive.
     pub wants_heartbeat: bool,
+    /// When a heartbeat last carried the committed offset.
+    pub reported_at: u64,
     /// When lost witnesses are replaced, unless they return.
     pub reseat_at: Option<u64>,
     /// The copies whose resignation that still needs.
@@ -141,6 +143,7 @@ impl Leader {
             committed: 0,
             progress_at: at.now,
             wants_heartbeat: true,
+            reported_at: at.now,
             reseat_at: None,
             asked_to_resign: BTreeSet::new(),
             health: HealthTable::default(),
@@ -346,13 +349,18 @@ impl Leader {
         self.copies.retain(|copy, progress| {
             awaited.contains(copy) || progress.heard.is_some_and(|heard| at.now.saturating_sub(heard) < 10 * timeout)
         });
-        self.wants_heartbeat |= !awaited.is_empty() && at.now.saturating_sub(self.grew_at) >= timeout / 8;
+        let is_idle = at.now.saturating_sub(self.grew_at) >= timeout / 8;
+        self.wants_heartbeat |= !awaited.is_empty() && (is_idle || self.owes_commit_report(at.now, timeout));
         if let Some(newcomer) =
             self.newcomer.filter(|it| terms.proposal.is_none() && self.is_late(at.now, it.copy, timeout))
         {
             self.newcomer = None;
             self.bar(at.now, newcomer.copy, timeout);
         }
+    }
+
+    pub fn owes_commit_report(&self, now: u64, timeout: u64) -> bool {
+        now.saturating_sub(self.reported_at) >= timeout / 2
     }
 
     pub fn is_late(&self, now: u64, copy: CopyId, timeout: u64) -> bool {

@@ -21,6 +21,7 @@
 //! | Rules 19 and 20: ranking copies, and recovering without a complete one | `rank.rs`, `history.rs`, `member/recover.rs` |
 //! | Rules 22 to 24, in a group: comparing with a majority, rolled-back directories, founding | `member/compare.rs`, `stamps.rs`, `member/recover.rs` |
 //! | Rule 27: replacing a server that cannot do its part | `health.rs`, `startup.rs`, `member/replace.rs` |
+//! | Rules 28 and 29: cutting and levelling | `member/tail.rs` |
 //!
 //! Times are milliseconds of a monotonic clock, and offsets are positions in the replication stream.
 
@@ -51,6 +52,7 @@ pub use id::{CopyId, GroupId, ProcessId, Reign, WitnessId};
 pub use leader::Ack;
 pub use member::follow::{Refusal, Upstream};
 pub use member::status::{MinimalReign, Reason, Standing, Status};
+pub use member::tail::{TailRequest, continued_history};
 pub use member::{Member, Moment, Promotion, Settings};
 pub use placement::Place;
 pub use rank::{Contents, CopyInfo, LeaderEpoch, Report, best_copy};

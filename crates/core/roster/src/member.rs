@@ -18,7 +18,7 @@
 //! 3. While [`Member::is_on`] and the server is a primary, a reply leaves only when the offset that it reveals is committed. If the
 //!    lease has expired, it reveals the next byte of the stream too.
 //! 4. Replies that are still held when the role changes, or when the mode is left without a last version, never leave.
-//! 5. [`Member::discard_copy`] is called before data are replaced other than by the stream.
+//! 5. [`Member::discard_copy`] is called before data are replaced other than by the stream, or by a cut at [`Member::fork`].
 
 mod advance;
 mod compare;
@@ -28,6 +28,7 @@ mod recover;
 mod replace;
 mod reseat;
 pub(crate) mod status;
+pub(crate) mod tail;
 
 use newtypes::LogLevel;
 use structures::random::Random;
@@ -154,6 +155,10 @@ pub struct Member {
     state_since: u64,
     /// What was committed when the last reign ended.
     last_committed: u64,
+    /// See [`Member::known_committed`].
+    known_committed: u64,
+    /// See [`Member::set_cutting`].
+    is_cutting: bool,
     /// The end of the stream at the start, or at the last tick at which this server could receive data.
     data_end: u64,
     proposer: Option<Proposer>,
@@ -207,6 +212,8 @@ impl Member {
             state: State::Idle,
             state_since: started,
             last_committed: 0,
+            known_committed: 0,
+            is_cutting: false,
             data_end: found.end,
             proposer: None,
             unfinished_since: None,
@@ -381,6 +388,16 @@ impl Member {
         }
         let roster = self.stored.roster.as_ref().filter(|_| std::mem::take(&mut self.wants_announcement))?;
         Some(Announcement { roster: roster.clone(), resign })
+    }
+
+    /// The committed offset, if the heartbeat that the driver appends now is to carry it in place of an announcement.
+    pub fn commit_report(&mut self, at: Moment) -> Option<u64> {
+        let timeout = self.timeout();
+        let State::Leading(leader) = &mut self.state else { return None };
+        leader.owes_commit_report(at.now, timeout).then(|| {
+            leader.reported_at = at.now;
+            leader.committed.min(at.end)
+        })
     }
 
     // --- events
@@ -560,7 +577,7 @@ impl Member {
         match self.state {
             State::Leading(_) => return Promotion::Now,
             State::Candidate(_) | State::Won { .. } | State::Comparing(_) => return Promotion::Pending,
-            State::Idle if !self.is_member() => return Promotion::Refused(Reason::NotMember),
+            State::Idle if !self.is_member() || self.is_cutting => return Promotion::Refused(Reason::NotMember),
             State::Idle if roster.witnesses.is_empty() && roster.primary != self.stored.copy => {
                 return Promotion::Refused(Reason::NoWitnesses);
             }
@@ -686,6 +703,7 @@ impl Member {
     fn enter(&mut self, now: u64, state: State) {
         if let State::Leading(leader) = &self.state {
             self.last_committed = leader.committed.min(leader.end);
+            self.known_committed = self.known_committed.max(self.last_committed);
         }
         if let State::Leading(leader) = &state {
             let is_decided = self.roster().is_some_and(|roster| roster.reign == leader.reign);

@@ -53,12 +53,20 @@ pub enum Rule {
     Found,
     /// Rule 27: a primary that is loading counts as serving.
     Replace,
+    /// Rule 28: a log is cut below its fork.
+    Cut,
+    /// Rule 29: a winner fetches the tail of any longer log.
+    Level,
+    /// Rule 28: a log is cut for the leader of any reign after its own.
+    CutForNewest,
+    /// Rule 28: a replica records a fork where it resumed.
+    CopyForks,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
-    /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 24] = [
+    /// Every rule with its number. Further ways to weaken one add a multiple of 100.
+    pub const NUMBERED: [(u8, Rule); 28] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -83,6 +91,10 @@ impl Rule {
         (23, Rule::Stamps),
         (24, Rule::Found),
         (27, Rule::Replace),
+        (28, Rule::Cut),
+        (29, Rule::Level),
+        (128, Rule::CutForNewest),
+        (228, Rule::CopyForks),
     ];
 }
 

@@ -7,3 +7,4 @@ mod recovery;
 mod rollback;
 mod safety;
 mod scenes;
+mod tails;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use journal::{History, ReplId, ReplOffset};
 use roster::{
-    Ack, Announcement, Contents, Found, Member, Moment, Place, Promotion, Proof, Roster, Settings, Standing, Stored,
-    Witnesses,
+    Ack, Announcement, Contents, Found, Greeting, Member, Moment, Place, Promotion, Proof, Roster, Settings, Standing,
+    Stored, Witnesses,
 };
 
 pub const TIMEOUT: u64 = 1000;
@@ -15,6 +16,13 @@ pub enum Entry {
     Write(u64),
     /// With a number of its own, so that two histories never agree by chance.
     Heartbeat(u64, Option<Box<Announcement>>),
+}
+
+impl Entry {
+    fn number(&self) -> u64 {
+        let (Entry::Write(number) | Entry::Heartbeat(number, _)) = self;
+        *number
+    }
 }
 
 pub struct Server {
@@ -33,6 +41,8 @@ pub struct Server {
     /// Set while its link is up.
     is_linked: bool,
     pub stream: Vec<Entry>,
+    /// The replication IDs of that stream.
+    history: History,
     /// What it reports as a member of a group.
     pub replication_id: &'static str,
     file: Option<Vec<u8>>,
@@ -66,6 +76,13 @@ pub struct Model {
     is_group: bool,
     /// How often a witness has found that it was rolled back.
     pub rollbacks_found: usize,
+    /// A winner fetches the tails of the members that it reaches.
+    pub levels: bool,
+    pub cuts: usize,
+    pub full_syncs: usize,
+    /// The history under which each entry was appended, as an AOF records it.
+    histories: BTreeMap<u64, History>,
+    ids: u64,
     packets: Vec<Packet>,
     /// Servers, then witnesses. Two can talk if they are on the same side.
     pub sides: Vec<u64>,
@@ -103,6 +120,11 @@ impl Model {
             recoveries: 0,
             is_group: false,
             rollbacks_found: 0,
+            levels: false,
+            cuts: 0,
+            full_syncs: 0,
+            histories: BTreeMap::new(),
+            ids: 0,
             packets: Vec::new(),
             sides: vec![0; servers + witnesses],
             acknowledged: Vec::new(),
@@ -123,6 +145,7 @@ impl Model {
                 follows: (n > 0).then_some(0),
                 is_linked: false,
                 stream: Vec::new(),
+                history: History::new(model.new_id()),
                 replication_id: "a",
                 file: None,
                 held: Vec::new(),
@@ -193,11 +216,72 @@ impl Model {
         self.servers[n].member.standing(self.now)
     }
 
+    fn new_id(&mut self) -> ReplId {
+        self.ids += 1;
+        ReplId::parse(format!("{:040}", self.ids).as_bytes()).expect("an ID")
+    }
+
+    /// A server begins to write as a primary.
+    fn change_id(&mut self, n: usize) {
+        let (id, server) = (self.new_id(), &mut self.servers[n]);
+        server.history.shift(id, ReplOffset(server.stream.len() as u64));
+    }
+
+    /// A winner fetches what other members have beyond its log.
+    fn level(&mut self, n: usize) -> Verdict {
+        let Some(roster) = self.servers[n].member.wants_tail().filter(|_| self.levels).cloned() else { return Ok(()) };
+        for donor in 0..self.servers.len() {
+            let (id, history) = (self.servers[n].history.id, self.servers[donor].history);
+            let is_asked = donor != n && self.reaches(n, donor);
+            if !is_asked || !self.call(donor, |member, at| member.donate(at, &roster, &history, &id))? {
+                continue;
+            }
+            self.servers[donor].is_linked &= !self.servers[donor].member.follows_former_reign();
+            let (theirs, server) = (self.servers[donor].stream.clone(), &mut self.servers[n]);
+            if theirs.len() > server.stream.len() && !theirs.starts_with(&server.stream) {
+                return Err(format!("server {n} appends the tail of another log"));
+            }
+            for entry in theirs.into_iter().skip(server.stream.len()) {
+                server.stream.push(entry.clone());
+                if let Entry::Heartbeat(_, Some(roster)) = entry {
+                    server.member.announced(Moment { now: self.now, end: server.stream.len() as u64 }, &roster);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A replica cuts its log if its machine allows that. No heartbeat reports commits here, so safety cannot rest on those.
+    pub fn cut(&mut self, n: usize, primary: usize, answer: &Greeting) -> Verdict {
+        let (own, theirs) = (self.servers[n].history, self.servers[primary].history);
+        let Some(fork) = self.call(n, |member, at| member.fork(at, &own, (answer, &theirs)))? else { return Ok(()) };
+        let (server, pairs) = (&self.servers[n], self.servers[n].stream.iter().zip(&self.servers[primary].stream));
+        let shared = pairs.take_while(|(own, theirs)| own == theirs).count();
+        if fork != shared as u64 {
+            return Err(format!("server {n} would cut at {fork}, but the logs fork at {shared}"));
+        }
+        if !server.has_aof || server.is_earlier_release || server.member.may_be_committed(fork) {
+            return Ok(());
+        }
+        let held = self.check().is_ok();
+        self.servers[n].stream.truncate(shared);
+        self.cuts += 1;
+        self.call(n, |member, _| member.log_cut(fork))?;
+        self.disconnect_replicas(n);
+        if held { self.check() } else { Ok(()) }
+    }
+
     /// Calls a server's machine as its contract demands.
     pub fn call<R>(&mut self, n: usize, event: impl FnOnce(&mut Member, Moment) -> R) -> Result<R, String> {
         let server = &mut self.servers[n];
         let at = Moment { now: self.now, end: server.stream.len() as u64 };
         let result = event(&mut server.member, at);
+        if server.member.has_won() {
+            self.level(n)?;
+            self.change_id(n);
+        }
+        let server = &mut self.servers[n];
+        let at = Moment { end: server.stream.len() as u64, ..at };
         if server.member.has_won() {
             (server.follows, server.is_linked) = (None, false);
             server.member.role_changed(at, true);
@@ -229,7 +313,9 @@ impl Model {
             self.numbers += 1;
             let roster =
                 server.member.heartbeat(at).map(|it| Box::new(it.to_string().parse().expect("it can be parsed")));
+            server.member.commit_report(at);
             server.stream.push(Entry::Heartbeat(self.numbers, roster));
+            self.histories.insert(self.numbers, server.history);
         }
         for (name, request) in server.member.take_requests() {
             let to = name[1..].parse().expect("a witness has a number");
@@ -316,6 +402,7 @@ impl Model {
         }
         self.numbers += 1;
         server.stream.push(Entry::Write(self.numbers));
+        self.histories.insert(self.numbers, server.history);
         server.held.push((self.numbers, server.stream.len() as u64));
         self.call(n, |_, _| ())
     }
@@ -368,6 +455,8 @@ impl Model {
             return self.connect(n, primary);
         }
         let from = self.servers[n].stream.len();
+        let (own, sent) = (self.servers[n].history, self.servers[primary].history);
+        self.servers[n].history = roster::continued_history(own, ReplOffset(from as u64), sent.id, Some(sent));
         let entries: Vec<Entry> = self.servers[primary].stream[from..].iter().take(most).cloned().collect();
         for entry in entries {
             self.servers[n].stream.push(entry.clone());
@@ -397,7 +486,14 @@ impl Model {
             .any(|it| it.is_linked && it.follows == Some(primary) && it.member.stored().copy == copy);
         let answer = self.call(primary, |member, at| member.greeted(at, &greeting, is_duplicate))?;
         let answer = answer.to_string().parse().expect("an answer can be parsed");
-        if self.call(n, |member, at| member.judge(at, Some(&answer), false))?.is_err() {
+        let verdict = self.call(n, |member, at| member.judge(at, Some(&answer), false))?;
+        let cuts = self.cuts;
+        self.cut(n, primary, &answer)?;
+        if self.cuts > cuts {
+            // The leader judges the shorter log too (rule 10).
+            return self.connect(n, primary);
+        }
+        if verdict.is_err() {
             if self.servers[n].is_earlier_release {
                 self.call(primary, |member, _| member.met_without_claim(&n.to_string()))?;
             }
@@ -413,6 +509,8 @@ impl Model {
                 return Ok(());
             }
             self.servers[n].stream = theirs;
+            self.servers[n].history = self.servers[primary].history;
+            self.full_syncs += 1;
             self.call(n, Member::snapshot_installed)?;
             self.disconnect_replicas(n);
         }
@@ -447,6 +545,7 @@ impl Model {
     pub fn promote(&mut self, n: usize, is_planned: bool) -> Result<Promotion, String> {
         let promotion = self.call(n, |member, at| member.take_over(at, is_planned))?;
         if promotion == Promotion::Now && self.servers[n].follows.take().is_some() {
+            self.change_id(n);
             self.call(n, |member, at| member.role_changed(at, true))?;
         }
         Ok(promotion)
@@ -514,6 +613,11 @@ impl Model {
         let Server { ref file, settings, follows, .. } = self.servers[n];
         self.servers[n].member = self.start(n, file.clone().as_deref(), settings, follows.is_none());
         self.servers[n].is_up = true;
+        let recorded = self.servers[n].stream.last().map(|entry| self.histories[&entry.number()]);
+        self.servers[n].history = recorded.unwrap_or(History::new(self.new_id()));
+        if follows.is_none() {
+            self.change_id(n);
+        }
         self.call(n, |_, _| ())
     }
 

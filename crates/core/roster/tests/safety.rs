@@ -14,6 +14,7 @@ fn history(seed: u64) -> Result<usize, String> {
     for n in 0..servers {
         model.servers[n].has_aof = model.below(3) > 0;
     }
+    model.levels = seed % 4 < 2;
     model.run(TIMEOUT)?;
     let mut may_wipe_witness = true;
     for _ in 0..STEPS {
@@ -131,7 +132,9 @@ fn replacing_lost_witnesses_loses_nothing() {
 fn history_with_rollbacks(seed: u64) -> Result<usize, String> {
     let servers = 2 + seed as usize % 2;
     let mut model = Model::new(seed, servers, 3, servers);
+    model.exchanges_reports = true;
     model.run(2 * TIMEOUT)?;
+    model.levels = seed % 4 < 2;
     let intact = model.below(servers);
     let mut images: Vec<_> = (0..servers).map(|n| model.image(n)).collect();
     for _ in 0..400 {

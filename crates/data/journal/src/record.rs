@@ -61,6 +61,8 @@ kinds! {
     ExportRevoked = "cluster-export-revoked ",
     /// The shared configuration has this version (`service::shared`). A replica fetches the value itself.
     SharedConfig = "rubellite:optional:shared-config:1 ",
+    /// A heartbeat of `durability replicated` that carries the committed offset.
+    Committed = "rubellite:optional:committed:1 ",
 }
 
 /// A text that begins like this and is of no known kind must not be skipped, unless it says so.
@@ -135,7 +137,7 @@ impl<'a> Record<'a> {
             Kind::SiteFlush if !payload.is_empty() => return Err(BadRecord::new(text, true)),
             Kind::RenamedCommand if payload.is_empty() => return Err(BadRecord::new(text, false)),
             Kind::SiteState | Kind::SiteFlush | Kind::Roster | Kind::RenamedCommand => Scope::Server,
-            Kind::SharedConfig => Scope::Server,
+            Kind::SharedConfig | Kind::Committed => Scope::Server,
             Kind::SetAside | Kind::PutBack => Scope::Slots,
             Kind::ImportComplete | Kind::ImportAborted | Kind::ExportGranted | Kind::ExportRevoked => Scope::Slots,
         };

@@ -42,7 +42,8 @@ fn is_idle(journal: &Journal, from: u64, to: u64) -> bool {
     while let Ok(Some(Item::Command(args, _))) = scanner.next() {
         let is = |name: &str| args.get(0).is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()));
         // Other arguments of PING are records that a restore applies.
-        let is_heartbeat = is("ping") && (args.len() == 1 || Record::payload_of(RecordKind::Roster, &args).is_some());
+        let has = |kind| Record::payload_of(kind, &args).is_some();
+        let is_heartbeat = is("ping") && (args.len() == 1 || has(RecordKind::Roster) || has(RecordKind::Committed));
         if !is_heartbeat && !["select", "publish", "spublish", "replconf"].into_iter().any(is) {
             return false;
         }

@@ -48,6 +48,7 @@ pub(crate) fn is_valid_record(record: &Record<'_>) -> bool {
     match record.kind {
         RecordKind::Roster => str::from_utf8(record.payload).is_ok_and(|it| it.parse::<roster::Announcement>().is_ok()),
         RecordKind::SiteState => site::is_valid_state(record.payload),
+        RecordKind::Committed => str::from_utf8(record.payload).is_ok_and(|text| text.parse::<u64>().is_ok()),
         RecordKind::SharedConfig => !record.payload.is_empty() && record.payload.iter().all(u8::is_ascii_hexdigit),
         _ => false,
     }

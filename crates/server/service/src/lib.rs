@@ -9,6 +9,7 @@
 //! | [`sync_guard`] | What `repl-sync-guard` checks there |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`health`] | What impairs this server or its replicas |
+//! | [`levelling`] | The winner of a takeover fetches what other members have beyond its log |
 //! | [`takeover`] | Timers and promotions of `durability replicated` |
 //! | [`reconfigure`] | Puts another configuration or other users into effect |
 //! | [`shared`] | Users and directives that belong to the deployment |
@@ -31,6 +32,7 @@ pub mod group;
 pub mod group_port;
 pub mod health;
 pub mod info;
+pub mod levelling;
 pub mod reconfigure;
 pub mod replica;
 pub mod shared;

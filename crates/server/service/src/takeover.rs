@@ -21,6 +21,8 @@ use resp::reply::Reply;
 use roster::{Promotion, Reason, Standing};
 use session::{Flag, Message};
 
+use crate::levelling;
+
 /// How long the witnesses get to record that the mode is off.
 const SWITCH_OFF_MS: i64 = 5_000;
 
@@ -102,7 +104,7 @@ pub fn work(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     if summons {
         summon_sentinels(executor);
     }
-    let has_changed = changes_role || executor.is_news(Evidence::Roster(standing));
+    let has_changed = changes_role && !levelling::is_pending(server) || executor.is_news(Evidence::Roster(standing));
     if !has_changed && !gate::wants_heartbeat(executor) {
         return attempt.reset();
     }
@@ -127,7 +129,7 @@ pub(crate) fn summon_sentinels(executor: &Executor<'_>) {
 
 /// Brings the role and the authority in line with the roster. The executor holds the global lock.
 pub(crate) fn apply(executor: &mut Executor<'_>) {
-    if executor.server.durability.with(|state, _| state.member.has_won()) == Some(true) {
+    if has_won(executor.server) && !levelling::is_pending(executor.server) {
         promote(executor);
     }
     if executor.server.cluster.is_none() {
@@ -158,15 +160,21 @@ fn recover_without_witnesses(executor: &mut Executor<'_>) {
     }
 }
 
+fn has_won(server: &Server) -> bool {
+    server.durability.with(|state, _| state.member.has_won()) == Some(true)
+}
+
 fn promote(executor: &mut Executor<'_>) {
     let server = executor.server;
+    // An action that is still queued may make a cluster node the replica of another winner.
+    carry_out(executor);
+    levelling::finish(executor);
+    if !has_won(server) {
+        return;
+    }
     if let Some(node) = &server.cluster {
-        // An action that is still queued may make this node the replica of another winner.
+        node.with(|machine, out| machine.promote(node.now(), out));
         carry_out(executor);
-        if server.durability.with(|state, _| state.member.has_won()) == Some(true) {
-            node.with(|machine, out| machine.promote(node.now(), out));
-            carry_out(executor);
-        }
         return;
     }
     change_role(executor, Role::Primary);

@@ -96,6 +96,7 @@ pub fn roster(bytes: &[u8]) {
     let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
     member.set_contents(roster::Contents::default());
     let mut witness = Witnesses::new(1).with_stamps();
+    let _ = roster::Greeting::with_history(bytes);
     for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
         let at = Moment { now: 100 * n, end: 100 * n };
         member.add_sentinel(at.now, "a", 3);
@@ -115,6 +116,8 @@ pub fn roster(bytes: &[u8]) {
         } else if let Ok(report) = line.parse() {
             member.reported(at.now, "a", [("a:1".to_owned(), report)]);
             member.better_copy(at);
+        } else if let Ok(roster::TailRequest { id, roster, .. }) = line.parse() {
+            member.donate(at, &roster, &journal::History::new(id), &id);
         } else if line == "force" {
             member.force(at, 1);
         }

@@ -1,6 +1,7 @@
 //! A primary's side of `durability replicated`: evidence for the authority, giving up held replies, and heartbeats.
 //!
 //! A heartbeat is a `PING` in the stream. One that carries the roster tells the replicas which reign the stream belongs to.
+//! Twice per timeout one carries the committed offset, below which no copy cuts its log.
 
 use authority::{Evidence, Reason, Verdict};
 use journal::{Kind, Record, RecordKind};
@@ -79,9 +80,11 @@ pub fn heartbeat(executor: &mut Executor<'_>) {
     if !wants_heartbeat(executor) {
         return;
     }
-    let journal = &executor.server.journal;
-    executor.server.durability.with(|state, at| {
-        let words = state.member.heartbeat(at).map_or(vec!["PING".to_owned()], |it| RecordKind::Roster.words(it));
+    let (journal, durability) = (&executor.server.journal, &executor.server.durability);
+    durability.with(|state, at| {
+        let roster = state.member.heartbeat(at).map(|it| RecordKind::Roster.words(it));
+        let record = roster.or_else(|| Some(RecordKind::Committed.words(durability.commit_report(state, at)?)));
+        let words = record.unwrap_or_else(|| vec!["PING".to_owned()]);
         let (mut bytes, mut operation) = (Vec::new(), journal::Operation::new());
         encode::command(&mut bytes, &words);
         operation.raw(None, Kind::StreamOnly, &bytes);
@@ -89,9 +92,14 @@ pub fn heartbeat(executor: &mut Executor<'_>) {
     });
 }
 
-/// What a command of the stream announces, if it is such a heartbeat.
-pub fn announced(args: &Args<'_>) -> Option<Announcement> {
-    str::from_utf8(Record::payload_of(RecordKind::Roster, args)?).ok()?.parse().ok()
+/// A replica has applied a command of the stream, which may be a heartbeat.
+pub fn note_heartbeat(server: &Server, args: &Args<'_>) {
+    let text = |kind| str::from_utf8(Record::payload_of(kind, args)?).ok();
+    if let Some(roster) = text(RecordKind::Roster).and_then(|text| text.parse::<Announcement>().ok()) {
+        server.durability.with(|state, at| state.member.announced(at, &roster));
+    } else if let Some(offset) = text(RecordKind::Committed).and_then(|text| text.parse().ok()) {
+        server.durability.with(|state, _| state.member.note_committed(offset));
+    }
 }
 
 /// A client begins to sync.

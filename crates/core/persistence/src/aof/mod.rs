@@ -19,6 +19,7 @@
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
 //! | a torn tail or damage | `verify.rs` |
 //! | an offset in the files | `index.rs`, `cursor.rs`; before they are loaded, `stored.rs` |
+//! | removing an uncommitted tail | `cut.rs` |
 //! | what a disk promises | [`platform::disk`] |
 
 use std::collections::VecDeque;
@@ -39,6 +40,7 @@ use platform::disk::{self, Disk, DiskError};
 use platform::{DiskThread, Platform};
 
 mod cursor;
+pub mod cut;
 mod digest;
 mod error;
 mod faults;

@@ -52,6 +52,17 @@ impl Reader<'_> {
         Ok(if is_leftover { Recovery::Leftover } else { Recovery::Clean })
     }
 
+    /// The same for an AOF whose data are in memory already.
+    pub fn reopen_aof(&mut self) -> Result<Recovery, LoadError> {
+        let (config, platform) = (self.server.config(), self.platform);
+        let (dir, names) = (disk::path(&config.aof.appenddirname), Names::new(&config.aof.appendfilename));
+        let manifest = read_manifest(platform, dir, &names)?;
+        self.found_aof = manifest.is_some();
+        let (manifest, size) = (manifest.unwrap_or_default(), config.replication.repl_backlog_size);
+        let found = resume::find(&*platform.disk, (dir, &names, &manifest), size, &mut || self.importer.pause(0))?;
+        continue_log(self, manifest, found, &config)
+    }
+
     /// Whether [`Reader::recover`] has loaded an existing AOF and left nothing out.
     pub fn found_whole_aof(&self) -> bool {
         self.found_aof && !self.is_incomplete

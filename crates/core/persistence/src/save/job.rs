@@ -29,12 +29,17 @@ use crate::missing::{self, Missing};
 /// How long the thread works before it rests, while clients are served.
 const WORK: Duration = Duration::from_micros(500);
 
+/// How long a new base waits for its offset to be committed.
+const COMMIT_WAIT: Duration = Duration::from_secs(5);
+
 /// What the snapshot thread needs from its server.
 pub trait Owner {
     /// The current configuration.
     fn config(&self) -> Arc<Config>;
     /// Whether the server is exiting.
     fn is_over(&self) -> bool;
+    /// Whether a new leader may still have the log cut below this offset.
+    fn is_uncommitted(&self, offset: u64) -> bool;
     /// A number that grows while the I/O threads serve clients.
     fn activity(&self) -> u64;
     /// Writes the file of cluster keys that were set aside. Before a snapshot replaces data on disk, `times_put_back` is that of
@@ -113,6 +118,15 @@ impl Persistence {
         match &job.target {
             Target::Dump(_) if result.is_ok() => self.platform.notice(log_text::snapshot::SAVED),
             Target::AofBase { path, is_rdb } => {
+                let mut waited = Duration::ZERO;
+                while result.is_ok() && self.awaits_commit(owner, &job, waited) {
+                    self.platform.host.sleep(POLL);
+                    waited += POLL;
+                }
+                if result.is_ok() && (job.cancelled.get() || !waited.is_zero() && owner.is_over()) {
+                    self.platform.disk.remove(path);
+                    result = Err(SaveError::Cancelled);
+                }
                 result = result.and_then(|()| self.switch_base(owner, path, *is_rdb, &job.export.missing()));
                 if let Err(error) = &result {
                     self.platform.warning(error.to_string());
@@ -174,6 +188,18 @@ impl Persistence {
             }
             _ => SaveError::Write(error),
         })
+    }
+
+    /// Whether this is a new base that still has to wait: a log cannot be cut below its base. An AOF that needs the
+    /// base does not wait.
+    pub fn awaits_commit(&self, owner: &dyn Owner, job: &SaveJob, waited: Duration) -> bool {
+        job.target.kind() == Kind::Rewrite
+            && waited < COMMIT_WAIT
+            && !job.cancelled.get()
+            && !owner.is_over()
+            && self.aof.can_be_cut(&owner.config())
+            && !self.aof.is_failing()
+            && owner.is_uncommitted(job.export.start().offset.0)
     }
 
     /// Steps through the snapshot.

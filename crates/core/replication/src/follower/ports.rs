@@ -20,6 +20,8 @@ pub enum LinkError {
     Timeout(LinkStage),
     /// Under `durability replicated`, the connection was found dead before that.
     Silent,
+    /// The replica has cut its log, so its handshake is outdated.
+    LogCut,
     /// A socket or file operation failed.
     Io(String),
     /// The primary replied with an error, or sent malformed data.
@@ -43,6 +45,7 @@ impl fmt::Display for LinkError {
             LinkError::Timeout(LinkStage::Sync) => log_text::replica::SYNC_TIMEOUT,
             LinkError::Timeout(_) => log_text::replica::SHAKE_TIMEOUT,
             LinkError::Silent => "Durability: the link to the primary is silent. Reconnecting",
+            LinkError::LogCut => "Durability: reconnecting to continue from the cut",
             LinkError::Io(why) | LinkError::Protocol(why) | LinkError::Refused(why) => why,
             LinkError::Untrusted { why, .. } => why,
         })

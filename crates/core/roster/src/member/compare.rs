@@ -1,7 +1,7 @@
 //! Checks a copy that has come from a disk against the other members (rules 9, 10, 13 to 18, and 22).
 //!
 //! A proof cannot show that the whole directory was rolled back or cloned, because it is part of that directory. But the stream of one
-//! copy ID only grows, so such a disk holds a prefix of it, and its offset shows that.
+//! copy ID only grows within a reign, so such a disk ends in an earlier reign or at a lower offset.
 //!
 //! ```text
 //!   restart ─► unverified ─┬─ follows, and reaches the leader's offset ─────────────────► verified
@@ -20,7 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Member, Moment, State};
 use crate::greeting::{Claim, Detail, Greeting};
 use crate::id::{CopyId, Reign};
-use crate::rank::Report;
 use crate::roster::Roster;
 use crate::weaken::{Rule, is_weak};
 use crate::witness::Record;
@@ -173,9 +172,13 @@ impl Member {
     fn compare(&mut self, at: Moment, claim: Claim) {
         let end = self.comparable_end(at);
         // A replaced primary may have a longer tail, which was never committed (rule 19).
-        let is_superseded =
-            |(_, it): (&str, &Report)| it.copy == claim.copy && self.copy_info(at).is_of_later_reign(&it.info);
-        let has_more = claim.data_end > end && !self.direct_reports(at.now).any(is_superseded);
+        // So may this copy, if its disk was rolled back to before a cut (rule 28).
+        let own = self.copy_info(at);
+        let has_more = match self.direct_reports(at.now).find(|(_, it)| it.copy == claim.copy) {
+            Some((_, theirs)) if own.is_of_later_reign(&theirs.info) => false,
+            Some((_, theirs)) if theirs.info.is_of_later_reign(&own) && !is_weak(Rule::Rank) => true,
+            _ => claim.data_end > end,
+        };
         let can_spare_one = self.can_spare_a_member();
         let (State::Comparing(comparison), Some(roster)) = (&mut self.state, &self.stored.roster) else { return };
         let mut names = [Some(claim.copy), claim.former].into_iter().flatten();

@@ -223,6 +223,7 @@ impl Member {
 
     /// The data are no longer those of the recorded reigns.
     pub(super) fn forget_history(&mut self) {
+        self.known_committed = 0;
         self.recovery.cut = None;
         self.is_unsaved |= std::mem::take(&mut self.stored.history).epoch().is_some() && self.stored.roster.is_some();
     }
@@ -254,7 +255,7 @@ impl Member {
     /// Whether every member of the roster is running, and none can take over.
     fn may_recover(&self, at: Moment) -> bool {
         let is_idle = matches!(self.state, State::Idle) && self.proposer.is_none() && !self.is_member();
-        let Some(roster) = self.roster().filter(|_| is_idle) else { return false };
+        let Some(roster) = self.roster().filter(|_| is_idle && !self.is_cutting) else { return false };
         let Some(own) = self.report(at) else { return false };
         let all = || self.reports(at.now).map(|(_, report)| report).chain([&own]);
         let are_back = if roster.is_founding() {

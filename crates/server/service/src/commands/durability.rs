@@ -1,13 +1,15 @@
-//! DURABILITY, and the handshake `REPLCONF durability` and `REPLCONF durability-copy`.
+//! DURABILITY, and the options of `REPLCONF` that begin with `durability`.
 
 use std::str::FromStr;
 
 use group::driver::Group;
+use node::run::admission;
+use resp::args::OwnedArgs;
 use resp::error::{self, Error};
-use roster::{Greeting, Record};
+use roster::{Greeting, Record, TailRequest};
 
 use super::{Call, ControlBinding, Done, free, global};
-use crate::takeover;
+use crate::{levelling, takeover};
 
 pub(super) const TABLE: &[ControlBinding] = &[
     global("durability|force", force),
@@ -56,8 +58,41 @@ pub(super) fn greet(call: &mut Call<'_, '_>) -> Done {
     if server.durability.with(|state, _| state.is_saving()) == Some(true) {
         call.executor.await_files(server.files.thread.request());
     }
-    call.client.out.bulk(answer.ok_or_else(loading)?.to_string().as_bytes());
+    let mut answer = answer.ok_or_else(loading)?.to_string();
+    if server.replication.with(|state| state.announced(client).history.is_some()) {
+        // The role and the history change only under the global lock, so both are of one moment.
+        answer += &format!("\n{}", server.journal.history());
+    }
+    call.client.out.bulk(answer.as_bytes());
     Ok(())
+}
+
+/// The same answer for a copy that has yet to load its data.
+pub(super) fn history(call: &mut Call<'_, '_>) -> Done {
+    let server = call.executor.server;
+    let greeting = server.durability.with(|state, _| state.member.greeting()).ok_or_else(loading)?;
+    call.client.out.bulk(format!("{greeting}\n{}", server.journal.history()).as_bytes());
+    Ok(())
+}
+
+/// The reply holds data, so the client needs the right to sync.
+pub(super) fn tail(call: &mut Call<'_, '_>) -> Done {
+    let (registry, control) = (&call.executor.server.registry, call.executor.control());
+    let (id, args) = (registry.by_fullname(b"psync").expect("built in"), OwnedArgs::from_slices(&["psync", "?", "-1"]));
+    let asked = admission::asked(&control, call.client, id, registry.row(id), args.as_args());
+    if control.users.check(call.client.user, &asked).is_err() {
+        return Err(error::replication::unknown_replconf(call.args.at(1)));
+    }
+    let request: TailRequest = parse(call.args.at(2))?;
+    call.run_task(|task| async move {
+        let tail = task.step(move |executor, _| levelling::donate(executor, &request)).await;
+        let mut reply = task.task().reply();
+        match tail {
+            Some(tail) => reply.bulk(&tail),
+            None => reply.null(),
+        }
+        Ok(reply)
+    })
 }
 
 fn force(call: &mut Call<'_, '_>) -> Done {

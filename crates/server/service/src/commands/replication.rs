@@ -49,6 +49,12 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
         return super::durability::report(call);
     }
+    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-tail") {
+        return super::durability::tail(call);
+    }
+    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-history") {
+        return super::durability::history(call);
+    }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
         return shared::serve_question(call, state);
     }

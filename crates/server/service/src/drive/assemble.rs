@@ -107,6 +107,7 @@ pub(super) fn build(
         Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)
     });
     server.features.attach(Arc::new(group_port::GroupPort::default()));
+    server.features.attach(Arc::new(crate::levelling::Levelling::default()));
     server.cluster = member;
     server.clock = clock;
     server.files.monitor = monitor;

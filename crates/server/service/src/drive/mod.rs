@@ -6,6 +6,7 @@ pub mod control;
 pub mod cron;
 pub mod disk;
 mod disk_stall;
+mod early_cut;
 pub mod flush;
 mod impairment;
 pub mod member_sentinel;

@@ -24,6 +24,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         let former_ports = node.ask(|machine| machine.former_ports().to_vec());
         server.durability.follow_port_change(&server.control.load().config, &former_ports);
     }
+    super::early_cut::run(server);
     let Loaded { recovery, has_whole_aof, has_cut_commands, cut } = load(Files::at_startup(&mut executor, sleeper))?;
     if server.features.shadows.is_some()
         && let Some(site::Unmergeable { db, key, what }) = executor.lease.all_shards().find_map(site::Unmergeable::find)

@@ -1,6 +1,7 @@
 //! Connects the snapshot thread of the `persistence` crate to a server.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use config::Config;
 use engine::background::Background;
@@ -23,6 +24,11 @@ pub fn work(server: &Server, me: usize, job: Job) {
     server.persistence.run_job(&ServerOwner(server), &mut background(server, me), job);
 }
 
+/// Whether [`work`] would still sleep before it ends this job. A driver without threads postpones the job instead.
+pub fn would_wait(server: &Server, job: &Job, waited: Duration) -> bool {
+    matches!(job, Job::Save(job) if server.persistence.awaits_commit(&ServerOwner(server), job, waited))
+}
+
 /// The access to shards with which executor `me` steps an export.
 pub fn background(server: &Server, me: usize) -> Background<'_, Shard> {
     Background::new(&server.engine.gate, &server.engine.shards, ExecutorId(me as u16), (1 << 61) + me as u64)
@@ -37,6 +43,11 @@ impl Owner for ServerOwner<'_> {
 
     fn is_over(&self) -> bool {
         self.0.is_over()
+    }
+
+    fn is_uncommitted(&self, offset: u64) -> bool {
+        self.0.durability.with(|it, _| it.member.roster().is_some() && it.member.known_committed() < offset)
+            == Some(true)
     }
 
     fn activity(&self) -> u64 {

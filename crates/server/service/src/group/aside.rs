@@ -1,4 +1,4 @@
-//! Moves the files of a damaged member out of the way of its full sync.
+//! Keeps the files of a damaged or diverged copy out of the way of its full sync.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,9 @@ use platform::disk::{self, Disk, DiskError};
 
 /// It holds the files of the last damage only.
 pub(super) const DIRECTORY: &str = "damaged-files";
-/// It is in that directory while files are being moved, so that a second attempt keeps those of the first.
+/// The same for the last copy that could not cut its log.
+const DIVERGED: &str = "diverged-files";
+/// It is in the first while files are being moved, so that a second attempt keeps those of the first.
 const UNFINISHED: &str = "unfinished";
 const MAX_BYTES: u64 = 1 << 30;
 /// The full sync needs room, so the files take at most this fraction of the free space.
@@ -26,6 +28,33 @@ pub(super) fn data_files(disk: &dyn Disk, config: &Config) -> Result<Vec<PathBuf
     Ok(single.into_iter().chain(aof).collect())
 }
 
+/// The files that exist, each with whether there is room for it. The smallest have precedence.
+fn fitting<'p>(disk: &dyn Disk, paths: &'p [PathBuf]) -> Vec<(&'p PathBuf, bool)> {
+    let limit = disk.space().map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
+    let files = Vec::from_iter(paths.iter().filter_map(|path| Some((disk.len(path)?, path))));
+    let fits = |file| files.iter().filter(|other| **other <= file).map(|(len, _)| len).sum::<u64>() <= limit;
+    files.iter().map(|file| (file.1, fits(*file))).collect()
+}
+
+/// Links the data files into a directory, so that they outlast a full sync and still serve a start if that fails.
+/// Returns where they are, as a sentence for the log.
+pub(crate) fn keep_diverged(disk: &dyn Disk, config: &Config) -> Result<String, DiskError> {
+    let (directory, mut paths) = (Path::new(DIVERGED), data_files(disk, config)?);
+    // That file is overwritten in place.
+    let position = aof::Names::new(&config.aof.appendfilename).position();
+    paths.retain(|path| !path.ends_with(disk::path(&position)));
+    disk.list(directory)?.iter().for_each(|path| disk.remove(path));
+    disk.make_folder(directory)?;
+    let mut text = format!("The data files are kept in {}", disk::path(&config.general.dir).join(directory).display());
+    for (path, fits) in fitting(disk, &paths) {
+        match fits {
+            true => disk.keep(path, &directory.join(path.file_name().unwrap_or_default()))?,
+            false => text += &format!(". {} does not fit there", path.display()),
+        }
+    }
+    disk.sync_folder(directory).map(|()| text)
+}
+
 /// Moves the files that exist, in this order. Returns those that were deleted instead, which are the largest.
 pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBuf>, DiskError> {
     let directory = Path::new(DIRECTORY);
@@ -35,11 +64,8 @@ pub(super) fn set_aside(disk: &dyn Disk, paths: &[PathBuf]) -> Result<Vec<PathBu
         // If this fails, so does the first move.
         let _ = disk.make_folder(directory).and_then(|_| disk.replace(&marker, b""));
     }
-    let limit = disk.space().map_or(MAX_BYTES, |space| MAX_BYTES.min(space.free / FREE_SPACE_DIVISOR));
-    let files = Vec::from_iter(paths.iter().filter_map(|path| Some((disk.len(path)?, path))));
     let mut deleted = Vec::new();
-    for file @ (_, path) in &files {
-        let fits = files.iter().filter(|other| *other <= file).map(|(len, _)| len).sum::<u64>() <= limit;
+    for (path, fits) in fitting(disk, paths) {
         let target = directory.join(path.file_name().unwrap_or_default());
         match fits.then(|| disk.make_folder(directory).and_then(|_| disk.rename(path, &target))) {
             Some(Ok(())) => {}

@@ -1,6 +1,6 @@
 //! A member of a group. Crate `group` decides; this module describes the server to it, and changes the server.
 
-mod aside;
+pub(crate) mod aside;
 mod damage;
 mod housekeeping;
 mod open;

@@ -205,7 +205,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("slave_read_repl_offset slave_repl_offset", "Replica: replication offset received and applied."),
         ("slave_priority", "Replica: `replica-priority`, or 0 while it must not be promoted."),
         ("slave_read_only replica_announced", "Replica: the directives of the same names."),
-        ("full_sync_reasons", "The full syncs that this process has begun as a replica, by reason: `empty`, `unverified`, `other-release`, `unknown-history`, `backlog`, `diverged`, `below-base` or `below-commit`. The log explains each. Absent without any."),
+        ("full_sync_reasons", "The full syncs that this process has begun as a replica, by reason: `empty`, `unverified`, `other-release`, `unknown-history`, `backlog`, `diverged`, `below-base`, `below-commit` or `slots`. The log explains each. Absent without any."),
         ("connected_slaves", "Connected replicas."),
         ("replicas_waiting_psync", "Dual-channel syncs whose main connection has yet to ask for the stream."),
         ("replicas_repl_buffer_size replicas_repl_buffer_peak", "Bytes of the stream that this replica buffers in a dual-channel sync, and their peak."),

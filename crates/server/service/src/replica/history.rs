@@ -22,11 +22,8 @@ impl Applier<'_> {
         }
         let text = log_text::replica::second_id(&asked.to_string(), at.next_byte(), &id.to_string());
         server.host.log(LogLevel::Warning, &text);
-        let mut inferred = if asked == own.id { own } else { History::new(asked) };
-        if id != asked {
-            inferred.follow(id, at);
-        }
-        server.journal.set_history(self.history_of(id).unwrap_or(inferred));
+        let own = if asked == own.id { own } else { History::new(asked) };
+        server.journal.set_history(roster::continued_history(own, at, id, self.history_of(id)));
         if self.has_greeted {
             // The state file has to know the ID before the AOF has writes under it.
             server.describe_data();
@@ -43,6 +40,7 @@ impl Applier<'_> {
             _ if server.durability.with(|state, _| state.needs_full_sync()) == Some(true) => FullSyncReason::Unverified,
             reason => reason,
         };
+        let reason = self.uncut.unwrap_or(reason);
         server.replication.with(|state| state.count_full_sync(reason));
         server.host.log(LogLevel::Notice, &reason.log_line());
     }

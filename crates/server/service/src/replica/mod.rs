@@ -9,6 +9,7 @@
 //!    old data (`Control::async_loading`).
 //! 4. With `shared-config`, nothing is applied or acknowledged until the primary's value of that moment is saved.
 
+pub(crate) mod cut;
 mod history;
 mod load;
 mod parallel;
@@ -33,9 +34,9 @@ use node::run::{Executor, OwnTask};
 use node::server::{LogLevel, Server};
 use platform::process::Crash;
 use platform::sockets::{PeerReply, PeerRequest};
-use replication::LinkStage;
 use replication::follower::{Inquiry, Introduction, LinkError, Load, Local};
 use replication::stream::Batch;
+use replication::{FullSyncReason, LinkStage};
 use session::{Client, ClientInfo, Flag};
 use stats::add;
 
@@ -77,6 +78,8 @@ pub struct Applier<'s> {
     has_greeted: bool,
     /// What the primary of this link has sent with its answer to `PSYNC`.
     primary_history: Option<History>,
+    /// Why this link's handshake has not cut a tail that the leader lacks.
+    uncut: Option<FullSyncReason>,
     incoming: Option<Incoming>,
     stored: Option<StoredBase>,
     /// `None` without `shared-config`.
@@ -110,6 +113,7 @@ impl<'s> Applier<'s> {
             check,
             has_greeted: false,
             primary_history: None,
+            uncut: None,
             incoming: None,
             stored: None,
             fetch: None,
@@ -270,7 +274,7 @@ impl Local for Applier<'_> {
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();
-        self.primary_history = None;
+        (self.primary_history, self.uncut) = (None, None);
         durability.describe_data(!self.is_empty());
         let report = durability.with(|it, at| it.member.report(at)).flatten();
         let probes = self.check.probes(greeting.as_ref(), report.as_ref());
@@ -322,7 +326,8 @@ impl Local for Applier<'_> {
 
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
         if self.has_greeted {
-            self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())
+            self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())?;
+            self.cut_if_ahead(replies)
         } else {
             self.check.probed(self.server, replies)
         }

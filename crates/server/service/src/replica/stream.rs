@@ -145,8 +145,8 @@ impl Applier<'_> {
         let keepalive = if is_keepalive { server.replication.keepalive_bytes() + size as u64 } else { 0 };
         server.replication.set_keepalive_bytes(keepalive);
         resolved.commit(&mut self.executor, &mut self.client);
-        if is_keepalive && let Some(roster) = resolved.commands().find_map(|args| gate::announced(&args)) {
-            server.durability.with(|state, at| state.member.announced(at, &roster));
+        if is_keepalive {
+            resolved.commands().for_each(|args| gate::note_heartbeat(server, &args));
         }
         if self.executor.lease.global().is_some() || refusal.is_some() {
             self.executor.lease.release();

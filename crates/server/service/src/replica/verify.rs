@@ -8,7 +8,7 @@
 
 use authority::dataset::Dataset;
 use authority::monitored::Refusal;
-use journal::{ReplId, ReplOffset};
+use journal::{History, ReplId, ReplOffset};
 use node::control::Role;
 use node::server::Server;
 use replication::follower::LinkError;
@@ -62,15 +62,11 @@ impl Check {
     /// Judges the replies to probes that included the handshake of `durability replicated`. A leader holds every committed write, so
     /// whatever else this replica has is of no value.
     pub fn greeted(&mut self, server: &Server, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
-        let (others, [reports, full, plain, short]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
+        let (others, [reports, _, _, _]) = replies.split_last_chunk().ok_or(LinkError::Lost)?;
         if let (Role::Replica { host, port, .. }, Some(list)) = (&server.control.load().role, reports) {
             server.durability.with(|state, at| state.reports_received(at.now, &format!("{host}:{port}"), list));
         }
-        let greeting: Option<Greeting> = full
-            .as_ref()
-            .or(short.as_ref())
-            .or(plain.as_ref())
-            .and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+        let greeting = answer(replies).map(|(greeting, _)| greeting);
         let hands_over = server.replication.with(|state| state.is_handing_over());
         let verdict = server.durability.with(|state, at| {
             server.enter_shard(state, at);
@@ -126,6 +122,12 @@ impl Check {
             }
         }
     }
+}
+
+/// The primary's answer to the longest form of the handshake that it knows.
+pub(super) fn answer(replies: &[Option<Vec<u8>>]) -> Option<(Greeting, Option<History>)> {
+    let [full, plain, short] = replies.last_chunk()?;
+    Greeting::with_history(full.as_ref().or(short.as_ref()).or(plain.as_ref())?)
 }
 
 fn awaits_leader() -> LinkError {

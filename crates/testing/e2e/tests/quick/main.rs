@@ -28,6 +28,7 @@ mod full_server;
 mod group;
 mod group_damage;
 mod group_port;
+mod group_tails;
 mod harness;
 mod help;
 mod housekeeping;

@@ -38,6 +38,7 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
             "rubellite:optional:shared-config:1 000000000000000300000000000000075292cae0b0883e19",
             "rubellite:optional:shared-config:1 seven",
         ),
+        RecordKind::Committed => pair("rubellite:optional:committed:1 7", "rubellite:optional:committed:1 seven"),
         RecordKind::ExportRevoked => cut(format!("cluster-export-revoked {JOB}").as_bytes()),
     }
 }

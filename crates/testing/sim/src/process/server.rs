@@ -107,6 +107,8 @@ pub struct ServerProgram<'s> {
     tokens: Vec<Option<ConnId>>,
     conns: BTreeMap<ConnId, usize>,
     job: Option<(Micros, Job)>,
+    /// For how long it has waited for a commit.
+    job_waited: Micros,
     /// When the requested AOF flush happens.
     flush_at: Option<Micros>,
     /// The same for the state files, and for the periodic fsync.
@@ -200,6 +202,7 @@ impl<'s> ServerProgram<'s> {
             tokens: Vec::new(),
             conns: BTreeMap::new(),
             job: None,
+            job_waited: 0,
             flush_at: None,
             files_at: None,
             sync_at: None,
@@ -448,12 +451,18 @@ impl<'s> ServerProgram<'s> {
         if self.loads_until.take_if(|at| *at <= u.now).is_some() {
             self.load();
         }
+        if let Some((at, job)) = self.job.as_mut().filter(|(at, _)| *at <= u.now)
+            && snapshot::would_wait(self.server, job, std::time::Duration::from_micros(self.job_waited))
+        {
+            (*at, self.job_waited) = (u.now + SNAPSHOT.1, self.job_waited + SNAPSHOT.1);
+        }
         let is_cancelled = || self.server.persistence.status().running.is_some_and(|it| it.is_cancelled);
         // A long snapshot notices that soon.
         let is_long = |at: Micros| at > u.now + self.disk.delay() + SNAPSHOT.1;
         if self.job.as_ref().is_some_and(|(at, _)| *at <= u.now || is_long(*at) && is_cancelled())
             && let Some((_, job)) = self.job.take()
         {
+            self.job_waited = 0;
             snapshot::work(self.server, background(self.server, assemble::SNAPSHOTS), job);
         }
         if self.files_at.take_if(|at| *at <= u.now).is_some() {

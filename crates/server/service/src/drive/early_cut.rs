@@ -1,0 +1,116 @@
+//! A restarted durable copy cuts its uncommitted tail before it loads, so that it loads only once (rule 28).
+//!
+//! If no leader answers, it loads everything: the others may be waiting for it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::Config;
+use journal::{History, ReplOffset};
+use node::control::Control;
+use node::server::{LogLevel, Server};
+use parking_lot::Mutex;
+use persistence::aof::cut::Cut;
+use persistence::aof::stored;
+use platform::disk::{self, DiskError};
+use platform::sockets::PeerReply;
+use resp::Value;
+use roster::{Greeting, Member, Moment, Upstream};
+
+use crate::levelling::request_to_copy;
+use crate::replica::cut;
+
+/// How long one round of questions waits for its replies.
+const ROUND_MS: u64 = 200;
+const POLL_MS: u64 = 5;
+/// A former primary waits one more round for its successor per so many bytes of its AOF, which take longer to load.
+const BYTES_PER_ROUND: u64 = 10 << 20;
+const MAX_ROUNDS: u64 = 25;
+
+/// To be called before the load, without a lock.
+pub(super) fn run(server: &Server) {
+    if let Err(error) = try_cut(server) {
+        let text = format!("Durability: cannot cut the log before loading it: {}: {error}", error.path.display());
+        server.host.log(LogLevel::Warning, &text);
+    }
+}
+
+fn try_cut(server: &Server) -> Result<(), DiskError> {
+    let control = Arc::clone(&server.control.load());
+    let (config, others) = (&*control.config, other_copies(&control));
+    let is_durable = config.replication.durability == config::directives::replication::Durability::Replicated;
+    if !is_durable || !config.aof.appendonly || control.is_damaged || others.is_empty() {
+        return Ok(());
+    }
+    let Some((own, end)) = stored::end(&*server.disk, config) else { return Ok(()) };
+    let Some(mut member) = server.durability.preview(config, own.id, end) else { return Ok(()) };
+    let at = Moment { now: 0, end: end.0 };
+    let Some((greeting, theirs)) = find_leader(server, config, &others, &mut member, at) else { return Ok(()) };
+    let Some(fork) = member.fork(at, &own, (&greeting, &theirs)) else { return Ok(()) };
+    let Some(cut) = Cut::prepare(&*server.disk, config, ReplOffset(fork))? else { return Ok(()) };
+    if cut::obstacle(&member, fork, cut.surplus).is_none() {
+        cut::announce(server, Some(&cut), fork, end.0)?;
+        server.persistence.aof.cut_tail(cut)?;
+    }
+    Ok(())
+}
+
+/// The addresses at which the configuration expects them.
+fn other_copies(control: &Control) -> Vec<(String, u16)> {
+    let (config, text) = (&control.config, |host: &[u8]| String::from_utf8_lossy(host).into_owned());
+    if let Some(view) = &control.cluster {
+        let others = view.nodes().iter().filter(|it| it.shard == view.me().shard && it.id != view.me().id);
+        return others.map(|it| (text(&it.ip), it.port_for(config.tls.replication))).collect();
+    }
+    let listed =
+        config.group.list.iter().flat_map(|list| &list.members).filter(|it| Some(*it) != config.member_address());
+    let primary = config.replication.replicaof.iter().filter(|_| config.group.list.is_none());
+    listed.chain(primary).map(|it| (text(&it.host), it.port)).collect()
+}
+
+/// The answer of the server that this copy would follow.
+fn find_leader(
+    server: &Server,
+    config: &Config,
+    others: &[(String, u16)],
+    member: &mut Member,
+    at: Moment,
+) -> Option<(Greeting, History)> {
+    let (group, was_primary) = member.roster().map(|it| (it.group, it.primary == member.stored().copy))?;
+    let files = server.disk.list(disk::path(&config.aof.appenddirname)).ok()?;
+    let size: u64 = files.iter().filter_map(|path| server.disk.len(path)).sum();
+    let retries = if was_primary { (size / BYTES_PER_ROUND).min(MAX_ROUNDS) } else { 0 };
+    for round in 0..=retries {
+        if round > 0 {
+            server.host.sleep(Duration::from_millis(ROUND_MS));
+        }
+        let mut answers = ask(server, config, others);
+        answers.retain(|(greeting, _)| greeting.roster().is_some_and(|roster| roster.group == group));
+        // The newest first, so that a replaced leader is refused.
+        answers.sort_by_key(|(greeting, _)| std::cmp::Reverse(greeting.roster().map(roster::Roster::rank)));
+        let can_be_replaced = answers.len() >= config.replication.durability_min_copies as usize;
+        let leader = answers.into_iter().find(|(it, _)| member.judge(at, Some(it), false) == Ok(Upstream::Leader));
+        if leader.is_some() || !can_be_replaced || server.is_over() {
+            return leader;
+        }
+    }
+    None
+}
+
+/// The answers of those that have loaded their data.
+fn ask(server: &Server, config: &Config, others: &[(String, u16)]) -> Vec<(Greeting, History)> {
+    let replies = Arc::<Mutex<Vec<PeerReply>>>::default();
+    for (host, port) in others {
+        let request = request_to_copy(config, (host, *port), &["REPLCONF", "durability-history", "?"], ROUND_MS);
+        let replies = replies.clone();
+        server.host.ask(request, Box::new(move |reply| replies.lock().push(reply)));
+    }
+    for _ in (0..ROUND_MS / POLL_MS).take_while(|_| replies.lock().len() < others.len()) {
+        server.host.sleep(Duration::from_millis(POLL_MS));
+    }
+    let answer = |reply: &PeerReply| {
+        let Ok(Value::Bulk(text)) = reply else { return None };
+        Greeting::with_history(text).and_then(|(greeting, history)| Some((greeting, history?)))
+    };
+    replies.lock().iter().filter_map(answer).collect()
+}
