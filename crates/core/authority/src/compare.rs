@@ -7,11 +7,13 @@
 //!                          primary [C]                     Unrelated: restarted empty, or another server
 //! ```
 //!
-//! Sentinels, their replicas and cluster nodes all ask [`lacks`]. The cluster bus carries no replication IDs, so there the caller
-//! has to know that both offsets count the same history.
+//! Sentinels, their replicas and cluster replicas all ask [`Dataset::lacks`]. If the logs have diverged, one side loses its
+//! writes either way, and the longer log wins. Expiries and messages do not count towards the primary's length.
+
+use journal::{History, Relation, ReplOffset};
+use roster::guesses;
 
 use crate::dataset::{Dataset, Origin};
-use crate::guesses;
 
 /// Why a full sync from a primary would destroy data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,60 +24,34 @@ pub enum Loss {
     Unrelated,
 }
 
-/// What is known of a data set.
-#[derive(Clone, Copy, Debug)]
-pub enum Extent<'a> {
-    /// What INFO says.
-    Described(&'a Dataset),
-    /// Only its [`position`] in the history of its shard.
-    At(u64),
-}
-
 /// An offset as it is compared. Keys without a recorded offset count as 1, so that any data set is ahead of none.
 pub fn position(offset: u64, has_keys: bool) -> u64 {
     offset.max(u64::from(has_keys))
 }
 
-/// Why a full sync from `primary` would destroy data of `replica`, if it would.
-pub fn lacks(primary: Extent<'_>, replica: Extent<'_>) -> Option<Loss> {
-    let (Extent::Described(primary), Extent::Described(replica)) = (primary, replica) else {
-        return (primary.position() < replica.position()).then_some(Loss::Behind);
-    };
-    let current = primary.history.first()?;
-    if replica.keys == 0 || is_at(replica, current) {
-        return None;
-    }
-    match primary.history.get(1).zip(primary.fork) {
-        Some((former, fork)) if is_at(replica, former) => {
-            // Bytes after the fork count: they survived a power loss, or are writes that a failover would discard.
-            // Deletions of expired keys are neither.
-            let end = if primary.has_only_expired { fork } else { fork.max(primary.end) };
-            (end < replica.end).then_some(Loss::Behind)
-        }
-        None if guesses::is_intact(primary.origin, primary.keys, replica.keys) => None,
-        _ => Some(Loss::Unrelated),
-    }
-}
-
-/// Whether its offset is a position in this history. A replica that restarted has the former ID, and nothing after it.
-fn is_at(data: &Dataset, id: &Vec<u8>) -> bool {
-    let has_no_own_writes = data.fork == Some(data.end) || data.origin == Origin::Unverified;
-    data.history.first() == Some(id) || data.history.get(1) == Some(id) && has_no_own_writes
-}
-
-impl Extent<'_> {
-    fn position(self) -> u64 {
-        match self {
-            Extent::Described(data) => position(data.end, data.keys > 0),
-            Extent::At(position) => position,
-        }
-    }
-}
-
 impl Dataset {
-    /// [`lacks`], with this as the primary.
+    /// Why a full sync from this primary would destroy data of `replica`, if it would.
     pub fn lacks(&self, replica: &Dataset) -> Option<Loss> {
-        lacks(Extent::Described(self), Extent::Described(replica))
+        let own = self.log().filter(|_| replica.keys > 0)?;
+        let Some(theirs) = replica.log() else { return Some(Loss::Unrelated) };
+        let theirs = theirs.previous().filter(|_| replica.origin == Origin::Unverified).unwrap_or(theirs);
+        let ids = [theirs.id, theirs.last_written(ReplOffset(replica.end))];
+        match own.compare(ReplOffset(self.end), &theirs, ReplOffset(replica.end)) {
+            Relation::Same | Relation::Ahead => None,
+            // The replica has received more since the primary's report.
+            _ if ids.contains(&own.id) => None,
+            _ if ids.iter().any(|id| own.includes(id)) => {
+                (self.data_end.unwrap_or(self.end) < replica.end).then_some(Loss::Behind)
+            }
+            Relation::Behind => Some(Loss::Behind),
+            _ if own.second().is_none() && guesses::is_intact(self.origin, self.keys, replica.keys) => None,
+            Relation::Diverged(_) | Relation::Unknown => Some(Loss::Unrelated),
+        }
+    }
+
+    fn log(&self) -> Option<History> {
+        let guess = || guesses::history(self.history.first()?, self.history.get(1).map(Vec::as_slice).zip(self.fork));
+        self.chain.as_deref().copied().or_else(guess)
     }
 }
 
@@ -132,11 +108,22 @@ mod tests {
     }
 
     #[test]
-    fn without_ids_offsets_decide_and_keys_beat_none() {
-        use Extent::{At, Described};
-        assert_eq!([899, 900].map(|offset| lacks(At(offset), At(900))), [Some(Loss::Behind), None]);
-        let [empty, reloaded] = [0, 5].map(|keys| server("c", -2, 0, keys, ""));
-        assert_eq!(lacks(Described(&empty), At(position(0, true))), Some(Loss::Behind));
-        assert_eq!(lacks(Described(&reloaded), At(position(0, true))), None);
+    fn a_chain_relates_servers_that_are_several_restarts_apart() {
+        let server = |chain: &str, end: u64, data_end: u64| {
+            let long = chain.chars().map(|it| it.to_string().repeat(if it.is_alphabetic() { 40 } else { 1 }));
+            let more = format!("master_repl_history:{}\r\nmaster_repl_data_offset:{data_end}", String::from_iter(long));
+            server(&chain[..1], -2, end, 10, &more)
+        };
+        let replica = server("b,a:100", 900, 900);
+        for (primary, loss) in [
+            (server("e,d:990,c:950,b:900,a:100", 990, 990), None),
+            (server("e,d:400,c:400,b:400,a:100", 400, 400), Some(Loss::Behind)),
+            (server("d,c:5000,b:400,a:100", 5000, 400), Some(Loss::Behind)),
+            (server("d,c:5000,b:400,a:100", 5000, 5000), None),
+            (server("c,a:50", 50, 50), Some(Loss::Behind)),
+            (server("c,a:5000", 5000, 5000), Some(Loss::Unrelated)),
+        ] {
+            assert_eq!(primary.lacks(&replica), loss, "{primary:?}");
+        }
     }
 }

@@ -2,8 +2,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::guesses;
-pub use crate::origin::Origin;
+use journal::History;
+pub use roster::Origin;
+use roster::guesses::Hints;
 
 /// A Sentinel whose hellos a server has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,8 +19,11 @@ pub struct Watcher {
 pub struct Dataset {
     pub runid: Option<Vec<u8>>,
     pub uptime_ms: Option<i64>,
-    /// `master_replid`, then `master_replid2` if there is one.
+    /// `master_replid`, then `master_replid2` if there is one. They identify the deployment. Older IDs do not, because
+    /// the copies of a backup share them.
     pub history: Vec<Vec<u8>>,
+    /// `master_repl_history`, by which logs are compared.
+    pub chain: Option<Box<History>>,
     /// The last offset that belongs to `master_replid2`.
     pub fork: Option<u64>,
     /// `master_repl_offset`.
@@ -32,8 +36,8 @@ pub struct Dataset {
     pub loading: bool,
     /// It is a primary that holds writes until its role is confirmed.
     pub holds_writes: bool,
-    /// It has deleted expired keys of its snapshot, and nothing else was written.
-    pub has_only_expired: bool,
+    /// `master_repl_data_offset`: the log has only expiries and messages after it.
+    pub data_end: Option<u64>,
     pub watchers: Vec<Watcher>,
 }
 
@@ -44,8 +48,7 @@ impl Dataset {
     /// Reads the reply to INFO.
     pub fn parse(info: &[u8]) -> Dataset {
         let mut it = Dataset::default();
-        let (mut origin, mut has_aof, mut has_loaded) = (None, false, false);
-        let (mut has_expired, mut has_saved, mut expired, mut changes) = (false, false, 0, 0);
+        let (mut origin, mut hints) = (None, Hints::default());
         let (mut may_save, mut has_archive) = (true, false);
         let number = |text: &[u8]| resp::integer::parse(text).and_then(|n| u64::try_from(n).ok());
         for (name, value) in fields(info) {
@@ -57,15 +60,17 @@ impl Dataset {
                 }
                 b"second_repl_offset" => it.fork = number(value).and_then(|next| next.checked_sub(1)),
                 b"master_repl_offset" => it.end = number(value).unwrap_or(0),
+                b"master_repl_history" => it.chain = History::parse(value).map(Box::new),
+                b"master_repl_data_offset" => it.data_end = number(value),
                 b"loading" => it.loading = value == b"1",
-                b"aof_enabled" => has_aof = value == b"1",
+                b"aof_enabled" => hints.has_aof = value == b"1",
                 b"rdb_enabled" => may_save = value != b"0",
                 b"archive_state" => has_archive = true,
-                b"rdb_last_load_keys_loaded" => has_loaded = number(value).is_some_and(|keys| keys > 0),
-                b"rdb_last_load_keys_expired" => has_expired = value != b"0",
-                b"expired_keys" => expired = number(value).unwrap_or(0),
-                b"rdb_changes_since_last_save" => changes = number(value).unwrap_or(u64::MAX),
-                b"rdb_saves" => has_saved = value != b"0",
+                b"rdb_last_load_keys_loaded" => hints.has_loaded_keys = number(value).is_some_and(|keys| keys > 0),
+                b"rdb_last_load_keys_expired" => hints.has_loaded_expired_keys = value != b"0",
+                b"expired_keys" => hints.expired_keys = number(value).unwrap_or(0),
+                b"rdb_changes_since_last_save" => hints.unsaved_changes = number(value).unwrap_or(u64::MAX),
+                b"rdb_saves" => hints.has_saved = value != b"0",
                 b"sentinel_guard" => it.holds_writes = value == b"waits" || value == b"stale",
                 b"master_repl_origin" => {
                     let all = [Origin::Empty, Origin::Loaded, Origin::Leftover, Origin::Untracked, Origin::Unverified];
@@ -84,18 +89,16 @@ impl Dataset {
         if origin == Some(Origin::Leftover) {
             it.keys = 0;
         }
-        let has_snapshot = has_saved || origin == Some(Origin::Loaded);
-        it.is_cache = !has_aof && !has_snapshot && !may_save && !has_archive;
-        // Rubellite postpones the expiry until it may write, and then counts each key as a change.
-        let postponed = if origin == Some(Origin::Loaded) { expired } else { 0 };
-        it.has_only_expired = (has_expired || postponed > 0) && changes == postponed && !has_saved && !has_aof;
-        it.origin = origin.unwrap_or(guesses::origin(has_aof, it.keys, has_loaded));
+        let has_snapshot = hints.has_saved || origin == Some(Origin::Loaded);
+        it.is_cache = !hints.has_aof && !has_snapshot && !may_save && !has_archive;
+        it.data_end = it.data_end.or_else(|| it.fork.filter(|_| hints.has_only_expired(origin)));
+        it.origin = origin.unwrap_or_else(|| hints.origin(it.keys));
         it
     }
 
-    /// The uptime, if a low offset of this server shows that it has lost data.
+    /// The uptime, if a low offset of this server shows that it has lost data. It does not if keys were loaded without one.
     pub fn comparable_uptime_ms(&self) -> Option<i64> {
-        self.uptime_ms.filter(|_| guesses::offset_is_meaningful(self.origin, self.fork.is_some()))
+        self.uptime_ms.filter(|_| self.origin == Origin::Empty || self.fork.is_some())
     }
 
     /// Whether the process was certainly running `span_ms` ago. INFO counts whole seconds.

@@ -20,7 +20,7 @@
 //! | Which of two data sets is newer | `dataset.rs`, `compare.rs` |
 //! | What a server knows of its Sentinels | `monitored.rs`, `hello.rs` |
 //! | What a primary reports for an early failover | `offset_report.rs` |
-//! | What must be guessed about Redis and Valkey | `guesses.rs` |
+//! | What must be guessed about Redis and Valkey | [`roster::guesses`] |
 //!
 //! Times are milliseconds of a monotonic clock.
 
@@ -30,12 +30,10 @@ pub mod clocks;
 pub mod compare;
 pub mod dataset;
 pub mod disk;
-mod guesses;
 pub mod hello;
 mod lease;
 pub mod monitored;
 pub mod offset_report;
-mod origin;
 mod reason;
 mod state;
 mod witness_lease;

@@ -16,7 +16,7 @@
 //!
 //! Redis and Valkey primaries do none of this; [`crate::upstream`] protects the replicas of those.
 
-use authority::compare::{self, Extent::At};
+use authority::compare;
 
 use crate::cluster::Cluster;
 use crate::codec::Flags;
@@ -144,9 +144,7 @@ impl Cluster {
             let replica = &self.nodes[key];
             if replica.data_received == 0 {
                 awaited |= !(trusts_flags && replica.is(Flags::FAIL | Flags::PFAIL));
-            } else if compare::lacks(At(comparison.offset), At(replica.offset)).is_some()
-                && !(trusts_flags && replica.has_failed())
-            {
+            } else if comparison.offset < replica.offset && !(trusts_flags && replica.has_failed()) {
                 ahead.push(key);
             }
         }

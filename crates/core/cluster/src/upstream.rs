@@ -13,8 +13,6 @@
 //! The time of the last sync is kept in `nodes.conf`, so that a restarted replica is electable for as long as
 //! `cluster-replica-validity-factor` allows. Redis never elects one.
 
-use authority::compare::{self, Extent::At};
-
 use crate::action::{Action, PrimaryLink, Replication};
 use crate::cluster::Cluster;
 use crate::codec::Kind;
@@ -155,7 +153,7 @@ impl Cluster {
 
     /// A restarted primary has announced its own failure, with the offset of its data.
     pub(crate) fn hear_step_down(&mut self, sender: Key, offset: u64) {
-        if self.my_primary() == Some(sender) && compare::lacks(At(offset), At(self.offset_for_primary())).is_some() {
+        if self.my_primary() == Some(sender) && offset < self.offset_for_primary() {
             self.upstream.behind = Some(self.nodes[sender].config_epoch);
             self.todo.failover = true;
         }
@@ -191,7 +189,7 @@ impl Cluster {
     ) -> Result<(), String> {
         let Some(primary) = self.my_primary() else { return Ok(()) };
         let (node, mine) = (&self.nodes[primary], self.replication.data_offset);
-        let has_less = compare::lacks(At(offset), At(mine)).is_some();
+        let has_less = offset < mine;
         if self.recovery.is_loading() && has_less {
             return Err(text::STILL_LOADING.to_owned());
         }

@@ -2,6 +2,7 @@
 
 mod clients;
 pub mod counted_memory;
+mod data_offset;
 pub mod files;
 mod leadership;
 pub mod memory;
@@ -92,6 +93,8 @@ pub struct Server {
     pub clock: Arc<CheckedClock>,
     /// The Sentinels that monitor this server.
     pub watched: Watched,
+    /// The offset by which a restarted primary is compared with its replicas.
+    pub data_offset: data_offset::DataOffset,
     /// Libraries of functions. They change only inside a global operation, or while a file is loaded.
     pub functions: Functions,
     /// The cache of scripts.
@@ -178,6 +181,7 @@ impl Server {
             stats: Stats::new(rows, executors, host.used_memory()),
             replication: Replication::new(&control.role),
             watched: Watched::default(),
+            data_offset: Default::default(),
             control: Published::new(control),
             functions: Functions::new(scripting.clone(), platform),
             scripts: Scripts::new(scripting),

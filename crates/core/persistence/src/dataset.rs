@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::Config;
-use journal::History;
+use journal::{History, ReplOffset};
 use keyspace::{AccessClock, Db, DbIndex, RdbFeatures, Shard, ShardMap, UnixMillis};
 use rdb::{Form, Version};
 use value::extension::AuxRecord;
@@ -29,6 +29,8 @@ pub struct Dataset<'a> {
     pub changes: u64,
     /// The replication IDs that a snapshot records.
     pub history: History,
+    /// The log has only expiries and messages after this offset.
+    pub data_offset: Option<ReplOffset>,
     /// A writable replica has made changes that are not in the journal.
     pub has_local_writes: bool,
     /// How often cluster keys that were set aside have been put back.

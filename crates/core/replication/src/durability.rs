@@ -409,9 +409,7 @@ impl Durability {
     pub fn describe_data(&self, has_keys: bool) {
         self.with(|state, _| {
             // Under the lock, so that an ID from before a full sync is not taken for a later one.
-            let history = self.journal.history();
-            let former_id = history.second().map(|(id, offset)| (id.to_string(), offset.0));
-            state.member.set_contents(Contents { has_keys, id: history.id.to_string(), former_id });
+            state.member.set_contents(Contents { has_keys, history: Some(Box::new(self.journal.history())) });
         });
     }
 

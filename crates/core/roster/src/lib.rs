@@ -27,11 +27,13 @@
 #![forbid(unsafe_code)]
 
 mod greeting;
+pub mod guesses;
 mod health;
 mod history;
 mod id;
 mod leader;
 mod member;
+mod origin;
 mod peers;
 mod placement;
 mod proposer;
@@ -52,6 +54,7 @@ pub use leader::Ack;
 pub use member::follow::{Refusal, Upstream};
 pub use member::status::{MinimalReign, Reason, Standing, Status};
 pub use member::{Member, Moment, Promotion, Settings};
+pub use origin::Origin;
 pub use placement::Place;
 pub use rank::{Contents, CopyInfo, LeaderEpoch, Report, best_copy};
 pub use roster::{Announcement, Roster, Seat};

@@ -22,6 +22,9 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+use journal::{History, Relation, ReplOffset};
+
+use crate::guesses;
 use crate::id::{CopyId, GroupId, Reign};
 use crate::roster::Roster;
 use crate::text::{Fields, Malformed, Optional};
@@ -46,10 +49,8 @@ impl LeaderEpoch {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Contents {
     pub has_keys: bool,
-    /// `master_replid`.
-    pub id: String,
-    /// `master_replid2`, and the last offset that belongs to it.
-    pub former_id: Option<(String, u64)>,
+    /// Its replication IDs. 0.5.0 reports none.
+    pub history: Option<Box<History>>,
 }
 
 /// What a copy is ranked by. The default is a server without data.
@@ -69,15 +70,17 @@ impl CopyInfo {
     pub fn from_info<'a>(field: impl Fn(&str) -> Option<&'a str>, keys: u64) -> CopyInfo {
         let number = |name: &str| field(name)?.parse::<u64>().ok();
         let offset = number("durability_data_offset").or(number("master_repl_offset")).unwrap_or(0);
+        let text = |name: &str| field(name).map(str::as_bytes);
+        let former = text("master_replid2").zip(number("second_repl_offset").map(|next| next.saturating_sub(1)));
+        let guess = || guesses::history(text("master_replid")?, former);
+        let history = text("master_repl_history").and_then(History::parse).or_else(guess);
         // After a power failure, the AOF continues the former history beyond its last checkpoint.
         let is_unverified = field("master_repl_origin") == Some("unverified");
-        let fork = number("second_repl_offset").map(|next| if is_unverified { offset } else { next.saturating_sub(1) });
-        let former_id = field("master_replid2").map(str::to_owned).zip(fork);
-        let id = field("master_replid").unwrap_or_default().to_owned();
+        let history = history.and_then(History::previous).filter(|_| is_unverified).or(history).map(Box::new);
         CopyInfo {
             epoch: field("durability_history").and_then(|text| text.parse().ok()),
             offset,
-            contents: Contents { has_keys: keys > 0, id, former_id },
+            contents: Contents { has_keys: keys > 0, history },
             roster: number("durability_generation").zip(number("durability_version")).unwrap_or_default(),
             is_member: field("durability_member") == Some("1"),
         }
@@ -93,15 +96,12 @@ impl CopyInfo {
         self.epoch.zip(other.epoch).is_some_and(|(a, b)| a.group == b.group && a.reign != b.reign && a.rank > b.rank)
     }
 
-    /// Whether its replication IDs show that it has all of `other`.
-    fn extends(&self, other: &CopyInfo) -> bool {
-        let id = match &other.contents.former_id {
-            Some((former, fork)) if other.offset <= *fork => former,
-            _ => &other.contents.id,
+    /// How its log relates to that of `other`.
+    fn relation(&self, other: &CopyInfo) -> Relation {
+        let (Some(own), Some(theirs)) = (&self.contents.history, &other.contents.history) else {
+            return Relation::Unknown;
         };
-        let Contents { id: own, former_id, .. } = &self.contents;
-        let is_before_fork = former_id.as_ref().is_some_and(|(former, fork)| former == id && other.offset <= *fork);
-        !id.is_empty() && (id == own || other.contents.id == *own || is_before_fork) && other.offset <= self.offset
+        own.compare(ReplOffset(self.offset), theirs, ReplOffset(other.offset))
     }
 }
 
@@ -114,7 +114,7 @@ fn compare(a: &CopyInfo, b: &CopyInfo) -> Option<Ordering> {
         Some((a, b)) if a.reign == b.reign => by_offset,
         Some((a, b)) => Some(a.rank.cmp(&b.rank)).filter(|order| order.is_ne()),
         None if !a.contents.has_keys || !b.contents.has_keys => Some(a.contents.has_keys.cmp(&b.contents.has_keys)),
-        None if a.extends(b) || b.extends(a) => by_offset,
+        None if matches!(a.relation(b), Relation::Same | Relation::Behind | Relation::Ahead) => by_offset,
         None if epochs.is_some() => None,
         None => match (a.is_member && a.roster >= b.roster, b.is_member && b.roster >= a.roster) {
             (true, true) => by_offset,
@@ -135,10 +135,10 @@ pub fn best_copy<T>(copies: impl IntoIterator<Item = (T, CopyInfo)>) -> Option<T
     names.into_iter().nth(best)
 }
 
-/// What a server reports to the others of its group. Later releases may append fields.
+/// What a server reports to the others of its group. 0.6.0 ends before the chain, and later releases may append fields.
 ///
 /// ```text
-///   <copy> <former copy> <may resume> <epoch> <offset> <generation> <version> <is member> <has keys> <replid> <replid2> <its last offset>
+///   <copy> <former copy> <may resume> <epoch> <offset> <generation> <version> <is member> <has keys> <replid> <replid2> <its last offset> <chain>
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
@@ -153,9 +153,11 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CopyInfo { epoch, offset, contents, roster: (generation, version), is_member } = &self.info;
         let (former, epoch) = (Optional(self.former.as_ref()), Optional(epoch.as_ref()));
-        let (former_id, fork) = contents.former_id.as_ref().map(|(id, fork)| (id, fork)).unzip();
+        let history = contents.history.as_deref();
+        let (id, (former_id, fork)) = (history.map(|it| it.id.to_string()), history.and_then(History::second).unzip());
+        let (former_id, fork) = (Optional(former_id.as_ref()), Optional(fork.as_ref()));
         write!(f, "{} {former} {} {epoch} {offset} {generation} {version} {is_member} ", self.copy, self.may_resume)?;
-        write!(f, "{} {} {} {}", contents.has_keys, contents.id, Optional(former_id), Optional(fork))
+        write!(f, "{} {} {former_id} {fork} {}", contents.has_keys, id.unwrap_or_default(), Optional(history))
     }
 }
 
@@ -167,12 +169,10 @@ impl FromStr for Report {
         let (copy, former, may_resume) = (fields.value()?, fields.optional()?, fields.value()?);
         let (epoch, offset) = (fields.optional()?, fields.value()?);
         let (roster, is_member) = ((fields.value()?, fields.value()?), fields.value()?);
-        let (has_keys, id) = (fields.value()?, fields.value()?);
-        let contents = Contents { has_keys, id, former_id: fields.optional()?.zip(fields.optional()?) };
-        let is_id = |id: &String| id.len() <= 40 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if !is_id(&contents.id) || contents.former_id.as_ref().is_some_and(|(id, _)| !is_id(id)) {
-            return Err(Malformed);
-        }
+        let (has_keys, id, former_id, fork) = (fields.value()?, fields.word()?, fields.word()?, fields.optional()?);
+        let chain = fields.word().ok().and_then(|chain| History::parse(chain.as_bytes()));
+        let history = chain.or_else(|| guesses::history(id.as_bytes(), Some(former_id.as_bytes()).zip(fork)));
+        let contents = Contents { has_keys, history: history.map(Box::new) };
         Ok(Report { copy, former, may_resume, info: CopyInfo { epoch, offset, contents, roster, is_member } })
     }
 }
@@ -199,7 +199,10 @@ mod tests {
 
     /// A copy with keys, unless it says `empty`.
     fn copy(offset: u64, fields: &str) -> CopyInfo {
-        let text = format!("{fields} master_repl_offset:{offset}");
+        let mut text = format!("{fields} master_repl_offset:{offset}");
+        for (name, digit) in [(":x", "a"), (":y", "b"), (":z", "c"), (",x", "a"), (",y", "b")] {
+            text = text.replace(name, &format!("{}{}", &name[..1], digit.repeat(40)));
+        }
         let field = |name: &str| text.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix(':'));
         CopyInfo::from_info(field, u64::from(!fields.contains("empty")))
     }
@@ -217,6 +220,10 @@ mod tests {
             (copy(500, first), copy(37, &format!("durability_history:a/1/3/1 {}", member(9)))),
             (copy(37, first), copy(500, "empty")),
             (copy(37, first), copy(500, "durability_history:b/1/9/3 empty")),
+            (
+                copy(500, "master_repl_history:z,y:450,x:400"),
+                copy(400, &format!("master_repl_history:x {}", member(9))),
+            ),
             // Servers that report no history.
             (copy(500, "master_replid:x"), copy(400, &format!("{restarted} {}", member(9)))),
             (copy(500, "master_replid:x"), copy(450, &format!("{restarted} master_repl_origin:unverified"))),
@@ -233,13 +240,24 @@ mod tests {
     }
 
     #[test]
+    fn a_report_without_a_chain_is_compared_by_its_two_ids() {
+        let info = copy(500, "master_repl_history:z,y:450,x:400");
+        let report = Report { copy: "1".parse().unwrap(), former: None, may_resume: true, info };
+        let text = report.to_string();
+        assert_eq!(text.parse(), Ok(report));
+        let older: Report = text.rsplit_once(' ').unwrap().0.parse().unwrap();
+        assert_eq!(older.info.relation(&copy(450, "master_replid:y")), Relation::Ahead);
+        assert_eq!(older.info.relation(&copy(400, "master_replid:x")), Relation::Unknown);
+    }
+
+    #[test]
     fn histories_that_cannot_be_ordered_are_not_ranked() {
         let unaware = "durability_member:1 durability_generation:1 durability_version:3";
         for (one, other) in [
             ("master_replid:x", "master_replid:y"),
             ("master_replid:z master_replid2:x second_repl_offset:11", "master_replid:x"),
             ("durability_history:a/1/2/1", "durability_history:b/1/5/2"),
-            ("durability_history:a/1/2/1", "master_replid:backup"),
+            ("durability_history:a/1/2/1", "master_replid:y"),
             (unaware, "durability_generation:1 durability_version:5"),
         ] {
             assert_eq!(best_copy([((), copy(500, one)), ((), copy(37, other))]), None, "{one}, {other}");

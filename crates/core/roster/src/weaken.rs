@@ -106,3 +106,17 @@ pub fn is_weak(rule: Rule) -> bool {
 pub const fn is_weak(_: Rule) -> bool {
     false
 }
+
+#[cfg(feature = "weaken")]
+thread_local!(static FORBIDS_GUESSES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) });
+
+/// Makes [`crate::guesses`] panic on this thread.
+#[cfg(feature = "weaken")]
+pub fn forbid_guesses() {
+    FORBIDS_GUESSES.set(true);
+}
+
+pub(crate) fn note_guess() {
+    #[cfg(feature = "weaken")]
+    assert!(!FORBIDS_GUESSES.get(), "a server's data were guessed, although all servers report their history");
+}

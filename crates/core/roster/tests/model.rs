@@ -268,8 +268,12 @@ impl Model {
         for n in 0..self.servers.len() {
             let server = &mut self.servers[n];
             // Before its first reign, a group's copies are ranked by their replication ID.
-            let id = if self.is_group { server.replication_id } else { "" }.to_owned();
-            server.member.set_contents(Contents { has_keys: !server.stream.is_empty(), id, ..Contents::default() });
+            server.member.record_id(if self.is_group { server.replication_id } else { "" });
+            let history =
+                journal::History::parse(server.replication_id.repeat(40).as_bytes()).filter(|_| self.is_group);
+            server
+                .member
+                .set_contents(Contents { has_keys: !server.stream.is_empty(), history: history.map(Box::new) });
             let report = server.member.report(Moment { now: self.now, end: server.stream.len() as u64 });
             let report = report.map(|it| (n.to_string(), it.to_string().parse().expect("a report can be parsed")));
             for other in 0..self.servers.len() {

@@ -111,6 +111,16 @@ impl History {
         Some(self)
     }
 
+    /// The ID under which the last byte of a log that ends at `end` was written.
+    pub fn last_written(&self, end: ReplOffset) -> ReplId {
+        self.forks.iter().flatten().rfind(|fork| fork.at >= end).map_or(self.id, |fork| fork.id)
+    }
+
+    /// Whether this is the current ID or a former one.
+    pub fn includes(&self, id: &ReplId) -> bool {
+        self.covers(id, ReplOffset(0))
+    }
+
     /// Continues under an ID that this server has created at `at`, the end of its log.
     pub fn shift(&mut self, id: ReplId, at: ReplOffset) {
         self.push(id, at, true);

@@ -397,7 +397,7 @@ impl Member {
         let leaders = self.reports(now, list).filter(|(_, it)| it.leads && it.is_current);
         let (leader, theirs) = leaders.max_by_key(|(_, it)| it.roster.map(|roster| roster.rank))?;
         // A group that was founded again must not replace what may be the last copy of the data.
-        let continues = own.history.first().is_some_and(|id| theirs.history.contains(id));
+        let continues = theirs.continues(own);
         let is_fresh = [leader, upstream].iter().all(|address| self.polls.is_answered_since(address, self.role.1));
         (is_stranded && continues && is_fresh && !leader.is(upstream)).then(|| leader.clone())
     }

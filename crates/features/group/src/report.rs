@@ -10,7 +10,8 @@ use std::fmt;
 
 use authority::hello::{MAX_EPOCH, is_runid};
 use config::{Endpoint, GroupList};
-use roster::{GroupId, Roster};
+use journal::{History, ReplOffset};
+use roster::{GroupId, Roster, guesses};
 use sentinel::member::View;
 
 /// What a server would lose in a full sync.
@@ -72,8 +73,8 @@ pub struct Report {
     /// The roster group whose data it has had.
     pub lineage: Option<GroupId>,
     pub offset: u64,
-    /// Its replication IDs, the current one first.
-    pub history: Vec<String>,
+    /// Its replication IDs. 0.6.0 reads and writes only the last two.
+    pub history: Box<History>,
     /// The server that it replicates.
     pub upstream: Option<Endpoint>,
     /// The link to that server is up.
@@ -114,6 +115,11 @@ impl Report {
                 ready,
             })
         };
+        let history =
+            optional(item("chain"), |text| History::parse(text.replace('/', ",").as_bytes()))?.or_else(|| {
+                let mut ids = item("history")?.split('/').map(str::as_bytes);
+                guesses::history(ids.next()?, ids.next().zip(Some(0)))
+            });
         Some(Report {
             run_id: id(item("run")?)?,
             list: GroupList::parse(item("list")?)?,
@@ -127,7 +133,7 @@ impl Report {
             holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
-            history: item("history")?.split('/').take(2).map(id).collect::<Option<_>>()?,
+            history: Box::new(history?),
             upstream: optional(item("upstream"), Endpoint::parse)?,
             is_linked: is_set("linked"),
             is_refusing: is_set("refusing"),
@@ -144,7 +150,13 @@ impl Report {
     }
 
     pub(crate) fn shares_history(&self, other: &Report) -> bool {
-        self.history.iter().any(|id| other.history.contains(id))
+        self.continues(other) || other.continues(self)
+    }
+
+    /// Whether its log has had the replication ID in which that of `other` ends.
+    pub(crate) fn continues(&self, other: &Report) -> bool {
+        let ids = [other.history.id, other.history.last_written(ReplOffset(other.offset))];
+        ids.iter().any(|id| self.history.includes(id))
     }
 
     pub(crate) fn view(&self) -> Option<&View> {
@@ -163,8 +175,12 @@ pub(crate) fn optional<T>(text: Option<&str>, parse: impl FnOnce(&str) -> Option
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { run_id, list, version, offset, .. } = self;
-        let (holds, history) = (HOLDS[self.holds as usize].1, self.history.join("/"));
+        let (holds, history) = (HOLDS[self.holds as usize].1, self.history.id);
         write!(f, "run={run_id},list={list},version={version},holds={holds},offset={offset},history={history}")?;
+        if let Some((former, _)) = self.history.second() {
+            write!(f, "/{former}")?;
+        }
+        write!(f, ",chain={}", self.history.to_string().replace(',', "/"))?;
         if let Some(lineage) = self.lineage {
             write!(f, ",lineage={lineage}")?;
         }

@@ -10,6 +10,12 @@ fn at(host: &str) -> Endpoint {
     Endpoint { host: host.into(), port: 1 }
 }
 
+/// A history in which each letter stands for an ID.
+fn chain(text: &str) -> Box<journal::History> {
+    let long = text.chars().map(|it| it.to_string().repeat(if it.is_alphabetic() { 40 } else { 1 }));
+    Box::new(journal::History::parse(String::from_iter(long).as_bytes()).expect("a history"))
+}
+
 fn list(hosts: &str) -> GroupList {
     GroupList { name: "shop".into(), members: hosts.split(' ').map(at).collect() }
 }
@@ -29,7 +35,7 @@ fn blank(host: &str) -> Report {
         holds: Holds::Nothing,
         lineage: None,
         offset: 0,
-        history: vec![host.repeat(40)],
+        history: chain(host),
         upstream: None,
         is_linked: false,
         is_refusing: false,
@@ -50,7 +56,7 @@ fn attached(host: &str, primary: &str) -> Report {
     let view = Some(View { primary: at(primary), epoch: 0 });
     let sentinel = Some(SentinelReport { id: host.repeat(40), view, is_watching: true, ready: None });
     let upstream = (host != primary).then(|| at(primary));
-    Report { is_linked: upstream.is_some(), upstream, sentinel, history: vec![primary.repeat(40)], ..blank(host) }
+    Report { is_linked: upstream.is_some(), upstream, sentinel, history: chain(primary), ..blank(host) }
 }
 
 /// A member of the roster with this version, which `primary` leads.
@@ -128,7 +134,7 @@ fn the_founder_has_the_data_or_else_the_lowest_address() {
 
 #[test]
 fn a_replica_accepts_a_founder_that_has_lost_its_replication_id_but_not_its_data() {
-    let history = vec!["e".repeat(40)];
+    let history = chain("e");
     let replica = Report { holds: Holds::Data, is_linked: false, is_refusing: true, history, ..attached("b", "a") };
     let beside = |founder| first(&[replica.clone(), founder, blank("c")]);
     let it = beside(with_data("a"));
@@ -250,7 +256,7 @@ fn a_leader_whose_group_port_is_out_of_reach_is_reported() {
 #[test]
 fn a_standby_that_has_missed_a_failover_follows_the_leader_that_continues_its_history() {
     let standby = |primary: &str| Report { upstream: Some(at(primary)), is_linked: false, ..attached("d", "a") };
-    let successor = Report { history: vec!["b".repeat(40), "a".repeat(40)], ..serving("b", "b", 4) };
+    let successor = Report { history: chain("b,c:9,a:5"), ..serving("b", "b", 4) };
     let step = |report: Report, others: &[Report]| decide(&mut Member::new(None), &own(&report), others).step;
     let running = [successor, blank("f")];
     assert_eq!(step(standby("a"), &running), Some(Step::Follow(at("b"))));

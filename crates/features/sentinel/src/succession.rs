@@ -279,8 +279,8 @@ impl Sentinel {
         Dataset { origin, ..primary.data.clone() }.lacks(&replica.data)
     }
 
-    /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Each restart begins a new ID, and
-    /// INFO shows two, so after two restarts only the offset relates the primary to a replica that was away.
+    /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Only the offset then
+    /// relates it to a replica whose ID was abandoned, or is older than those that the primary reports.
     fn has_outgrown(&self, id: GroupId, replica: &Instance) -> bool {
         let (it, primary) = (&self.group(id).succession, self.primary_of(id));
         // What a replica has received after a failover left it out does not count.
@@ -291,6 +291,7 @@ impl Sentinel {
             && self.lists_us(primary)
             && place_in(&it.chain, &primary.data.history).is_none()
             && primary.data.fork >= Some(needed)
+            && primary.data.data_end.is_none_or(|end| end >= needed)
     }
 
     /// A verified primary holds its writes for a replica whose data are not the group's: lets it continue.

@@ -241,10 +241,10 @@ impl Model {
                 "master"
             };
             let (keys, history, limit) =
-                (own.slots.len(), own.primary.as_ref().unwrap_or(&own.id), report.config.text("maxmemory"));
+                (own.slots.len(), own.primary.as_ref().unwrap_or(&own.id).to_string(), report.config.text("maxmemory"));
             let (age, zone) = (self.age, report.config.text("availability-zone"));
             report.info = Fields::of_lines(&format!(
-                "role:{role}\nredis_mode:{role}\nrun_id:1\nloading:0\nserving_state:open\nmaster_link_status:up\nmaster_replid:{history}\n\
+                "role:{role}\nredis_mode:{role}\nrun_id:1\nloading:0\nserving_state:open\nmaster_link_status:up\nmaster_replid:{history:0>40}\n\
                  db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}\n\
                  uptime_in_seconds:{age}\nserver_time_usec:1000000000\navailability_zone:{zone}"
             ));

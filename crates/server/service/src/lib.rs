@@ -5,8 +5,8 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | [`features`] | What is attached to the core |
-//! | [`sync_checks`] | What a cluster node checks at both ends of a replication link |
-//! | [`sync_guard`] | What `repl-sync-guard` checks there |
+//! | [`sync_guard`] | What `repl-sync-guard` checks at both ends of a replication link |
+//! | [`sync_checks`] | What a cluster node checks there |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`health`] | What impairs this server or its replicas |
 //! | [`takeover`] | Timers and promotions of `durability replicated` |

@@ -28,8 +28,12 @@ pub fn verify_primary(server: &Server, replies: &[Option<Vec<u8>>], leads: bool)
     if leads || !has_line(b"role:master") || !has_line(b"master_repl_offset:") {
         return Ok(());
     }
+    // Expiries may have taken the offset of a restarted primary past writes that it lacks.
+    let is_behind =
+        primary.fork.is_some() && primary.lacks(&crate::sync_guard::dataset(server)) == Some(compare::Loss::Behind);
+    let end = primary.data_end.filter(|_| is_behind).unwrap_or(primary.end);
     // With the uptime, an outdated replica may replace a primary that has just started.
-    check_offset(server, compare::position(primary.end, primary.keys > 0), primary.comparable_uptime_ms())
+    check_offset(server, compare::position(end, primary.keys > 0), primary.comparable_uptime_ms())
 }
 
 /// Checks the offset that `+FULLRESYNC` announces, where 0 does not mean that there are no keys. The error is for the log.

@@ -22,7 +22,8 @@ pub fn own(server: &Server) -> Own {
     }
 }
 
-fn dataset(server: &Server) -> Dataset {
+/// The same, to compare with another server.
+pub fn dataset(server: &Server) -> Dataset {
     let (own, loading) = (own(server), server.control.load().loading);
     Dataset { loading, ..server.watched.with(|monitored| monitored.dataset(own)) }
 }

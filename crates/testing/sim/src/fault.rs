@@ -76,6 +76,8 @@ pub enum Name {
     ForceFailover,
     /// The primary is killed and starts again with nothing but its configuration and `nodes.conf`.
     RestartEmpty,
+    /// All servers under Sentinel are killed, in some runs with the Sentinels. Some are recreated from their first files.
+    RestartAll,
     /// A site restarts without `site-peers`, half of the time also without data, and gets its peers at the end.
     RestartAlone,
     /// Connections to either of two processes reach the other one.
@@ -188,6 +190,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Failover, "failover"),
     (Name::ForceFailover, "force-failover"),
     (Name::RestartEmpty, "restart-empty"),
+    (Name::RestartAll, "restart-all"),
     (Name::RestartAlone, "restart-alone"),
     (Name::SwapAddresses, "swap-addresses"),
     (Name::ReuseAddress, "reuse-address"),
@@ -285,6 +288,7 @@ impl Fault {
                 with(one) != with(other)
             }
             Name::Failover | Name::ForceFailover | Name::Handovers | Name::Rewrite | Name::Save | Name::Users => false,
+            Name::RestartAll => true,
             // The second process is chosen when the fault begins.
             Name::SwapAddresses | Name::CutReplicas | Name::PauseReplicas | Name::CrashReplicas => true,
             _ => one == who || other == who,

@@ -27,6 +27,7 @@
 //!   run-ms     6000          when faults are over
 //!   heal-ms    20000         how long the survivors may take to agree
 //!   load-ms    20..30000    each run draws how long a load, a snapshot and a full sync take
+//!   resume-ms  40000         under Sentinel: a primary accepts writes within so long after the faults; `heal-ms` by default
 //!   outage-ms  10000         with a linearizable history: a healthy majority with the data acknowledges a write within so long
 //!   crash-outage-ms 2000     the same if the only fault is one crash
 //!   faults     one-at-a-time   a fault is skipped unless the deployment has recovered from the last
@@ -142,6 +143,8 @@ pub struct Scenario {
     pub run_ms: u64,
     /// How long the survivors may take to agree.
     pub heal_ms: u64,
+    /// Under Sentinel: how long after the faults a primary must accept writes.
+    pub resume_ms: Option<u64>,
     /// How long the data take to load.
     pub load_ms: Span,
     /// The bound of the availability check, if the scenario has that.
@@ -213,6 +216,7 @@ impl Scenario {
             calm_ms: 300,
             run_ms: 6000,
             heal_ms: 30_000,
+            resume_ms: None,
             load_ms: one(0),
             outage_ms: None,
             crash_outage_ms: None,
@@ -279,6 +283,7 @@ impl Scenario {
             "think-ms" => self.think_ms = Span::parse(value)?,
             "calm-ms" => self.calm_ms = value.parse().ok()?,
             "run-ms" => self.run_ms = value.parse().ok()?,
+            "resume-ms" => self.resume_ms = Some(value.parse().ok()?),
             "heal-ms" => self.heal_ms = value.parse().ok()?,
             "load-ms" => self.load_ms = Span::parse(value)?,
             "outage-ms" if self.linearizable => self.outage_ms = Some(value.parse().ok()?),

@@ -76,6 +76,7 @@ scenarios! {
     sentinel_early: "sentinel-early.txt",
     sentinel_groups: "sentinel-groups.txt",
     sentinel_hung_disk: "sentinel-hung-disk.txt",
+    sentinel_restart: "sentinel-restart.txt",
     sentinel_zones: "sentinel-zones.txt",
     shared_cluster: "shared-cluster.txt",
     shared_sentinel: "shared-sentinel.txt",

@@ -123,7 +123,8 @@ impl Monitored {
         });
         let dataset = self.dataset(own);
         let is_ours = primary.watchers.iter().any(|watcher| self.memory.watchers.contains_key(&watcher.id));
-        let is_related = primary.history.iter().any(|id| dataset.history.contains(id));
+        let is_related = primary.history.iter().any(|id| dataset.history.contains(id))
+            || primary.chain.as_ref().is_some_and(|chain| chain.covers(&own.history.id, ReplOffset(own.end)));
         let is_recent = self.memory.last_heard().is_some_and(|heard| now - heard < RECENT_MS);
         let is_foreign = !is_ours && !is_related && !primary.watchers.is_empty() && is_recent;
         let has_started_over = primary.origin == Origin::Empty
@@ -133,18 +134,25 @@ impl Monitored {
         if is_ordered && !is_misdirected {
             return Ok(());
         }
-        // Offsets continue through failovers, of which a server remembers only the last.
+        // Offsets continue through failovers, also those that have abandoned this replica's ID or pushed it out of the chain.
         let is_successor = is_ours && primary.fork.is_some_and(|fork| fork >= own.end);
         // A claim stops the server's writes, so it must not reach one that has other Sentinels, or that ran beside the primary.
         let predates = own.age_ms.is_some_and(|age| primary.is_older_than(age));
         let may_be_wiped = primary.origin == Origin::Empty && primary.watchers.is_empty() && !predates;
+        let without_keepalives = self.dataset(Own { end: own.end.saturating_sub(own.ignored_bytes), ..own });
         let (why, is_restart) = match primary.lacks(&dataset) {
             _ if is_foreign => (text::PRIMARY_FOREIGN, false),
-            Some(Loss::Behind) if primary.fork >= Some(own.end.saturating_sub(own.ignored_bytes)) => return Ok(()),
+            // Another deployment may have been restored from a backup of this one, and so share an old ID.
+            None | Some(Loss::Behind) if !is_ours && !is_related && own.keys > 0 && primary.fork.is_some() => {
+                (text::PRIMARY_UNRELATED, false)
+            }
+            Some(Loss::Behind) if primary.lacks(&without_keepalives).is_none() => return Ok(()),
             Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
             Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
             // Counting keys is a guess. The Sentinels know whether this server started empty before it wrote its AOF.
-            None if is_ours && !is_related && own.keys > 0 => (text::PRIMARY_UNRELATED, false),
+            None if is_ours && !is_related && own.keys > 0 && primary.fork.is_none() => {
+                (text::PRIMARY_UNRELATED, false)
+            }
             _ => return Ok(()),
         };
         self.trust.refused.get_or_insert(now);
@@ -174,6 +182,7 @@ impl Monitored {
         Dataset {
             history: ids.map(|id| id.as_bytes().to_vec()).collect(),
             fork: own.history.second().map(|(_, fork)| fork.0),
+            chain: Some(Box::new(own.history)),
             end: own.end,
             keys: own.keys,
             origin: self.origin,
@@ -251,6 +260,17 @@ mod tests {
         let older = Dataset { uptime_ms: Some(5_000), ..empty_primary("x") };
         assert!(!claims(Some(0), &older), "it ran beside the primary");
         assert!(claims(Some(0), &empty_primary("x")));
+    }
+
+    #[test]
+    fn a_deployment_that_was_restored_from_an_old_backup_is_a_stranger() {
+        let chain = History::parse(format!("{},{}:500,{}:400", id("c"), id("b"), id("a")).as_bytes()).map(Box::new);
+        let history = ["c", "b"].map(|it| id(it).as_bytes().to_vec()).into();
+        let restored = Dataset { history, chain, fork: Some(500), ..empty_primary("x") };
+        for end in [600, 5_000] {
+            let (mut replica, own) = replica();
+            assert!(replica.judge(0, own, &Dataset { end, ..restored.clone() }).is_err_and(|refusal| !refusal.claims));
+        }
     }
 
     #[test]

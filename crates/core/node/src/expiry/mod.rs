@@ -201,7 +201,9 @@ impl Sweep {
         if !control.config.lazyfree.lazy_expire {
             operation.space.garbage.clear();
         }
-        operation.commit(&mut NodeHooks { server, control: &control, counters, actor: 0 });
+        server.data_offset.exclude(counters, || {
+            operation.commit(&mut NodeHooks { server, control: &control, counters, actor: 0 });
+        });
         if more {
             self.at.cursor = cursor;
         }

@@ -54,6 +54,7 @@ pub struct Summary {
     empty: u64,
     repl_id: Option<Vec<u8>>,
     repl_offset: Option<u64>,
+    data_offset: Option<u64>,
     /// `repl-history`, which Redis, Valkey and releases before 0.7.0 do not write.
     pub(super) history: Option<Box<History>>,
     /// `repl-stream-db`.
@@ -311,6 +312,8 @@ impl Loader {
         }
         let (Some(id), Some(offset)) = (&self.summary.repl_id, self.summary.repl_offset) else { return };
         let Some(id) = ReplId::parse(id) else { return };
+        let data_offset = self.summary.data_offset.map_or(offset, |it| it.min(offset));
+        server.persistence().loading.update(|figures| figures.data_offset = Some(data_offset));
         let mut history = self.summary.history.as_deref().filter(|it| it.id == id).map_or(History::new(id), |it| *it);
         if !server.is_replica() {
             history.shift(replication_id(&*server.persistence().platform.host), ReplOffset(offset));
@@ -346,6 +349,7 @@ fn note(Persistence { platform, loading, .. }: &Persistence, summary: &mut Summa
         b"repl-id" => summary.repl_id = Some(value.to_vec()),
         b"repl-offset" => summary.repl_offset = number,
         b"repl-history" => summary.history = History::parse(value).map(Box::new),
+        b"repl-data-offset" => summary.data_offset = number,
         b"repl-stream-db" => summary.stream_db = number.map(|n| n as u16),
         b"used-mem" => {
             let bytes = number.unwrap_or(0);

@@ -154,6 +154,7 @@ impl Persistence {
             fields.push(("repl-id", data.history.id.to_string()));
             fields.push(("repl-offset", self.journal.end().0.to_string()));
             fields.push(("repl-history", data.history.to_string()));
+            fields.extend(data.data_offset.map(|offset| ("repl-data-offset", offset.to_string())));
         }
         fields.extend(origin_field(data));
         if is_aof_base && self.aof.is_unshared() {

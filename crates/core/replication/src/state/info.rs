@@ -87,6 +87,7 @@ pub fn backlog_info(journal: &Journal, spill: SpillStatus, config: &Config, end:
     put("master_replid2", second.to_string());
     put("master_repl_offset", end.to_string());
     put("second_repl_offset", limit.to_string());
+    put("master_repl_history", history.to_string());
     let backlog = journal.backlog();
     put("repl_backlog_active", u8::from(backlog.is_some()).to_string());
     put("repl_backlog_size", config.replication.repl_backlog_size.to_string());

@@ -85,7 +85,9 @@ impl Recovery {
 impl Member {
     /// Describes the data. Until the first call this server reports nothing.
     pub fn set_contents(&mut self, contents: Contents) {
-        self.record_id(&contents.id);
+        if let Some(history) = &contents.history {
+            self.record_id(&history.id.to_string());
+        }
         self.recovery.contents = Some(contents);
     }
 

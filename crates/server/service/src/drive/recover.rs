@@ -35,6 +35,10 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.persistence.schedule_rewrite();
     }
     let offset = server.journal.end().0;
+    if !executor.control().is_replica() {
+        let data_offset = ReplOffset(server.persistence.loading.figures().data_offset.unwrap_or(offset));
+        server.data_offset.loaded(&server.journal.history(), data_offset, &server.stats);
+    }
     server.notify(Event::Loaded { from_aof });
     match recovery {
         Recovery::Clean => {}

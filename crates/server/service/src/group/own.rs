@@ -54,7 +54,6 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         || !server.functions.codes().is_empty()
         || server.features.catalog.as_ref().is_some_and(|catalog| !catalog.save().records.is_empty());
     let version = shared.map_or(0, |shared| shared.value().version.number);
-    let history = server.journal.history();
     let report = Report {
         run_id: server.life.run_id.clone(),
         list,
@@ -73,7 +72,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         },
         lineage,
         offset: server.journal.end().0,
-        history: [history.id].into_iter().chain(history.second().map(|(id, _)| id)).map(|id| id.to_string()).collect(),
+        history: Box::new(server.journal.history()),
         upstream: upstream(control),
         is_linked,
         is_refusing: server.watched.with(|monitored| monitored.distrusts_primary()),

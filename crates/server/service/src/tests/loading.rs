@@ -208,3 +208,21 @@ fn a_replica_without_persistence_does_not_protect_a_snapshot_of_an_earlier_relea
         assert_eq!(crate::sync_guard::own(node.server).keys, protected, "{config}");
     }
 }
+
+#[test]
+fn expiries_and_messages_do_not_move_the_data_offset_of_a_restarted_primary() {
+    let keys = [-1, 1000].map(|ttl| (format!("k{ttl}"), "v".to_owned(), Some(START_MS + ttl)));
+    let offsets = |node: &mut Node<'_>, client| {
+        let it = authority::dataset::Dataset::parse(node.say(client, "INFO replication").as_bytes());
+        (it.data_end.expect("it is reported"), it.end)
+    };
+    let (mut node, client) = restarted("", &strings(2, keys.into_iter()));
+    node.pass(2000);
+    node::expiry::Expirer::new(node.server, 1).cycle(1_000_000);
+    assert_eq!(node.say(client, "DBSIZE\r\nPUBLISH channel text\r\nSAVE"), ":0\r\n:0\r\n+OK\r\n");
+    let (mut node, client) = restarted("", &node.disk.get("dump.rdb").expect("it was saved"));
+    assert!(matches!(offsets(&mut node, client), (0, 1..)));
+    node.say(client, "SET k v");
+    let (data_end, end) = offsets(&mut node, client);
+    assert_eq!(data_end, end);
+}

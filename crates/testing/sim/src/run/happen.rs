@@ -74,6 +74,7 @@ impl World<'_> {
                 self.node_wiped(who);
             }
             Name::RestartEmpty => self.revive(who),
+            Name::RestartAll => self.restart_all(fault.side, begins),
             Name::RestartAlone if begins => self.restart_alone(who, fault.side & 1 == 1),
             Name::RestartAlone => self.restore_peers(who),
             Name::SwapAddresses => {

@@ -19,6 +19,7 @@ mod operator;
 mod outages;
 mod proxy;
 mod recovery;
+mod restarts;
 mod shared;
 mod sickness;
 mod site_values;
@@ -115,6 +116,7 @@ impl Arena {
 /// Runs a universe.
 pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome {
     roster::weaken::set(scenario.weakened);
+    roster::weaken::forbid_guesses();
     let arena = Arena { lives: (0..LIVES).map(|_| OnceCell::new()).collect() };
     let settings = Settings::draw(scenario, orders.seed);
     let template = template.with(&settings.scenario.server);
@@ -375,6 +377,7 @@ impl<'s> World<'s> {
             self.step((self.u.now + SLICE).min(self.faults_end))?;
         }
         self.heal()?;
+        self.await_sentinel_service()?;
         if !self.converge()? {
             return Ok(());
         }

@@ -8,6 +8,7 @@ mod newer;
 mod peers;
 mod redis_8_8;
 mod replicated;
+mod restarts;
 mod rollback;
 pub mod shared;
 mod silent_link;

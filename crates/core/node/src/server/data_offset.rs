@@ -1,0 +1,45 @@
+//! `master_repl_data_offset`: where a restarted primary's log ends, if expiries and messages are not counted.
+//!
+//! A primary that has lost writes in a restart stops waiting for a missing replica after a while. Its expired keys and its
+//! Sentinels' hellos then take its offset past that replica's, although no client has written. This offset stands still
+//! until one does, and snapshots carry it through further restarts.
+
+use journal::{History, ReplId, ReplOffset};
+use parking_lot::Mutex;
+use stats::{Counters, Stats};
+
+/// `None` once the data have changed.
+#[derive(Default, Debug)]
+pub struct DataOffset(Mutex<Option<Loaded>>);
+
+#[derive(Debug)]
+struct Loaded {
+    /// A sync or a promotion changes it.
+    id: ReplId,
+    offset: ReplOffset,
+    /// The part of [`Stats::changes`] that loading and expiry account for.
+    changes: u64,
+}
+
+impl DataOffset {
+    /// A primary has loaded data that end at `offset`.
+    pub fn loaded(&self, history: &History, offset: ReplOffset, stats: &Stats) {
+        *self.0.lock() = history.second().map(|_| Loaded { id: history.id, offset, changes: stats.changes() });
+    }
+
+    /// The loaded offset, unless the data have changed since. `id` is the current replication ID.
+    pub fn get(&self, id: ReplId, stats: &Stats) -> Option<ReplOffset> {
+        let mut loaded = self.0.lock();
+        loaded.take_if(|it| it.id != id || it.changes != stats.changes());
+        loaded.as_ref().map(|it| it.offset)
+    }
+
+    /// Commits an expiry, whose changes go to `counters`.
+    pub(crate) fn exclude(&self, counters: &Counters, commit: impl FnOnce()) {
+        let (mut loaded, before) = (self.0.lock(), counters.changes.get());
+        commit();
+        if let Some(loaded) = loaded.as_mut() {
+            loaded.changes += counters.changes.get() - before;
+        }
+    }
+}
