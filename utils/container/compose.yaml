@@ -4,6 +4,9 @@
 #   docker compose up --detach --wait
 #   docker compose exec --env REDISCLI_AUTH="$MEMBER_PASSWORD" db1 rubellite doctor --user _member
 #
+# To change PASSWORD, export one that was not used before, and run `docker compose up --detach --wait NAME` for each
+# member in turn. If a command has changed the default user, the old password stays, and doctor reports the conflict.
+#
 # Other services reach the primary at db:16379, or ask the Sentinels db1:26379, db2:26379 and db3:26379 for "main".
 # On one machine the group survives the loss of a container or a volume, but not that of the machine.
 name: rubellite

@@ -114,6 +114,15 @@ registry! {
         if_lost: "The server starts with any `shared.state`, or none. A replica takes its primary's value",
         identity: Identity::Directory,
     }
+    SHARED_BASELINE {
+        name: "shared.baseline",
+        feature: "Shared configuration",
+        contents: "The users, with password hashes, and the shared directives that this node's own files and flags had last. Its mode is 0600",
+        format: Format::Sealed(Envelope { name: "rubellite-shared-baseline", version: 1 }),
+        on_damage: OnDamage::Warn,
+        if_lost: "An edit of the files since the last start does not change the shared configuration",
+        identity: Identity::Directory,
+    }
     SHARED_REPLACED {
         name: "shared.state.replaced",
         feature: "Shared configuration",

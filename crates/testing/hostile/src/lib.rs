@@ -88,6 +88,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "series_payload", run: data::series_payload },
     Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
+    Target { name: "shared_baseline", run: texts::shared_baseline },
     Target { name: "shared_config", run: texts::shared_config },
     Target { name: "site_merge", run: server::site_merge },
     Target { name: "site_round", run: server::site_round },

@@ -42,6 +42,12 @@ pub fn shared_config(bytes: &[u8]) {
     assert!(again.changed.is_empty() && acl::lines(&same) == acl::lines(&users));
 }
 
+/// The body of `shared.baseline`.
+pub fn shared_baseline(bytes: &[u8]) {
+    let Some(baseline) = service::shared::Baseline::decode(&String::from_utf8_lossy(bytes)) else { return };
+    assert_eq!(service::shared::Baseline::decode(&baseline.encode()), Some(baseline));
+}
+
 /// What a member of a group shows the others.
 pub fn group_report(bytes: &[u8]) {
     let Some(report) = group::Report::parse(String::from_utf8_lossy(bytes).trim_end()) else { return };

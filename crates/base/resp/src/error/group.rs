@@ -19,6 +19,11 @@ pub fn not_entered(why: &str) -> Error {
     formatted(format_args!("ERR The list is set, but this server has not become a lasting member: {why}"))
 }
 
+/// A directive that the group port does not take.
+pub fn one_member_only(name: &str) -> Error {
+    formatted(format_args!("ERR {name} applies to one member, so a failover would undo it. Use each member's own port"))
+}
+
 /// Whether [`refused`] has made this error, perhaps on another server.
 pub fn is_refusal(error: &Error) -> bool {
     error.text().starts_with(REFUSED.as_bytes())

@@ -13,6 +13,7 @@ use node::persistence::{config_file, moves};
 use node::run::admission::login;
 use node::server::LogLevel;
 use resp::error;
+use session::Flag;
 
 use super::{Call, ControlBinding, Done, free, global};
 use crate::reconfigure;
@@ -74,6 +75,12 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     }
     if shared::applies(call) && shared::concerns(pairs.iter().map(|(name, _)| *name))? {
         return shared::change(call, Edit::Set);
+    }
+    if call.client.info.is(Flag::GroupPort)
+        && let Some(local) =
+            pairs.iter().filter_map(|(name, _)| config::directives::find(name)).find(|it| !shared::is_shared(it))
+    {
+        return Err(error::group::one_member_only(local.name));
     }
     let origin = Origin {
         local: call.client.info.is_local(),
@@ -159,6 +166,7 @@ pub(super) fn rewrite_file(call: &mut Call<'_, '_>, every: bool) -> Done {
     server.durability.with(|state, _| state.rewrites_config = state.member.is_taking_over());
     call.reply_after(move |server| {
         config_file::rewrite(server, &control, every)?;
+        SharedConfig::note_written(server);
         crate::group::config_rewritten(server, &control.config);
         Ok(())
     });

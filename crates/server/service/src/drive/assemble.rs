@@ -62,6 +62,9 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     let is_lost = opening.as_ref().is_some_and(Opening::has_lost_shared);
     let (shared, mut control) = SharedConfig::open(&stored, is_lost, &registry, &platform)?;
     let group = opening.map(|it| it.finish(&mut control, &shared.value(), &registry, &platform)).transpose()?;
+    if group.as_ref().is_some_and(|(group, _)| group.with(|it| it.membership().is_some_and(|it| it.is_standalone))) {
+        shared.expect_founding();
+    }
     // The last directives may change what commands depend on.
     let control = control.with_config(control.config.clone());
     let has_data = registry.mode() == Mode::Server;

@@ -122,6 +122,8 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     if control.is_replica() {
         // The next handshake says that it shares the configuration.
         server.replication.close_link();
+    } else if let Some(shared) = SharedConfig::of(server) {
+        shared.expect_founding();
     }
     server.host.wake_control();
 }

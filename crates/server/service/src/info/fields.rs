@@ -38,8 +38,9 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("shared_config_version", "With `shared-config yes`: the number of changes to the shared configuration."),
         ("shared_config_items", "The same: what it holds, comma-separated: `users` and the names of directives."),
         ("shared_config_overrides", "The same: the items for which this node's files or flags say something else."),
+        ("shared_config_conflicts", "The same: the edits of this node's files that are not applied, as `item=reason`."),
         ("shared_config_local", "The same: the directives that `CONFIG SETLOCAL` overrides on this node."),
-        ("shared_config_status", "The same: `ok`, or why this node cannot save or has not got the value."),
+        ("shared_config_status", "The same: `ok`, or why this node cannot save, get or update the value."),
         ("listener<n>", "Type, addresses and port of a listener."),
     ]),
     ("tls", &[

@@ -66,6 +66,7 @@ pub(super) fn write(page: &mut Page<'_>) {
         page.field("shared_config_version", value.version.number);
         page.field("shared_config_items", value.items().join(","));
         page.field("shared_config_overrides", value.overrides(&stored).join(","));
+        page.field("shared_config_conflicts", shared.conflicts());
         let local = Vec::from_iter(page.control.overridden.keys().copied()).join(",");
         page.field("shared_config_local", local);
         page.field("shared_config_status", status);

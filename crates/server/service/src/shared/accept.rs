@@ -123,7 +123,7 @@ pub(super) fn journal(executor: &mut Executor<'_>, shared: &SharedConfig) -> u64
     offset
 }
 
-enum Taken {
+pub(super) enum Taken {
     No(Stamp),
     /// This is a replica of that primary.
     Elsewhere(Peer),
@@ -131,7 +131,7 @@ enum Taken {
     At(u64, u64),
 }
 
-fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> Result<Taken, Error> {
+pub(super) fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> Result<Taken, Error> {
     let (server, control) = (executor.server, executor.control());
     let shared = SharedConfig::of(server).ok_or(error::OFF)?;
     check_role(&control)?;
@@ -170,7 +170,7 @@ fn take(executor: &mut Executor<'_>, value: Arc<Value>, base: Option<Stamp>) -> 
 }
 
 /// What a value that was taken still waits for.
-fn awaited(executor: &mut Executor<'_>, version: Version, at: (u64, u64)) -> Result<Option<String>, Error> {
+pub(super) fn awaited(executor: &mut Executor<'_>, version: Version, at: (u64, u64)) -> Result<Option<String>, Error> {
     let (server, control, (offset, generation)) = (executor.server, executor.control(), at);
     let shared = SharedConfig::of(server).ok_or(error::OFF)?;
     if server.replication.generation() != generation || !shared.value().includes(version) {

@@ -31,7 +31,7 @@ use super::accept::{self, check_role};
 use super::edit::Edit;
 use super::protocol::{self, Purpose};
 use super::state::SharedConfig;
-use super::value::{self, MAX_BYTES, Value, Version, digest};
+use super::value::{self, Value, Version, digest};
 use super::{group_list, guards, local};
 
 /// After so long a change is reported as failed.
@@ -100,16 +100,16 @@ struct Progress {
 }
 
 /// The nodes that a change goes to.
-struct Nodes {
-    owners: Vec<Owner>,
+pub(super) struct Nodes {
+    pub owners: Vec<Owner>,
     /// The primaries without slots. They need not confirm.
     others: Vec<Owner>,
     /// The configuration epoch of the first owner.
-    epoch: u64,
+    pub epoch: u64,
 }
 
 impl Nodes {
-    fn of(control: &Control) -> Result<Nodes, Error> {
+    pub fn of(control: &Control) -> Result<Nodes, Error> {
         let config = &control.config;
         let Some(view) = accept::cluster(control) else {
             check_role(control)?;
@@ -203,15 +203,9 @@ impl Change {
                 Some((_, count)) => (Value::clone(&from), count),
                 None => command.edit.apply(executor, client, (command.row, command.args.as_args()), &from)?,
             };
-            // A version of an earlier epoch could still be outranked by one that a replaced node has.
-            if value != *from || !from.is_empty() && from.version.epoch < epoch {
-                value.advance(epoch, executor.server.host.entropy());
-            }
-            if value.encode().len() > MAX_BYTES {
-                return Err(error::TOO_LARGE);
-            }
+            value.succeed(&from, epoch, || executor.server.host.entropy())?;
             let is_first_table = from.users.is_empty() && !value.users.is_empty();
-            Ok((Arc::new(value), count, is_first_table.then(|| digest(&executor.control().users))))
+            Ok::<_, Error>((Arc::new(value), count, is_first_table.then(|| digest(&executor.control().users))))
         });
         let (value, count, own_users) = edited.await?;
         let now = made.unwrap_or((value.version, count));
@@ -249,7 +243,10 @@ fn conclude(executor: &mut Executor<'_>, command: &Command) -> Result<(), Error>
     note_requirepass(executor, command);
     match &command.edit {
         Edit::Set => local::end(executor, command.names())?,
-        Edit::LoadUsers(_, users) => executor.server.files.stored.lock().users = users.clone(),
+        Edit::LoadUsers(_, users) => {
+            executor.server.files.stored.lock().users = users.clone();
+            SharedConfig::note_loaded(executor);
+        }
         _ => {}
     }
     Ok(())

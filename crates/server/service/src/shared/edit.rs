@@ -5,17 +5,16 @@ use std::sync::Arc;
 use acl::{PasswordHash, Refused, RuleError, UserId, Users, Vocabulary};
 use command::row::Row;
 use config::directives::security::MEMBER_USER;
-use config::{Config, Effect, directives};
+use config::{Config, Directive, Effect, directives};
 use node::run::Executor;
 use node::run::admission::{asked, login};
 use resp::Error;
 use resp::args::Args;
 use resp::error::config::shared as error;
 use session::Client;
-use structures::crc64::crc64;
 
-use super::guards;
-use super::value::{self, REMEMBERED, USERS, Value, table};
+use super::value::{self, USERS, Value, table};
+use super::{guards, retired};
 
 /// A command that changes the value. Its arguments are the client's.
 pub(crate) enum Edit {
@@ -31,10 +30,14 @@ pub(crate) enum Edit {
     Unshare,
 }
 
+/// Whether the value holds this directive, or as for `requirepass` its effect.
+pub(crate) fn is_shared(directive: &Directive) -> bool {
+    directive.flags.shared || directive.effect == Effect::Password
+}
+
 /// Whether a `CONFIG SET` of these directives changes the value. An unknown name is left to the usual error.
 pub(crate) fn concerns<'a>(names: impl Iterator<Item = &'a [u8]>) -> Result<bool, Error> {
-    let is_shared = |name| directives::find(name).map(|it| it.flags.shared || it.effect == Effect::Password);
-    match names.map(is_shared).collect::<Option<Vec<bool>>>() {
+    match names.map(|name| directives::find(name).map(is_shared)).collect::<Option<Vec<bool>>>() {
         Some(all) if all.contains(&true) && all.contains(&false) => Err(error::MIXED),
         all => Ok(all.is_some_and(|all| all.contains(&true))),
     }
@@ -44,6 +47,12 @@ pub(crate) fn concerns<'a>(names: impl Iterator<Item = &'a [u8]>) -> Result<bool
 pub(crate) fn check_reserved(config: &Config, old: &Users, new: &Users) -> Result<(), Error> {
     let is_reserved = config.security.shared_config || config.security.member_password.is_some();
     if is_reserved && new.knows(MEMBER_USER) && !old.knows(MEMBER_USER) { Err(error::RESERVED_USER) } else { Ok(()) }
+}
+
+/// Fails if a change restricts the default user, as which the nodes may log in to each other.
+pub(super) fn check_lock_out(config: &Config, old: &Users, new: &Users) -> Result<(), Error> {
+    let is_safe = config.security.member_password.is_some() || new.default_user().allows_all_of(old.default_user());
+    if is_safe { Ok(()) } else { Err(error::LOCK_OUT) }
 }
 
 impl Edit {
@@ -102,9 +111,7 @@ impl Edit {
         };
         if let Some(new) = new {
             check_reserved(config, &old, &new)?;
-            if config.security.member_password.is_none() && !new.default_user().allows_all_of(old.default_user()) {
-                return Err(error::LOCK_OUT);
-            }
+            check_lock_out(config, &old, &new)?;
             store_users(&mut next, &old, &new);
         }
         Ok((next, count))
@@ -116,7 +123,7 @@ fn set_user(users: &Users, args: Args<'_>, retired: &[u64], words: Vocabulary<'_
     let (name, mut rules) = (args.at(2), Vec::from_iter(args.from(3).iter()));
     let is_retired = |rule: &[u8]| {
         let hash = rule.strip_prefix(b"<").map(PasswordHash::of).or_else(|| PasswordHash::from_hex(rule.get(1..)?));
-        hash.is_some_and(|hash| retired.contains(&tag(name, &hash)))
+        hash.is_some_and(|hash| retired.contains(&retired::password_tag(name, &hash.hex())))
     };
     loop {
         let refused = match users.with(name, &rules, words) {
@@ -134,20 +141,11 @@ fn set_user(users: &Users, args: Args<'_>, retired: &[u64], words: Vocabulary<'_
 }
 
 fn store_users(value: &mut Value, old: &Users, new: &Users) {
-    for (old, new) in old.iter().filter_map(|user| Some((user, new.named(&user.name)?))) {
-        let removed = old.passwords().iter().filter(|hash| !new.passwords().contains(hash));
-        value.retired.splice(..0, removed.map(|hash| tag(&old.name, hash)));
-    }
-    value.retired.truncate(REMEMBERED);
     value.users = table(new);
+    retired::record(&table(old), value);
     // Nor does a repetition add its selectors again.
     for user in &mut value.users {
         let mut seen = std::collections::BTreeSet::new();
         user.rules.retain(|rule| !rule.starts_with(b"(") || seen.insert(rule.clone()));
     }
-}
-
-/// 32 bits, which are too few to confirm a guess among many.
-fn tag(user: &[u8], hash: &PasswordHash) -> u64 {
-    crc64(crc64(0, user), &hash.hex()) >> 32
 }

@@ -1,11 +1,13 @@
-//! The value's file, and the receipt beside it, by which a start detects that this file was lost or put back.
+//! The value's file, and the receipt beside it, by which a start detects that this file was lost or put back. Also the
+//! baseline's file.
 
 use std::path::Path;
 
 use platform::disk::{Disk, Making};
 use platform::{Platform, state_file};
-use statefile::{SHARED, SHARED_RECEIPT, SHARED_REPLACED, StateFile};
+use statefile::{SHARED, SHARED_BASELINE, SHARED_RECEIPT, SHARED_REPLACED, StateFile};
 
+use super::baseline::Baseline;
 use super::value::{Value, Version};
 
 /// Which value a directory has had last. Its text is `epoch number id origin primary`.
@@ -88,6 +90,15 @@ pub(super) fn write(disk: &dyn Disk, value: Option<&Value>, receipt: &Receipt, l
 /// Keeps a value whose changes the next one lacks.
 pub(super) fn keep(disk: &dyn Disk, value: &Value) -> Result<(), String> {
     replace(disk, &SHARED_REPLACED, &value.encode())
+}
+
+pub(super) fn read_baseline(platform: &Platform) -> Option<Baseline> {
+    let decode = |bytes: &[u8]| Baseline::decode(SHARED_BASELINE.envelope().open(bytes).ok()?);
+    state_file::read(&*platform.disk, &*platform.host, &SHARED_BASELINE, Path::new(SHARED_BASELINE.name), decode)
+}
+
+pub(super) fn write_baseline(disk: &dyn Disk, baseline: &Baseline) -> Result<(), String> {
+    replace(disk, &SHARED_BASELINE, &baseline.encode())
 }
 
 pub(super) fn unusable(why: String) -> String {

@@ -15,20 +15,25 @@
 //! `docs/internals/shared-config.md` has the reasons.
 
 mod accept;
+mod baseline;
 mod change;
 mod edit;
+mod file_edits;
 mod files;
 mod group_list;
 mod guards;
 mod local;
+mod proposer;
 mod protocol;
+mod retired;
 mod startup;
 mod state;
 mod value;
 
 pub(crate) use self::accept::{serve_offer, serve_question};
+pub use self::baseline::Baseline;
 pub(crate) use self::change::{applies, change};
-pub(crate) use self::edit::{Edit, check_reserved, concerns};
+pub(crate) use self::edit::{Edit, check_reserved, concerns, is_shared};
 pub(crate) use self::files::loss;
 pub(crate) use self::group_list::check_entry;
 pub(crate) use self::local::set_local;

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use platform::sockets::{Peer, PeerReply};
 
 use super::accept;
+use super::proposer::Proposer;
 use super::protocol::{self, Answer, Purpose};
 use super::state::SharedConfig;
 use super::value::{Value, Version};
@@ -30,6 +31,8 @@ pub struct Startup {
     /// How many requests it has sent, and when the next are due.
     asked: usize,
     due_ms: u64,
+    /// Takes over once the value is current.
+    proposer: Proposer,
 }
 
 /// The owners of which one has to be asked. `None` while this is not a primary with the right to serve.
@@ -60,7 +63,13 @@ fn adopts(control: &Control, own: &Value, answer: &Value, asked_with: Version) -
 impl Startup {
     /// Nothing has been asked.
     pub fn new(executor: &Executor<'_>) -> Self {
-        Startup { attempt: executor.new_attempt(OwnTask::SharedConfig), replies: Arc::default(), asked: 0, due_ms: 0 }
+        Startup {
+            attempt: executor.new_attempt(OwnTask::SharedConfig),
+            replies: Arc::default(),
+            asked: 0,
+            due_ms: 0,
+            proposer: Proposer::default(),
+        }
     }
 
     /// The data are loaded. The executor holds the global lock.
@@ -75,6 +84,15 @@ impl Startup {
     /// Does what is due.
     pub(crate) fn work(&mut self, executor: &mut Executor<'_>) {
         let server = executor.server;
+        if let Some(shared) = SharedConfig::of(server).filter(|it| it.is_current() && self.proposer.is_due(server, it))
+        {
+            if executor.lease.take_global_lock(&mut self.attempt) == Taken::Yes {
+                self.proposer.work(executor, shared);
+                executor.lease.release();
+                self.attempt.reset();
+            }
+            return;
+        }
         let shared = SharedConfig::of(server).filter(|shared| !shared.is_current());
         let Some((shared, owners)) = shared.and_then(|it| Some((it, other_owners(&executor.control())?))) else {
             self.replies.lock().clear();

@@ -15,18 +15,21 @@ use node::run::Executor;
 use node::server::files::Stored;
 use node::server::{LogLevel, Server};
 use parking_lot::Mutex;
-use platform::Platform;
+use platform::{Disk, Platform};
 use resp::Error;
 use statefile::{SHARED, SHARED_REPLACED};
 
+use super::baseline::Baseline;
+use super::file_edits::FileEdits;
 use super::files::{self, Receipt, message, unusable};
-use super::value::{Value, Version, table};
+use super::value::{Value, Version, has_revoked_password, table};
 use super::{guards, local, protocol};
 use crate::reconfigure;
 
 /// A write that has failed is repeated after this time.
 const RETRY_MS: u64 = 1000;
 const CONFLICT: &str = "another primary has an unrelated value without users; run ACL SETUSER default on this node";
+const PENDING: &str = "an edit of this node's files has not been committed yet";
 
 /// The feature. Every server has it, and [`SharedConfig::of`] finds it if it is on.
 pub struct SharedConfig {
@@ -35,6 +38,13 @@ pub struct SharedConfig {
     pub(super) ignores_file: bool,
     state: Mutex<State>,
     pub(super) announcer: Announcer,
+    pub(super) edits: Mutex<FileEdits>,
+    /// What the baseline's file says. It is locked during a write.
+    saved_baseline: Mutex<Option<Baseline>>,
+    /// The directory is new to this process, so it may lack the baseline.
+    is_new_directory: AtomicBool,
+    /// This primary has entered a group, and has yet to share its users and settings.
+    pub(super) may_found: AtomicBool,
 }
 
 struct State {
@@ -88,6 +98,7 @@ impl SharedConfig {
         if !value.is_empty() {
             platform.notice(summary(&value, own));
         }
+        let edits = FileEdits::new(is_on.then(|| files::read_baseline(platform)).flatten(), own, &value);
         let (saved, value) = (value.version, Arc::new(value));
         let state = State {
             primary: receipt.primary.clone().filter(|_| receipt.is_for(&value)),
@@ -100,8 +111,17 @@ impl SharedConfig {
             is_current: false,
             trouble: None,
         };
-        let (is_on, state) = (is_on.into(), Mutex::new(state));
-        Ok((SharedConfig { is_on, ignores_file, state, announcer: Announcer::default() }, control))
+        let shared = SharedConfig {
+            is_on: is_on.into(),
+            ignores_file,
+            state: Mutex::new(state),
+            announcer: Announcer::default(),
+            edits: Mutex::new(edits),
+            saved_baseline: Mutex::default(),
+            is_new_directory: true.into(),
+            may_found: false.into(),
+        };
+        Ok((shared, control))
     }
 
     /// Turns it on for a running server, whose users are current. The caller holds the global lock, sets the directive,
@@ -110,6 +130,43 @@ impl SharedConfig {
         if let Some(shared) = server.features.get::<SharedConfig>().filter(|it| !it.is_on.swap(true, Relaxed)) {
             shared.state.lock().is_current = true;
         }
+    }
+
+    /// This primary is growing into a group. If it becomes the founder, it shares its users and settings.
+    pub(crate) fn expect_founding(&self) {
+        self.may_found.store(true, Relaxed);
+    }
+
+    /// `CONFIG REWRITE` or `ACL SAVE` has written a file, which is no edit. It waits for the disk.
+    pub(crate) fn note_written(server: &Server) {
+        let Some(shared) = server.features.get::<SharedConfig>() else { return };
+        let own = server.files.stored.lock().clone();
+        shared.edits.lock().note_written(&own);
+        if shared.is_on.load(Relaxed) && shared.save_baseline(&*server.disk).is_err() {
+            // The next pass reports the failure, and repeats the write.
+            server.files.thread.request();
+        }
+    }
+
+    /// The users of an `ACL LOAD` are in effect.
+    pub(crate) fn note_loaded(executor: &mut Executor<'_>) {
+        let server = executor.server;
+        let Some(shared) = server.features.get::<SharedConfig>() else { return };
+        let own = server.files.stored.lock().clone();
+        shared.edits.lock().note_loaded(&own);
+        if shared.is_on.load(Relaxed) {
+            executor.await_files(server.files.thread.request());
+        }
+    }
+
+    pub(super) fn has_pending_edits(&self) -> bool {
+        let value = self.value();
+        self.edits.lock().is_pending(&value)
+    }
+
+    /// The edits of this node's files that are not applied, as `item=reason,...`.
+    pub(crate) fn conflicts(&self) -> String {
+        Vec::from_iter(self.edits.lock().conflicts().map(|(item, why)| format!("{item}={}", why.name()))).join(",")
     }
 
     /// Whether a value has been written.
@@ -161,9 +218,18 @@ impl SharedConfig {
         let mut effective = with_reverted_items(&self.value(), &value, &own);
         let overridden = local::spare(&control, &self.value(), &mut effective);
         let (mut update, users) = effective.apply(&control.config, &control.users, &server.registry)?;
+        if !effective.users.is_empty()
+            && update.config.security.requirepass.is_none()
+            && !has_revoked_password(&own.config, &users)
+        {
+            // Otherwise a rewrite would replace an edited `requirepass` by a `user default` line, which hides the next edit.
+            update.config.security.requirepass.clone_from(&own.config.security.requirepass);
+        }
         let _ = server.host.config_changed(&control.config, &mut update.config, &update.changed);
         server.host.log(LogLevel::Notice, &summary(&value, &own));
         let last = self.value();
+        self.edits.lock().note_written(&own);
+        self.edits.lock().observe(&last, &value);
         let is_lost = !value.descends_from(&last);
         if is_lost {
             server.host.log(LogLevel::Warning, &loss(&last, &value));
@@ -225,6 +291,7 @@ impl SharedConfig {
 
     /// `ok`, or why this node cannot save or may lack the value.
     pub fn status(&self, control: &Control) -> String {
+        let pending = self.has_pending_edits().then_some(PENDING);
         let state = self.state.lock();
         let waiting = match control.role {
             Role::Replica { online: false, .. } => Some("the link to the primary is down"),
@@ -234,26 +301,40 @@ impl SharedConfig {
         let trouble = state.trouble.as_deref().filter(|_| waiting.is_some() || control.is_replica());
         let why = state.failure.as_ref().map(|(why, _)| why.as_str()).or(trouble).or(waiting);
         let why = why.or((state.has_conflict && !control.is_replica()).then_some(CONFLICT));
-        why.unwrap_or("ok").replace(['\r', '\n'], " ")
+        why.or(pending).unwrap_or("ok").replace(['\r', '\n'], " ")
+    }
+
+    fn save_baseline(&self, disk: &dyn Disk) -> Result<(), String> {
+        let mut saved = self.saved_baseline.lock();
+        if self.is_new_directory.swap(false, Relaxed) {
+            *saved = None;
+        }
+        let changed = Some(&self.edits.lock().baseline).filter(|it| saved.as_ref() != Some(*it)).cloned();
+        if let Some(baseline) = changed {
+            files::write_baseline(disk, &baseline)?;
+            *saved = Some(baseline);
+        }
+        Ok(())
     }
 
     fn save(&self, server: &Handle<'_>) {
         let mut state = self.state.lock();
         let (value, last, replaced) = (state.value.clone(), state.receipt.clone(), state.replaced.take());
         let (receipt, is_saved) = (Receipt::of(&value, state.primary.clone()), state.saved == value.version);
-        if is_saved && receipt == last && replaced.is_none() {
-            state.failure = None;
-            return;
-        }
         drop(state);
+        let recorded = self.save_baseline(server.disk);
         let kept = replaced.as_ref().map_or(Ok(()), |replaced| files::keep(server.disk, replaced));
         let unsaved = (!is_saved).then_some(&*value);
-        let failure = kept.and_then(|()| files::write(server.disk, unsaved, &receipt, &last)).err();
+        let write =
+            |()| if is_saved && receipt == last { Ok(()) } else { files::write(server.disk, unsaved, &receipt, &last) };
+        let failure = kept.and_then(write).err();
         let mut state = self.state.lock();
         match failure {
+            None if is_saved && receipt == last => {}
             None => (state.saved, state.receipt) = (value.version, receipt),
             Some(_) => state.replaced = replaced.or(state.replaced.take()),
         }
+        let failure = failure.or(recorded.err());
         let before = std::mem::replace(&mut state.failure, failure.clone().map(|why| (why, server.monotonic_ms())));
         drop(state);
         if let (None, Some(why)) = (before, failure) {
@@ -263,7 +344,8 @@ impl SharedConfig {
 
     fn tick(&self, server: &Handle<'_>) {
         let state = self.state.lock();
-        if state.failure.as_ref().is_some_and(|(_, at)| server.monotonic_ms() >= at + RETRY_MS) {
+        let is_retry_due = state.failure.as_ref().is_some_and(|(_, at)| server.monotonic_ms() >= at + RETRY_MS);
+        if is_retry_due || self.is_new_directory.load(Relaxed) {
             server.disk_thread.request();
         }
         let (value, may_announce) = (state.value.clone(), state.is_current && state.saved == state.value.version);
@@ -282,10 +364,14 @@ impl Feature for SharedConfig {
                 let mut state = self.state.lock();
                 (state.saved, state.receipt) = Default::default();
                 drop(state);
+                self.is_new_directory.store(true, Relaxed);
                 server.disk_thread.request();
             }
             Event::ControlChanged { before, after } if !self.value().is_empty() && joins_cluster(before, after) => {
                 self.state.lock().is_current = false;
+            }
+            Event::ControlChanged { after, .. } if after.is_replica() || after.config.membership.is_none() => {
+                self.may_found.store(false, Relaxed);
             }
             Event::WriteFiles => self.save(server),
             Event::Tick => self.tick(server),

@@ -3,7 +3,7 @@
 //! ```text
 //!   version 3 7 5be1c0a2 91d04f37       epoch, number, ID, and the ID of the first version; hexadecimal
 //!   after 77aa03e1 91d04f37             the IDs of its latest ancestors, newest first
-//!   retired 1c9e44b0                    tags of the passwords that were removed last
+//!   retired 1c9e44b0                    tags of the passwords and users that were removed last
 //!   set "maxmemory" "1073741824"
 //!   user "default" "on" "#9f86…" "~*" "&*" "+@all"
 //! ```
@@ -23,6 +23,8 @@ use resp::{Error, inline};
 pub(super) const MAX_BYTES: usize = 1 << 20;
 /// How many ancestors and retired passwords a value remembers.
 pub(super) const REMEMBERED: usize = 64;
+/// The low bits of the ID of a version whose maker tags deleted users. 0.6.0 does not, and refuses any new line.
+const TAGS_DELETIONS: u16 = 0xde1e;
 /// The name of the user table among the items.
 pub(super) const USERS: &str = "users";
 
@@ -101,8 +103,34 @@ impl Value {
         items
     }
 
+    /// The rules of a shared user; empty if there is none.
+    pub(super) fn rules_of(&self, name: &[u8]) -> &[Vec<u8>] {
+        self.users.binary_search_by(|it| it.name[..].cmp(name)).map_or(&[], |at| &self.users[at].rules[..])
+    }
+
+    /// Replaces them. No rules delete the user.
+    pub(super) fn set_rules(&mut self, name: &[u8], rules: &[Vec<u8>]) {
+        let place = self.users.binary_search_by(|it| it.name[..].cmp(name)).map_or_else(|at| at..at, |at| at..at + 1);
+        self.users.splice(place, (!rules.is_empty()).then(|| Declared { name: name.to_vec(), rules: rules.to_vec() }));
+    }
+
+    /// Whether each of its last `changes` is known to have tagged the users that it deleted.
+    pub(super) fn tags_deletions(&self, changes: u64) -> bool {
+        let ids = [&self.version.id].into_iter().chain(&self.ancestors);
+        ids.take_while(|id| **id as u16 == TAGS_DELETIONS).count() as u64 >= changes
+    }
+
+    /// Gives an edited copy of `from` a new version, if it needs one.
+    pub(super) fn succeed(&mut self, from: &Value, epoch: u64, entropy: impl FnOnce() -> u64) -> Result<(), Error> {
+        // A version of an earlier epoch could still be outranked by one that a replaced node has.
+        if self != from || !from.is_empty() && from.version.epoch < epoch {
+            self.advance(epoch, entropy() << 16 | u64::from(TAGS_DELETIONS));
+        }
+        if self.encode().len() > MAX_BYTES { Err(error::TOO_LARGE) } else { Ok(()) }
+    }
+
     /// Makes it the successor of the version that it has.
-    pub(super) fn advance(&mut self, epoch: u64, id: u64) {
+    fn advance(&mut self, epoch: u64, id: u64) {
         if self.is_empty() {
             self.origin = id;
         } else {
@@ -137,20 +165,13 @@ impl Value {
     /// Its text, which is ASCII.
     pub fn encode(&self) -> String {
         let Version { epoch, number, id } = self.version;
-        let hex = |numbers: &[u64]| numbers.iter().map(|n| format!(" {n:x}")).collect::<String>();
         let version = hex(&[epoch, number, id, self.origin]);
         let head = format!("version{version}\nafter{}\nretired{}\n", hex(&self.ancestors), hex(&self.retired));
         let mut text = head.into_bytes();
-        let mut line = |kind: &str, name: &[u8], words: &[Vec<u8>]| {
-            text.extend_from_slice(kind.as_bytes());
-            for word in [name].into_iter().chain(words.iter().map(Vec::as_slice)) {
-                text.push(b' ');
-                inline::quote(&mut text, word);
-            }
-            text.push(b'\n');
-        };
-        self.settings.iter().for_each(|(name, value)| line("set", name.as_bytes(), std::slice::from_ref(value)));
-        self.users.iter().for_each(|user| line("user", &user.name, &user.rules));
+        self.settings
+            .iter()
+            .for_each(|(name, value)| line(&mut text, "set", name.as_bytes(), std::slice::from_ref(value)));
+        self.users.iter().for_each(|user| line(&mut text, "user", &user.name, &user.rules));
         String::from_utf8_lossy(&text).into_owned()
     }
 
@@ -188,6 +209,21 @@ impl Value {
         let is_canonical = value.encode().as_bytes() == text && (!value.is_empty() || value == Value::default());
         if has_table && is_canonical { Ok(value) } else { Err(error::MALFORMED) }
     }
+}
+
+/// Numbers of a text, each after a space.
+pub(super) fn hex(numbers: &[u64]) -> String {
+    numbers.iter().map(|n| format!(" {n:x}")).collect()
+}
+
+/// Appends the line of a directive or a user.
+pub(super) fn line(text: &mut Vec<u8>, kind: &str, name: &[u8], words: &[Vec<u8>]) {
+    text.extend_from_slice(kind.as_bytes());
+    for word in [name].into_iter().chain(words.iter().map(Vec::as_slice)) {
+        text.push(b' ');
+        inline::quote(text, word);
+    }
+    text.push(b'\n');
 }
 
 /// Whether `requirepass` is set, and is no password of the default user.

@@ -51,6 +51,7 @@ mod restore;
 mod saved_files;
 mod sentinel_process;
 mod shared;
+mod shared_edits;
 mod sites;
 mod sites_bad_input;
 mod sites_expiry;

@@ -9,6 +9,7 @@ pub mod cli_modes;
 pub mod clock;
 pub mod console;
 pub mod doctor;
+pub mod edits;
 pub mod http;
 pub mod migrate;
 pub mod moving_loops;

@@ -7,6 +7,7 @@ mod cluster;
 mod drift;
 mod durability;
 mod failover;
+mod file_edits;
 mod group;
 mod logins;
 mod machine;
@@ -138,6 +139,7 @@ const CHECKS: &[&[Check]] = &[
     sentinel::CHECKS,
     survival::CHECKS,
     drift::CHECKS,
+    file_edits::CHECKS,
     sites::CHECKS,
     proxy::CHECKS,
     access::CHECKS,

@@ -8,7 +8,7 @@ use platform::disk;
 use resp::error;
 
 use crate::commands::{Call, Done};
-use crate::shared::{self, Edit};
+use crate::shared::{self, Edit, SharedConfig};
 
 pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     if call.is_resumed() {
@@ -28,6 +28,7 @@ pub(super) fn load(call: &mut Call<'_, '_>) -> Done {
     }
     call.executor.server.files.stored.lock().users = Arc::new(users.clone());
     super::replace(call, users)?;
+    SharedConfig::note_loaded(call.executor);
     call.client.out.ok();
     Ok(())
 }
@@ -47,6 +48,7 @@ pub(super) fn save(call: &mut Call<'_, '_>) -> Done {
             error::acl::SAVE_FAILED
         })?;
         server.files.stored.lock().users = users;
+        SharedConfig::note_written(server);
         Ok(())
     });
     Ok(())

@@ -1,5 +1,6 @@
 //! Rolling upgrades from the last release under writes, as in `docs/guide/upgrade.md`. `tools::upgrade` tests the tool's own options.
 
+mod shared_edits;
 mod sites;
 
 use std::process::Command;

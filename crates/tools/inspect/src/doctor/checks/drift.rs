@@ -90,11 +90,13 @@ pub const CHECKS: &[Check] = &[
         name: "shared-config-overrides",
         gravity: Advice,
         title: "The shared configuration overrides lines of a node's files",
-        why: "Editing these lines has no effect.",
+        why: "These lines have no effect. An edit applies only if the line matched the shared value before.",
         look: Look::Data(|server| {
-            let items = server.info.get("shared_config_overrides").filter(|items| !items.is_empty())?;
+            // After a host was replaced, `group` is listed until a restart, even if its line has been corrected.
+            let items = server.info.get("shared_config_overrides")?.split(',').filter(|item| *item != "group");
+            let items = Vec::from_iter(items).join(", ");
             let remedy = "Remove or correct the lines. To use the files again, run CONFIG UNSHARE with the name.";
-            Some(Case::new(shown(&items.replace(',', ", "))).say(remedy))
+            (!items.is_empty()).then(|| Case::new(shown(&items)).say(remedy))
         }),
     },
 ];
@@ -211,6 +213,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
 #[cfg(test)]
 pub const HEALTHY: &[&str] = &[
     "acl_unsaved:0; aclfile=users.acl",
+    "shared_config_overrides:group; shared_config_conflicts:",
     "acl_unsaved:1; aclfile=users.acl; shared_config_items:hz,users",
     "shared_config_version:1; shared_config_status:ok; shared_config_local:; shared_config_overrides:",
     "shared_config_version:1; another; role:slave; master_link_status:up; replica-priority=0",

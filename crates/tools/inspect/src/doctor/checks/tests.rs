@@ -32,6 +32,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     balance::EXAMPLES,
     sentinel::EXAMPLES,
     drift::EXAMPLES,
+    file_edits::EXAMPLES,
     sites::EXAMPLES,
     proxy::EXAMPLES,
     access::EXAMPLES,

@@ -1,0 +1,193 @@
+//! Which edits of a node's files become shared changes: a three-way merge of its baseline, its files and the value.
+//!
+//! Invariants
+//! 1. Only a start finds edits. An edit enters the baseline once the deployment has committed it, or does not share its item.
+//! 2. A refused edit stays refused until the next start, so that it cannot undo a later command.
+
+use std::collections::BTreeMap;
+
+use acl::DEFAULT_USER;
+use node::server::files::Stored;
+
+use super::baseline::{self, Baseline, Item, Items, Words};
+use super::retired;
+use super::value::Value;
+
+/// Why an edit is not applied.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(super) enum Conflict {
+    Changed,
+    RetiredPassword,
+    DeletedUser,
+    NoPassword,
+    OldFile,
+    LockOut,
+    Invalid,
+}
+
+impl Conflict {
+    pub fn name(self) -> &'static str {
+        match self {
+            Conflict::Changed => "changed-elsewhere",
+            Conflict::RetiredPassword => "retired-password",
+            Conflict::DeletedUser => "deleted-user",
+            Conflict::NoPassword => "no-password",
+            Conflict::OldFile => "old-file",
+            Conflict::LockOut => "needs-member-password",
+            Conflict::Invalid => "invalid",
+        }
+    }
+}
+
+struct FileEdit {
+    read: Words,
+    written: Words,
+    new: Words,
+    conflict: Option<Conflict>,
+}
+
+pub(super) struct FileEdits {
+    pub baseline: Baseline,
+    /// The files at the start or the last `ACL LOAD`, and after the last rewrite.
+    loaded: Items,
+    current: Items,
+    edits: BTreeMap<Item, FileEdit>,
+    /// The conflicts that have yet to be logged.
+    pub refused: Vec<(Item, Conflict)>,
+}
+
+impl FileEdits {
+    /// Without a `baseline`, nothing counts as edited.
+    pub fn new(baseline: Option<Baseline>, own: &Stored, value: &Value) -> FileEdits {
+        let (files, defaults) = (Items::of(own), baseline::defaults(&own.config));
+        let mut baseline =
+            baseline.unwrap_or_else(|| Baseline { read: files.clone(), written: files.clone(), ..Baseline::default() });
+        let loaded = baseline.interpret(own);
+        let changed = [loaded.differences(&baseline.read), loaded.differences(&baseline.written)].concat();
+        let mut this = FileEdits { baseline, loaded, current: files, edits: BTreeMap::new(), refused: Vec::new() };
+        for item in changed {
+            let [read, written, new] = [&this.baseline.read, &this.baseline.written, &this.loaded]
+                .map(|it| it.get_or_default(&item, &defaults));
+            // A user whose saved change is gone from the file gets a conflict, since that may be meant as a revocation.
+            if new == written || new == read && matches!(item, Item::Setting(_)) {
+                this.settle(&item);
+            } else {
+                this.edits.insert(item, FileEdit { read, written, new, conflict: None });
+            }
+        }
+        this.observe(value, value);
+        this
+    }
+
+    /// Learns what was retired on the way to the `next` value.
+    pub fn observe(&mut self, last: &Value, next: &Value) {
+        let Baseline { retired: known, seen, .. } = &mut self.baseline;
+        let changes = next.version.number.saturating_sub(*seen);
+        let has_missed_some = changes > u64::from(last.version != next.version);
+        if has_missed_some && !known.can_catch_up(next, changes) {
+            // Whatever the edits add may have been added and removed meanwhile.
+            for (item, edit) in &self.edits {
+                if let Item::User(name) = item {
+                    known.add(retired::by_change(name, &edit.new, next.rules_of(name)));
+                }
+            }
+        }
+        known.add(next.retired.iter().rev().copied().chain(retired::between(&last.users, next)));
+        *seen = next.version.number;
+    }
+
+    /// The node may have rewritten its files.
+    pub fn note_written(&mut self, own: &Stored) {
+        let files = Items::of(own);
+        files.differences(&self.current).iter().for_each(|item| self.baseline.written.copy(item, &files));
+        self.current = files;
+    }
+
+    /// An `ACL LOAD` has been committed.
+    pub fn note_loaded(&mut self, own: &Stored) {
+        self.note_written(own);
+        let items = [self.current.differences(&self.loaded), self.edits.keys().cloned().collect()].concat();
+        for item in items.iter().filter(|item| matches!(item, Item::User(_))) {
+            self.loaded.copy(item, &self.current);
+            self.settle(item);
+        }
+    }
+
+    /// Moves an item into the baseline.
+    pub fn settle(&mut self, item: &Item) {
+        if let Item::User(name) = item {
+            self.baseline.retired.add(retired::by_change(name, self.baseline.read.get(item), self.loaded.get(item)));
+        }
+        self.baseline.read.copy(item, &self.loaded);
+        self.baseline.written.copy(item, &self.current);
+        self.edits.remove(item);
+    }
+
+    pub fn refuse(&mut self, item: &Item, why: Conflict) {
+        if let Some(edit) = self.edits.get_mut(item).filter(|edit| edit.conflict.is_none()) {
+            edit.conflict = Some(why);
+            self.refused.push((item.clone(), why));
+        }
+    }
+
+    pub fn conflicts(&self) -> impl Iterator<Item = (&Item, Conflict)> {
+        self.edits.iter().filter_map(|(item, edit)| Some((item, edit.conflict?)))
+    }
+
+    /// Whether an edit is undecided or uncommitted, or this value has resolved a conflict.
+    pub fn is_pending(&self, value: &Value) -> bool {
+        self.edits.iter().any(|(item, it)| it.conflict.is_none() || item.shared(value).is_none_or(|now| now == it.new))
+    }
+
+    /// The current value with the acceptable edits, and the items to settle when that is committed.
+    pub fn merge(&mut self, value: &Value) -> (Value, Vec<Item>) {
+        let is_old_file = self.edits.iter().any(|(item, edit)| {
+            match (item, item.shared(value).and_then(|shared| self.revives(item, &edit.new, &shared))) {
+                (Item::User(name), Some(Conflict::NoPassword)) => name == DEFAULT_USER,
+                (_, conflict) => conflict == Some(Conflict::RetiredPassword),
+            }
+        });
+        let (mut next, mut items) = (value.clone(), Vec::new());
+        for item in Vec::from_iter(self.edits.keys().cloned()) {
+            let edit = &self.edits[&item];
+            match item.shared(value).map(|shared| (shared == edit.new, self.check(&item, &shared, is_old_file))) {
+                None => self.settle(&item),
+                Some((true, _)) => items.push(item),
+                // That is how `CONFIG REWRITE` cancels a user of an included file.
+                Some((_, Some(Conflict::DeletedUser))) if has(&edit.new, b"off") => self.settle(&item),
+                Some((_, Some(why))) => self.refuse(&item, why),
+                Some((_, None)) => {
+                    item.store(&mut next, &edit.new);
+                    items.push(item);
+                }
+            }
+        }
+        retired::record(&value.users, &mut next);
+        (next, items)
+    }
+
+    fn check(&self, item: &Item, shared: &Words, is_old_file: bool) -> Option<Conflict> {
+        let FileEdit { read, written, new, conflict } = &self.edits[item];
+        // A password that was never seen is not from an old file, and may replace a leaked one.
+        let is_fresh = matches!(item, Item::User(name) if !retired::extra_passwords(name, new, shared).is_empty());
+        conflict
+            .or_else(|| self.revives(item, new, shared))
+            .or((shared != read && shared != written).then_some(Conflict::Changed))
+            .or((new == read || is_old_file && !is_fresh).then_some(Conflict::OldFile))
+    }
+
+    fn revives(&self, item: &Item, new: &Words, shared: &Words) -> Option<Conflict> {
+        let (Item::User(name), known) = (item, &self.baseline.retired) else { return None };
+        if shared.is_empty() && known.has(retired::user_tag(name)) {
+            Some(Conflict::DeletedUser)
+        } else if retired::extra_passwords(name, new, shared).into_iter().any(|tag| known.has(tag)) {
+            Some(Conflict::RetiredPassword)
+        } else {
+            (!shared.is_empty() && has(new, b"nopass") && !has(shared, b"nopass")).then_some(Conflict::NoPassword)
+        }
+    }
+}
+
+fn has(rules: &Words, flag: &[u8]) -> bool {
+    rules.iter().any(|rule| rule == flag)
+}

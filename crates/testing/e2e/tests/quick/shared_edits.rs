@@ -1,0 +1,253 @@
+//! Edits of a node's files and flags under shared configuration.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::slice::from_ref;
+
+use e2e::members::front;
+use e2e::{Builder, Connection, Members, Output, Program, Server};
+
+use crate::support::edits::{assert_password, include, restart, start, stop, write};
+use crate::support::{admits, is_rubellite};
+
+fn sharing() -> Builder {
+    Builder::ours().shared("between")
+}
+
+/// A server whose users are shared.
+fn server(builder: Builder, lines: &str) -> Server {
+    let mut server = builder.plan_member(0);
+    include(&mut server, lines);
+    start(&mut server);
+    server.connect().expect("ACL SETUSER exporter on >metrics", "OK");
+    server
+}
+
+/// A group whose users are shared, with the primary first, and a stopped member. Five can spare another.
+fn group_with_absent_member(lines: &str) -> (Members, Server) {
+    let mut group = sharing().plan_members(5);
+    group.servers.iter_mut().for_each(|it| include(it, lines));
+    group.servers.iter_mut().for_each(Server::boot);
+    let primary = group.settle();
+    group.servers.swap(0, primary);
+    group.servers[0].connect().expect("ACL SETUSER exporter on >metrics", "OK");
+    let mut absent = group.servers.remove(2);
+    stop(&mut absent);
+    (group, absent)
+}
+
+fn setting(server: &Server, name: &str) -> String {
+    server.read(&format!("CONFIG GET {name}")).to_string().rsplit('"').nth(1).unwrap().to_owned()
+}
+
+#[test]
+fn edits_apply_unless_a_command_has_changed_the_same_item() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = server(sharing(), "requirepass first; user gone on >a; user app on >a; hz 20; timeout 500");
+    it.connect().expect("CONFIG SET hz 20 timeout 600", "OK");
+    it.connect().expect("ACL SETUSER app +get", "OK");
+    for _ in 0..2 {
+        let lines = "requirepass second; user new on >b; user app on >b; hz 30; timeout 700; tcp-keepalive 9";
+        assert_eq!(restart(&mut it, lines), "timeout=changed-elsewhere,user app=changed-elsewhere");
+        assert_password(from_ref(&it), "default", "second", &["first"]);
+        assert_password(from_ref(&it), "app", "a", &["b"]);
+        assert!(admits(&it, "new", "b") && admits(&it, "exporter", "metrics") && !admits(&it, "gone", "a"));
+        assert_eq!(["hz", "timeout", "requirepass"].map(|name| setting(&it, name)), ["30", "600", "second"]);
+        assert_eq!(it.info("shared_config_items"), "users,hz,timeout");
+    }
+    assert_eq!(fs::metadata(it.file("shared.baseline")).unwrap().permissions().mode() & 0o777, 0o600);
+    let mut doctor = Program::ours().by_own_name();
+    doctor.args(["doctor", &it.address().to_string()]).env("REDISCLI_AUTH", "second");
+    let report = Output::of(doctor).stdout;
+    assert!(report.contains("An edit of a node's files is not in effect"), "{report}");
+
+    // The first command does not revive the refused edit, and the second resolves a conflict.
+    it.connect().expect("CONFIG SET timeout 500", "OK");
+    it.connect().expect("ACL SETUSER app reset on >b", "OK");
+    it.wait_for_info("shared_config_conflicts", "timeout=changed-elsewhere");
+    assert_eq!(setting(&it, "timeout"), "500");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn an_old_or_empty_file_undoes_nothing() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = server(sharing(), "requirepass first");
+    assert_eq!(restart(&mut it, "requirepass second; user app on >a"), "");
+    // More than the shared value remembers.
+    let many = String::from_iter((0..70).map(|n| format!(" >{n}")));
+    it.connect().expect(&format!("ACL SETUSER exporter{many}"), "OK");
+    it.connect().expect("ACL SETUSER exporter resetpass", "OK");
+    for (lines, reason) in [("requirepass first", "retired-password"), ("", "no-password")] {
+        assert_eq!(restart(&mut it, lines), format!("user app=old-file,user default={reason}"));
+        assert_password(from_ref(&it), "default", "second", &["first"]);
+        assert!(admits(&it, "app", "a"));
+    }
+    assert_eq!(restart(&mut it, "requirepass third; user app on >a"), "");
+
+    stop(&mut it);
+    fs::remove_file(it.file("shared.baseline")).unwrap();
+    write(&it, "requirepass unknown");
+    assert_eq!(start(&mut it), "");
+    assert_password(from_ref(&it), "default", "third", &["second", "unknown"]);
+}
+
+#[test]
+fn an_acl_file_is_edited_after_a_save_and_after_a_load() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = sharing().config("aclfile secret.conf").plan_member(0);
+    write(&it, "user app on >first");
+    start(&mut it);
+    it.connect().expect("ACL SETUSER app <first >second", "OK");
+    it.connect().expect("ACL SAVE", "OK");
+    assert_eq!(restart(&mut it, "user app on >third"), "");
+    write(&it, "user app on >third; user guest on >a");
+    it.connect().expect("ACL LOAD", "OK");
+    assert_eq!(restart(&mut it, "user app on >third"), "");
+    assert_password(from_ref(&it), "app", "third", &["first", "second"]);
+    assert!(!admits(&it, "guest", "a"));
+}
+
+#[test]
+fn a_rewrite_is_no_edit_and_hides_no_new_password() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = server(sharing().config_file().arguments(&["--hz", "20"]), "requirepass first");
+    for line in ["CONFIG SET hz 30 timeout 500", "ACL SETUSER default <first >second", "CONFIG REWRITE"] {
+        it.connect().expect(line, "OK");
+    }
+    it.connect().expect("CONFIG SET timeout 0", "OK");
+    assert!(fs::read_to_string(it.file("server.conf")).unwrap().contains("user default"));
+    for password in ["second", "third", "third", "fourth"] {
+        assert_eq!(restart(&mut it, &format!("requirepass {password}")), "");
+        assert!(admits(&it, "default", password));
+        assert_eq!(["hz", "timeout"].map(|name| setting(&it, name)), ["30", "0"]);
+    }
+}
+
+#[test]
+fn an_edit_does_not_lock_out_the_other_nodes() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = server(Builder::ours().config("shared-config yes"), "");
+    assert_eq!(restart(&mut it, "requirepass new; user app on >a"), "user default=needs-member-password");
+    assert!(admits(&it, "app", "a"));
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn an_edit_outlasts_a_restart_before_its_commit() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let primary = server(sharing(), "requirepass first");
+    let mut replica = sharing().config("requirepass first").online_replica_of(&primary);
+    primary.connect().expect("CLIENT PAUSE 600000 WRITE", "OK");
+    stop(&mut replica);
+    replica.add_arguments(&["--requirepass", "second"]);
+    replica.boot();
+    replica.wait_for_log("will retry to share");
+    assert_ne!(replica.info("shared_config_status"), "ok");
+    stop(&mut replica);
+    primary.connect().expect("CLIENT UNPAUSE", "OK");
+    assert_eq!(start(&mut replica), "");
+    assert_password(&[primary, replica], "default", "second", &["first"]);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_that_missed_two_rotations_brings_back_no_password() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let (mut group, mut absent) = group_with_absent_member("requirepass first");
+    for lines in ["requirepass second", "requirepass third"] {
+        for member in &mut group.servers[1..] {
+            assert_eq!(restart(member, lines), "");
+            member.wait_for_info("durability_member", "1");
+        }
+    }
+    for (password, conflicts) in [("second", "user default=retired-password"), ("first", ""), ("third", "")] {
+        write(&absent, &format!("requirepass {password}"));
+        assert_eq!(start(&mut absent), conflicts);
+        assert_password(from_ref(&absent), "default", "third", &["first", "second"]);
+        assert_password(&group.servers, "default", "third", &["first", "second"]);
+        stop(&mut absent);
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_that_missed_a_deletion_brings_back_no_user() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    for later_removals in [0, 70] {
+        let (mut group, mut absent) = group_with_absent_member("user old on >a");
+        let lines = "user old on >b; user new on >b";
+        assert_eq!(restart(&mut group.servers[1], lines), "");
+        let mut client = group.servers[0].connect();
+        client.expect("ACL DELUSER old new", "(integer) 2");
+        let many = String::from_iter((0..later_removals).map(|n| format!(" >{n}")));
+        client.expect(&format!("ACL SETUSER exporter{many}"), "OK");
+        client.expect("ACL SETUSER exporter resetpass", "OK");
+        write(&absent, lines);
+        assert_eq!(start(&mut absent), "user new=deleted-user,user old=deleted-user");
+        assert_eq!(restart(&mut absent, lines), "user new=deleted-user,user old=deleted-user");
+        for member in group.servers.iter().chain([&absent]) {
+            assert_eq!(member.read("ACL USERS").to_string(), "1) \"default\"\n2) \"exporter\"");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_changed_flag_reaches_every_shard_from_any_node() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut cluster = sharing().failure_timeout_ms(60_000).cluster(3, 1);
+    cluster.nodes[0].connect().expect("CONFIG SET hz 10 timeout 0 tcp-keepalive 300", "OK");
+    cluster.nodes[0].connect().expect("ACL SETUSER exporter", "OK");
+    for (at, user, name) in [(5, "a", "hz"), (1, "b", "timeout"), (0, "c", "tcp-keepalive")] {
+        let node = &mut cluster.nodes[at];
+        stop(node);
+        node.add_arguments(&["--user", user, "on", ">new", &format!("--{name}"), "99"]);
+        assert_eq!(start(node), "");
+        assert_password(&cluster.nodes, user, "new", &[]);
+        assert!(cluster.nodes.iter().all(|it| setting(it, name) == "99"));
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_grown_group_keeps_the_users_and_settings_of_its_founder_and_its_port() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let founder = Builder::ours().config_file().config("hz 20; appendfsync everysec").plan_member(0);
+    let mut group = Members { servers: vec![founder, Builder::ours().plan_member(1), Builder::ours().plan_member(2)] };
+    group.servers.iter_mut().for_each(Server::boot);
+    for line in ["SET key 1", "ACL SETUSER app on >a", "CONFIG REWRITE", "CONFIG SET timeout 500"] {
+        group.servers[0].connect().expect(line, "OK");
+    }
+    group.servers[1].connect().expect("CONFIG SET timeout 600", "OK");
+    group.servers.iter().for_each(|it| it.connect().expect(&format!("CONFIG SET group '{}'", group.list()), "OK"));
+    assert_eq!(group.settle(), 0);
+    let mut client = Connection::open_at(front(&group.servers[0])).unwrap();
+    client.expect("CONFIG SET tcp-keepalive 9", "OK");
+    assert!(client.run("CONFIG SET maxclients 700").to_string().contains("maxclients applies to one member"));
+    assert_ne!(setting(&group.servers[0], "maxclients"), "700");
+    let successor = &group.servers[group.fail_over(0)];
+    assert_password(&group.servers, "app", "a", &[]);
+    let settings = ["hz", "timeout", "tcp-keepalive", "appendfsync"].map(|name| setting(successor, name));
+    assert_eq!(settings, ["20", "500", "9", "always"]);
+}

@@ -1,0 +1,33 @@
+//! Edited files in a group that also has members of the last release.
+
+use e2e::{Builder, Program, Server};
+
+use crate::support::admits;
+use crate::support::edits::{assert_password, include, restart, start, stop, write};
+
+#[test]
+fn an_edit_reaches_released_members_and_survives_a_rollback() {
+    let mut group = Builder::of(&Program::released()).shared("between").plan_members(3);
+    group.servers.iter_mut().for_each(|it| include(it, "requirepass first"));
+    group.servers.iter_mut().for_each(Server::boot);
+    let primary = group.settle();
+    group.servers.swap(0, primary);
+    group.servers[0].connect().expect("ACL SETUSER exporter", "OK");
+
+    group.servers[1].set_program(&Program::ours());
+    assert_eq!(restart(&mut group.servers[1], "requirepass first"), "");
+    assert_eq!(restart(&mut group.servers[1], "requirepass second"), "");
+    assert_password(&group.servers, "default", "second", &["first"]);
+
+    stop(&mut group.servers[1]);
+    group.servers[0].connect().expect("ACL SETUSER app on >a", "OK");
+    group.servers[0].connect().expect("ACL DELUSER app", "(integer) 1");
+    write(&group.servers[1], "requirepass second; user app on >a");
+    assert_eq!(start(&mut group.servers[1]), "user app=deleted-user");
+
+    group.servers[1].set_program(&Program::released());
+    restart(&mut group.servers[1], "requirepass first");
+    group.settle();
+    assert_password(&group.servers, "default", "second", &["first"]);
+    assert!(!group.servers.iter().any(|it| admits(it, "app", "a")));
+}
