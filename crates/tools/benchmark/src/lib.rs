@@ -119,6 +119,11 @@ fn run(mut options: Options, command: &[Vec<u8>], screen: &mut Screen) -> Result
         }
     }
     drop(client);
+    if cfg!(debug_assertions) {
+        complain!(
+            "WARNING: This is an unoptimised debug build, so its results are too low. Use `cargo build --release`."
+        );
+    }
     let mut targets = vec![target];
     if let Some(cluster) = &cluster {
         targets = cluster.nodes.iter().map(|node| node.target.clone()).collect();

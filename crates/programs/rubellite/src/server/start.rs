@@ -189,6 +189,9 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         daemon::daemonize().map_err(during("cannot daemonize"))?;
     }
     log::notice(log_text::start::starting("Rubellite"));
+    if cfg!(debug_assertions) {
+        log::warning("This is an unoptimised debug build. For production and benchmarks, use `cargo build --release`.");
+    }
     log::notice(log_text::start::version("Rubellite", VERSION, 64, std::process::id()));
     match &file {
         Some(_) => log::notice(log_text::start::CONFIGURATION_LOADED),

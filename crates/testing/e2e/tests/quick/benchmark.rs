@@ -12,7 +12,10 @@ fn benchmark(server: &Server, line: &str) -> Output {
 /// Runs it and expects success and silence on standard error.
 fn run(server: &Server, line: &str) -> String {
     let output = benchmark(server, line);
-    assert!(output.status.success() && output.stderr.is_empty(), "{line}: {output:?}");
+    assert!(
+        output.status.success() && output.stderr.lines().all(|line| line.contains("debug build")),
+        "{line}: {output:?}"
+    );
     output.stdout
 }
 
@@ -92,4 +95,14 @@ fn what_goes_wrong_is_one_line_and_a_code() {
     let output = Output::of(nobody);
     assert_eq!(output.stderr, "Could not connect to server at 127.0.0.1:1: Connection refused\n");
     assert_eq!(output.status.code(), Some(1));
+}
+
+#[test]
+fn the_server_and_the_benchmark_report_a_debug_build() {
+    let server = Server::start_program(&Program::built(), &[]);
+    let mut command = Program::built().tool("benchmark");
+    command.args(["-p", &server.port().to_string(), "-n", "1", "-c", "1", "PING"]);
+    for text in [server.log(), Output::of(command).stderr] {
+        assert_eq!(text.contains("unoptimised debug build"), cfg!(debug_assertions), "{text}");
+    }
 }

@@ -22,7 +22,11 @@ fn it_measures_real_peers_too() {
             "ping,set,get,lpush,lrange_100,mset,zadd,spop",
         ]);
         let output = Output::of(command);
-        assert!(output.status.success() && output.stderr.is_empty(), "{}: {output:?}", peer.name);
+        assert!(
+            output.status.success() && output.stderr.lines().all(|line| line.contains("debug build")),
+            "{}: {output:?}",
+            peer.name
+        );
         assert_eq!(output.stdout.lines().count(), 11, "{}", output.stdout);
     }
 }
