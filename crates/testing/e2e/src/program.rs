@@ -102,6 +102,11 @@ impl Program {
         Program::named_by(&released().join("target/debug/rubellite"))
     }
 
+    /// Rubellite 0.5.0, the last release with protocol 2 between sites and without shared configuration.
+    pub fn rubellite_0_5() -> Program {
+        Program::named_by(&build_commit("4f008190", "-p rubellite").join("target/debug/rubellite"))
+    }
+
     /// For tools that can work without Valkey. Tests use [`Program::valkey`].
     pub fn find_valkey() -> Option<Program> {
         Program::find("Valkey", "valkey")
@@ -183,21 +188,25 @@ pub fn absent(why: &str) {
     let _ = writeln!(std::io::stderr(), "{test}: skipped: {why}");
 }
 
-/// The source of 0.5.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
+/// The source of 0.6.0 with its programs in `target/debug`: `RUBELLITE_RELEASED`, or an unoptimised build from git history.
 pub fn released() -> &'static Path {
-    const COMMIT: &str = "4f008190";
-    const BUILD: &str = r#"mkdir -p "$1" && git archive "$0" | tar -x -C "$1" && cd "$1" &&
-        cargo build --locked --target-dir target --config profile.dev.opt-level=0 --config profile.dev.debug=false -p rubellite -p operator"#;
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
     DIRECTORY.get_or_init(|| {
-        std::env::var_os("RUBELLITE_RELEASED").map(PathBuf::from).unwrap_or_else(|| {
-            let (directory, mut build) = (profile().with_file_name(COMMIT), Command::new("sh"));
-            build.args(["-c", BUILD, COMMIT]).arg(&directory).env_remove("RUSTC_WORKSPACE_WRAPPER");
-            let status = build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../..")).status();
-            assert!(status.is_ok_and(|status| status.success()), "cannot build {COMMIT}; set RUBELLITE_RELEASED");
-            directory
-        })
+        let build = || build_commit("3d68b4cd", "-p rubellite -p operator");
+        std::env::var_os("RUBELLITE_RELEASED").map_or_else(build, PathBuf::from)
     })
+}
+
+/// Builds a commit unless that has been done, and returns the directory of its source.
+fn build_commit(commit: &str, packages: &str) -> PathBuf {
+    const BUILD: &str = r#"[ -e "$1/built" ] || { git archive "$0" | tar -x -C "$1" && cd "$1" &&
+        cargo build --locked --target-dir target --config profile.dev.opt-level=0 --config profile.dev.debug=false $2 && touch built; }"#;
+    let (directory, mut build) = (profile().with_file_name(commit), Command::new("flock"));
+    std::fs::create_dir_all(&directory).expect("a directory in target");
+    build.arg(&directory).args(["sh", "-c", BUILD, commit]).arg(&directory).arg(packages);
+    build.env_remove("RUSTC_WORKSPACE_WRAPPER").current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."));
+    assert!(build.status().is_ok_and(|status| status.success()), "cannot build {commit} from git history");
+    directory
 }
 
 /// The folder of the profile with which cargo built this test.

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[6]
 IMAGE, NEXT_IMAGE = "localhost/rubellite:1", "localhost/rubellite:2"
-RELEASED_IMAGE = "localhost/rubellite:0.5.0"
+RELEASED_IMAGE = "localhost/rubellite:released"
 CHART = ROOT / "utils/kubernetes/chart"
 OPERATOR = ["-n", "rubellite-system"]
 

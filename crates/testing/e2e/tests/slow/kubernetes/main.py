@@ -59,7 +59,7 @@ def main() -> None:
     alone, paired = {it.__name__: it for it in [*manual.ALL, *operation.ALL, *data.ALL]}, {it.__name__: it for it in scenarios.ALL}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binaries", nargs=2, metavar=("SERVER", "OPERATOR"), help="build and load the image first")
-    parser.add_argument("--released", metavar="DIRECTORY", help="the source of 0.5.0 with its programs in target/debug, for the scenario upgrade")
+    parser.add_argument("--released", metavar="DIRECTORY", help="the last release, built in its target/debug, for the scenario upgrade")
     parser.add_argument("--topology", choices=["sentinel", "cluster"])
     parser.add_argument("names", nargs="*", default=[*alone, *paired], help=" ".join([*alone, *paired]))
     options = parser.parse_args()

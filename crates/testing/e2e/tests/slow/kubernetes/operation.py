@@ -247,7 +247,7 @@ def lease() -> None:
 
 
 def upgrade() -> None:
-    """From 0.5.0: first the chart and the operator, which restarts no pod, and then the image."""
+    """From the last release: first the chart and the operator, which restarts no pod, and then the image."""
     run("helm", "uninstall", "rubellite", *OPERATOR, "--wait", "--ignore-not-found")
     install_operator(RELEASED_IMAGE, WORK / "released/utils/kubernetes/chart")
     db, issuer = fresh("upgrade"), Issuer()

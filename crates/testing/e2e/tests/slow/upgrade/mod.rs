@@ -65,6 +65,26 @@ fn upgrade_group(group: &mut Group, loads: &[&Load]) {
     assert_ne!(group.settle(), 0, "a replica has taken over");
 }
 
+/// `.ci/verify` runs this first, so that no other test runs beside these builds.
+#[test]
+fn the_earlier_releases_build() {
+    for (program, version) in [(Program::released(), "0.6.0"), (Program::rubellite_0_5(), "0.5.0")] {
+        assert_eq!(Server::start_program(&program, &[]).info("rubellite_version"), version);
+    }
+}
+
+#[test]
+fn a_group_loses_no_write() {
+    let mut group = Builder::of(&Program::released()).members(3);
+    group.settle();
+    let mut load = start_load(Endpoint::servers(&group.servers), "key");
+    upgrade(&mut group.servers, &[&load]);
+    // The group still survives a crash.
+    let primary = group.settle();
+    group.servers[primary].kill();
+    load.finish();
+}
+
 #[test]
 fn a_durable_sentinel_group_loses_no_write() {
     let mut group = released().durable().group(2, 3);
@@ -118,6 +138,6 @@ fn two_active_active_sites_lose_no_write() {
 }
 
 #[test]
-fn the_last_release_follows_a_primary_with_shared_config() {
-    crate::replication::shared::replicates_in_both_directions_with(&Program::released());
+fn a_release_without_shared_config_follows_a_primary_with_it() {
+    crate::replication::shared::replicates_in_both_directions_with(&Program::rubellite_0_5());
 }

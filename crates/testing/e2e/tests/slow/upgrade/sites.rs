@@ -89,10 +89,9 @@ impl Site {
     }
 }
 
-fn start() -> [Site; 2] {
-    let mut servers = NAMES.map(|name| {
-        Server::prepare(&Program::released(), &["--site-name", name, "--appendonly", "yes", "--site-settle-time", "1"])
-    });
+fn start(old: &Program) -> [Site; 2] {
+    let mut servers = NAMES
+        .map(|name| Server::prepare(old, &["--site-name", name, "--appendonly", "yes", "--site-settle-time", "1"]));
     for at in 0..2 {
         let peer = format!("{}=127.0.0.1:{}", NAMES[1 - at], servers[1 - at].port());
         servers[at].add_arguments(&["--site-peers", &peer]);
@@ -113,7 +112,7 @@ fn wait_for_count(what: &str, count: &AtomicUsize, limit: usize) {
     }
 }
 
-fn upgrade(sites: &[Site; 2]) {
+fn upgrade(sites: &[Site; 2], has_protocol_2: bool) {
     let write_on = |when: &str| {
         let before = sites.each_ref().map(|it| (it.steps.load(SeqCst), it.deleted.load(SeqCst)));
         for (site, (steps, deleted)) in sites.iter().zip(before) {
@@ -135,7 +134,8 @@ fn upgrade(sites: &[Site; 2]) {
         assert_ne!(server.info("rubellite_source_id"), old_source);
         drop(server);
         write_on("after a restart");
-        let is_as_expected = |link: String| link.starts_with("link=up") && link.contains("protocol=2") == (at == 0);
+        let is_as_expected =
+            |link: String| link.starts_with("link=up") && link.contains("protocol=2") == (has_protocol_2 && at == 0);
         wait::until(|| sites[0].link(1), || is_as_expected(sites[0].link(1)));
     }
 }
@@ -151,7 +151,16 @@ impl Drop for Stop<'_> {
 
 #[test]
 fn two_sites_that_write_all_types_lose_nothing() {
-    let (sites, is_over) = (start(), AtomicBool::new(false));
+    upgrade_under_writes(&Program::released(), false);
+}
+
+#[test]
+fn two_sites_that_also_change_their_protocol_lose_nothing() {
+    upgrade_under_writes(&Program::rubellite_0_5(), true);
+}
+
+fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
+    let (sites, is_over) = (start(old), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let stop = Stop(&is_over);
         for (at, site) in sites.iter().enumerate() {
@@ -163,7 +172,7 @@ fn two_sites_that_write_all_types_lose_nothing() {
                 }
             });
         }
-        upgrade(&sites);
+        upgrade(&sites, has_protocol_2);
     });
     let counts = sites.each_ref().map(|it| (it.steps.load(SeqCst), it.deleted.load(SeqCst)));
     let servers = sites.map(|site| site.server.into_inner().unwrap());
@@ -207,7 +216,7 @@ fn verify(server: &Server, counts: [(usize, usize); 2]) {
 fn a_replica_that_is_not_upgraded_yet_can_still_be_promoted() {
     let site = |program: Program, name| Server::prepare(&program, &["--site-name", name]);
     let [mut eu, mut us] = NAMES.map(|name| site(Program::ours(), name));
-    let mut old = site(Program::released(), "eu");
+    let mut old = site(Program::rubellite_0_5(), "eu");
     let peers = format!("us=127.0.0.1:{}", us.port());
     us.add_arguments(&["--site-peers", &format!("eu=127.0.0.1:{},127.0.0.1:{}", eu.port(), old.port())]);
     eu.add_arguments(&["--site-peers", &peers]);
