@@ -6,5 +6,6 @@ mod availability;
 mod early_failover;
 mod export;
 mod nodes_file;
+mod recorded;
 mod scale;
 mod seeds;

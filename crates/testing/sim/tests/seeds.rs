@@ -13,6 +13,8 @@ use sim::run::{Orders, run};
 use sim::scenario::Scenario;
 use sim::shrink::shrink;
 
+use crate::recorded::assert_caught;
+
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
 /// How many seeds of each scenario run twice, to compare their traces.
 const REPEATED_SEEDS: u64 = if cfg!(long_tests) { 3 } else { 0 };
@@ -157,18 +159,14 @@ fn a_weakened_durability_rule_is_caught() {
     let disks = [Rule::Compare, Rule::Unique, Rule::Await, Rule::Intent].map(|rule| (rule, "replicated-disks.txt"));
     for (rule, file) in failures.into_iter().chain(disks) {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
-        let template = Template::new(&scenario.server);
-        let fails = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation.is_some();
-        assert!((0..500).any(fails), "{rule:?}");
+        assert_caught(&scenario, 500, "");
     }
 }
 
 #[test]
 fn ranking_copies_by_their_offsets_alone_is_caught() {
     let scenario = Scenario { weakened: Some(Rule::Rank), ..scenario("replicated-power.txt") };
-    let template = Template::new(&scenario.server);
-    let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-    assert!((0..100).filter_map(violation).any(|it| it.what.contains("ranks first")));
+    assert_caught(&scenario, 100, "ranks first");
 }
 
 #[test]
@@ -176,9 +174,7 @@ fn ranking_copies_by_their_offsets_alone_is_caught() {
 fn a_replica_that_acknowledges_shared_users_without_fetching_them_is_caught() {
     for file in ["shared-sentinel.txt", "shared-cluster.txt"] {
         let scenario = Scenario { weakened: Some(Rule::SharedConfig), ..scenario(file) };
-        let template = Template::new(&scenario.server);
-        let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        assert!((0..20).filter_map(violation).any(|it| it.what.contains("admits a removed user")), "{file}");
+        assert_caught(&scenario, 20, "admits a removed user");
     }
 }
 
@@ -193,9 +189,7 @@ fn founding_by_a_majority_and_the_vote_of_a_restored_member_are_caught() {
         let lines = text.lines().filter(|line| !line.starts_with("fault")).chain(["calm-ms 10000", "load-ms 1", fault]);
         let scenario = Scenario::parse(fault, &Vec::from_iter(lines).join("\n")).expect("it is valid");
         let scenario = Scenario { weakened: Some(rule), ..scenario };
-        let template = Template::new(&scenario.server);
-        let violation = |seed| run(&scenario, &template, &Orders { seed, ..Orders::default() }).violation;
-        assert!((0..20).filter_map(violation).any(|it| it.what.contains("lacks acknowledged")), "{rule:?}");
+        assert_caught(&scenario, 20, "lacks acknowledged");
     }
 }
 
