@@ -402,33 +402,30 @@ fn announced_lengths_are_not_believed() {
     }
 }
 
-/// The payloads with which Valkey's own suite tries to break it: texts like "\x0D\x1B…" in its files.
+/// Lengths, counts and encodings are near the start of a payload, and terminators at its end. Random damage rarely makes one of them
+/// wrong by exactly one.
 #[test]
-#[ignore = "slow tier: needs Valkey's source"]
-fn the_payloads_of_the_peers_suite_do_no_harm() {
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn boundary_values_in_headers_and_trailers_are_refused_or_sound() {
     confined();
-    let text = std::fs::read_to_string(e2e::require::valkey_source("tests/integration/corrupt-dump.tcl")).unwrap();
-    let mut seen = 0;
-    for quoted in text.split('"').filter(|text| text.starts_with("\\x")) {
-        let mut payload = Vec::new();
-        let mut rest = quoted.as_bytes();
-        while let Some((&byte, tail)) = rest.split_first() {
-            let hex = rest.get(2..4).and_then(|hex| std::str::from_utf8(hex).ok());
-            match hex.and_then(|hex| u8::from_str_radix(hex, 16).ok()) {
-                Some(value) if rest.starts_with(b"\\x") => {
-                    payload.push(value);
-                    rest = &rest[4..];
-                }
-                _ => {
-                    payload.push(byte);
-                    rest = tail;
+    let (mut accepted, mut refused) = (0, 0);
+    for good in corpus() {
+        // The version and the checksum follow.
+        let end = good.len() - 10;
+        for at in (0..end).filter(|at| *at < 64 || at + 16 >= end) {
+            let bytes = [0, 0x7F, 0x80, 0xFE, 0xFF, good[at].wrapping_sub(1), good[at].wrapping_add(1)];
+            for byte in bytes.into_iter().filter(|byte| *byte != good[at]) {
+                let mut payload = good.clone();
+                payload[at] = byte;
+                if judge(&payload, &Limits::default()) {
+                    accepted += 1;
+                } else {
+                    refused += 1;
                 }
             }
         }
-        judge(&payload, &Limits::default());
-        seen += 1;
     }
-    assert!(seen > 30, "{seen}");
+    assert!(accepted > 1000 && refused > 1000, "{accepted} accepted, {refused} refused");
 }
 
 #[test]
