@@ -41,6 +41,7 @@ pub mod load;
 mod log;
 pub mod members;
 pub mod ports;
+pub mod power;
 mod program;
 mod proxy;
 mod reply;

@@ -25,6 +25,8 @@ pub struct Server {
     ready: &'static str,
     /// The machine that it runs on, if not this one.
     host: Option<Host>,
+    /// A file that it reads in place of the kernel's boot ID.
+    pub(crate) boot_id: Option<PathBuf>,
     is_proxy: bool,
     has_one_cpu: bool,
 }
@@ -97,6 +99,7 @@ impl Server {
             log: Log::default(),
             ready: READY,
             host: None,
+            boot_id: None,
             is_proxy: false,
             has_one_cpu: false,
         }
@@ -196,6 +199,11 @@ impl Server {
         server.args(self.is_proxy.then_some("proxy"));
         if let Some(host) = &self.host {
             server = host.command(&server);
+        }
+        if let Some(boot_id) = &self.boot_id {
+            const BIND: &str = r#"mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@""#;
+            let inner = std::mem::replace(&mut server, Command::new("unshare"));
+            server.args(["--mount", "sh", "-c", BIND]).arg(boot_id).arg(inner.get_program()).args(inner.get_args());
         }
         // A signal that is ignored stays so over exec; a process can be born with it in no other way.
         let mut command = Command::new("sh");

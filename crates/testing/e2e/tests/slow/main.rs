@@ -1,4 +1,4 @@
-//! The slow tier's tests of the real binary, run by `.ci/run slow [AREA...]`. Each directory is an area.
+//! The slow tier's tests of the real binary, run by `.ci/verify [AREA...]`. Each directory is an area.
 //!
 //! These tests may wait for failure timeouts and may need Valkey, Redis, client libraries or root. A missing prerequisite fails the
 //! test.
@@ -16,6 +16,7 @@ mod manual;
 mod operations;
 mod partitions;
 mod persistence;
+mod power;
 mod proxy;
 mod replication;
 mod scripts;
