@@ -63,6 +63,20 @@ use_ci_build() {
   export PROPTEST_CASES=default
 }
 
+build_tests() {
+  use_ci_build
+  cargo test --workspace --no-run --quiet --timings
+  cargo test --workspace --no-run --quiet --test slow
+}
+
+# Usage: cargo test --config "$(skip_targets NAME...)"
+# Leaves out test targets. `--exclude` would change the features of the dependencies, and so rebuild them.
+skip_targets() {
+  local patterns
+  patterns=$(printf '|%s-*' "$@")
+  echo "target.'cfg(all())'.runner = ['sh', '-c', 'case \${0##*/} in ${patterns#|}) ;; *) exec \"\$0\" \"\$@\" ;; esac']"
+}
+
 # Puts the tests' temporary directories in memory if there is room and programs may run there. On a busy disk an fsync can take
 # longer than a test's failure timeouts.
 use_memory_for_tests() {

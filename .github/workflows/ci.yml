@@ -23,17 +23,17 @@ jobs:
       - uses: actions/checkout@v4
       - run: .ci/run
 
-  # Real failovers, real clients, Valkey and Redis, fresh seeds and sanitizers.
-  slow:
+  # Every check of a release, and then fresh seeds.
+  verify:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    timeout-minutes: 300
     container:
       # Valkey comes from a Debian mirror, and the partition tests create network namespaces.
       image: debian:bookworm
       options: --privileged --init --shm-size 8g
     steps:
-      - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl git
+      - run: apt-get -qq update && apt-get -qq install -y bzip2 ca-certificates curl git python3
       - uses: actions/checkout@v4
         with:
           # The areas `upgrade` and `kubernetes` build the last release from the history.
@@ -48,12 +48,13 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 22
-      - run: .ci/run slow
+      - run: .ci/verify
+      - run: .ci/verify --search 45
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: slow-tier-logs
-          path: target/slow
+          name: verify-logs
+          path: target/verify
 
   macos:
     runs-on: macos-latest
@@ -85,12 +86,14 @@ jobs:
   other:
     strategy:
       matrix:
-        what: [release, docs]
+        what: [instructions, book rustdoc]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - run: .ci/run ${{ matrix.what }}
+      - run: .ci/verify ${{ matrix.what }}
+      - if: failure()
+        run: tail -n 100 target/verify/*/*/log
 
   # The crate whose `unsafe` the rest stands on, in an interpreter that sees every wrong access.
   miri:

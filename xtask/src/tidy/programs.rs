@@ -7,7 +7,7 @@ use super::{Finding, Member};
 use crate::source::Source;
 use std::path::{Path, PathBuf};
 
-/// How the reason of an `#[ignore]` may begin. `.ci/run slow comparisons` runs the first kind; other tests start the second,
+/// How the reason of an `#[ignore]` may begin. `.ci/verify comparisons` runs the first kind; other tests start the second,
 /// whose name ends in `_subprocess`.
 const IGNORED: [&str; 2] = ["#[ignore = \"slow tier: ", "#[ignore = \"subprocess: "];
 

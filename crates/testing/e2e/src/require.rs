@@ -8,7 +8,7 @@ use std::process::Command;
 
 /// Fails the test because `what` is missing.
 pub fn missing(what: &str) -> ! {
-    panic!("missing prerequisite: {what} (`.ci/run slow` installs what the slow tier needs)")
+    panic!("missing prerequisite: {what} (`.ci/verify` installs what the slow tier needs)")
 }
 
 /// A program on `PATH`, such as `openssl` or `chromium`.

@@ -1,0 +1,140 @@
+# shellcheck shell=bash
+# Usage: checks.sh CHECK [ARGUMENT...]
+# The commands of the checks in catalog.py. SERVER is the binary under test. SEED replaces the fixed seeds, and TESTS names the only
+# tests to run.
+
+# shellcheck source=.ci/common.sh
+. "$(dirname "$0")/../common.sh"
+. .ci/verifier/prerequisites.sh
+
+# Usage: run_tests CARGO-ARGUMENT... -- TEST-ARGUMENT...
+run_tests() {
+  cargo test --no-fail-fast "$@" ${tests[0]:+--exact "${tests[@]}"} || return
+  # Standard output is the check's log file.
+  grep -q '^running [1-9]' "/proc/$$/fd/1" || fail "no test has run"
+}
+
+use_test_build() {
+  use_ci_build
+  use_memory_for_tests
+  export RUBELLITE_TEST_TIMEOUT=${RUBELLITE_TEST_TIMEOUT:-1200}
+  [ -z "${SERVER:-}" ] || export RUBELLITE_BIN=$SERVER
+  [ -z "${SEED:-}" ] || export SIM_SEED=$SEED PROPTEST_RNG_SEED=$SEED SHUTTLE_RANDOM_SEED=$SEED RUBELLITE_SEED=$SEED
+}
+
+use_quick_tier() {
+  use_test_build
+  export RUBELLITE_PEERS=/nonexistent
+  [ -z "${SEED:-}" ] || export RUBELLITE_SCALE=${RUBELLITE_SCALE:-3} HOSTILE_COPIES=${HOSTILE_COPIES:-5000}
+}
+
+# For a build that runs beside another check.
+use_half_of_the_cores() { export CARGO_BUILD_JOBS=$((($(nproc) + 1) / 2)); }
+
+check_test_build() { build_tests; }
+
+check_release_build() {
+  cargo build --release --locked
+  .ci/smoke "$target/release/rubellite"
+}
+
+check_old_builds() {
+  RUBELLITE_TEST_TIMEOUT=2700
+  use_test_build
+  run_tests --workspace --test slow -- --exact upgrade::the_earlier_releases_build
+}
+
+# The next three are the quick tier.
+check_tidy() {
+  use_quick_tier
+  run_tests --workspace --bin xtask --
+}
+
+check_quick_e2e() {
+  use_quick_tier
+  run_tests --workspace --test quick --
+}
+
+check_quick_crates() {
+  use_quick_tier
+  run_tests --workspace --config "$(skip_targets quick xtask)" --
+}
+
+# Usage: check_area DIRECTORY
+check_area() {
+  prepare "$1"
+  # Its one test runs all scenarios.
+  [ "$1" != kubernetes ] || RUBELLITE_TEST_TIMEOUT=7200
+  use_test_build
+  # A filter matches anywhere in a name (`cluster::` in `tools::adopt_cluster::`), so the tests are named exactly.
+  [ ${#tests[@]} != 0 ] || mapfile -t tests < <(cargo test --workspace --test slow --quiet -- --list | sed -n "s/^\($1::.*\): test$/\1/p")
+  [ ${#tests[@]} != 0 ] || fail "area $1 has no tests"
+  # Most of these tests wait, so more of them run at once than there are cores.
+  export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
+  # The variable that unlocks --report-time is set for the test runner alone, because cargo would rebuild for it.
+  run_tests --workspace --test slow --config "target.'cfg(all())'.runner = 'env RUSTC_BOOTSTRAP=1'" -- -Z unstable-options --report-time
+}
+
+# A function whose name ends in `_subprocess` is not a test: other tests start it as a child process.
+check_comparisons() {
+  prepare comparisons
+  use_test_build
+  run_tests --workspace --tests -- --ignored --skip _subprocess
+}
+
+# The stable toolchain has the sanitizer behind a nightly flag. A test with `_leaks_` in its name leaks on purpose.
+check_sanitizers() {
+  local host status=0
+  host=$(rustc --print host-tuple)
+  use_half_of_the_cores
+  use_memory_for_tests
+  unset RUSTC_WORKSPACE_WRAPPER
+  export CARGO_TARGET_DIR=$target/sanitizer
+  export RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Zsanitizer=address PROPTEST_CASES=16
+  run_tests --target "$host" -p structures --tests -- --skip _leaks_ || status=$?
+  # Not the tests of `process`: they crash on purpose, and the sanitizer would take the signals from our own crash report.
+  run_tests --target "$host" -p runtime --lib --test reactor --test title --test alloc -- --include-ignored --skip _leaks_ ||
+    status=$?
+  return "$status"
+}
+
+check_book() {
+  prepare book
+  local log=$target/book.log
+  mdbook build --dest-dir "$target/book" 2>&1 | tee "$log"
+  # mdBook only warns about an unclosed HTML tag or an unknown setting.
+  if grep -q WARN "$log"; then fail "mdBook has warnings"; fi
+  lychee --offline --include-fragments --no-progress --root-dir "$target/book" --index-files index.html "$target/book"
+}
+
+check_rustdoc() {
+  use_half_of_the_cores
+  # Links are checked and no page is written. Nothing is linked, so any file will do for the allocator.
+  export CARGO_TARGET_DIR=$target/docs RUSTC_BOOTSTRAP=1 JEMALLOC_OVERRIDE=$PWD/Cargo.toml
+  RUSTDOCFLAGS='-D warnings -Z unstable-options --check' cargo doc --quiet --workspace --no-deps
+}
+
+check_install() {
+  prepare install
+  use_half_of_the_cores
+  .ci/install "$SERVER"
+}
+
+check_instructions() {
+  if [ "$(uname -sm)" != "Linux x86_64" ]; then
+    echo "instructions SKIPPED: the baseline is for x86-64 Linux"
+    return
+  fi
+  prepare instructions
+  benches/instructions.py "$SERVER"
+}
+
+check_valkey() {
+  prepare valkey
+  use_memory_for_tests
+  python3 .ci/verifier/valkey.py "$@"
+}
+
+read -ra tests <<<"${TESTS:-}"
+install_rust
+"check_$1" "${@:2}"
