@@ -31,6 +31,7 @@ pub struct Target {
 /// All of them.
 pub const TARGETS: &[Target] = &[
     Target { name: "acl_file", run: texts::acl_file },
+    Target { name: "aof_frames", run: files::aof_frames },
     Target { name: "aof_manifest", run: files::aof_manifest },
     Target { name: "aof_scan", run: files::aof_scan },
     Target { name: "archive", run: archives::archive },
@@ -88,6 +89,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "series_payload", run: data::series_payload },
     Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
+    Target { name: "shared_baseline", run: texts::shared_baseline },
     Target { name: "shared_config", run: texts::shared_config },
     Target { name: "site_merge", run: server::site_merge },
     Target { name: "site_round", run: server::site_round },

@@ -38,8 +38,9 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("shared_config_version", "With `shared-config yes`: the number of changes to the shared configuration."),
         ("shared_config_items", "The same: what it holds, comma-separated: `users` and the names of directives."),
         ("shared_config_overrides", "The same: the items for which this node's files or flags say something else."),
+        ("shared_config_conflicts", "The same: the edits of this node's files that are not applied, as `item=reason`."),
         ("shared_config_local", "The same: the directives that `CONFIG SETLOCAL` overrides on this node."),
-        ("shared_config_status", "The same: `ok`, or why this node cannot save or has not got the value."),
+        ("shared_config_status", "The same: `ok`, or why this node cannot save, get or update the value."),
         ("listener<n>", "Type, addresses and port of a listener."),
     ]),
     ("tls", &[
@@ -205,6 +206,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("slave_read_repl_offset slave_repl_offset", "Replica: replication offset received and applied."),
         ("slave_priority", "Replica: `replica-priority`, or 0 while it must not be promoted."),
         ("slave_read_only replica_announced", "Replica: the directives of the same names."),
+        ("full_sync_reasons", "The full syncs that this process has begun as a replica, by reason: `empty`, `unverified`, `other-release`, `unknown-history`, `backlog`, `diverged`, `below-base` or `below-commit`. The log explains each. Absent without any."),
         ("connected_slaves", "Connected replicas."),
         ("replicas_waiting_psync", "Dual-channel syncs whose main connection has yet to ask for the stream."),
         ("replicas_repl_buffer_size replicas_repl_buffer_peak", "Bytes of the stream that this replica buffers in a dual-channel sync, and their peak."),
