@@ -61,12 +61,16 @@ pub enum Rule {
     CutForNewest,
     /// Rule 28: a replica records a fork where it resumed.
     CopyForks,
+    /// A replica leads before it has applied all that it has stored.
+    Apply,
+    /// A rewrite labels its base with the stored offset, although less is applied.
+    Base,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 28] = [
+    pub const NUMBERED: [(u8, Rule); 30] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -93,6 +97,8 @@ impl Rule {
         (27, Rule::Replace),
         (28, Rule::Cut),
         (29, Rule::Level),
+        (40, Rule::Apply),
+        (41, Rule::Base),
         (128, Rule::CutForNewest),
         (228, Rule::CopyForks),
     ];
