@@ -21,11 +21,12 @@ use crate::levelling::request_to_copy;
 use crate::replica::cut;
 
 /// How long one round of questions waits for its replies.
-const ROUND_MS: u64 = 200;
+const REPLY_MS: u64 = 1000;
 const POLL_MS: u64 = 5;
-/// A former primary waits one more round for its successor per so many bytes of its AOF, which take longer to load.
-const BYTES_PER_ROUND: u64 = 10 << 20;
-const MAX_ROUNDS: u64 = 25;
+const RETRY_MS: u64 = 200;
+/// A former primary waits for its successor about as long as a second load would take, at this rate.
+const BYTES_PER_MS: u64 = 50_000;
+const MAX_WAIT_MS: u64 = 5000;
 
 /// To be called before the load, without a lock.
 pub(super) fn run(server: &Server) {
@@ -79,38 +80,43 @@ fn find_leader(
     let (group, was_primary) = member.roster().map(|it| (it.group, it.primary == member.stored().copy))?;
     let files = server.disk.list(disk::path(&config.aof.appenddirname)).ok()?;
     let size: u64 = files.iter().filter_map(|path| server.disk.len(path)).sum();
-    let retries = if was_primary { (size / BYTES_PER_ROUND).min(MAX_ROUNDS) } else { 0 };
-    for round in 0..=retries {
-        if round > 0 {
-            server.host.sleep(Duration::from_millis(ROUND_MS));
+    let patience_ms = if was_primary { (size / BYTES_PER_MS).min(MAX_WAIT_MS) } else { 0 };
+    let mut waited_ms = 0;
+    loop {
+        let (replies, began) = (ask(server, config, others), waited_ms);
+        let (mut unanswered, mut loaded) = (others.len(), 0);
+        while unanswered > 0 && waited_ms < began + REPLY_MS {
+            server.host.sleep(Duration::from_millis(POLL_MS));
+            waited_ms += POLL_MS;
+            for reply in replies.lock().drain(..) {
+                unanswered -= 1;
+                let Ok(Value::Bulk(text)) = reply else { continue };
+                let Some((greeting, Some(history))) = Greeting::with_history(&text) else { continue };
+                if greeting.roster().is_none_or(|roster| roster.group != group) {
+                    continue;
+                }
+                if member.judge(at, Some(&greeting), false) == Ok(Upstream::Leader) {
+                    return Some((greeting, history));
+                }
+                loaded += 1;
+            }
         }
-        let mut answers = ask(server, config, others);
-        answers.retain(|(greeting, _)| greeting.roster().is_some_and(|roster| roster.group == group));
-        // The newest first, so that a replaced leader is refused.
-        answers.sort_by_key(|(greeting, _)| std::cmp::Reverse(greeting.roster().map(roster::Roster::rank)));
-        let can_be_replaced = answers.len() >= config.replication.durability_min_copies as usize;
-        let leader = answers.into_iter().find(|(it, _)| member.judge(at, Some(it), false) == Ok(Upstream::Leader));
-        if leader.is_some() || !can_be_replaced || server.is_over() {
-            return leader;
+        waited_ms += RETRY_MS;
+        let is_needed = loaded < config.replication.durability_min_copies;
+        if is_needed || waited_ms > patience_ms || server.is_over() {
+            return None;
         }
+        server.host.sleep(Duration::from_millis(RETRY_MS));
     }
-    None
 }
 
-/// The answers of those that have loaded their data.
-fn ask(server: &Server, config: &Config, others: &[(String, u16)]) -> Vec<(Greeting, History)> {
+/// Returns where the replies arrive.
+fn ask(server: &Server, config: &Config, others: &[(String, u16)]) -> Arc<Mutex<Vec<PeerReply>>> {
     let replies = Arc::<Mutex<Vec<PeerReply>>>::default();
     for (host, port) in others {
-        let request = request_to_copy(config, (host, *port), &["REPLCONF", "durability-history", "?"], ROUND_MS);
+        let request = request_to_copy(config, (host, *port), &["REPLCONF", "durability-history", "?"], REPLY_MS);
         let replies = replies.clone();
         server.host.ask(request, Box::new(move |reply| replies.lock().push(reply)));
     }
-    for _ in (0..ROUND_MS / POLL_MS).take_while(|_| replies.lock().len() < others.len()) {
-        server.host.sleep(Duration::from_millis(POLL_MS));
-    }
-    let answer = |reply: &PeerReply| {
-        let Ok(Value::Bulk(text)) = reply else { return None };
-        Greeting::with_history(text).and_then(|(greeting, history)| Some((greeting, history?)))
-    };
-    replies.lock().iter().filter_map(answer).collect()
+    replies
 }
