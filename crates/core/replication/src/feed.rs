@@ -1,7 +1,7 @@
 //! What a replica is sent.
 //!
 //! ```text
-//!   PSYNC ─┬─ partial resynchronization ──────────────────────────────────────────────► Stream
+//!   PSYNC ─┬─ partial resynchronization ─► Replay, if only the AOF reaches back ──────► Stream
 //!          └─ Waits ─► a snapshot starts ─► Announced ─┬─ file complete ─► Snapshot ─────────► Stream
 //!                                                      └─ diskless ──────► Snapshot ─► Acks ─► Stream
 //! ```
@@ -15,6 +15,7 @@
 //! A replica that [is ending](Replica::is_ending) is still sent the rest of its stream, from disk or after the AOF has it. Then the
 //! feed closes the connection, without waiting for an acknowledgement. It also does before a write that the replica cannot store.
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -22,13 +23,15 @@ use config::Config;
 use engine::Clock;
 use journal::{Journal, Reached, ReplOffset};
 use keyspace::RdbFeatures;
+use parking_lot::Mutex;
 use persistence::Persistence;
+use persistence::aof::Replay;
 use persistence::export::Tail;
-use persistence::transfer::{FilePiece, Part, Transfer};
+use persistence::transfer::{Part, Transfer};
 use platform::{Host, LogLevel};
 use session::{Client, Flag, Mailbox, Message};
 
-use crate::{Replica, Replication, Screen};
+use crate::{Replica, Replication, Resync, Screen};
 
 /// The parts of a server from which its replicas are fed.
 pub struct Source<'a> {
@@ -78,7 +81,7 @@ struct Feed {
     wakeup: Arc<dyn Reached>,
     /// The offset at which the AOF writer will wake the thread.
     awaits_written: ReplOffset,
-    /// The read from the snapshot file that another thread is making.
+    /// The read from the snapshot file or the AOF that another thread is making.
     reading: Option<Arc<OnceLock<Option<Bytes>>>>,
 }
 
@@ -87,6 +90,8 @@ enum At {
     Announced(Arc<Transfer>),
     Snapshot(Arc<Transfer>, u64),
     Acks,
+    /// These offsets are yet to come from the AOF. The backlog thread holds the lock while `reading` is pending.
+    Replay(Arc<Mutex<Replay>>, Range<u64>),
     Stream,
     /// The next write is of a type that it lacks.
     Withheld,
@@ -95,14 +100,14 @@ enum At {
 /// Starts reading a piece, or returns it if it has been read. `wakeup` is called in between.
 fn read_in_background(
     reading: &mut Option<Arc<OnceLock<Option<Bytes>>>>,
-    piece: FilePiece,
+    read: impl FnOnce() -> Option<Bytes> + Send + 'static,
     host: &dyn Host,
     wakeup: &Arc<dyn Reached>,
 ) -> Part {
     if reading.is_none() {
         let (result, wakeup) = (reading.insert(Arc::default()).clone(), wakeup.clone());
         host.for_backlog(Box::new(move || {
-            let _ = result.set(piece.read());
+            let _ = result.set(read());
             wakeup.reached(0);
         }));
     }
@@ -120,6 +125,7 @@ impl Feed {
             At::Announced(transfer) => transfer.may_begin(),
             At::Snapshot(transfer, at) => transfer.has_more(*at),
             At::Acks => source.replica(id, |it| it.has_acked() || it.is_ending()) == Some(true),
+            At::Replay(..) => self.reading.as_ref().is_none_or(|result| result.get().is_some()),
             At::Withheld => false,
             At::Stream => {
                 self.tail.as_ref().is_none_or(|tail| tail.offset() < end)
@@ -161,7 +167,9 @@ impl Feed {
             }
             At::Snapshot(transfer, at) => {
                 let part = match transfer.part(id, *at) {
-                    Part::OnDisk(piece) => read_in_background(&mut self.reading, piece, source.host, &self.wakeup),
+                    Part::OnDisk(piece) => {
+                        read_in_background(&mut self.reading, move || piece.read(), source.host, &self.wakeup)
+                    }
                     part => part,
                 };
                 progressed(matches!(part, Part::Nothing));
@@ -184,6 +192,34 @@ impl Feed {
                 return Some(false);
             }
             At::Announced(_) | At::Withheld => return Some(false),
+            At::Replay(replay, unsent) => {
+                let (reader, start) = (replay.clone(), ReplOffset(unsent.start));
+                let part =
+                    read_in_background(&mut self.reading, move || reader.lock().read(), source.host, &self.wakeup);
+                // After the read, because the files of a journal that has restarted may have other bytes.
+                self.tail.as_ref()?.kept_from()?;
+                if let Part::Piece(piece) = &part {
+                    unsent.start += piece.len() as u64;
+                }
+                let replayed = (unsent.start < unsent.end).then_some(unsent.start);
+                source.replication.with(|state| state.replay_sent(id, replayed));
+                match part {
+                    Part::Piece(piece) => {
+                        if replayed.is_none() {
+                            self.at = At::Stream;
+                        }
+                        self.send(source, client, start, [piece]);
+                    }
+                    Part::Broken => {
+                        // The data in memory are intact, and a restart would find the damage.
+                        if replay.lock().report_damage() {
+                            source.persistence.schedule_rewrite();
+                        }
+                        return None;
+                    }
+                    _ => return Some(false),
+                }
+            }
             At::Stream => return self.stream(source, client),
         }
         Some(true)
@@ -200,8 +236,20 @@ impl Feed {
             client.close_after_reply |= until != u64::MAX && tail.offset() >= last;
             return Some(false);
         };
-        let mut sent = chunk.start;
-        for mut piece in chunk.pieces {
+        let sent = self.send(source, client, chunk.start, chunk.pieces);
+        source.replication.with(|state| state.stream_sent(client.id(), sent.0));
+        Some(true)
+    }
+
+    /// Gives the client the stream after `sent`, up to a write that it cannot store. Returns the offset reached.
+    fn send(
+        &mut self,
+        source: &Source<'_>,
+        client: &mut Client,
+        mut sent: ReplOffset,
+        pieces: impl IntoIterator<Item = Bytes>,
+    ) -> ReplOffset {
+        for mut piece in pieces {
             let lacked = self.screen.as_mut().and_then(|screen| screen.read(&piece));
             piece.truncate(lacked.map_or(usize::MAX, |(len, _)| len));
             sent.0 += piece.len() as u64;
@@ -214,8 +262,7 @@ impl Feed {
                 break;
             }
         }
-        source.replication.with(|state| state.stream_sent(client.id(), sent.0));
-        Some(true)
+        sent
     }
 
     /// How much of the journal up to `to` may be sent now: no replica gets ahead of the AOF. If not all, a wakeup follows.
@@ -267,9 +314,16 @@ impl Feeds {
         self.list.is_empty()
     }
 
-    /// Feeds a replica of the thread with this mailbox: from `tail` on, or without one from a snapshot on.
-    pub fn add(&mut self, replica: Replica, tail: Option<Tail>, mailbox: Arc<Mailbox>) {
-        let at = if tail.is_some() { At::Stream } else { At::Waits };
+    /// Feeds a replica of the thread with this mailbox: by a partial resynchronization, or else from a snapshot on.
+    pub fn add(&mut self, replica: Replica, resync: Option<Resync>, mailbox: Arc<Mailbox>) {
+        let (at, tail) = match resync {
+            None => (At::Waits, None),
+            Some(Resync { replay: None, tail }) => (At::Stream, Some(tail)),
+            Some(Resync { replay: Some(replay), tail }) => {
+                let unsent = replay.unread();
+                (At::Replay(Arc::new(Mutex::new(replay)), unsent), Some(tail))
+            }
+        };
         self.list.push(Feed {
             screen: Screen::new(replica.announced().missing_modules()),
             replica,

@@ -25,6 +25,7 @@ pub mod durability;
 pub mod feed;
 pub mod follower;
 pub mod link;
+mod resync;
 mod screen;
 mod shared;
 mod state;
@@ -32,6 +33,7 @@ pub mod stream;
 mod sync_guard;
 
 pub use announced::{Announced, NEWER_DATA, Version, Wants};
+pub use resync::Resync;
 pub use screen::Screen;
 pub use shared::Replication;
 pub use state::{

@@ -17,7 +17,7 @@
 
 mod failover;
 mod info;
-mod lag;
+pub(crate) mod lag;
 mod missed;
 mod replicas;
 mod upstream;

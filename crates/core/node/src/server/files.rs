@@ -138,6 +138,7 @@ impl Server {
             if self.aof_sync.set_failure(result.err().map(|why| why.to_string().into())) {
                 self.host.wake_control();
             }
+            aof.review_history(&config);
             aof.check_files();
             // Clients in WAITAOF wait for the fsync, or for the first base.
             self.clients.acknowledged();

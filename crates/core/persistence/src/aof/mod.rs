@@ -19,6 +19,7 @@
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
 //! | a torn tail or damage | `verify.rs` |
 //! | an offset in the files | `index.rs`, `cursor.rs`; before they are loaded, `stored.rs` |
+//! | a partial sync from the files | `replay.rs`; `retention.rs` keeps files for it |
 //! | what a disk promises | [`platform::disk`] |
 
 use std::collections::VecDeque;
@@ -48,8 +49,10 @@ mod messages;
 mod orders;
 mod position;
 pub mod received;
+mod replay;
 mod requests;
 pub mod resume;
+mod retention;
 pub mod stored;
 pub(crate) mod verify;
 mod writer;
@@ -58,6 +61,7 @@ pub use error::AofError;
 pub use faults::outlasts_failures;
 use index::Index;
 use orders::Order;
+pub use replay::Replay;
 pub use requests::FlushRequests;
 use writer::Writer;
 
@@ -94,6 +98,8 @@ pub struct Aof {
     incomplete: AtomicBool,
     /// This server has a primary or replicas, or had them: the position file is kept up to date.
     replicates: AtomicBool,
+    /// See [`Aof::set_group_in_sync`].
+    is_group_in_sync: AtomicBool,
     /// The first base of the log was empty.
     began_empty: AtomicBool,
     /// A rewrite while it is off: the manifest that gets the new base.
@@ -137,6 +143,8 @@ struct Health {
     failed_at: u64,
     /// The working directory under which the log was opened.
     home: Vec<u8>,
+    /// Where its files are.
+    dir: PathBuf,
     /// The result of the last [`Aof::check_files`].
     damage: Option<Trouble>,
 }
@@ -174,6 +182,7 @@ impl Aof {
             is_on_reserve: AtomicBool::new(false),
             incomplete: AtomicBool::new(false),
             replicates: AtomicBool::new(false),
+            is_group_in_sync: AtomicBool::new(false),
             began_empty: AtomicBool::new(false),
             offline: Mutex::new(None),
             files: Mutex::new(()),
@@ -241,6 +250,10 @@ impl Aof {
         if let Some(State { log, .. }) = &mut *self.lock() {
             let is_past_checkpoint = files.is_past_checkpoint;
             log.position.resume(files);
+            if replicates {
+                // After `kill -9` the loaded bytes may be only in the page cache. The next sync reports a failure.
+                let _ = log.settle(&self.journal);
+            }
             if is_past_checkpoint {
                 // The next sync records this end, even if nothing is written.
                 log.recorder(&self.journal);
@@ -332,6 +345,7 @@ impl Aof {
         let damage = self.damage_of(log);
         let mut health = self.health.lock();
         health.home.clone_from(&log.home);
+        health.dir.clone_from(&log.dir);
         health.damage = damage;
     }
 
@@ -538,7 +552,7 @@ impl Aof {
                 return Err(AofError::TurnedOff);
             };
             let new = NewBase { path, snapshot, seq: u64::MAX };
-            return finish(&self.platform, &dir, &names, &mut manifest, &new, config).map(drop);
+            return finish(self, &dir, &names, &mut manifest, &new, config).map(drop);
         };
         let log = match &mut state.next {
             Some(next) if next.home != config.general.dir => return Err(AofError::Moved),
@@ -581,7 +595,7 @@ impl Aof {
         config: &Config,
     ) -> Result<PathBuf, AofError> {
         log.recorder(&self.journal).prepare_base(&self.journal, digest);
-        let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
+        let name = finish(self, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
         log.store_history(&self.journal, log.position.history(&self.journal));
         log.first_base = false;
@@ -663,7 +677,7 @@ fn size_of(disk: &dyn Disk, dir: &Path, manifest: &Manifest) -> u64 {
 
 /// Puts a new base in force, removes what it replaces, and answers its name. After an error everything is in force that was before.
 fn finish(
-    platform: &Platform,
+    aof: &Aof,
     dir: &Path,
     names: &Names,
     manifest: &mut Manifest,
@@ -673,26 +687,9 @@ fn finish(
     let mut next = manifest.clone();
     let base = next.add_base(names, new.snapshot).name.clone();
     next.retire_increments_before(new.seq);
-    platform.disk.rename(new.path, &dir.join(disk::path(&base)))?;
-    write_manifest(&*platform.disk, dir, names, &next)?;
+    aof.platform.disk.rename(new.path, &dir.join(disk::path(&base)))?;
+    write_manifest(&*aof.platform.disk, dir, names, &next)?;
     *manifest = next;
-    if !config.aof.aof_disable_auto_gc
-        && let Err(why) = collect(platform, dir, names, manifest)
-    {
-        // The manifest on the disk still names what is gone, as something that nobody needs.
-        platform.warning(why.to_string());
-    }
+    aof.collect_unless_disabled(dir, names, manifest, config);
     Ok(disk::path(&base).to_owned())
-}
-
-fn collect(platform: &Platform, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), AofError> {
-    let history = manifest.take_history_except(|_| false);
-    if history.is_empty() {
-        return Ok(());
-    }
-    for file in history {
-        platform.notice(log_text::aof::removing_history(&String::from_utf8_lossy(&file.name)));
-        platform.disk.remove(&dir.join(disk::path(&file.name)));
-    }
-    Ok(write_manifest(&*platform.disk, dir, names, manifest)?)
 }

@@ -14,7 +14,7 @@ use platform::disk::{self, Making};
 use platform::{event_loop, replication_id};
 
 use super::writer::{Start, Writer, place};
-use super::{Aof, AofError, Offline, State, collect, read_manifest};
+use super::{Aof, AofError, Offline, State, read_manifest};
 
 pub(super) enum Order {
     Begin(Start, Arc<Config>),
@@ -198,7 +198,7 @@ impl Aof {
             (Order::Diverge, Some(state)) => state.logs().for_each(|log| log.position.diverge()),
             (Order::BaseDiverges, Some(state)) => state.logs().for_each(|log| log.position.next_is_exact = false),
             (Order::Collect, Some(State { log, .. })) => {
-                collect(&self.platform, &log.dir, &log.names, &mut log.manifest)?
+                self.collect_except(&log.dir, &log.names, &mut log.manifest, &[])?
             }
         }
         Ok(())

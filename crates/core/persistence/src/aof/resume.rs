@@ -96,7 +96,9 @@ pub fn find<E: From<DiskError>>(
     backlog_size: u64,
     pause: Pause<'_, E>,
 ) -> Result<Found, E> {
-    conclude(Verifier::new(disk, files)?, backlog_size, pause)
+    let mut verifier = Verifier::new(disk, files)?;
+    verifier.include_history(files.1, files.2);
+    conclude(verifier, backlog_size, pause)
 }
 
 /// The same with the verifier that has run ahead of the loader.
@@ -126,12 +128,13 @@ pub(crate) fn conclude<E: From<DiskError>>(
     let is_copied = verifier.position_file.as_deref() == Some(position::COPIED);
     let is_altered = verifier.end.is_none() && first.is_some();
     let has_tail = verifier.end.is_none_or(|end| end.byte < verifier.bytes());
+    let kept = verifier.index_of_history(pause)?;
     let mut files = Files {
         key: verifier.key(),
         history: recovered.as_ref().map(|it| it.history),
         is_past_checkpoint: verifier.end != verifier.checkpoint.map(|(_, point)| point),
         digest: verifier.digest,
-        index: verifier.index,
+        index: Index(kept.0.into_iter().chain(verifier.index.0).collect()),
     };
     if has_tail || recovered.is_none() {
         files.forget_position();

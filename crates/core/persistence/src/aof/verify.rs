@@ -54,6 +54,7 @@ pub struct Verifier<'d> {
     pub(super) disk: &'d dyn Disk,
     pub(super) dir: PathBuf,
     pub(super) increments: Vec<PathBuf>,
+    kept: Vec<PathBuf>,
     /// The contents of the position file, if it exists.
     pub(super) position_file: Option<Vec<u8>>,
     pub(super) position: Option<Position>,
@@ -111,6 +112,7 @@ impl<'d> Verifier<'d> {
             increments,
             position: position_file.as_deref().and_then(Position::parse),
             position_file,
+            kept: Vec::new(),
             reached: Vec::new(),
             len: 0,
             digest: Digest::after(base),
@@ -173,6 +175,26 @@ impl<'d> Verifier<'d> {
         Ok(self)
     }
 
+    /// After [`Verifier::finish`]: the headers of the increments that are kept as history, as far as they lead to the first in force.
+    pub(super) fn index_of_history<E: From<DiskError>>(&self, pause: Pause<'_, E>) -> Result<Index, E> {
+        let first = self.index.0.first().filter(|it| it.stream.start == 0 && self.number_of(&it.name) == Some(0));
+        let Some(first) = first.filter(|_| !self.kept.is_empty()) else { return Ok(Index::default()) };
+        let mut kept = Self::after_base(self.disk, self.dir.clone(), self.kept.clone(), self.position_file.clone(), 0);
+        // The data do not depend on these files, so a failed read ends no start.
+        while kept.step() == Ok(true) {
+            pause()?;
+        }
+        let leads_to_first = kept.framed == Some(Point { byte: kept.bytes(), offset: first.stream.offset });
+        Ok(if leads_to_first { kept.index } else { Index::default() })
+    }
+
+    /// Also indexes the increments that are kept as history (`retention.rs`).
+    pub(crate) fn include_history(&mut self, names: &Names, manifest: &Manifest) {
+        let mut files = Vec::from_iter(manifest.history().iter().filter(|file| file.name == names.increment(file.seq)));
+        files.sort_by_key(|file| file.seq);
+        self.kept = files.iter().map(|file| disk::path(&file.name).into()).collect();
+    }
+
     /// The key of the frames. An earlier release drops it from the position file, and so hides them.
     pub(super) fn key(&self) -> Option<frame::Key> {
         self.position.as_ref()?.key
@@ -227,17 +249,22 @@ impl<'d> Verifier<'d> {
         is_needed: impl Fn(&Self) -> bool,
         pause: Pause<'_, E>,
     ) -> Result<(), E> {
-        while is_needed(self) {
-            if self.read_piece()? {
-                pause()?;
-            } else if self.is_in_last() {
-                break;
-            } else {
-                self.digest.next_increment();
-                self.begin_increment(self.bytes());
-            }
+        while is_needed(self) && self.step()? {
+            pause()?;
         }
         Ok(())
+    }
+
+    /// Reads one piece. Returns whether the increments have more.
+    fn step(&mut self) -> Result<bool, DiskError> {
+        if !self.read_piece()? {
+            if self.is_in_last() {
+                return Ok(false);
+            }
+            self.digest.next_increment();
+            self.begin_increment(self.bytes());
+        }
+        Ok(true)
     }
 
     /// Returns whether the increment has more.

@@ -124,7 +124,8 @@ pub(super) fn goes_by_disk(config: &Config) -> bool {
     config.replication.repl_backlog_disk_size > 0 && !config.clients.client_output_buffer_limit.replica_given
 }
 
-fn keeps_for_departed(config: &Config) -> bool {
+/// Whether a disconnected replica may resume from the disk.
+pub(crate) fn keeps_for_departed(config: &Config) -> bool {
     config.replication.repl_backlog_disk_size > 0 && config.replication.repl_backlog_size >= LEAST_BACKLOG
 }
 

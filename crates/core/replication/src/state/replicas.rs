@@ -36,6 +36,8 @@ pub struct Replica {
     is_diskless: bool,
     /// The offset from which it has yet to be sent the stream; `None` until a snapshot is assigned to it.
     pub(super) sent: Option<u64>,
+    /// How far it has been sent the part before `sent`, while that comes from the AOF.
+    replayed: Option<u64>,
     /// It is sent nothing after this offset.
     until: u64,
     acked: u64,
@@ -112,7 +114,7 @@ impl Replica {
 
     /// The offset up to which it has been sent the stream.
     pub fn sent(&self) -> Option<u64> {
-        self.sent
+        self.replayed.or(self.sent)
     }
 
     /// Whether it needs a snapshot and has none assigned.
@@ -263,6 +265,7 @@ impl State {
             stage,
             is_diskless: false,
             sent: resumes_at,
+            replayed: None,
             until: u64::MAX,
             acked: 0,
             fsynced: 0,
@@ -346,6 +349,11 @@ impl State {
     /// The replica has been sent the stream up to `offset`.
     pub(crate) fn stream_sent(&mut self, client: u64, offset: u64) {
         self.change(client, |replica| replica.sent = Some(offset));
+    }
+
+    /// The same for the part that comes from the AOF; `None` at its end.
+    pub(crate) fn replay_sent(&mut self, client: u64, offset: Option<u64>) {
+        self.change(client, |replica| replica.replayed = offset);
     }
 
     /// The current replicas are sent nothing after offset `end`.

@@ -11,7 +11,6 @@ use node::replication::{failover, primary, wait, watched};
 use node::run::Executor;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
-use persistence::export::{Position, Tail};
 use platform::replication_id;
 use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
@@ -326,10 +325,11 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
         state.announce(client.id()).assume_modules(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
-    let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
+    let resync =
+        wish.and_then(|wish| replication::Resync::find(&server.journal, &server.persistence.aof, &config, wish));
     let (resumes_at, mailbox) =
-        (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.info.thread].clone());
-    if tail.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
+        (resync.as_ref().map(|it| it.held_from()), server.clients.mailboxes[client.info.thread].clone());
+    if resync.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
         let ip = client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
         let name = format!("{}:{}", announced.ip.unwrap_or(ip), announced.port);
         server.host.log(LogLevel::Notice, &log_text::primary::asks(&name));
@@ -355,14 +355,14 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if !announced.is_backup() {
         server.persistence.aof.record_position();
     }
-    if let Some(from) = resumes_at.map(ReplOffset) {
+    if let Some((_, from)) = wish.filter(|_| resync.is_some()) {
         match announced.psync2 {
             true => client.out.raw(format!("+CONTINUE {}\r\n", server.journal.history().id).as_bytes()),
             false => client.out.raw(b"+CONTINUE\r\n"),
         }
         notice(&log_text::primary::partial_accepted(&name, server.journal.end().0 - from.0, from.next_byte()));
         add(&call.executor.counters.sync_partial_ok, 1);
-        call.executor.pending.feeds.add(replica, tail, mailbox);
+        call.executor.pending.feeds.add(replica, resync, mailbox);
         server.host.wake_control();
         return Ok(());
     }

@@ -1,10 +1,11 @@
 //! Restarts with an AOF: a partial resync where the histories agree, and a full sync where they do not.
 
 use std::io::Read;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use e2e::dataset::wait_until_equal;
-use e2e::{Builder, Server, wait};
+use e2e::{Builder, Program, Server, wait};
 
 /// A primary and its replica, both with an AOF, that have replicated writes to two databases.
 fn pair(primary: &[&str], replica: &[&str]) -> (Server, Server) {
@@ -54,6 +55,26 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     paths.map(|path| (path.clone(), std::fs::read(path).unwrap())).collect()
 }
 
+/// The only incremental file.
+fn increment(server: &Server) -> (PathBuf, String) {
+    let mut paths = std::fs::read_dir(server.file("appendonlydir")).unwrap().map(|entry| entry.unwrap().path());
+    let path = paths.find(|path| path.to_string_lossy().ends_with(".incr.aof")).unwrap();
+    (path.clone(), std::fs::read_to_string(path).unwrap())
+}
+
+#[test]
+fn check_aof_finds_a_changed_value_and_does_not_truncate_for_it() {
+    let (mut primary, _replica) = pair(&[], &[]);
+    primary.kill();
+    let (path, text) = increment(&primary);
+    for (text, is_valid) in [(text.clone(), true), (text.replace("first", "First"), false)] {
+        std::fs::write(&path, &text).unwrap();
+        let output = Program::ours().by_own_name().args(["check-aof", "--fix"]).arg(&path).output().unwrap();
+        let has_reported = String::from_utf8_lossy(&output.stdout).contains("its checksum is wrong");
+        assert_eq!((output.status.success(), has_reported, increment(&primary).1), (is_valid, !is_valid, text));
+    }
+}
+
 #[test]
 fn a_restarted_replica_resyncs_partially() {
     let (primary, mut replica) = pair(&[], &[]);
@@ -82,6 +103,74 @@ fn a_restarted_primary_serves_a_partial_resync_from_its_files() {
         replica.boot();
         settle(&primary, &replica);
         assert_eq!((primary.info("sync_full").as_str(), primary.info("sync_partial_ok").as_str()), ("0", "1"));
+    }
+}
+
+/// Writes half as much again as a backlog of 1 MB holds.
+fn exceed_backlog(primary: &Server) {
+    let (mut client, value) = (primary.connect(), "v".repeat(64 << 10));
+    (0..24).for_each(|_| assert!(!client.call(&["SET", "large", &value]).unwrap().is_error()));
+}
+
+#[test]
+fn a_promoted_replica_serves_a_partial_resync_from_its_aof_unless_a_bit_has_flipped() {
+    for has_flipped in [false, true] {
+        let (primary, mut successor) = pair(&[], &["--repl-backlog-size", "1mb", "--repl-diskless-sync-delay", "0"]);
+        let absent = Builder::ours().replica_of(&primary);
+        write(&primary, "seen");
+        settle(&primary, &absent);
+        absent.run("REPLICAOF 127.0.0.1 0");
+        write(&primary, "missed");
+        settle(&primary, &successor);
+        // The next flush begins with a SELECT that is not in the stream.
+        successor.kill_and_restart();
+        primary.run("PUBLISH chat hello");
+        exceed_backlog(&primary);
+        settle(&primary, &successor);
+        successor.run("REPLICAOF NO ONE");
+        write(&successor, "after");
+        if has_flipped {
+            let (path, text) = increment(&successor);
+            let file = std::fs::File::options().write(true).open(path).unwrap();
+            file.write_all_at(b"M", text.find("missed").unwrap() as u64).unwrap();
+        }
+        absent.run(&format!("REPLICAOF 127.0.0.1 {}", successor.port()));
+        settle(&successor, &absent);
+        assert_eq!(successor.info("sync_full"), if has_flipped { "1" } else { "0" });
+        if has_flipped {
+            successor.wait_for_log("Background AOF rewrite finished successfully");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn members_keep_their_aof_for_an_absent_one_through_a_rewrite_and_a_restart() {
+    if !crate::support::is_rubellite("groups") {
+        return;
+    }
+    let keeps = |it: &Server| {
+        std::fs::read_to_string(it.file("appendonlydir/appendonly.aof.manifest")).unwrap().contains("type h")
+    };
+    let mut group = Builder::ours().config("repl-backlog-size 1mb").members(3);
+    for is_limited in [false, true] {
+        let primary = group.settle();
+        group.servers.swap(0, primary);
+        group.servers[2].kill();
+        for _ in 0..2 {
+            exceed_backlog(&group.servers[0]);
+            group.servers[..2].iter().for_each(rewrite);
+        }
+        assert!(group.servers[..2].iter().all(keeps));
+        if is_limited {
+            group.servers[0].connect().expect("CONFIG SET repl-backlog-disk-size 1mb", "OK");
+        } else {
+            group.servers[..2].iter_mut().for_each(Server::kill);
+            group.servers.iter_mut().for_each(Server::boot);
+            settle(&group.servers[group.settle()], &group.servers[2]);
+            group.servers.iter().for_each(|member| assert_eq!(member.info("sync_full"), "0"));
+        }
+        wait::until("the files to be removed", || !group.servers[..2].iter().any(keeps));
     }
 }
 
@@ -133,13 +222,15 @@ fn a_monitored_replica_syncs_after_a_power_failure() {
     wait::until("the replica to record its Sentinel", || watchers.exists());
     // Once it is complete, the AOF of the full sync has a position.
     rewrite(&replica);
-    // The position file is not fsynced with each write, so a power failure leaves an older one.
+    // The position file is not fsynced with each write, so a power failure leaves an older one. It also tears the last flush.
     let position = replica.file("appendonlydir/appendonly.aof.position");
     let older = std::fs::read(&position).unwrap();
     write(&primary, "second");
     settle(&primary, &replica);
     assert!(replica.shut_down("NOW").success());
     std::fs::write(&position, older).unwrap();
+    let (path, text) = increment(&replica);
+    std::fs::write(path, &text[..text.rfind("#SUM:").unwrap()]).unwrap();
     write(&primary, "missed");
     replica.boot();
     replica.wait_for_log("start a new replication history");
