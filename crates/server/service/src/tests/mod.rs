@@ -15,6 +15,7 @@ mod eviction;
 mod expiry;
 mod failover;
 mod flush;
+mod framed_aof;
 mod functions;
 mod group;
 mod group_port;
