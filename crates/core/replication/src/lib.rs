@@ -25,6 +25,7 @@ pub mod durability;
 pub mod feed;
 pub mod follower;
 pub mod link;
+mod resync;
 mod screen;
 mod shared;
 mod state;
@@ -33,6 +34,7 @@ mod sync_guard;
 mod sync_reason;
 
 pub use announced::{Announced, NEWER_DATA, Version, Wants};
+pub use resync::Resync;
 pub use screen::Screen;
 pub use shared::Replication;
 pub use state::{
