@@ -182,7 +182,7 @@ impl Sentinel {
             && (has_fed || primary.info_refresh.is_some_and(|at| self.now - at < self.periods.ping));
         let has_current = || self.reachable(id).any(|replica| self.requirement(id).is_met_by(replica));
         let has_successor = || self.candidate(id, false).is_some() && has_current() || self.has_leading_replica(id);
-        let has_last_resort = || group.failover.found_only_empty && self.has_last_resort(id) && has_current();
+        let has_last_resort = || !self.is_durable(id) && self.has_last_resort(id) && has_current();
         if has_found && !is_back && (has_successor() || has_last_resort() || self.is_stranded(primary)) {
             self.start_failover(id, Mode::Elected, out);
             return true;

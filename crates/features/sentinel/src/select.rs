@@ -111,7 +111,7 @@ impl Sentinel {
         self.eligible(id).filter(|it| it.priority != 0).filter_map(move |it| Some((it, self.loss(id, it)?)))
     }
 
-    /// Whether a failover that has found only empty replicas would now succeed.
+    /// Whether a failover would now succeed although all replicas are empty.
     pub(crate) fn has_last_resort(&self, id: GroupId) -> bool {
         let is_allowed = |replica| self.may_promote_empty(id, self.instance(replica));
         self.candidate(id, true).is_some_and(is_allowed) || self.has_last_replica_at_primary(id, None)

@@ -449,6 +449,16 @@ fn an_empty_replica_replaces_a_primary_that_has_returned_as_an_empty_replica() {
 }
 
 #[test]
+fn servers_that_are_recreated_after_a_failed_attempt_do_not_wait_for_the_next() {
+    let mut it = only_an_empty_replica(85, [CACHE; 2]);
+    it.kill(2);
+    it.run_until(20_000, |it| it.any_heard("-failover-abort-no-good-slave", 0));
+    (1..=2).for_each(|number| it.server(number).restart_empty());
+    it.server(1).primary = Some(server_at(2));
+    it.await_switch("mymaster", 2, 60_000);
+}
+
+#[test]
 fn restarted_sentinels_do_not_wait_for_a_primary_without_persistence() {
     let mut it = only_an_empty_replica(83, [CACHE; 2]);
     (0..3).for_each(|node| it.crash(node));
