@@ -117,7 +117,7 @@ impl Items {
 /// The contents of the file.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Baseline {
-    /// The files as the node last read them, without the edits that are not committed.
+    /// The files as the node last read them, without its own rewrites and the edits that are not committed.
     pub(super) read: Items,
     /// The same after `CONFIG REWRITE` and `ACL SAVE`. The next start may find either, because a flag outranks the
     /// rewritten file, and a container may get a fresh copy of it.

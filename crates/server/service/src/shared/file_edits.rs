@@ -69,9 +69,10 @@ impl FileEdits {
             let [read, written, new] = [&this.baseline.read, &this.baseline.written, &this.loaded]
                 .map(|it| it.get_or_default(&item, &defaults));
             // A user whose saved change is gone from the file gets a conflict, since that may be meant as a revocation.
-            if new == written || new == read && matches!(item, Item::Setting(_)) {
+            // A rewrite never enters `read`, so that the original file is still recognised after several restarts.
+            if new == read && (new == written || matches!(item, Item::Setting(_))) {
                 this.settle(&item);
-            } else {
+            } else if new != written {
                 this.edits.insert(item, FileEdit { read, written, new, conflict: None });
             }
         }
@@ -141,12 +142,13 @@ impl FileEdits {
 
     /// The current value with the acceptable edits, and the items to settle when that is committed.
     pub fn merge(&mut self, value: &Value) -> (Value, Vec<Item>) {
-        let is_old_file = self.edits.iter().any(|(item, edit)| {
-            match (item, item.shared(value).and_then(|shared| self.revives(item, &edit.new, &shared))) {
-                (Item::User(name), Some(Conflict::NoPassword)) => name == DEFAULT_USER,
-                (_, conflict) => conflict == Some(Conflict::RetiredPassword),
-            }
-        });
+        let is_old_file = self.has_lost_users()
+            || self.edits.iter().any(|(item, edit)| {
+                match (item, item.shared(value).and_then(|shared| self.revives(item, &edit.new, &shared))) {
+                    (Item::User(name), Some(Conflict::NoPassword)) => name == DEFAULT_USER,
+                    (_, conflict) => conflict == Some(Conflict::RetiredPassword),
+                }
+            });
         let (mut next, mut items) = (value.clone(), Vec::new());
         for item in Vec::from_iter(self.edits.keys().cloned()) {
             let edit = &self.edits[&item];
@@ -164,6 +166,15 @@ impl FileEdits {
         }
         retired::record(&value.users, &mut next);
         (next, items)
+    }
+
+    /// Whether the files look as if an include were empty: only the default user is left, and several users are gone or
+    /// none can log in.
+    fn has_lost_users(&self) -> bool {
+        let users = Vec::from_iter(self.loaded.0.iter().filter(|(item, _)| matches!(item, Item::User(_))));
+        let [(_, default)] = users[..] else { return false };
+        let gone = self.edits.values().filter(|edit| edit.new.is_empty()).count();
+        gone > 1 || gone == 1 && has(default, b"off")
     }
 
     fn check(&self, item: &Item, shared: &Words, is_old_file: bool) -> Option<Conflict> {

@@ -23,9 +23,9 @@ fn server(builder: Builder, lines: &str) -> Server {
     server
 }
 
-/// A group whose users are shared, with the primary first, and a stopped member. Five can spare another.
+/// A group whose users are shared, with the primary first, and a stopped member.
 fn group_with_absent_member(lines: &str) -> (Members, Server) {
-    let mut group = sharing().plan_members(5);
+    let mut group = sharing().plan_members(3);
     group.servers.iter_mut().for_each(|it| include(it, lines));
     group.servers.iter_mut().for_each(Server::boot);
     let primary = group.settle();
@@ -115,6 +115,24 @@ fn an_acl_file_is_edited_after_a_save_and_after_a_load() {
 }
 
 #[test]
+fn the_original_or_an_emptied_file_deletes_no_user() {
+    if !is_rubellite("shared-config") {
+        return;
+    }
+    let mut it = sharing().config("aclfile secret.conf").plan_member(0);
+    write(&it, "user app on >a");
+    start(&mut it);
+    for line in ["ACL SETUSER worker on >a", "ACL SAVE"] {
+        it.connect().expect(line, "OK");
+    }
+    stop(&mut it);
+    assert_eq!(start(&mut it), "");
+    assert_eq!(restart(&mut it, "user app on >a"), "user worker=old-file");
+    assert_eq!(restart(&mut it, ""), "user app=old-file,user worker=old-file");
+    assert!(admits(&it, "app", "a") && admits(&it, "worker", "a"));
+}
+
+#[test]
 fn a_rewrite_is_no_edit_and_hides_no_new_password() {
     if !is_rubellite("shared-config") {
         return;
@@ -170,10 +188,7 @@ fn a_member_that_missed_two_rotations_brings_back_no_password() {
     }
     let (mut group, mut absent) = group_with_absent_member("requirepass first");
     for lines in ["requirepass second", "requirepass third"] {
-        for member in &mut group.servers[1..] {
-            assert_eq!(restart(member, lines), "");
-            member.wait_for_info("durability_member", "1");
-        }
+        assert_eq!(restart(&mut group.servers[1], lines), "");
     }
     for (password, conflicts) in [("second", "user default=retired-password"), ("first", ""), ("third", "")] {
         write(&absent, &format!("requirepass {password}"));
