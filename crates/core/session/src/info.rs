@@ -79,7 +79,7 @@ pub enum Flag {
     Disconnected = 1 << 25,
     /// Protected mode would have refused it, and has admitted it so that it can log in as `_member`.
     MemberOnly = 1 << 26,
-    /// Connected to the group port, so its address may be that of a member which relays it.
+    /// Connected to the group port, directly or through another member.
     GroupPort = 1 << 27,
 }
 
@@ -94,6 +94,8 @@ pub struct ClientInfo {
     pub addr: Option<SocketAddr>,
     /// The local address, `None` for a Unix socket.
     pub laddr: Option<SocketAddr>,
+    /// Identifies the member of a group that relays it. `addr` is then the address that this member has reported.
+    pub relay: Option<u64>,
     /// The path of the Unix socket.
     pub path: Option<String>,
     /// The descriptor, for CLIENT LIST.
@@ -167,6 +169,7 @@ impl ClientInfo {
             thread,
             addr: None,
             laddr: None,
+            relay: None,
             path: None,
             fd,
             created: now,

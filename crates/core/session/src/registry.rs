@@ -19,7 +19,7 @@ pub enum Place {
     Pending,
     /// Beyond it, and local.
     Admin,
-    /// Beyond it, and a replica or Sentinel.
+    /// Beyond it, and a replica, a Sentinel or `_member`.
     Peer,
     /// About to be refused, because a newer connection has taken its place.
     Displaced,
@@ -27,7 +27,7 @@ pub enum Place {
     Disconnected,
 }
 
-/// An IP address, and whether the client uses the group port. The clients that a member relays have that member's
+/// An IP address, and whether the client uses the group port. The clients that a member of 0.6.0 relays have its
 /// address, and must not use up the connections of its replication link and its Sentinel.
 type Source = (IpAddr, bool);
 

@@ -159,11 +159,20 @@ impl<'d> Dial<'d> {
 
 /// Begins to connect, without waiting; [`Stream::is_connected`] goes on with it.
 pub(crate) fn begin(target: SocketAddr, source: Option<IpAddr>, secure: Option<&Caller>) -> io::Result<Stream> {
+    let stream = begin_from(target, source.map(|ip| SocketAddr::new(ip, 0)))?;
+    match secure {
+        Some(caller) => stream.secure(caller.session().map_err(io::Error::other)?),
+        None => Ok(stream),
+    }
+}
+
+/// The same without TLS, from a source that may include a port.
+pub(crate) fn begin_from(target: SocketAddr, source: Option<SocketAddr>) -> io::Result<Stream> {
     let socket = Socket::new(Domain::for_address(target), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_tcp_nodelay(true)?;
-    if let Some(ip) = source {
+    if let Some(source) = source {
         socket.set_reuse_address(true)?;
-        socket.bind(&SocketAddr::new(ip, 0).into())?;
+        socket.bind(&source.into())?;
     }
     socket.set_nonblocking(true)?;
     match socket.connect(&target.into()) {
@@ -171,11 +180,7 @@ pub(crate) fn begin(target: SocketAddr, source: Option<IpAddr>, secure: Option<&
         Err(e) if e.raw_os_error() == Some(libc::EINPROGRESS) || e.kind() == ErrorKind::WouldBlock => {}
         Err(e) => return Err(e),
     }
-    let stream = Stream::Tcp(mio::net::TcpStream::from_std(socket.into()));
-    match secure {
-        Some(caller) => stream.secure(caller.session().map_err(io::Error::other)?),
-        None => Ok(stream),
-    }
+    Ok(Stream::Tcp(mio::net::TcpStream::from_std(socket.into())))
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pub mod lazy_free;
 pub mod listen;
 pub mod log;
 pub mod pool;
+pub mod preamble;
 pub mod reactor;
 pub mod relay;
 pub mod resolve;

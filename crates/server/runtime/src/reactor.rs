@@ -724,6 +724,7 @@ impl ConnInfo {
             fd: stream.as_raw_fd(),
             is_secure: false,
             may_be_relayed: false,
+            relay: None,
             names: None,
         }
     }
@@ -737,6 +738,7 @@ impl ConnInfo {
             fd: stream.as_raw_fd(),
             is_secure: false,
             may_be_relayed: false,
+            relay: None,
             names: None,
         }
     }

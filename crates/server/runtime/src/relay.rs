@@ -8,6 +8,9 @@
 //! A request and its reply cost two reads and two writes. A read that does not fill the buffer has emptied the socket,
 //! so no call is spent on finding that out.
 //!
+//! The side that closes first keeps its port in TIME_WAIT for a minute, and by invariant 4 that is usually the relay. So
+//! it binds such ports again, which Linux allows at once if TCP timestamps keep the two connections apart.
+//!
 //! Invariants
 //! 1. A connection holds at most `CHUNK` bytes per direction, and no buffer while both sides keep up.
 //! 2. In one turn a connection moves at most one chunk per direction, so a large transfer delays no other.
@@ -15,6 +18,7 @@
 //! 4. The end of a client's input is passed on, and its replies still arrive. The end of the server's closes both.
 //! 5. Once the server has closed, a client that takes no byte for `LINGER` is closed without the rest.
 
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::{IpAddr, Shutdown, SocketAddr};
 use std::os::fd::AsRawFd;
@@ -29,7 +33,9 @@ use crate::{accept, dial};
 const CHUNK: usize = 64 * 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const LINGER: Duration = Duration::from_secs(10);
-const WAKER: Token = Token(usize::MAX);
+/// A port is reused after so many others, which gives firewalls time to see the end of its last connection.
+const RESTING_PORTS: usize = 128;
+pub(crate) const WAKER: Token = Token(usize::MAX);
 const BOTH: Interest = Interest::READABLE.add(Interest::WRITABLE);
 
 /// Where clients are relayed to.
@@ -49,8 +55,25 @@ pub struct Report {
     pub unconnected: Vec<Incoming>,
 }
 
-/// Ends the wait of [`Relay::turn`], from any thread.
-pub struct RelayWaker(mio::Waker);
+/// Why a client is given back at once.
+pub enum Failure {
+    /// This host lacks a port, a descriptor or memory.
+    Local(io::Error),
+    Unreachable,
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        use libc::{EADDRINUSE, EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM, ENOSPC};
+        match error.raw_os_error() {
+            Some(EADDRINUSE | EADDRNOTAVAIL | EMFILE | ENFILE | ENOBUFS | ENOMEM | ENOSPC) => Failure::Local(error),
+            _ => Failure::Unreachable,
+        }
+    }
+}
+
+/// Ends the wait of a turn, from any thread.
+pub struct RelayWaker(pub(crate) mio::Waker);
 
 impl RelayWaker {
     pub fn wake(&self) {
@@ -117,6 +140,8 @@ struct Pipe {
     client: End,
     server: End,
     info: ConnInfo,
+    /// Where the connection to the server comes from.
+    source: Option<SocketAddr>,
     /// The deadline, until the connection is established.
     connects_until: Option<Instant>,
     /// Invariant 5.
@@ -145,6 +170,8 @@ pub struct Relay {
     /// When a connection may next time out.
     check_at: Option<Instant>,
     buffer: Vec<u8>,
+    /// The sources of connections that their clients have ended, oldest first.
+    used_ports: VecDeque<SocketAddr>,
 }
 
 impl Relay {
@@ -152,8 +179,8 @@ impl Relay {
         let poll = Poll::new()?;
         let waker = RelayWaker(mio::Waker::new(poll.registry(), WAKER)?);
         let (events, buffer) = (Events::with_capacity(1024), Vec::with_capacity(CHUNK));
-        let (pipes, free, due) = Default::default();
-        Ok((Relay { poll, events, pipes, free, due, check_at: None, buffer }, waker))
+        let (pipes, free, due, used_ports) = Default::default();
+        Ok((Relay { poll, events, pipes, free, due, check_at: None, buffer, used_ports }, waker))
     }
 
     /// How many clients it has.
@@ -161,28 +188,53 @@ impl Relay {
         self.pipes.len() - self.free.len()
     }
 
-    /// Begins to connect for a client, and returns the client if that fails. `keepalive` is `tcp-keepalive`.
-    pub fn add(&mut self, client: Incoming, target: Target, keepalive: u32) -> Option<Incoming> {
+    /// Begins to connect for a client, and returns the client if that fails. The server first gets `preamble`.
+    /// `keepalive` is `tcp-keepalive`.
+    pub fn add(
+        &mut self,
+        client: Incoming,
+        target: Target,
+        preamble: Vec<u8>,
+        keepalive: u32,
+    ) -> Option<(Incoming, Failure)> {
         let index = self.free.last().copied().unwrap_or(self.pipes.len());
-        let begun = dial::begin(target.address, target.source, None).and_then(|mut server| {
+        let begun = self.dial(target).and_then(|mut server| {
             // A refused connection is found by the first turn.
             let _ = accept::set_keepalive(&SockRef::from(&server), keepalive);
+            let _ = SockRef::from(&server).set_reuse_address(true);
             self.poll.registry().register(&mut server, Token(2 * index + 1), BOTH).map(|()| server)
         });
-        let Ok(server) = begun else { return Some(client) };
+        let (source, server) = match begun {
+            Ok(server) => (server.local_addr().ok().flatten(), End::new(server)),
+            Err(error) => return Some((client, error.into())),
+        };
         if self.free.pop().is_none() {
             self.pipes.push(None);
         }
         let connects_until = Some(Instant::now() + CONNECT_TIMEOUT);
         self.check_at = self.check_at.into_iter().chain(connects_until).min();
-        let (info, client, server) = (client.info, End::new(client.stream), End::new(server));
-        self.pipes[index] = Some(Pipe { client, server, info, connects_until, lingers_until: None, is_due: false });
+        let (info, client) = (client.info, End { unsent: preamble, ..End::new(client.stream) });
+        self.pipes[index] =
+            Some(Pipe { client, server, info, source, connects_until, lingers_until: None, is_due: false });
         None
+    }
+
+    fn dial(&mut self, target: Target) -> io::Result<Stream> {
+        let mut reuse = |resting| {
+            let sources =
+                std::iter::from_fn(|| (self.used_ports.len() > resting).then(|| self.used_ports.pop_front())?);
+            let mut sources = sources.filter(|source| target.source.is_none_or(|ip| ip == source.ip()));
+            sources.find_map(|source| dial::begin_from(target.address, Some(source)).ok())
+        };
+        match reuse(RESTING_PORTS) {
+            Some(stream) => Ok(stream),
+            None => dial::begin(target.address, target.source, None).or_else(|error| reuse(0).ok_or(error)),
+        }
     }
 
     /// Closes all established connections, and returns the other clients.
     pub fn clear(&mut self) -> Vec<Incoming> {
-        (self.free, self.due, self.check_at) = Default::default();
+        (self.free, self.due, self.check_at, self.used_ports) = Default::default();
         let pipes = std::mem::take(&mut self.pipes).into_iter().flatten();
         pipes.filter(|pipe| pipe.connects_until.is_some()).map(Pipe::into_client).collect()
     }
@@ -247,6 +299,7 @@ impl Relay {
         server.forward(&mut client.stream, &mut self.buffer);
         if server.has_ended {
             report.server_has_closed |= server.is_closing && !client.is_closing;
+            self.used_ports.extend(pipe.source.filter(|_| client.has_ended));
             self.remove(index);
             return false;
         }
@@ -292,7 +345,7 @@ mod tests {
         [&client, &accepted].iter().for_each(|socket| socket.set_nonblocking(true).unwrap());
         let accepted = mio::net::TcpStream::from_std(accepted);
         let incoming = Incoming { info: ConnInfo::tcp(&accepted, peer), stream: Stream::Tcp(accepted) };
-        assert!(relay.add(incoming, Target { address, source: None }, 300).is_none());
+        assert!(relay.add(incoming, Target { address, source: None }, Vec::new(), 300).is_none());
         client
     }
 

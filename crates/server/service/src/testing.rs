@@ -359,6 +359,10 @@ impl<'s> Node<'s> {
 
     /// The same for a connection that has these flags from the start.
     pub(crate) fn connect_with(&mut self, thread: usize, from: &str, flags: &[session::Flag]) -> Peer {
+        self.connect_as(thread, from, |info| flags.iter().for_each(|flag| info.set(*flag, true)))
+    }
+
+    pub(crate) fn connect_as(&mut self, thread: usize, from: &str, prepare: impl FnOnce(&mut ClientInfo)) -> Peer {
         let id = self.server.clients.next_id();
         let token = self.tokens;
         self.tokens += 1;
@@ -367,7 +371,7 @@ impl<'s> Node<'s> {
         info.addr = Some(SocketAddr::new(from.ip(), from.port() + token as u16));
         info.laddr = Some("127.0.0.1:6379".parse().expect("an address"));
         info.line.open(info.fd);
-        flags.iter().for_each(|flag| info.set(*flag, true));
+        prepare(&mut info);
         self.worker(thread).accepted(token, info);
         self.settle();
         Peer { thread, token, id }

@@ -69,6 +69,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "private_key", run: tls::hostile::key },
     Target { name: "rdb", run: files::rdb },
     Target { name: "regex", run: data::regex },
+    Target { name: "relay_header", run: texts::relay_header },
     Target { name: "reply", run: wire::reply },
     Target { name: "reply_frames", run: wire::reply_frames },
     Target { name: "screen", run: wire::screen },

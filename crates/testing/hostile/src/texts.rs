@@ -48,6 +48,15 @@ pub fn group_report(bytes: &[u8]) {
     assert_eq!(group::Report::parse(&report.to_string()), Some(report));
 }
 
+/// The first line of a relayed connection. It reads back as it was signed, and verifies only with its key.
+pub fn relay_header(bytes: &[u8]) {
+    use service::group_port::header::Header;
+    let Some(header) = Header::parse(bytes) else { return };
+    let line = header.sign("key");
+    assert_eq!(Header::parse(&line), Some(header));
+    assert!(header.verify(&line, "key") && !header.verify(&line, "other"));
+}
+
 /// The body of `group.state`.
 pub fn group_state(bytes: &[u8]) {
     let file = statefile::GROUP.envelope().seal(&format!("{}\n", String::from_utf8_lossy(bytes)));

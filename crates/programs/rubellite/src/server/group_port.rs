@@ -1,15 +1,15 @@
 //! The thread of the group port. It keeps the listener, the waiting connections and the relay in line with the route.
 //!
 //! ```text
-//!   acceptor ── this server leads ──────────────────────────► I/O threads
-//!       └────── otherwise ──► waiting ──┬── Action::Serve ──► I/O threads
+//!   acceptor ── this server leads, and a request has arrived ──────────────► I/O threads
+//!       └────── otherwise ──► waiting ──┬── Action::Serve ──► headers ─────► I/O threads
 //!                                       └── Action::Relay ──► relay ──► the leader's group port
 //! ```
 //!
 //! The leader's name is resolved once, by a probe on a thread of its own, and again after a connection has failed.
 
 use std::collections::VecDeque;
-use std::io;
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
@@ -22,39 +22,45 @@ use node::server::Server;
 use parking_lot::Mutex;
 use resp::error::client::{MAX_CLIENTS, PROTECTED_MODE};
 use runtime::accept::{Acceptor, Detour, Transport};
-use runtime::dial::{Dial, Source};
 use runtime::listen::{self, Listener, TcpOptions};
+use runtime::preamble::{self, Arrival, Preambles};
 use runtime::reactor::Incoming;
-use runtime::relay::{Relay, RelayWaker, Target};
+use runtime::relay::{Failure, Relay, RelayWaker, Target};
 use runtime::{crash, errno, log};
+use service::group_port::header::{CONFIRMATION, HEARTBEAT_MS, PREFIX};
+use service::group_port::primary::{self, Announced};
 use service::group_port::{self, Action, Address, Leader, Route};
 
+use super::group_probe;
 use super::tls::keys;
 
 /// The acceptor's name for the listeners.
 const NAME: &str = "group";
 const LISTEN_RETRY: Duration = Duration::from_secs(1);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How many new connections a full leader holds, because one of them may bring a member's heartbeats.
+const SURPLUS: usize = 16;
 /// The pause before a probe that follows a failure.
 const PROBE_RETRY: Duration = Duration::from_millis(50);
 
 enum Event {
     Changed,
     Accepted(Incoming),
-    Probed(Address, io::Result<Target>),
+    /// With the sender that keeps the heartbeats going.
+    Probed(Route, io::Result<(Target, Sender<()>)>),
+    HeartbeatFailed(Route),
 }
 
-/// Wakes the thread, which waits on the channel until it has a relay.
+/// Wakes the thread, which waits on the channel until it has sockets.
 struct Mailbox {
     events: Sender<Event>,
-    waker: Mutex<Option<RelayWaker>>,
+    wakers: Mutex<Vec<RelayWaker>>,
 }
 
 impl Mailbox {
     fn post(&self, event: Event) {
         // The thread ends with the server.
         let _ = self.events.send(event);
-        self.waker.lock().iter().for_each(RelayWaker::wake);
+        self.wakers.lock().iter().for_each(RelayWaker::wake);
     }
 }
 
@@ -68,13 +74,18 @@ pub struct GroupPortThread<'a> {
     is_listening: bool,
     transport: Transport,
     waiting: VecDeque<Incoming>,
+    /// Empty unless this server is the leader, and the relay is empty if it is.
+    headers: Option<Preambles>,
     relay: Option<Relay>,
+    /// The heartbeats end when this is dropped.
+    heartbeats: Option<Sender<()>>,
     /// The leader's resolved address, while it accepts connections.
     target: Option<Target>,
     is_probing: bool,
     failed_probes: u32,
     cannot_listen: Complaint,
     cannot_connect: Complaint,
+    cannot_relay: Complaint,
 }
 
 /// Opens one of a member's further ports, at the addresses of `bind`.
@@ -93,7 +104,7 @@ pub fn transport(config: &Config) -> Transport {
 /// Listens if the server has a group. `None`, with the reason in the log, if that fails.
 pub fn open<'a>(server: &'static Server, acceptor: &'a Acceptor) -> Option<GroupPortThread<'a>> {
     let (sender, events) = mpsc::channel();
-    let mailbox = Arc::new(Mailbox { events: sender, waker: Mutex::new(None) });
+    let mailbox = Arc::new(Mailbox { events: sender, wakers: Mutex::default() });
     let mut thread = GroupPortThread {
         server,
         acceptor,
@@ -103,12 +114,15 @@ pub fn open<'a>(server: &'static Server, acceptor: &'a Acceptor) -> Option<Group
         is_listening: false,
         transport: Transport::Plain,
         waiting: VecDeque::new(),
+        headers: None,
         relay: None,
+        heartbeats: None,
         target: None,
         is_probing: false,
         failed_probes: 0,
         cannot_listen: Complaint::default(),
         cannot_connect: Complaint::default(),
+        cannot_relay: Complaint::default(),
     };
     if !server.is_sentinel() {
         group_port::watch(server, move || mailbox.post(Event::Changed));
@@ -135,7 +149,13 @@ impl GroupPortThread<'_> {
     fn turn(&mut self) -> io::Result<()> {
         let timeout = (self.route.action != Action::Closed && !self.is_listening).then_some(LISTEN_RETRY);
         let (mut has_news, mut first) = (timeout.is_some(), None);
-        if let Some(relay) = &mut self.relay {
+        if let (Some(headers), Leader::Here) = (&mut self.headers, &self.route.leader) {
+            let arrivals = headers.turn(Duration::from_millis(HEARTBEAT_MS / 2))?;
+            // They must not count against `maxclients` twice.
+            self.count();
+            arrivals.into_iter().for_each(|arrival| self.admit(arrival));
+            primary::close_silent(self.server);
+        } else if let Some(relay) = &mut self.relay {
             let (before, report) = (relay.clients(), relay.turn(timeout)?);
             // Before new connections are taken: they may come from the clients that have just been disconnected.
             if report.server_has_closed && self.route.action == Action::Relay {
@@ -161,50 +181,86 @@ impl GroupPortThread<'_> {
         Ok(())
     }
 
+    fn admit(&mut self, (mut client, header): Arrival) {
+        if let Some(line) = header {
+            match client.info.peer.and_then(|peer| primary::accept(self.server, &line, peer)) {
+                Some(Announced::Client { relay, address }) => {
+                    (client.info.relay, client.info.peer) = (Some(relay), Some(address))
+                }
+                Some(Announced::Heartbeat) => {
+                    if let (Ok(()), Some(headers)) = (client.stream.write_all(CONFIRMATION), &mut self.headers) {
+                        headers.expect_another(client);
+                    }
+                    return;
+                }
+                None => return,
+            }
+        }
+        self.acceptor.admit(client, &self.transport);
+    }
+
     fn handle(&mut self, event: Event) {
         match event {
             Event::Changed => {}
             Event::Accepted(client) => {
                 self.count();
-                match admission::has_room(self.server) {
+                let is_surplus_free = self.route.action == Action::Serve && self.undecided() < SURPLUS;
+                match is_surplus_free || admission::has_room(self.server) {
                     true => self.waiting.push_back(client),
                     false => self.acceptor.refuse(client, &self.transport, &MAX_CLIENTS),
                 }
             }
-            Event::Probed(leader, result) if self.route.leader == Leader::At(leader.clone()) => {
+            Event::Probed(route, result) if self.route.has_leader_of(&route) => {
+                let Leader::At(leader) = route.leader else { return };
                 self.is_probing = false;
-                match result.and_then(|target| self.create_relay().map(|()| target)) {
-                    Ok(target) => {
+                match result.and_then(|found| self.create_relay().map(|()| found)) {
+                    Ok((target, heartbeats)) => {
                         self.server.relieve(&self.cannot_connect, "Group: the leader's group port is reachable again");
-                        (self.target, self.failed_probes) = (Some(target), 0);
+                        (self.target, self.heartbeats, self.failed_probes) = (Some(target), Some(heartbeats), 0);
                         group_port::set_reached(self.server, Some(leader));
                     }
                     Err(error) => self.probe_failed(&leader, &error),
                 }
             }
-            Event::Probed(..) => {}
+            Event::HeartbeatFailed(route) if self.route.has_leader_of(&route) => {
+                group_port::doubt_leader(self.server);
+                self.forget_target();
+            }
+            Event::Probed(..) | Event::HeartbeatFailed(_) => {}
         }
     }
 
     fn create_relay(&mut self) -> io::Result<()> {
         if self.relay.is_none() {
             let (relay, waker) = Relay::new()?;
-            (self.relay, *self.mailbox.waker.lock()) = (Some(relay), Some(waker));
+            self.relay = Some(relay);
+            self.add_waker(waker);
         }
         Ok(())
     }
 
+    fn add_waker(&self, waker: RelayWaker) {
+        // An event may have been posted since the channel was read.
+        waker.wake();
+        self.mailbox.wakers.lock().push(waker);
+    }
+
+    fn undecided(&self) -> usize {
+        self.waiting.len() + self.headers.as_ref().map_or(0, Preambles::undecided)
+    }
+
     fn count(&self) {
-        group_port::set_counts(self.server, self.relay.as_ref().map_or(0, Relay::clients), self.waiting.len());
+        group_port::set_counts(self.server, self.relay.as_ref().map_or(0, Relay::clients), self.undecided());
     }
 
     fn update_route(&mut self) {
         let route = group_port::route(self.server);
-        if route.leader != self.route.leader || route.action == Action::Closed {
+        if !route.has_leader_of(&self.route) || route.action == Action::Closed {
             self.waiting.extend(self.relay.iter_mut().flat_map(Relay::clear));
+            self.waiting.extend(self.headers.iter_mut().flat_map(Preambles::clear));
         }
-        if route.leader != self.route.leader {
-            (self.is_probing, self.failed_probes) = (false, 0);
+        if !route.has_leader_of(&self.route) {
+            (self.is_probing, self.heartbeats, self.failed_probes) = (false, None, 0);
             self.forget_target();
         }
         self.route = route;
@@ -237,9 +293,14 @@ impl GroupPortThread<'_> {
         let failed = |why: String| format!("Cannot listen on group-port {port}. {why}");
         let listeners = bind(&config, port).map_err(failed)?;
         self.transport = transport(&config);
+        if self.headers.is_none() {
+            let (headers, waker) = Preambles::new(PREFIX).map_err(|e| failed(errno::text(&e)))?;
+            self.headers = Some(headers);
+            self.add_waker(waker);
+        }
         let mailbox = self.mailbox.clone();
         let detour: Detour = Arc::new(move |client| {
-            if group_port::serves_here(server) {
+            if group_port::serves_here(server) && preamble::is_absent(&client.stream, PREFIX) {
                 return Some(client);
             }
             mailbox.post(Event::Accepted(client));
@@ -259,10 +320,9 @@ impl GroupPortThread<'_> {
             Action::Closed => self.waiting.clear(),
             Action::Wait => {}
             Action::Serve => {
-                let clients = std::mem::take(&mut self.waiting);
-                // They must not count against `maxclients` twice.
-                self.count();
-                clients.into_iter().for_each(|client| self.acceptor.admit(client, &self.transport));
+                if let Some(headers) = &mut self.headers {
+                    self.waiting.drain(..).for_each(|client| headers.add(client));
+                }
             }
             Action::Relay => {
                 let keepalive = self.server.control.load().config.network.tcp_keepalive;
@@ -271,8 +331,18 @@ impl GroupPortThread<'_> {
                 {
                     if !client.info.has_local_address() && admission::is_protected(self.server) {
                         self.acceptor.refuse(client, &self.transport, &PROTECTED_MODE);
-                    } else if let Some(client) = relay.add(client, target, keepalive) {
-                        self.connection_failed(client);
+                        continue;
+                    }
+                    let header =
+                        self.route.ticket.as_ref().map(|it| group_port::sign(self.server, it, client.info.peer));
+                    match relay.add(client, target, header.unwrap_or_default(), keepalive) {
+                        None => {}
+                        Some((client, Failure::Unreachable)) => self.connection_failed(client),
+                        Some((client, Failure::Local(error))) => {
+                            let text = format!("Group: this host cannot relay another client: {}", errno::text(&error));
+                            self.server.complain(&self.cannot_relay, &text);
+                            self.acceptor.refuse(client, &self.transport, &MAX_CLIENTS);
+                        }
                     }
                 }
             }
@@ -283,13 +353,20 @@ impl GroupPortThread<'_> {
     /// Looks for the address at which the leader accepts connections, unless that is known.
     fn probe(&mut self) {
         let (Leader::At(leader), None, false) = (&self.route.leader, self.target, self.is_probing) else { return };
-        let (leader, mailbox) = (leader.clone(), self.mailbox.clone());
-        let source = self.server.control.load().config.network.bind_source_addr.clone();
+        let (server, route, leader, mailbox) = (self.server, self.route.clone(), leader.clone(), self.mailbox.clone());
         let pause = PROBE_RETRY * self.failed_probes.min(4);
         let probe = move || {
             std::thread::sleep(pause);
-            let result = find_target(&leader, source.as_deref());
-            mailbox.post(Event::Probed(leader, result));
+            let (stream, target) = match group_probe::connect(server, &leader, route.ticket.as_ref()) {
+                Ok(connected) => connected,
+                Err(error) => return mailbox.post(Event::Probed(route, Err(error))),
+            };
+            let (heartbeats, stop) = mpsc::channel();
+            mailbox.post(Event::Probed(route.clone(), Ok((target, heartbeats))));
+            if route.ticket.as_ref().is_some_and(|it| group_probe::send_heartbeats(server, stream, it, &stop).is_err())
+            {
+                mailbox.post(Event::HeartbeatFailed(route));
+            }
         };
         // Without a thread it is tried again at the next event.
         self.is_probing = std::thread::Builder::new().name("group-probe".to_owned()).spawn(probe).is_ok();
@@ -307,10 +384,4 @@ impl GroupPortThread<'_> {
             self.server.complain(&self.cannot_connect, &text);
         }
     }
-}
-
-fn find_target((host, port): &Address, source: Option<&[u8]>) -> io::Result<Target> {
-    let stream = Dial::new(source, PROBE_TIMEOUT).connect(host, *port)?;
-    let address = stream.peer_addr()?.ok_or(io::ErrorKind::AddrNotAvailable)?;
-    Ok(Target { address, source: Source::new(source).for_target(address.ip()) })
 }

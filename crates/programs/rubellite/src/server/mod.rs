@@ -18,6 +18,7 @@ mod control;
 mod descriptors;
 pub mod disk;
 mod group_port;
+mod group_probe;
 mod host;
 mod member_sentinel;
 mod migrator;

@@ -145,6 +145,7 @@ impl<'s, W: BorrowMut<Worker<'s>>> Connections for EventLoop<'s, W> {
         let mut info = ClientInfo::new(id, self.index, connection.fd, self.server.engine.now().0);
         info.addr = connection.peer;
         info.laddr = connection.local;
+        info.relay = connection.relay;
         info.path = connection.path.map(|path| path.display().to_string());
         info.set(Flag::Unix, info.path.is_some());
         info.set(Flag::Tls, connection.is_secure);

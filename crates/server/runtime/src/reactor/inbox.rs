@@ -26,6 +26,8 @@ pub struct ConnInfo {
     pub is_secure: bool,
     /// Relays connect to its listener, so `peer` may not be the client's address.
     pub may_be_relayed: bool,
+    /// The relay that has identified itself, and has reported `peer`.
+    pub relay: Option<u64>,
     /// Whom the certificate of the other side names, if it has shown one.
     pub names: Option<Box<tls::Names>>,
 }

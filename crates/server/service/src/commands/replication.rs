@@ -49,6 +49,9 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
         return super::durability::report(call);
     }
+    if args.len() == 5 && args.at(1).eq_ignore_ascii_case(b"relay") {
+        return crate::group_port::primary::answer(server, call.client, args.at(2), args.at(4));
+    }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
         return shared::serve_question(call, state);
     }

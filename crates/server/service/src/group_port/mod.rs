@@ -3,13 +3,18 @@
 //! The control thread updates the route after each new control value and at each tick. The program has the sockets,
 //! and follows the route. `node::server::Leadership` has the rule for the connections that this server serves itself.
 
+pub mod header;
+pub mod primary;
+mod relays;
 mod router;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cluster_driver::fanout::peers;
+use config::{GROUP_PORT_OFFSET, SENTINEL_PORT_OFFSET};
 use log_text::Complaint;
 use node::control::{Control, Role};
 use node::feature::{Event, Feature};
@@ -18,8 +23,11 @@ use node::run::Executor;
 use node::server::{Leadership, Server};
 use parking_lot::Mutex;
 use platform::sockets::PeerReply;
+use resp::error::replication::unknown_replconf;
 
-pub use self::router::{Action, Address, Leader, Route};
+use self::header::Header;
+use self::relays::Relays;
+pub use self::router::{Action, Address, Leader, Route, Ticket};
 use self::router::{Answer, Position, Question, Router, WAIT_MS};
 
 /// How long the primary has to answer a question.
@@ -49,7 +57,11 @@ pub(crate) struct GroupPort {
     state: Arc<Mutex<State>>,
     watcher: OnceLock<Box<dyn Fn() + Send + Sync>>,
     relayed: AtomicUsize,
+    /// The number of the next header.
+    sequence: AtomicU64,
+    relays: Mutex<Relays>,
     closed: Complaint,
+    refused: Complaint,
 }
 
 impl GroupPort {
@@ -127,6 +139,13 @@ pub fn serves_here(server: &Server) -> bool {
     server.clients.group_port.is_open() && server.leadership(&server.control.load()) == Leadership::Held
 }
 
+/// The header for a client that this server relays, or for a heartbeat.
+pub fn sign(server: &Server, ticket: &Ticket, client: Option<SocketAddr>) -> Vec<u8> {
+    let (control, sequence) = (server.control.load(), GroupPort::of(server).sequence.fetch_add(1, Ordering::Relaxed));
+    let group = control.config.group.list.as_ref().map_or("", |list| &list.name);
+    Header { group, run_id: &server.life.run_id, sequence, client }.sign(&ticket.key)
+}
+
 /// The control thread's part.
 pub(crate) fn work(executor: &mut Executor<'_>) {
     if executor.present().config.group.list.is_some() || executor.server.clients.group_port.is_open() {
@@ -187,11 +206,22 @@ fn ask(server: &Server, control: &Control, question: Question) {
     let (state, host, asked_at) = (GroupPort::of(server).state.clone(), server.host.clone(), server.monotonic_ms());
     let done = move |reply| {
         let (answer, mut state) = (read_answer(reply), state.lock());
-        state.router.answered(asked_at, question, *answer.as_ref().unwrap_or(&Answer::Failed));
+        state.router.answered(asked_at, question, answer.clone().unwrap_or(Answer::Failed));
         state.failure = answer.err();
         host.wake_control();
     };
-    server.host.ask(peers::request_to(peer, &["INFO", "group", "replication"], TIMEOUT), Box::new(done));
+    let (host, info) =
+        (server.host.clone(), peers::request_to(peer.clone(), &["INFO", "group", "replication"], TIMEOUT));
+    let done = move |reply: PeerReply| match &reply {
+        // The primary runs 0.6.0.
+        Ok(resp::Value::Error(text)) if text[..] == *unknown_replconf(b"RELAY").text() => {
+            host.ask(info, Box::new(done))
+        }
+        _ => done(reply),
+    };
+    let address = control.config.member_address().map(ToString::to_string).unwrap_or_default();
+    let words = ["REPLCONF", "RELAY", &server.life.run_id, "MEMBER", &address];
+    server.host.ask(peers::request_to(peer, &words, TIMEOUT), Box::new(done));
 }
 
 fn read_answer(reply: PeerReply) -> Result<Answer, String> {
@@ -201,8 +231,11 @@ fn read_answer(reply: PeerReply) -> Result<Answer, String> {
     };
     let info = String::from_utf8_lossy(info);
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    let [port, sentinel] = ["group_port", "group_sentinel_port"].map(|name| field(name)?.parse::<u16>().ok());
+    let default_port = sentinel.and_then(|port| port.checked_sub(SENTINEL_PORT_OFFSET - GROUP_PORT_OFFSET));
+    let ticket = field("key").zip(port).map(|(key, inner_port)| Ticket { key: key.to_owned(), inner_port });
     Ok(match field("role") {
-        Some("master") => Answer::Primary { group_port: field("group_port").and_then(|port| port.parse().ok()) },
+        Some("master") => Answer::Primary { group_port: port.filter(|_| port != default_port), ticket },
         _ => Answer::Replica,
     })
 }
@@ -215,7 +248,7 @@ mod tests {
     fn only_a_port_that_is_closed_for_the_present_leader_is_a_fault() {
         let at = |host: &str| (host.to_owned(), 16379);
         let cannot_relay = |action, leader: &str| {
-            let route = Route { action, leader: Leader::At(at(leader)) };
+            let route = Route { action, leader: Leader::At(at(leader)), ticket: None };
             State { route, unreached: Some(at("a")), ..State::default() }.cannot_relay()
         };
         assert!(cannot_relay(Action::Closed, "a"));
@@ -226,7 +259,8 @@ mod tests {
     #[test]
     fn the_role_and_the_group_port_are_read_from_info() {
         let read = |info: &str| read_answer(Ok(resp::Value::Bulk(info.as_bytes().to_vec())));
-        let primary = |group_port| Ok(Answer::Primary { group_port });
+        let primary = |group_port| Ok(Answer::Primary { group_port, ticket: None });
+        assert_eq!(read("role:master\r\ngroup_port:16379\r\ngroup_sentinel_port:26379\r\n"), primary(None));
         assert_eq!(read("# Replication\r\nrole:master\r\n\r\n# Group\r\ngroup_port:7000\r\n"), primary(Some(7000)));
         assert_eq!(read("role:master\r\ngroup_ports:7000\r\n"), primary(None));
         assert_eq!(read("role:slave\r\ngroup_port:7000\r\n"), Ok(Answer::Replica));

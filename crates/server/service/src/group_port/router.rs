@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Invariants
-//! 1. A connection lasts only while [`Route::leader`] stays the same and the port is not closed.
+//! 1. A connection lasts only while [`Route::has_leader_of`] holds and the port is not closed.
 //! 2. New connections are relayed only to a server that was asked, since the link last came up, whether it is a
 //!    primary. A demoted server keeps its replicas for a while, so the link alone would allow chains.
 //! 3. A failed question withdraws no earlier answer. A full leader refuses questions, and still serves its clients.
@@ -46,11 +46,28 @@ pub enum Leader {
     At(Address),
 }
 
+/// What a member needs to identify itself at its leader's group port.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Ticket {
+    pub(super) key: String,
+    /// The port on which the leader listens. A container may publish it unchanged although its own port is remapped.
+    pub inner_port: u16,
+}
+
 /// The decision. The default is that of a server without a group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Route {
     pub action: Action,
     pub leader: Leader,
+    /// A leader of 0.6.0 gives none.
+    pub ticket: Option<Ticket>,
+}
+
+impl Route {
+    /// Whether the connections that were made under the other route can stay.
+    pub fn has_leader_of(&self, other: &Route) -> bool {
+        self.leader == other.leader && self.ticket == other.ticket
+    }
 }
 
 /// Where this server stands.
@@ -69,9 +86,13 @@ pub(super) enum Position {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Question(u64);
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Answer {
-    Primary { group_port: Option<u16> },
+    /// The port is `None` if it has its default, which follows from the listed address.
+    Primary {
+        group_port: Option<u16>,
+        ticket: Option<Ticket>,
+    },
     Replica,
     Failed,
 }
@@ -87,6 +108,7 @@ enum Check {
 struct Upstream {
     address: Address,
     group_port: Option<u16>,
+    ticket: Option<Ticket>,
     check: Check,
 }
 
@@ -120,12 +142,18 @@ impl Router {
         };
         self.waiting_since = (action == Action::Wait).then(|| self.waiting_since.unwrap_or(now));
         let is_overdue = self.waiting_since.is_some_and(|since| now >= since + WAIT_MS);
-        (Route { action: if is_overdue { Action::Closed } else { action }, leader }, question)
+        let ticket = self.upstream.as_ref().and_then(|upstream| upstream.ticket.clone());
+        (Route { action: if is_overdue { Action::Closed } else { action }, leader, ticket }, question)
     }
 
     fn follow(&mut self, now: u64, address: Address, is_linked: bool) -> (Action, Leader, Option<Question>) {
         self.upstream.take_if(|upstream| upstream.address != address);
-        let upstream = self.upstream.get_or_insert(Upstream { address, group_port: None, check: Check::Due { at: 0 } });
+        let upstream = self.upstream.get_or_insert(Upstream {
+            address,
+            group_port: None,
+            ticket: None,
+            check: Check::Due { at: 0 },
+        });
         let mut question = None;
         match upstream.check {
             _ if !is_linked => upstream.check = Check::Due { at: 0 },
@@ -142,10 +170,11 @@ impl Router {
 
     pub fn answered(&mut self, now: u64, question: Question, answer: Answer) {
         let Some(upstream) = self.upstream.as_mut().filter(|it| it.check == Check::Asked(question)) else { return };
-        upstream.group_port = match answer {
-            Answer::Primary { group_port } => group_port.or(upstream.address.1.checked_add(GROUP_PORT_OFFSET)),
-            Answer::Replica => None,
-            Answer::Failed => upstream.group_port,
+        let default_port = upstream.address.1.checked_add(GROUP_PORT_OFFSET);
+        (upstream.group_port, upstream.ticket) = match answer {
+            Answer::Primary { group_port, ticket } => (group_port.or(default_port), ticket),
+            Answer::Replica => (None, None),
+            Answer::Failed => (upstream.group_port, upstream.ticket.take()),
         };
         upstream.check = if upstream.group_port.is_some() { Check::Done } else { Check::Due { at: now + RETRY_MS } };
     }
@@ -166,14 +195,14 @@ impl Router {
 mod tests {
     use super::*;
 
-    const DEFAULT_PORT: Answer = Answer::Primary { group_port: None };
+    const DEFAULT_PORT: Answer = Answer::Primary { group_port: None, ticket: None };
 
     fn replica(host: &str, is_linked: bool) -> Position {
         Position::Replica { primary: (host.to_owned(), 6379), is_linked }
     }
 
     fn to(action: Action, host: &str, port: u16) -> Route {
-        Route { action, leader: Leader::At((host.to_owned(), port)) }
+        Route { action, leader: Leader::At((host.to_owned(), port)), ticket: None }
     }
 
     fn answer(router: &mut Router, now: u64, host: &str, answer: Answer) -> Route {
@@ -212,8 +241,8 @@ mod tests {
         let mut router = relaying();
         assert_eq!(router.step(1, replica("a", false)), (to(Action::Wait, "a", 16379), None));
         assert_eq!(answer(&mut router, 2, "a", DEFAULT_PORT), to(Action::Relay, "a", 16379));
-        assert_eq!(router.step(3, replica("b", false)).0, Route { action: Action::Wait, leader: Leader::Unknown });
-        let route = answer(&mut router, 4, "b", Answer::Primary { group_port: Some(7000) });
+        assert_eq!(router.step(3, replica("b", false)).0, Route { action: Action::Wait, ..Route::default() });
+        let route = answer(&mut router, 4, "b", Answer::Primary { group_port: Some(7000), ticket: None });
         assert_eq!(route, to(Action::Wait, "b", 7000), "only the former leader has been reached");
     }
 

@@ -5,6 +5,8 @@ use node::control::Change;
 use roster::{Reason, Standing};
 use session::Flag;
 
+use crate::group_port::header::Header;
+use crate::group_port::primary::{self, Announced};
 use crate::group_port::{self, Action};
 use crate::testing::{Node, Peer};
 
@@ -117,4 +119,66 @@ fn protected_mode_admits_no_remote_client_of_the_group_port() {
     let (remote, local) = (node.connect_with(0, "10.0.0.2:5000", &[Flag::GroupPort]), connect(&mut node));
     assert!(node.heard(remote).starts_with("-DENIED"));
     assert_eq!(node.say(local, "PING"), "+PONG\r\n");
+}
+
+const RUN_ID: &str = "0123456789012345678901234567890123456789";
+
+/// Fetches a key as a member does, and signs a header with it.
+fn header(node: &mut Node<'_>, sequence: u64, client: &str) -> Vec<u8> {
+    let member = node.connect();
+    let reply = node.say(member, &format!("REPLCONF RELAY {RUN_ID} MEMBER b:1"));
+    let key = reply.lines().find_map(|line| line.strip_prefix("key:")).unwrap();
+    Header { group: "shop", run_id: RUN_ID, sequence, client: client.parse().ok() }.sign(key)
+}
+
+fn announce(node: &mut Node<'_>, sequence: u64, client: &str) -> Announced {
+    primary::accept(node.server, &header(node, sequence, client), "10.0.0.2:40000".parse().unwrap()).unwrap()
+}
+
+#[test]
+fn a_relayed_client_has_its_own_address_unless_that_would_be_local() {
+    let mut node = leader("");
+    let client = |address: &str| Announced::Client { relay: 1, address: address.parse().unwrap() };
+    assert_eq!(announce(&mut node, 1, "10.0.0.9:5000"), client("10.0.0.9:5000"));
+    assert_eq!(announce(&mut node, 2, "[::1]:5000"), client("10.0.0.2:5000"));
+}
+
+#[test]
+fn a_header_from_a_second_relay_ends_the_connection() {
+    let mut node = leader("");
+    let (line, client) = (String::from_utf8(header(&mut node, 1, "10.0.0.9:5000")).unwrap(), connect(&mut node));
+    assert_eq!(node.say(client, &format!("{line}SET k 1")), "-ERR Protocol error: invalid multibulk length\r\n");
+    assert!(node.is_closing(client));
+}
+
+#[test]
+fn only_an_administrator_gets_a_key() {
+    let mut node = Node::start("member-password secret");
+    let (client, request) = (node.connect(), format!("REPLCONF RELAY {RUN_ID} MEMBER b:1"));
+    assert_eq!(node.say(client, "ACL SETUSER default -acl"), "+OK\r\n");
+    assert!(node.say(client, &request).starts_with("-NOPERM"));
+    node.say(client, "AUTH _member secret");
+    assert!(node.say(client, &request).contains("key:"));
+}
+
+#[test]
+fn a_silent_member_loses_its_blocked_clients_and_then_the_others() {
+    let mut node = leader("");
+    let [blocked, idle] = [(); 2].map(|()| node.connect_as(0, "127.0.0.1:5000", |info| info.relay = Some(1)));
+    let direct = connect(&mut node);
+    assert_eq!([blocked, direct].map(|client| node.say(client, "BRPOP jobs 0")), ["", ""]);
+    let closed_after = |node: &mut Node<'_>, ms: u64| {
+        for _ in 0..ms / 100 {
+            node.pass_idle(100);
+            primary::close_silent(node.server);
+        }
+        node.settle();
+        [blocked, idle, direct].map(|client| node.is_closing(client))
+    };
+    for sequence in 0..7 {
+        assert_eq!(announce(&mut node, sequence, "-"), Announced::Heartbeat);
+        assert_eq!(closed_after(&mut node, 1_000), [false; 3]);
+    }
+    assert_eq!(closed_after(&mut node, 300), [true, false, false]);
+    assert_eq!(closed_after(&mut node, 4_000), [true, true, false]);
 }

@@ -183,3 +183,20 @@ fn a_half_closed_client_loses_its_held_replies_only_in_a_full_server() {
     node.stall_flush(false);
     assert_eq!(node.heard(writers[3]), OK);
 }
+
+#[test]
+fn the_member_user_administers_a_full_server_from_any_host() {
+    let (mut node, _) = full("member-password secret");
+    let logins = ["AUTH _member secret", "HELLO 3 AUTH _member secret"].repeat(4);
+    for (login, pause) in logins.into_iter().zip([0, 0, 2_000].into_iter().cycle()) {
+        let member = remote(&mut node);
+        assert!(!node.say(member, login).starts_with('-'));
+        node.pass(pause);
+        assert_eq!(node.say(member, "CLIENT KILL ID 999"), ":0\r\n");
+    }
+    for (password, command) in [("secret", "GET k"), ("wrong", "INFO")] {
+        let client = remote(&mut node);
+        node.say(client, &format!("AUTH _member {password}"));
+        assert_refused(&mut node, client, command);
+    }
+}

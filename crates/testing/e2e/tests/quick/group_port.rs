@@ -1,7 +1,7 @@
 //! The group port: every member answers there as the primary.
 
-use std::io::{ErrorKind, Read};
-use std::net::{Shutdown, TcpStream};
+use std::io::{self, ErrorKind, Read};
+use std::net::{Shutdown, TcpListener, TcpStream};
 
 use e2e::members::front;
 use e2e::{Access, Builder, Connection, Server, wait};
@@ -26,7 +26,7 @@ fn assert_closed(client: &mut Connection) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn every_member_answers_as_the_primary_until_the_leader_changes() {
-    let group = Builder::ours().members(3);
+    let group = Builder::ours().config("durability-timeout 5000").members(3);
     let (large, mut clients) = ("x".repeat(3_000_000), Vec::new());
     for member in &group.servers {
         let mut client = connect(member);
@@ -36,7 +36,7 @@ fn every_member_answers_as_the_primary_until_the_leader_changes() {
         assert!(client.run("SHUTDOWN").to_string().contains("not allowed on the group port"));
         let own_address = format!(" addr={} ", client.reader().get_ref().local_addr().unwrap());
         let is_leader = member.info("role") == "master";
-        assert!(!is_leader || client.run("CLIENT INFO").text().contains(&own_address));
+        assert!(client.run("CLIENT INFO").text().contains(&own_address));
         member.wait_for_info("group_relayed_clients", if is_leader { "0" } else { "1" });
 
         let (mut blocked, mut subscribed) = (connect(member), connect(member));
@@ -106,4 +106,52 @@ fn connections_wait_for_a_leader_and_the_port_follows_the_directive() {
     group.servers[group.settle()].connect().expect("CONFIG SET group ''", "OK");
     assert_eq!(client.reader().read(&mut [0]).unwrap(), 0);
     wait::until("the group port to close", || TcpStream::connect(front(&group.servers[1])).is_err());
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn relayed_clients_outlast_a_change_of_the_member_password() {
+    let group = Builder::ours().shared("old").members(3);
+    let mut admins = Vec::from_iter(group.servers.iter().map(Server::connect));
+    let mut clients = Vec::from_iter(group.servers.iter().map(connect));
+    for passwords in ["new old", "new"] {
+        for admin in &mut admins {
+            admin.expect(&format!("CONFIG SET member-password '{passwords}'"), "OK");
+            clients.extend(group.servers.iter().map(connect));
+            clients.iter_mut().for_each(|client| client.expect("PING", "PONG"));
+        }
+    }
+}
+
+/// Publishes a port under another number, as a container engine does.
+fn publish(outer: u16, inner: u16) {
+    let listener = TcpListener::bind(("127.0.0.1", outer)).unwrap();
+    std::thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let Ok(server) = TcpStream::connect(("127.0.0.1", inner)) else { continue };
+            for (mut from, mut to) in [(client.try_clone().unwrap(), server.try_clone().unwrap()), (server, client)] {
+                std::thread::spawn(move || drop((io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both))));
+            }
+        }
+    });
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_member_relays_to_no_other_group_of_the_same_name() {
+    let other = Builder::ours().members(3);
+    let plan = || [0, 1, 2].map(|index| Builder::ours().plan_member(index));
+    let (mut members, published) = (plan(), plan());
+    for ((member, outer), stranger) in members.iter_mut().zip(&published).zip(&other.servers) {
+        publish(outer.port(), member.port());
+        publish(outer.port() + 10_000, front(stranger).port());
+        publish(outer.port() + 20_000, member.port() + 20_000);
+        member.add_arguments(&["--group", &e2e::members::list(&published.each_ref())]);
+        member.boot();
+    }
+    members.iter().for_each(|member| member.wait_for_info("group_state", "member"));
+    for (member, count) in members.iter().zip(1..) {
+        connect(member).expect("INCR count", &format!("(integer) {count}"));
+    }
+    connect(&other.servers[0]).expect("EXISTS count", "(integer) 0");
 }

@@ -1,10 +1,10 @@
-//! `maxclients`, and the reserve that lets replicas, Sentinels and local administrators into a full server.
+//! `maxclients`, and the reserve that lets replicas, Sentinels, `_member` and local administrators into a full server.
 //!
 //! A server learns what a connection is only from its commands. So a full server accepts a connection on probation:
 //!
 //! ```text
 //!   connect ─┬─ there is room ──► Regular
-//!            ├─ local ──────────► Admin ───┬─ REPLCONF, PSYNC, a Sentinel's name ─► Peer
+//!            ├─ local ──────────► Admin ───┬─ a replica, a Sentinel, `_member` ───► Peer
 //!            └─ otherwise ──────► Pending ─┴─ an application's command ───────────► refused
 //!                                    └─ after a second, or for a newer connection ► refused
 //! ```
@@ -21,6 +21,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use command::registry::RowId;
 use command::row::{Flags, Group, Row};
+use config::directives::security::MEMBER_USER;
 use keyspace::UnixMillis;
 use resp::args::Args;
 use resp::error::{self, Error};
@@ -65,6 +66,7 @@ fn purpose(row: &Row, args: &Args<'_>, is_logged_in: bool) -> Purpose {
     match (row.fullname, row.group) {
         _ if !row.accepts(args.len()) => Purpose::Setup,
         ("auth" | "sentinel|myid", _) => Purpose::Login,
+        ("hello", _) if args.get(3) == Some(MEMBER_USER) => Purpose::Login,
         // A replica begins with PING, and takes NOAUTH for an answer.
         ("ping", _) if !is_logged_in => Purpose::Login,
         ("replconf" | "psync" | "sync", _) => Purpose::Introduction,
@@ -149,6 +151,12 @@ fn take_admin_place(server: &Server, info: &ClientInfo) -> bool {
     take() || displace_idle() && take()
 }
 
+/// Gives `_member` a place, wherever it connects from. The polls of a group's members would use up the admin places.
+fn take_member_place(server: &Server, control: &Control, info: &ClientInfo, from: Place) -> bool {
+    let is_member = control.users.member_named(&info.texts.lock().user).is_some();
+    is_member && server.clients.connected.move_within(info.id, from, Place::Peer, PEER_PLACES)
+}
+
 /// Checks a command of a client that has no regular place. After an error the client is closed.
 #[cold]
 pub(crate) fn check(executor: &mut Executor<'_>, client: &mut Client, id: RowId, args: Args<'_>) -> Result<(), Error> {
@@ -174,12 +182,14 @@ fn may_run(server: &Server, control: &Control, client: &Client, id: RowId, args:
         || !is_logged_in || control.users.check(client.user, &asked(control, client, id, row, args)).is_err();
     match purpose {
         Purpose::Login => true,
+        Purpose::Application => false,
+        _ if take_member_place(server, control, info, place) => true,
         Purpose::Introduction => is_denied() || connected.move_within(info.id, place, Place::Peer, PEER_PLACES),
         Purpose::Setup => info.is_local(),
         Purpose::Administration => {
             info.is_local() && (place == Place::Admin || is_denied() || take_admin_place(server, info))
         }
-        Purpose::Monitoring | Purpose::Application => false,
+        Purpose::Monitoring => false,
     }
 }
 
@@ -193,6 +203,7 @@ pub(crate) fn check_pending(executor: &Executor<'_>, control: &Control, client: 
         client.close_asap |= has_had(UNREAD_MS);
     } else if place == Place::Pending && has_had(GRACE_MS) && client.is_ready() {
         let stays = take_regular_place(server, control, info, place)
+            || take_member_place(server, control, info, place)
             || info.is_local() && server.clients.connected.move_within(info.id, place, Place::Admin, ADMIN_PLACES);
         if !stays {
             refuse(executor, client);

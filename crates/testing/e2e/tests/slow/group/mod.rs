@@ -7,3 +7,4 @@ mod guide;
 mod impaired;
 mod machine;
 mod planned;
+mod relay;
