@@ -48,6 +48,19 @@ pub fn verify(
     Search { sent, listed, purpose, now, steps: 0 }.extend(&mut vec![leaf])
 }
 
+/// Verifies a PEM certificate for both purposes, as a server with this CA file would.
+pub fn verify_issued(certificate: &str, ca_file: &str, now: u64) -> Result<(), String> {
+    let parse = |text: &str| -> Result<Vec<Certificate>, String> {
+        let all = crate::files::certificates(text.as_bytes())?;
+        all.iter().map(|der| Certificate::parse(der).map_err(|error| error.to_string())).collect()
+    };
+    let (chain, listed) = (parse(certificate)?, parse(ca_file)?);
+    let (leaf, sent) = chain.split_first().ok_or("there is no certificate")?;
+    let verified =
+        [Purpose::Server, Purpose::Client].into_iter().try_for_each(|it| verify(leaf, sent, &listed, it, now));
+    verified.map_err(|why| crate::reason::Error(why.into()).to_string())
+}
+
 struct Search<'a> {
     sent: &'a [Certificate],
     listed: &'a [Certificate],

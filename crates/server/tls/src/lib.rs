@@ -43,6 +43,7 @@ mod unlock;
 pub use accept::ServerConfig;
 pub use caller::{Caller, Flags};
 pub use certificate::{Names, Validity};
+pub use chain::verify_issued;
 pub use current::Current;
 pub use reason::Error;
 pub use server::{Credentials, Lifetimes, Settings};

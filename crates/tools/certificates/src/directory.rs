@@ -8,9 +8,9 @@ use std::time::SystemTime;
 use rcgen::KeyPair;
 use x509_cert::der::DateTime;
 
-use crate::authority::Authority;
+use crate::authority::{Authority, Terms, VALID_DAYS};
 use crate::name::Name;
-use crate::{CA_CERTIFICATE, CERTIFICATE, Error, KEY, NAMES, files};
+use crate::{CA_CERTIFICATE, CERTIFICATE, DAYS, Error, KEY, NAMES, files};
 
 const RESTORE_KEY: &str = "restore it, or delete the host's directory and name the host to get a new key";
 const RESTORE_NAMES: &str = "create it with the names that clients dial, one per line";
@@ -29,11 +29,20 @@ pub struct Report {
     pub is_ca_new: bool,
     pub hosts: Vec<(Name, Action)>,
     pub names: BTreeSet<Name>,
+    /// Of the certificate that expires first.
     pub expiry: DateTime,
+    /// Of the CA, if that is near.
+    pub ca_expiry: Option<DateTime>,
 }
 
 /// Adds hosts, and names that belong to no host.
-pub fn update(directory: &Path, hosts: &[Name], other_names: &[Name], now: SystemTime) -> Result<Report, Error> {
+pub fn update(
+    directory: &Path,
+    hosts: &[Name],
+    other_names: &[Name],
+    mut terms: Terms,
+    now: SystemTime,
+) -> Result<Report, Error> {
     let no_hosts = || Error::Usage(format!("{} has no hosts yet, so name at least one", directory.display()));
     if hosts.is_empty() && !directory.exists() {
         return Err(no_hosts());
@@ -41,7 +50,12 @@ pub fn update(directory: &Path, hosts: &[Name], other_names: &[Name], now: Syste
     let _lock = lock(directory)?;
     let mut all_hosts = existing_hosts(directory)?;
     let listed = read_names(directory)?;
-    let authority = Authority::open(directory, all_hosts.is_empty() && listed.is_none(), now)?;
+    let days_path = directory.join(DAYS);
+    let stored_days = files::read(&days_path)?.map(|text| parse_days(text.trim())).transpose();
+    let stored_days = stored_days.map_err(|why| Error::unusable(&days_path, why))?;
+    terms.days = terms.days.or(stored_days);
+    terms.renews_hosts |= terms.days != stored_days;
+    let authority = Authority::open(directory, all_hosts.is_empty() && listed.is_none(), terms, now)?;
     if listed.is_none() && !all_hosts.is_empty() {
         return Err(Error::Missing { path: directory.join(NAMES), remedy: RESTORE_NAMES });
     }
@@ -56,8 +70,16 @@ pub fn update(directory: &Path, hosts: &[Name], other_names: &[Name], now: Syste
     authority.save(directory)?;
     files::update(&directory.join(NAMES), &names.iter().flat_map(|name| [name.as_str(), "\n"]).collect::<String>())?;
     plans.iter().try_for_each(|plan| plan.write(&authority))?;
+    terms.days.map_or(Ok(()), |days| files::update(&days_path, &format!("{days}\n")))?;
+    let expiry = plans.iter().map(|plan| plan.expiry).fold(authority.expiry, Ord::min);
+    let ca_expiry = authority.expires_soon(now).then_some(authority.expiry);
     let hosts = all_hosts.into_iter().zip(plans.iter().map(|plan| plan.action)).collect();
-    Ok(Report { is_ca_new: authority.is_new, hosts, names, expiry: authority.expiry })
+    Ok(Report { is_ca_new: authority.is_new, hosts, names, expiry, ca_expiry })
+}
+
+pub fn parse_days(text: &str) -> Result<u32, String> {
+    let days = text.parse().ok().filter(|days| (1..=VALID_DAYS).contains(days));
+    days.ok_or_else(|| format!("--days takes a number from 1 to {VALID_DAYS}"))
 }
 
 /// For servers on this machine: a CA and one certificate for the loopback names, all directly in `directory`.
@@ -65,7 +87,7 @@ pub fn update(directory: &Path, hosts: &[Name], other_names: &[Name], now: Syste
 pub fn create_for_localhost(directory: &Path) -> Result<(), Error> {
     let (_lock, now, host) = (lock(directory)?, SystemTime::now(), Name::parse("localhost")?);
     let names = BTreeSet::from([Name::parse("127.0.0.1")?, Name::parse("::1")?, host.clone()]);
-    let authority = Authority::open(directory, true, now)?;
+    let authority = Authority::open(directory, true, Terms::default(), now)?;
     let plan = Host::plan(directory.to_owned(), &host, &authority, &names, now)?;
     authority.save(directory)?;
     plan.write(&authority)
@@ -105,7 +127,8 @@ struct Host {
     directory: PathBuf,
     action: Action,
     new_key: Option<KeyPair>,
-    new_certificate: Option<String>,
+    certificate: String,
+    expiry: DateTime,
 }
 
 impl Host {
@@ -117,18 +140,24 @@ impl Host {
         now: SystemTime,
     ) -> Result<Host, Error> {
         let (path, key_path) = (directory.join(CERTIFICATE), directory.join(KEY));
-        let certificate = files::read(&path)?.map(|text| files::parse_certificate(&path, &text)).transpose()?;
+        let text = files::read(&path)?;
+        let certificate = text.as_ref().map(|text| files::parse_certificate(&path, text)).transpose()?;
+        let valid = text.filter(|text| authority.verify(text, now).is_ok());
         let (action, key) = match (files::read_key(&key_path)?, certificate) {
             (None, None) => (Action::Create, KeyPair::generate()?),
             (None, Some(_)) => return Err(Error::Missing { path: key_path, remedy: RESTORE_KEY }),
             (Some(key), Some(certificate)) if !files::is_key_of(&key, &certificate) => {
                 return Err(Error::Mismatch { key: key_path, certificate: path, remedy: RESTORE_KEY });
             }
-            (Some(key), Some(certificate)) if authority.is_current(&certificate, names) => (Action::Keep, key),
+            (Some(key), Some(certificate)) if valid.is_some() && authority.is_current(&certificate, names, now) => {
+                (Action::Keep, key)
+            }
             (Some(key), _) => (Action::Reissue, key),
         };
-        let new_certificate = (action != Action::Keep).then(|| authority.issue(name, &key, names, now)).transpose()?;
-        Ok(Host { directory, action, new_key: (action == Action::Create).then_some(key), new_certificate })
+        let kept = valid.filter(|_| action == Action::Keep);
+        let certificate = kept.map_or_else(|| authority.issue(name, &key, names, now), Ok)?;
+        let expiry = files::expiry(&files::parse_certificate(&path, &certificate)?);
+        Ok(Host { directory, action, new_key: (action == Action::Create).then_some(key), certificate, expiry })
     }
 
     fn write(&self, authority: &Authority) -> Result<(), Error> {
@@ -137,6 +166,6 @@ impl Host {
         if let Some(key) = &self.new_key {
             files::create_key(&self.directory.join(KEY), key)?;
         }
-        self.new_certificate.as_ref().map_or(Ok(()), |pem| files::update(&self.directory.join(CERTIFICATE), pem))
+        files::update(&self.directory.join(CERTIFICATE), &self.certificate)
     }
 }

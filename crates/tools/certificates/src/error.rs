@@ -21,8 +21,10 @@ pub enum Error {
     Missing { path: PathBuf, remedy: &'static str },
     #[error("{} is not the key of {}; {remedy}", key.display(), certificate.display())]
     Mismatch { key: PathBuf, certificate: PathBuf, remedy: &'static str },
-    #[error("the CA in {} expired at {at}; create a new one in an empty directory", path.display())]
+    #[error("the CA in {} expired at {at}; extend it with --renew-ca, or create a new one in an empty directory", path.display())]
     Expired { path: PathBuf, at: DateTime },
+    #[error("clients would refuse the certificate of {host}: {reason}; use other names or another CA")]
+    Refused { host: String, reason: String },
     #[error("cannot generate a certificate: {0}")]
     Generate(#[from] rcgen::Error),
     #[error("the system has no random numbers: {0}")]

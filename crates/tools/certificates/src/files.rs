@@ -8,7 +8,7 @@ use rcgen::{KeyPair, PublicKeyData};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use x509_cert::Certificate;
-use x509_cert::der::{Decode, Encode};
+use x509_cert::der::{DateTime, Decode, Encode};
 
 use crate::Error;
 
@@ -35,6 +35,10 @@ pub fn parse_certificate(path: &Path, text: &str) -> Result<Certificate, Error> 
     let der = CertificateDer::from_pem_slice(text.as_bytes()).ok();
     let certificate = der.and_then(|der| Certificate::from_der(&der).ok());
     certificate.ok_or_else(|| Error::unusable(path, "expected a certificate (BEGIN CERTIFICATE)"))
+}
+
+pub fn expiry(certificate: &Certificate) -> DateTime {
+    certificate.tbs_certificate().validity().not_after.to_date_time()
 }
 
 pub fn is_key_of(key: &KeyPair, certificate: &Certificate) -> bool {

@@ -3,6 +3,7 @@
 //! ```text
 //!   DIR/ca.crt, ca.key                     the CA
 //!   DIR/names                              the names in every certificate, one per line
+//!   DIR/validity.days                      the last value of --days
 //!   DIR/HOST/ca.crt, node.crt, node.key    what one host needs, under the same file names on each
 //! ```
 //!
@@ -11,7 +12,7 @@
 //!
 //! Invariants
 //! 1. A key is never overwritten, and is never readable by other users.
-//! 2. All existing files are checked before the first one is written.
+//! 2. All existing files are checked, and all new certificates verified, before the first file is written.
 //! 3. Each file appears whole, and repeating an interrupted run completes it.
 
 #![forbid(unsafe_code)]
@@ -37,4 +38,5 @@ pub const CERTIFICATE: &str = "node.crt";
 pub const KEY: &str = "node.key";
 
 const CA_KEY: &str = "ca.key";
+const DAYS: &str = "validity.days";
 const NAMES: &str = "names";

@@ -7,7 +7,7 @@ use rcgen::SanType;
 use rustls::pki_types::DnsName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use crate::{CA_CERTIFICATE, CA_KEY, Error, NAMES};
+use crate::{CA_CERTIFICATE, CA_KEY, DAYS, Error, NAMES};
 
 /// A DNS name, a wildcard such as `*.example.com`, or an IP address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +24,7 @@ impl Name {
     /// A name that is also that of a directory.
     pub fn of_host(text: &str) -> Result<Name, Error> {
         let name = Name::parse(text)?;
-        let is_taken = [CA_CERTIFICATE, CA_KEY, NAMES].contains(&text);
+        let is_taken = [CA_CERTIFICATE, CA_KEY, DAYS, NAMES].contains(&text);
         if is_taken || text.starts_with('*') { Err(Error::NoHost(name.0)) } else { Ok(name) }
     }
 

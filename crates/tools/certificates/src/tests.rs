@@ -147,6 +147,9 @@ fn bad_arguments_change_nothing() {
     directory.refuses("*.example.com", "pass it with --name");
     directory.refuses("--name shop", "has no hosts yet");
     directory.refuses("db1 --name", "--name needs a value");
+    for days in ["", "0", "-1", "3651", "year"] {
+        directory.refuses(&format!("db1 --days {days}"), "--days takes a number");
+    }
     directory.refuses("db1 --force", "unknown option");
 }
 
@@ -179,6 +182,8 @@ fn an_expired_ca_signs_nothing() {
     let directory = Directory::empty();
     directory.run_at("db1", SystemTime::now() - Duration::from_secs(3651 * 24 * 60 * 60)).unwrap();
     directory.refuses("db2", "the CA in ca.crt expired at ");
+    directory.run("--renew-ca").unwrap();
+    assert!(directory.serves("db1", "db1"));
 }
 
 #[test]
@@ -188,4 +193,53 @@ fn the_certificate_for_localhost_lies_beside_its_ca() {
     assert!(["localhost", "127.0.0.1", "::1"].iter().all(|name| directory.serves("", name)));
     let files: Vec<_> = directory.contents().into_keys().collect();
     assert_eq!(files, ["ca.crt", "ca.key", "node.crt", "node.key"].map(|file| directory.path(file)));
+}
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+#[test]
+fn the_lifetime_is_remembered_and_a_later_run_renews_what_is_due() {
+    let directory = Directory::with("db1");
+    assert!(directory.run("--days 90").unwrap().starts_with("Reissued"));
+    assert!(directory.run("db_2").unwrap().contains("Java clients refuse the name db_2"));
+    for path in ["db1/node.crt", "db_2/node.crt"].map(|file| directory.path(file)) {
+        let certificate = files::parse_certificate(&path, &fs::read_to_string(&path).unwrap()).unwrap();
+        let validity = certificate.tbs_certificate().validity();
+        let lifetime = validity.not_after.to_unix_duration() - validity.not_before.to_unix_duration();
+        assert_eq!(lifetime + Duration::from_secs(1), DAY * 90);
+    }
+    for (words, day, renews) in [("", 59, false), ("", 61, true), ("--days 90", 62, false), ("--renew", 62, true)] {
+        let output = directory.run_at(words, SystemTime::now() + DAY * day).unwrap();
+        assert_eq!(output.starts_with("Reissued"), renews, "{day}: {output}");
+    }
+}
+
+#[test]
+fn the_files_of_a_renewed_ca_work_beside_the_old_ones() {
+    let directory = Directory::empty();
+    directory.run_at("db1", SystemTime::now() - DAY * 3649).unwrap();
+    assert!(directory.run("").unwrap().starts_with("Warning: the CA expires at"));
+    let old = directory.contents();
+    assert!(!directory.run("--renew-ca").unwrap().contains("Warning"));
+    let new = directory.contents();
+    for path in ["ca.crt", "db1/ca.crt", "db1/node.crt"].map(|file| directory.path(file)) {
+        assert_ne!(old[&path], new[&path]);
+        fs::write(&path, &old[&path]).unwrap();
+        assert!(directory.serves("db1", "db1"));
+        fs::write(&path, &new[&path]).unwrap();
+    }
+}
+
+#[test]
+fn an_own_ca_signs_no_name_outside_its_constraints_and_is_not_renewed() {
+    let (directory, key) = (Directory::empty(), rcgen::KeyPair::generate().unwrap());
+    let mut ca = rcgen::CertificateParams::default();
+    let permitted_subtrees = vec![rcgen::GeneralSubtree::DnsName("example.com".to_owned())];
+    ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    ca.name_constraints = Some(rcgen::NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+    fs::write(directory.path("ca.crt"), ca.self_signed(&key).unwrap().pem()).unwrap();
+    fs::write(directory.path("ca.key"), key.serialize_pem()).unwrap();
+    directory.run("db1.example.com").unwrap();
+    directory.refuses("--name shop.example.org", "clients would refuse the certificate of db1.example.com");
+    directory.refuses("--renew-ca", "has not created that CA");
 }
