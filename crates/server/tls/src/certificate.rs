@@ -4,6 +4,8 @@
 //! `x509_cert::Certificate` does not keep the signed bytes and rejects a certificate whose private extension has a UUID for its
 //! identifier, which OpenSSL ignores.
 
+use std::net::IpAddr;
+
 use der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
 use der::oid::db::{rfc4519, rfc5280};
 use der::{Decode, Encode, Sequence, Tag, Tagged};
@@ -46,6 +48,8 @@ pub struct Names {
     pub common: Option<Vec<u8>>,
     /// The URIs among its alternative names.
     pub uris: Vec<Vec<u8>>,
+    /// The DNS names and IP addresses among them.
+    pub hosts: Vec<String>,
 }
 
 /// A public key.
@@ -243,7 +247,17 @@ impl Certificate {
             Some(GeneralName::UniformResourceIdentifier(uri)) if !uri.is_empty() => Some(uri.as_bytes().to_vec()),
             _ => None,
         });
-        Names { common: common.map(<[u8]>::to_vec), uris: uris.collect() }
+        let hosts = self.extensions.alternative_names.iter().flatten().filter_map(|name| match name {
+            GeneralName::DnsName(name) => {
+                Some(name.as_str().to_ascii_lowercase()).filter(|it| it.parse::<IpAddr>().is_err())
+            }
+            GeneralName::IpAddress(bytes) => {
+                let (v4, v6) = (<[u8; 4]>::try_from(bytes.as_bytes()), <[u8; 16]>::try_from(bytes.as_bytes()));
+                v4.map(IpAddr::from).or(v6.map(IpAddr::from)).ok().map(|address| address.to_string())
+            }
+            _ => None,
+        });
+        Names { common: common.map(<[u8]>::to_vec), uris: uris.collect(), hosts: hosts.collect() }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads `INFO group`, so that all tools treat the three ports of a member as one server at its listed address.
 
 use client::Address;
-use config::SENTINEL_PORT_OFFSET;
+use config::{GROUP_PORT_OFFSET, SENTINEL_PORT_OFFSET};
 use discovery::Fields;
 
 fn addresses<'a>(info: &'a Fields, field: &str) -> impl Iterator<Item = Address> + use<'a> {
@@ -42,10 +42,13 @@ pub fn primary(info: &Fields) -> Option<Address> {
     Address::parse(info.text("group_primary"))
 }
 
-/// The group port of a member.
+/// The group port of a member. The default follows from the listed port, which a container may have remapped.
 pub fn front(info: &Fields) -> Option<Address> {
-    let Address::Tcp { host, .. } = listed_address(info)? else { return None };
-    Some(Address::tcp(host, info.int("group_port")?.try_into().ok()?))
+    let Address::Tcp { host, port } = listed_address(info)? else { return None };
+    let inner = u16::try_from(info.int("group_port")?).ok()?;
+    let is_default =
+        info.int("group_sentinel_port") == inner.checked_add(SENTINEL_PORT_OFFSET - GROUP_PORT_OFFSET).map(i64::from);
+    Some(Address::tcp(host, if is_default { port.checked_add(GROUP_PORT_OFFSET)? } else { inner }))
 }
 
 /// The Sentinel port of the member with this listed address.

@@ -77,6 +77,8 @@ pub struct Server {
     pub sentinel: Option<Box<Server>>,
     /// Of a group's member that knows a primary: what has answered at its group port.
     pub front: Option<Box<Server>>,
+    /// The DNS names and IP addresses in the certificate that it has presented.
+    pub certified: Option<Vec<String>>,
     /// Milliseconds that its clock is ahead of ours.
     pub clock: Option<i64>,
     /// Its process, if it runs here: `open_files`, `huge_pages`, `swapped`, `disk_free`, `disk_total`.
@@ -210,6 +212,7 @@ impl Server {
             instances: Vec::new(),
             sentinel: None,
             front: None,
+            certified: None,
             clock: None,
             process: Fields::default(),
         }

@@ -189,6 +189,7 @@ impl Reading<'_> {
         server.unseen.extend(reply.as_error().map(|error| (words.join(" "), shown_bytes(error))));
         server.ips.extend(client.stream().peer_addr().ok().flatten().map(|peer| peer.ip().to_canonical()));
         traffic.identify(&server.address, server.info.text("run_id"));
+        server.certified = client.stream().peer().map(|names| names.hosts);
         // Redis does not report how long its certificate is valid, but has presented it.
         let is_unreported = !server.info.is_empty() && server.info.get("tls_server_cert_serial").is_none();
         if let Some(presented) = client.stream().peer_validity().filter(|_| is_unreported) {

@@ -216,6 +216,8 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "`open`, or `hold` or `refuse` while this server may have been replaced, may lack data or waits for its disk. Pauses, `MISCONF` and `replica-read-only` are not included."),
         ("serving_reason",
             "Why: `none`, `loading`, `restart-guard`, `awaiting-sentinels`, `stale-data`, `disk-stalled`, `cluster-recovering`, `cluster-down`, `lease-expired`, `site-refilling`, `group-waiting`, `awaiting-witnesses`, or a value of `durability_reason`."),
+        ("serving_write_error",
+            "The code of the error that every write gets now, such as `NOREPLICAS`, `MISCONF` or `READONLY`; or `none`. `OOM` depends on the command, and is not included."),
         ("serving_lease_ms", "For how long no other server can take over from this primary without its knowledge; -1 if it needs no lease."),
         ("ready", "What `/readyz` answers: `yes` or `no`; `undecided` for a moment after a primary has started empty."),
         ("ready_reason", "Why it is not ready, or `none`."),

@@ -1,5 +1,6 @@
 //! `# Replication`: role, ids, offsets. Sentinel and clients read it, under the historical names.
 
+use node::run::admission::write_check::write_error;
 use node::server::Readiness;
 
 use super::Page;
@@ -27,6 +28,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     }
     put("serving_state", verdict.name().to_owned());
     put("serving_reason", verdict.reason().map_or("none", |reason| reason.name()).to_owned());
+    let error = write_error(server, &control);
+    let code = error.as_ref().and_then(|error| error.text().split(|byte| *byte == b' ').next());
+    put("serving_write_error", String::from_utf8_lossy(code.unwrap_or(b"none")).into_owned());
     put("serving_lease_ms", lease_ms.map_or("-1".to_owned(), |ms| ms.to_string()));
     let (ready, reason) = match server.readiness() {
         Readiness::Ready => ("yes", "none"),

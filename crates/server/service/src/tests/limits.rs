@@ -93,3 +93,24 @@ fn a_soft_limit_counts_whole_seconds() {
     assert!(exceeds(200_000, 14_000));
     assert!(!exceeds(0, 14_000) && !exceeds(200_000, 15_000), "who has read begins anew");
 }
+
+#[test]
+fn info_reports_the_error_that_a_write_gets() {
+    let mut node = Node::start("");
+    let client = node.connect();
+    for (change, code) in
+        [("PING", "none"), ("CONFIG SET min-replicas-to-write 1", "NOREPLICAS"), ("REPLICAOF 127.0.0.1 1", "READONLY")]
+    {
+        node.say(client, change);
+        assert!(node.say(client, "INFO replication").contains(&format!("serving_write_error:{code}\r\n")), "{code}");
+    }
+}
+
+#[test]
+fn a_refused_exec_is_counted_under_the_code_of_its_reply() {
+    let mut node = Node::start("");
+    let client = node.connect();
+    assert!(node.say(client, "EXEC now").starts_with("-EXECABORT"));
+    let errors = node.say(client, "INFO errorstats");
+    assert!(errors.contains("errorstat_EXECABORT:count=1") && !errors.contains("errorstat_ERR"), "{errors}");
+}

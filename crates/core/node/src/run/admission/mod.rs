@@ -6,7 +6,7 @@ pub mod limits;
 pub mod login;
 pub(crate) mod reserve;
 pub(crate) mod throttle;
-pub(crate) mod write_check;
+pub mod write_check;
 
 use acl::{Asked, Denied, User};
 use authority::{Reason, Verdict};

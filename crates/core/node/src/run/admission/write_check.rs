@@ -1,8 +1,8 @@
 //! Whether the server accepts a write from a client now.
 //!
-//! [`check_write`] combines the role, the disk, `min-replicas-to-write` and the authority's verdict on writes. Plain and pipelined
+//! `check_write` combines the role, the disk, `min-replicas-to-write` and the authority's verdict on writes. Plain and pipelined
 //! commands and `EXEC` ask it at admission, a script with a shebang before it starts, and any script before its first write. The callers
-//! differ only in how they report a [`Refusal`]. Writes from the primary's stream and from the AOF are never refused.
+//! differ only in how they report a `Refusal`. Writes from the primary's stream and from the AOF are never refused.
 //!
 //! What is not about writes as such is in `admission.rs`: `maxmemory`, `CLIENT PAUSE`, and the authority's verdicts on keys and on all
 //! commands on data. `service/src/tests/authority.rs` crosses all of them with every way to write.
@@ -51,6 +51,11 @@ pub(crate) fn check_write(server: &Server, control: &Control) -> Result<(), Refu
         Verdict::Hold(reason) => Err(Refusal::Held(reason)),
         Verdict::Refuse(reason) => Err(Refusal::Refused(reason)),
     }
+}
+
+/// The error that a client's write would get now. A write that is held gets none.
+pub fn write_error(server: &Server, control: &Control) -> Option<Error> {
+    check_write(server, control).err().filter(|it| !matches!(it, Refusal::Held(_))).map(|it| it.for_command())
 }
 
 /// The error for a command that the authority stops.

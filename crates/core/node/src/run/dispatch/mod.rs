@@ -326,11 +326,11 @@ impl Executor<'_> {
             }
             add(&self.counters.commands[id.index()].rejected, 1);
         }
-        self.note_error(e.code());
         if e.code() == b"OOM" {
             eviction::tell_refusal(self.server, &self.control());
         }
         let is_exec = id.is_some_and(|id| self.server.registry.row(id).is(Traits::RUNS_QUEUE));
+        self.note_error(if is_exec && e.code() != b"REDIRECT" { &b"EXECABORT"[..] } else { e.code() });
         if is_exec {
             // EXEC itself was refused: the transaction is over, and its error says why.
             transaction::discard(self, client);

@@ -67,6 +67,12 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+/// Whether it listens for clients on other hosts, and protected mode refuses them.
+pub fn is_protected(server: &Server) -> bool {
+    let is_exposed = server.config.get("bind").is_some_and(|bind| !is_local(bind));
+    is_exposed && server.config.is("protected-mode", "yes") && has_open_default(server) == Some(true)
+}
+
 /// Whether the default user needs no password. `None` when that cannot be seen.
 fn has_open_default(server: &Server) -> Option<bool> {
     match server.acl_users().find(|user| user.name == "default") {

@@ -15,10 +15,14 @@ pub const CHECKS: &[Check] = &[
         name: "clients-refused",
         gravity: Danger,
         title: "Connections were rejected",
-        why: "The server reached maxclients. The usual cause is a connection leak in an application.",
+        why: "The server reached a limit on clients, usually through a connection leak, or is in protected mode.",
         look: Look::Data(|server| {
             let refused = server.info.int("rejected_connections").filter(|refused| *refused > 0)?;
             let limit = server.info.int("maxclients").or(server.config.int("maxclients"))?;
+            if super::access::is_protected(server) && percent(server.info.int("connected_clients")?, limit) < 80 {
+                let fact = format!("{refused} since startup; protected mode refuses clients on other hosts");
+                return Some(Case::new(fact).tell(server, "CONFIG SET requirepass <password>"));
+            }
             Some(
                 Case::new(format!("{refused} since startup, maxclients is {limit}"))
                     .tell(server, "CLIENT LIST")

@@ -1,12 +1,16 @@
 //! Whether every listed member of a group takes part. A member that is down or waits is reported as the one cause.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use client::Address;
 use config::directives::group::GROUP_DEFAULTS;
 
 use super::Gravity::{Advice, Danger, Warning};
+use super::serving::write_error;
 use super::{Case, Check, Finding, Look};
 use crate::access::Failure;
-use crate::picture::{Picture, Server};
+use crate::picture::{Picture, Server, order};
 use crate::text::{listed, shown};
 use crate::{durability, group};
 
@@ -15,7 +19,8 @@ pub const CHECKS: &[Check] = &[
         name: "group-down",
         gravity: Danger,
         title: "A group accepts no writes",
-        why: "It needs most of its members, one of them with all the data. A new group needs every member.",
+        why: "It needs most of its members, one of them with all the data, and the copies that its settings require. A \
+              new group needs every member.",
         look: Look::Cases(|picture| only(!is_serving(picture), [down(picture), waiting(picture)].concat())),
     },
     Check {
@@ -45,6 +50,14 @@ pub const CHECKS: &[Check] = &[
         title: "A member's group port or Sentinel port does not lead to the primary",
         why: "Clients that use this address are not served.",
         look: Look::Member(port_fails),
+    },
+    Check {
+        name: "group-certificate-names",
+        gravity: Warning,
+        title: "A member's certificate lacks names that clients dial",
+        why: "TLS ends at the primary on every group port. While this member leads, clients that verify those names \
+              cannot connect.",
+        look: Look::Member(missing_names),
     },
     Check {
         name: "group-weakened",
@@ -101,7 +114,7 @@ pub fn fold_symptoms(picture: &Picture, findings: &mut Vec<Finding>) {
     if findings.iter().any(|finding| CAUSES.contains(&finding.check.name)) {
         for Finding { check, cases } in findings.iter_mut() {
             let is_symptom = |member: &Server| match check.name {
-                "shared-config-failed" => !member.info.is_linked() && !serves(member),
+                "shared-config-failed" => !member.info.is_linked() && !leads(member),
                 name => SYMPTOMS.contains(&name),
             };
             cases.retain(|case| !members(picture).any(|it| it.address.to_string() == case.place && is_symptom(it)));
@@ -119,11 +132,11 @@ fn members(picture: &Picture) -> impl Iterator<Item = &Server> {
 }
 
 fn is_serving(picture: &Picture) -> bool {
-    members(picture).any(serves)
+    members(picture).any(|member| leads(member) && write_error(member).is_none())
 }
 
 /// A server that was given a list at run time serves on its own until the group is founded.
-fn serves(member: &Server) -> bool {
+fn leads(member: &Server) -> bool {
     let is_open = member.info.is("serving_state", "open") && durability::stall(&member.info).is_none();
     member.info.is("durability_state", "leading") || is_open && !member.is_replica()
 }
@@ -149,7 +162,7 @@ pub fn is_down(picture: &Picture, server: &Server) -> bool {
 fn down(picture: &Picture) -> Vec<Case> {
     let down: Vec<&Server> = picture.servers.iter().filter(|server| is_down(picture, server)).collect();
     let has_roster = members(picture).any(|member| member.info.number("durability_version") > 0);
-    let is_passing = !is_serving(picture) && has_roster && down.len() * 2 < picture.listed().len();
+    let is_passing = !members(picture).any(leads) && has_roster && down.len() * 2 < picture.listed().len();
     let case = |server: &&Server| {
         let case = at(server, server.silence()).say(
             "Start it. If its disk is lost, start it with an empty directory, never with a backup. If its host is \
@@ -163,7 +176,7 @@ fn down(picture: &Picture) -> Vec<Case> {
 /// What the members report, except for the consequences of one that is down.
 fn waiting(picture: &Picture) -> Vec<Case> {
     let is_gone = |address: Address| picture.find(&address).is_some_and(|server| is_down(picture, server));
-    let sorted = |server: &Server| std::collections::BTreeSet::from_iter(group::list(&server.info));
+    let sorted = |server: &Server| BTreeSet::from_iter(group::list(&server.info));
     let lists_differ = members(picture).any(|one| members(picture).any(|other| sorted(one) != sorted(other)));
     let case = |server: &Server| {
         let info = &server.info;
@@ -240,7 +253,7 @@ fn remedy(reason: &str) -> &'static str {
 }
 
 fn port_fails(picture: &Picture, server: &Server) -> Option<Case> {
-    let primary = group::primary(&server.info).filter(|_| is_serving(picture))?;
+    let primary = group::primary(&server.info).filter(|_| members(picture).any(leads))?;
     let fault = |port: &Server, named: Option<Address>| match named {
         _ if port.failure().is_some() => Some(format!("{}: {}", shown(&port.address.to_string()), port.silence())),
         Some(named) if named == primary => None,
@@ -261,6 +274,32 @@ fn port_fails(picture: &Picture, server: &Server) -> Option<Case> {
              During a failover, run doctor again.",
         )
     })
+}
+
+/// A certificate needs the listed hosts, and what all the others have, such as the name of a load balancer.
+fn missing_names(picture: &Picture, server: &Server) -> Option<Case> {
+    let own = server.certified.as_ref().filter(|_| server.is_member())?;
+    let others = members(picture).filter(|it| it.address != server.address).filter_map(|it| it.certified.as_ref());
+    let others = Vec::from_iter(others);
+    let is_common = |name: &&String| !name.starts_with('*') && others.iter().all(|names| covers(names, name));
+    let common = others.iter().skip(1).copied().flatten().filter(is_common).cloned();
+    let needed = BTreeSet::from_iter(group::list(&server.info).map(|address| order(&address).0).chain(common));
+    let missing = Vec::from_iter(needed.iter().filter(|name| !covers(own, name)).map(|name| shown(name)));
+    (!missing.is_empty()).then(|| {
+        Case::new(format!("it is not valid for {}", listed(&missing)))
+            .say("Give every member a certificate with all these alternative names, as rubellite certificates does.")
+    })
+}
+
+/// Whether a client that dials `host` accepts a certificate with these names.
+fn covers(names: &[String], host: &str) -> bool {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    match host.parse::<IpAddr>() {
+        Ok(address) => names.contains(&address.to_string()),
+        Err(_) => {
+            names.contains(&host) || host.find('.').is_some_and(|at| names.contains(&format!("*{}", &host[at..])))
+        }
+    }
 }
 
 fn weakened(server: &Server) -> Option<Case> {

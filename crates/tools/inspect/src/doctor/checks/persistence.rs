@@ -155,10 +155,11 @@ pub const CHECKS: &[Check] = &[
 ];
 
 fn shared_files(picture: &Picture, server: &Server) -> Option<Case> {
-    // Containers on one host have the same paths, but usually also the same process ID.
+    // Containers on one host have the same paths, but usually also the same process ID or inner port.
     let neighbours = picture.data().filter(|other| {
         order(&other.address).0 == order(&server.address).0
             && other.info.get("process_id") != server.info.get("process_id")
+            && server.info.get("tcp_port").is_none_or(|port| port == "0" || !other.info.is("tcp_port", port))
     });
     let own = data_files(server);
     let file = neighbours.flat_map(data_files).find(|file| own.contains(file))?;

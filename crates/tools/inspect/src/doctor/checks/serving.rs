@@ -1,18 +1,45 @@
-//! Whether a server holds or refuses commands because its role or its data are in doubt.
+//! Whether a server holds or refuses commands because its role or its data are in doubt, or it lacks replicas.
 
-use super::Gravity::Warning;
+use super::Gravity::{Danger, Warning};
 use super::{Case, Check, Look};
 use crate::durability;
 use crate::picture::Server;
-use crate::text::shown;
+use crate::text::{several, shown};
 
-pub const CHECKS: &[Check] = &[Check {
-    name: "not-serving",
-    gravity: Warning,
-    title: "A server holds or refuses writes",
-    why: "It may have been replaced, or may lack data. After a restart or a failover that lasts a few seconds.",
-    look: Look::Data(not_serving),
-}];
+pub const CHECKS: &[Check] = &[
+    Check {
+        name: "not-serving",
+        gravity: Warning,
+        title: "A server holds or refuses writes",
+        why: "It may have been replaced, or may lack data. After a restart or a failover that lasts a few seconds.",
+        look: Look::Data(not_serving),
+    },
+    Check {
+        name: "writes-refused",
+        gravity: Danger,
+        title: "A primary refuses every write",
+        why: "It has fewer replicas than min-replicas-to-write, without those that lag by more than min-replicas-max-lag.",
+        look: Look::Data(|server| {
+            // Other checks report the other errors, with their causes.
+            let lacks_replicas = write_error(server)? == "NOREPLICAS" && durability::stall(&server.info).is_none();
+            let good = server.info.int("min_slaves_good_slaves").filter(|_| lacks_replicas)?;
+            let case = Case::new(format!("writes get NOREPLICAS, with {}", several(good, "good replica")));
+            Some(
+                case.say("Restore its replicas, or accept fewer copies:")
+                    .tell(server, &format!("CONFIG SET min-replicas-to-write {good}")),
+            )
+        }),
+    },
+];
+
+/// The code of the error that every write gets. Redis, Valkey and earlier releases report only their good replicas.
+pub fn write_error(server: &Server) -> Option<&str> {
+    let derived = || {
+        let is_short = server.info.int("min_slaves_good_slaves")? < server.config.int("min-replicas-to-write")?;
+        (is_short && !server.is_replica()).then_some("NOREPLICAS")
+    };
+    server.info.get("serving_write_error").or_else(derived).filter(|code| *code != "none")
+}
 
 fn not_serving(server: &Server) -> Option<Case> {
     let reason = server.info.get("serving_reason").filter(|reason| *reason != "none")?;
@@ -42,4 +69,6 @@ fn not_serving(server: &Server) -> Option<Case> {
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("not-serving", "serving_state:hold; serving_reason:awaiting-sentinels"),
     ("not-serving", "serving_state:refuse; serving_reason:lease-expired"),
+    ("writes-refused", "serving_write_error:NOREPLICAS; min_slaves_good_slaves:1"),
+    ("writes-refused", "min_slaves_good_slaves:0; min-replicas-to-write=1"),
 ];

@@ -272,3 +272,12 @@ fn advice_on_replicas_takes_the_backlog_on_disk_into_account() {
         assert!(text.contains(expected), "{text}");
     }
 }
+
+#[test]
+fn containers_and_protected_mode_are_not_taken_for_other_faults() {
+    let container = "tcp_port:6379; dir=/d; dbfilename=a";
+    assert_eq!(found(&format!("process_id:7; {container}; another 10.0.0.1; {container}")), [""; 0]);
+    let protected = "rejected_connections:3; bind=*; protected-mode=yes; user default on nopass ~* +@all";
+    let text = format!("{:?}", examine(&picture(protected))[0].cases);
+    assert!(text.contains("protected mode") && !text.contains("maxclients"), "{text}");
+}

@@ -21,6 +21,14 @@ fn away(host: &str, why: Failure) -> Server {
     Server { away: Some(why), ..Server::new(Address::tcp(host, 1), String::new()) }
 }
 
+fn certified(names: [&str; 3]) -> Picture {
+    let with = |(server, names): (Server, &str)| Server {
+        certified: Some(names.split(' ').map(str::to_owned).collect()),
+        ..server
+    };
+    picture(all("").servers.into_iter().zip(names).map(with))
+}
+
 /// The names of the findings, and all their text.
 fn report(picture: &Picture) -> (Vec<&'static str>, String) {
     let findings = examine(picture);
@@ -76,6 +84,8 @@ pub fn examples() -> Vec<(Picture, &'static str, &'static str)> {
         (firewalled, "group-port-fails", "b:10001: timed out"),
         (misled, "group-port-fails", "does not lead to a:1"),
         (all("group_weakened:appendfsync"), "group-weakened", "CONFIG SET appendfsync always"),
+        (certified(["a", "b", "c"]), "group-certificate-names", "not valid for b, c"),
+        (certified(["a b c shop", "a b c", "a b c shop"]), "group-certificate-names", "not valid for shop"),
         (saving, "group-save-points", "CONFIG SET save"),
         (four, "group-even-members", "4 members"),
         (crowded, "majority-at-risk", "1 of its members"),
@@ -111,4 +121,25 @@ fn no_damaged_member_is_to_be_forced() {
     assert!(report(&all(&stopped)).0.contains(&"recovery-needed"));
     let (names, text) = report(&all(&format!("{stopped} group_damaged_files:dump.rdb")));
     assert!(!names.contains(&"recovery-needed") && text.contains("its log says how to repair"), "{text}");
+}
+
+#[test]
+fn a_group_whose_primary_refuses_writes_is_down() {
+    let primary = member("a", &format!("{DROPPED} {MISSES_C} serving_write_error:NOREPLICAS min_slaves_good_slaves:1"));
+    let (names, text) = report(&picture([primary, member("b", MISSES_C), away("c", Failure::NotListening)]));
+    assert!(names == ["group-down", "writes-refused"] && !text.contains("are a majority"), "{names:?} {text}");
+}
+
+#[test]
+fn names_are_matched_as_clients_do() {
+    assert_eq!(report(&certified(["a b c own", "a b c", "a b c"])).0, [""; 0]);
+    let names = ["*.example.com", "fd00::1"].map(str::to_owned);
+    let hosts = ["DB1.example.com.", "fd00:0::1", "example.com", "a.b.example.com"];
+    assert_eq!(hosts.map(|host| covers(&names, host)), [true, true, false, false]);
+}
+
+#[test]
+fn a_default_group_port_follows_the_listed_port() {
+    let front = |port: u16| group::front(&member("a", &format!("group_port:{port} group_sentinel_port:26379")).info);
+    assert_eq!([front(16379), front(7000)], [10001, 7000].map(|port| Some(Address::tcp("a", port))));
 }
