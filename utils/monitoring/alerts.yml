@@ -30,6 +30,16 @@ groups:
           summary: "A member of the group {{ $labels.group }} is missing, out of sync or cannot vote"
           description: Another failure may stop the group. rubellite doctor names the member and the remedy.
 
+      - alert: RubelliteGroupMemberFault
+        expr: >-
+          redis_group_reason_none{job="rubellite"} == 0 and redis_group_member{job="rubellite"} == 1
+          and on (group) (redis_group_reason_none{job="rubellite"} == 1 and redis_durability_leading{job="rubellite"} == 1)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports a fault that the primary of its group does not see"
+          description: It may be unable to relay its clients, or to reach another member. See group_reason in its INFO group.
+
       - alert: RubelliteGroupWeakened
         expr: max by (group) (redis_group_weakened_settings{job="rubellite"}) > 0
         for: 5m

@@ -65,7 +65,7 @@ fn is_outage(error: &io::Error) -> bool {
 }
 
 /// The addresses that the latest lookup of a name has found, unless they have expired.
-pub(crate) fn kept(name: &[u8]) -> Vec<SocketAddr> {
+pub fn kept(name: &[u8]) -> Vec<SocketAddr> {
     ANSWERS.lock().get(name, Instant::now())
 }
 

@@ -75,6 +75,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "role": role,
         "site": info.get("site_name"),
         "group": board.group_of(node),
+        "groupPort": inspect::group::front(info).map(|address| address.to_string()),
         "colour": board.colours.of(&node.place),
         "of": of,
         "state": state,

@@ -114,7 +114,8 @@ fn reap(idle: &Mutex<Idle>) {
 fn connect(peer: &Peer) -> io::Result<Client> {
     let secure = if peer.is_upstream { keys().for_links() } else { keys().for_bus() };
     let dial = Dial { secure: secure.as_deref(), ..Dial::new(peer.source.as_deref(), CONNECT_TIMEOUT) };
-    let (mut client, mut refusal) = (Client::over(dial.connect(&peer.host, peer.port)?, Limits::default()), None);
+    let stream = dial.connect(&peer.host, peer.port).map_err(|error| with_addresses(error, &peer.host))?;
+    let (mut client, mut refusal) = (Client::over(stream, Limits::default()), None);
     for login in &peer.logins {
         if login.is_empty() {
             return Ok(client);
@@ -123,6 +124,15 @@ fn connect(peer: &Peer) -> io::Result<Client> {
         refusal.get_or_insert(String::from_utf8_lossy(&text).into_owned());
     }
     refusal.map_or(Ok(client), |why| Err(io::Error::new(io::ErrorKind::PermissionDenied, why)))
+}
+
+/// A host name may resolve to an address that `bind` omits, as a host's own name does to 127.0.1.1 on Debian.
+fn with_addresses(error: io::Error, host: &str) -> io::Error {
+    let addresses = Vec::from_iter(runtime::resolve::kept(host.as_bytes()).iter().map(|it| it.ip().to_string()));
+    if error.kind() != io::ErrorKind::ConnectionRefused || addresses.iter().all(|address| address == host) {
+        return error;
+    }
+    io::Error::new(error.kind(), format!("{error} at {}, which its bind must include", addresses.join(", ")))
 }
 
 fn exchange(client: &mut Client, command: &[u8]) -> PeerReply {

@@ -104,7 +104,9 @@ function curve(values, width, height, top) {
 }
 
 function server(node, state) {
-  const role = { up: node.role, down: node.role === 'server' ? 'unreachable' : `${node.role}, unreachable`, new: 'connecting…' }[node.state]
+  const isReplaced = node.role === 'primary' && node.group && state.nodes.some(one => one.group === node.group && one.role === 'primary' && one.state === 'up')
+  const lastRole = isReplaced ? 'former primary' : node.role
+  const role = { up: node.role, down: node.role === 'server' ? 'unreachable' : `${lastRole}, unreachable`, new: 'connecting…' }[node.state]
   const [link, isHealthy] = replication(node, state) ?? [null, true]
   const top = Math.max(...node.spark.filter(value => value !== null), 1)
   return h('li', { class: `server ${node.role} ${node.state}`, 'data-id': node.place },
@@ -118,6 +120,7 @@ function server(node, state) {
       : null,
     node.unready && isHealthy ? h('p', { class: 'refused' }, `This server ${node.unready}.`) : null,
     roster(node),
+    node.groupPort && node.state === 'up' ? h('p', { class: 'facts' }, `group port ${node.groupPort}`) : null,
     ...indexes(node),
     node.refused.length > 0 ? h('p', { class: 'refused' }, `The ACL user may not run ${node.refused.join(', ')}, so some data are missing.`) : null)
 }

@@ -57,6 +57,18 @@ tests:
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="RubelliteServerImpaired"}', value: 1 }]
 
+  - name: a replica cannot reach the primary's group port
+    interval: 1m
+    input_series:
+      - { series: 'redis_durability_leading{job="rubellite", group="g", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_group_reason_none{job="rubellite", group="g", instance="a"}', values: 1+0x10 }
+      - { series: 'redis_group_member{job="rubellite", group="g", instance="b"}', values: 1+0x10 }
+      - { series: 'redis_group_reason_none{job="rubellite", group="g", instance="b"}', values: 0+0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="RubelliteGroupMemberFault"}', value: 1 }]
+
   - name: a member has no vote
     interval: 1m
     input_series:
