@@ -234,8 +234,10 @@ fn read_answer(reply: PeerReply) -> Result<Answer, String> {
     let [port, sentinel] = ["group_port", "group_sentinel_port"].map(|name| field(name)?.parse::<u16>().ok());
     let default_port = sentinel.and_then(|port| port.checked_sub(SENTINEL_PORT_OFFSET - GROUP_PORT_OFFSET));
     let ticket = field("key").zip(port).map(|(key, inner_port)| Ticket { key: key.to_owned(), inner_port });
+    // Only with a ticket can both ports be tried. A primary of 0.6.0 is dialled where its own release dials it.
+    let group_port = port.filter(|_| ticket.is_none() || port != default_port);
     Ok(match field("role") {
-        Some("master") => Answer::Primary { group_port: port.filter(|_| port != default_port), ticket },
+        Some("master") => Answer::Primary { group_port, ticket },
         _ => Answer::Replica,
     })
 }
@@ -260,7 +262,10 @@ mod tests {
     fn the_role_and_the_group_port_are_read_from_info() {
         let read = |info: &str| read_answer(Ok(resp::Value::Bulk(info.as_bytes().to_vec())));
         let primary = |group_port| Ok(Answer::Primary { group_port, ticket: None });
-        assert_eq!(read("role:master\r\ngroup_port:16379\r\ngroup_sentinel_port:26379\r\n"), primary(None));
+        let defaults = "role:master\r\ngroup_port:16379\r\ngroup_sentinel_port:26379\r\n";
+        let ticket = Some(Ticket { key: "k".to_owned(), inner_port: 16379 });
+        assert_eq!(read(defaults), primary(Some(16379)));
+        assert_eq!(read(&format!("{defaults}key:k\r\n")), Ok(Answer::Primary { group_port: None, ticket }));
         assert_eq!(read("# Replication\r\nrole:master\r\n\r\n# Group\r\ngroup_port:7000\r\n"), primary(Some(7000)));
         assert_eq!(read("role:master\r\ngroup_ports:7000\r\n"), primary(None));
         assert_eq!(read("role:slave\r\ngroup_port:7000\r\n"), Ok(Answer::Replica));
