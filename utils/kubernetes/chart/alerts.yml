@@ -38,6 +38,14 @@ groups:
           summary: "The group {{ $labels.group }} runs with weaker settings than its defaults"
           description: A failure can lose acknowledged writes. group_weakened in INFO group names the directives.
 
+      - alert: RubelliteStandbyStale
+        expr: max by (group) (redis_group_stale_standbys{job="rubellite"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A standby of the group {{ $labels.group }} does not follow it"
+          description: A switch to it would lose writes. rubellite doctor names the standby and the remedy.
+
       - alert: RubelliteClusterDown
         expr: min by (group) (redis_cluster_state{job="rubellite"}) == 0
         for: 30s

@@ -20,6 +20,7 @@ mod member;
 mod newer;
 mod polls;
 mod report;
+mod standbys;
 mod status;
 mod stored;
 
@@ -28,6 +29,7 @@ pub use housekeeping::Housekeeping;
 pub use member::{Decision, Member, Own, Step};
 pub use polls::Answer;
 pub use report::{Holds, KnownRoster, Report, SentinelReport};
+pub use standbys::Standbys;
 pub use status::{Reason, State, Status};
 pub use stored::Stored;
 

@@ -97,6 +97,8 @@ pub struct Decision {
     /// Its copy and its Sentinel ask to be dropped from the roster.
     pub is_retiring: bool,
     pub may_found: bool,
+    /// It announces itself to the members: it replicates one of them, and is certain that it is not listed.
+    pub is_standby: bool,
     pub housekeeping: Housekeeping,
     /// The founder's run ID. A full sync from that process is accepted whatever its replication IDs are.
     pub founder: Option<String>,
@@ -188,6 +190,8 @@ impl Member {
         match it.address.clone() {
             _ if self.membership().is_none() => {
                 it.status.state = State::Unlisted;
+                it.is_standby = it.status.reason == Some(Reason::NotListed)
+                    && own.report.upstream.as_ref().is_some_and(|upstream| list.has(upstream));
                 let leader = || self.standby_leader(now, &list, &own.report).map(Step::Follow);
                 it.step = it.address.take().map(|_| Step::Enter).or_else(leader);
             }
@@ -389,9 +393,10 @@ impl Member {
         }
     }
 
-    /// The leader that an unlisted replica without a link is to follow. The Sentinels forget one that is down.
+    /// The leader that a standby is to follow. The Sentinels forget one that is down, and never see that of a replica.
     fn standby_leader(&self, now: u64, list: &GroupList, own: &Report) -> Option<Endpoint> {
-        let upstream = own.upstream.as_ref().filter(|_| !own.is_linked)?;
+        let is_replica = |member: &Endpoint| self.polls.report(now, member).is_some_and(|it| it.is_linked);
+        let upstream = own.upstream.as_ref().filter(|it| !own.is_linked || is_replica(it))?;
         // An operator may have given it another primary.
         let is_stranded = list.has(upstream) || self.polls.answer(now, upstream) == Some(&Answer::Unreachable);
         let leaders = self.reports(now, list).filter(|(_, it)| it.leads && it.is_current);
@@ -433,7 +438,9 @@ impl Member {
         } else if own.cannot_relay {
             it.status.note(Reason::NoGroupPort, it.status.primary.clone());
         }
-        own.impaired.iter().for_each(|member| it.status.note(Reason::Impaired, [member.clone()]));
+        // The leader keeps the link of a replaced, dead member until `repl-timeout`.
+        let impaired = own.impaired.iter().filter(|member| list.has(member));
+        impaired.for_each(|member| it.status.note(Reason::Impaired, [member.clone()]));
         // An answer from before the last change of role may name the primary that has just been replaced.
         let is_fresh = |address: &Endpoint| self.polls.is_answered_since(address, self.role.1);
         if let Some((leader, theirs)) = leader.filter(|(leader, _)| !leader.is(address) && !report.follows(leader))
@@ -500,6 +507,8 @@ impl Member {
         // After a restart without proof, the roster says why it does not serve, and how to recover.
         let has_copy = own.report.holds == Holds::Data && !own.report.is_loading;
         self.has_served |= has_copy && stored.lineage.is_some() && stored.lineage == own.roster_group;
+        stored.is_restored &= stored.lineage.is_none();
+        stored.list.members.iter().for_each(|member| stored.standbys.remove(member));
         stored.is_standalone &= own.roster_group.is_none() && own.report.upstream.is_none();
     }
 }

@@ -19,6 +19,8 @@ pub enum Holds {
     Nothing,
     /// Only a shared configuration.
     Settings,
+    /// Only data from the archive. They can found a group, and give way to any others.
+    Backup,
     /// No data yet, but clients that may write some at any time.
     Clients,
     /// Keys, functions or search indexes.
@@ -124,7 +126,10 @@ impl Report {
             is_standalone: is_set("standalone"),
             omits_save_points: is_set("no-save-points"),
             is_rewriting: is_set("rewriting"),
-            holds: HOLDS.iter().find(|(_, name)| Some(*name) == item("holds"))?.0,
+            holds: match is_set("backup") {
+                true => Holds::Backup,
+                false => HOLDS.iter().rfind(|(_, name)| Some(*name) == item("holds"))?.0,
+            },
             lineage: optional(item("lineage"), |text| text.parse().ok())?,
             offset: item("offset")?.parse().ok()?,
             history: item("history")?.split('/').take(2).map(id).collect::<Option<_>>()?,
@@ -152,8 +157,14 @@ impl Report {
     }
 }
 
-const HOLDS: [(Holds, &str); 4] =
-    [(Holds::Nothing, "nothing"), (Holds::Settings, "settings"), (Holds::Clients, "clients"), (Holds::Data, "data")];
+/// 0.6.0 knows no backup, so that is `data` with a flag.
+const HOLDS: [(Holds, &str); 5] = [
+    (Holds::Nothing, "nothing"),
+    (Holds::Settings, "settings"),
+    (Holds::Backup, "data"),
+    (Holds::Clients, "clients"),
+    (Holds::Data, "data"),
+];
 
 /// `None` if the item is there and malformed.
 pub(crate) fn optional<T>(text: Option<&str>, parse: impl FnOnce(&str) -> Option<T>) -> Option<Option<T>> {
@@ -184,6 +195,7 @@ impl fmt::Display for Report {
             write!(f, ",ready={}", Vec::from_iter(ready.iter().map(Endpoint::to_string)).join(" "))?;
         }
         let flags = [
+            ("backup", self.holds == Holds::Backup),
             ("dissolving", self.is_dissolving),
             ("loading", self.is_loading),
             ("damaged", self.is_damaged),

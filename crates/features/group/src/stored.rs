@@ -6,6 +6,7 @@ use roster::GroupId;
 use statefile::{Damage, GROUP};
 
 use crate::report::optional;
+use crate::standbys::Standbys;
 
 /// What a member's directory remembers.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,6 +33,9 @@ pub struct Stored {
     pub has_shared_state: bool,
     /// The group was dissolved. The file keeps the role and the defaults until the configuration has them.
     pub is_dissolved: bool,
+    /// It has not joined yet, and any data that it has are in the archive too.
+    pub is_restored: bool,
+    pub standbys: Standbys,
     /// The lines of its Sentinel, as in `sentinel.conf`.
     pub sentinel: Vec<String>,
 }
@@ -51,6 +55,8 @@ impl Stored {
             omits_save_points: false,
             has_shared_state: false,
             is_dissolved: false,
+            is_restored: false,
+            standbys: Standbys::default(),
             sentinel: Vec::new(),
         }
     }
@@ -80,8 +86,10 @@ impl Stored {
             ("no-save-points", flag(self.omits_save_points)),
             ("shared", flag(self.has_shared_state)),
             ("dissolved", flag(self.is_dissolved)),
+            ("restored", flag(self.is_restored)),
         ];
-        let items = items.into_iter().filter_map(|(name, value)| Some(format!("{name} {}\n", value?)));
+        let standbys = self.standbys.addresses().iter().map(|address| ("standby", Some(address.to_string())));
+        let items = items.into_iter().chain(standbys).filter_map(|(name, value)| Some(format!("{name} {}\n", value?)));
         GROUP.envelope().seal(&items.chain(self.sentinel.iter().map(|line| format!("{line}\n"))).collect::<String>())
     }
 
@@ -94,8 +102,14 @@ impl Stored {
         let lines = || body.split('\n');
         let item = |name: &str| lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         let is_set = |name| item(name) == Some("yes");
+        let (list, mut standbys) = (GroupList::parse(item("list")?)?, Standbys::default());
+        for address in lines().filter_map(|line| line.strip_prefix("standby ")) {
+            standbys.add(Endpoint::parse(address)?, &list);
+        }
         Some(Stored {
-            list: GroupList::parse(item("list")?)?,
+            list,
+            standbys,
+            is_restored: is_set("restored"),
             address: optional(item("address"), Endpoint::parse)?,
             upstream: optional(item("upstream"), Endpoint::parse)?,
             lineage: optional(item("lineage"), |text| text.parse().ok())?,

@@ -259,7 +259,27 @@ fn a_standby_that_has_missed_a_failover_follows_the_leader_that_continues_its_hi
     assert_eq!(step(standby("b"), &running), None);
     assert_eq!(step(Report { is_linked: true, ..standby("a") }, &running), None);
     assert_eq!(step(Report { upstream: None, ..standby("a") }, &running), None, "it was promoted");
+    let chained = Report { is_linked: true, ..standby("c") };
+    assert_eq!(step(chained, &[serving("a", "a", 3), serving("c", "a", 3)]), Some(Step::Follow(at("a"))));
     assert_eq!(step(standby("a"), &[serving("b", "b", 4)]), None, "the group was founded again");
+}
+
+#[test]
+fn only_a_replica_that_is_certainly_unlisted_announces_itself() {
+    let members = ["a", "b", "c"].map(|host| serving(host, "a", 3));
+    let announces = |report, others: &[Report]| decide(&mut Member::new(None), &own(&report), others).is_standby;
+    assert!(announces(Report { is_linked: false, ..attached("d", "a") }, &members));
+    assert!(!announces(attached("d", "a"), &members[..2]), "the silent address may be its own");
+    assert!(!announces(blank("d"), &members), "it was promoted");
+}
+
+#[test]
+fn data_from_the_archive_found_a_group_only_if_no_member_has_others() {
+    let backup = |host| Report { holds: Holds::Backup, ..blank(host) };
+    assert_eq!(Report::parse(&backup("a").to_string()), Some(backup("a")));
+    assert_eq!(first(&[backup("a"), serving("b", "b", 3)]).step, Some(Step::Follow(at("b"))));
+    assert_eq!(first(&[backup("a"), blank("b"), with_data("c")]).step, Some(Step::Follow(at("c"))));
+    assert_eq!(first(&[blank("a"), backup("b"), backup("c")]).step, Some(Step::Follow(at("b"))));
 }
 
 #[test]
@@ -483,7 +503,11 @@ fn reports_and_files_are_read_as_written() {
     for report in [Report { is_standalone: true, ..blank("a") }, serving("b", "a", 3)] {
         assert_eq!(Report::parse(&format!("{report},future=1")), Some(report));
     }
+    let mut standbys = crate::Standbys::default();
+    standbys.add(at("d"), &list("a b c"));
     let stored = Stored {
+        standbys,
+        is_restored: true,
         upstream: Endpoint::parse("[::1]:6379"),
         password: Some(b"a \"b\"\n\xff".to_vec()),
         is_aof_pending: true,

@@ -4,7 +4,7 @@ use client::Address;
 use config::SENTINEL_PORT_OFFSET;
 use discovery::Fields;
 
-fn addresses<'a>(info: &'a Fields, field: &str) -> impl Iterator<Item = Address> + use<'a> {
+pub(crate) fn addresses<'a>(info: &'a Fields, field: &str) -> impl Iterator<Item = Address> + use<'a> {
     info.text(field).split(',').filter_map(Address::parse)
 }
 

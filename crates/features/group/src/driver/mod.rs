@@ -37,6 +37,8 @@ use crate::{Answer, Decision, Member, Own, Reason, Report, State, Status, Step, 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a connection is reused. A failover needs new ones, which a certificate or a firewall may prevent.
 const RECONNECT: Duration = Duration::from_secs(10);
+/// How often a standby announces itself.
+const ANNOUNCE_MS: u64 = 3_000;
 /// A reason is logged once it has lasted so long. Most are over sooner.
 const LOG_AFTER_MS: u64 = 1_000;
 /// The commands that members and their Sentinels send to each other.
@@ -87,6 +89,8 @@ struct Inner {
     sentinel: Option<SentinelStatus>,
     logins: Option<(Arc<Config>, Arc<Users>)>,
     is_stopping: bool,
+    /// When a standby announces itself next.
+    announce_at: u64,
     /// Its Sentinel has found that the directory was rolled back, and the copy has yet to give up its ID.
     is_rolled_back: bool,
 }
@@ -224,11 +228,19 @@ impl Group {
     }
 
     /// Asks the addresses that are due. `peer` says how to connect and log in.
-    pub fn poll(self: &Arc<Self>, now: u64, host: &Arc<dyn Host>, peer: impl Fn(&Endpoint) -> Peer) {
+    pub fn poll(self: &Arc<Self>, now: u64, host: &Arc<dyn Host>, config: &Config, peer: impl Fn(&Endpoint) -> Peer) {
         let mut inner = self.inner.lock();
         let Some(list) = inner.decision.list.clone() else { return };
         let due = inner.member.due(now, &list);
+        let announces = inner.decision.is_standby && now >= inner.announce_at;
+        if announces {
+            inner.announce_at = now + ANNOUNCE_MS;
+        }
         drop(inner);
+        for member in list.members.iter().filter(|_| announces) {
+            let (peer, command) = (peer(member), announcement(config));
+            host.ask(PeerRequest { peer, command, max_age: RECONNECT, timeout: TIMEOUT }, Box::new(|_: PeerReply| ()));
+        }
         for address in due {
             let mut request =
                 PeerRequest { peer: peer(&address), command: Vec::new(), max_age: RECONNECT, timeout: TIMEOUT };
@@ -247,6 +259,16 @@ impl Group {
             host.ask(request, Box::new(done));
         }
     }
+}
+
+/// The command by which a standby gives a member the address that it has as a replica.
+fn announcement(config: &Config) -> Vec<u8> {
+    let (host, port) = config.announced_address();
+    let port = if port == 0 { config.link_port() } else { port };
+    let address = host.map_or_else(|| port.to_string(), |host| Endpoint { host: host.to_vec(), port }.to_string());
+    let mut command = Vec::new();
+    resp::encode::command(&mut command, &["REPLCONF", "standby", address.as_str()]);
+    command
 }
 
 fn answer(reply: PeerReply) -> Answer {

@@ -34,7 +34,7 @@ impl Files {
 pub fn restore_if_behind(server: &Server, config: &Config, store: &dyn Store) -> Result<(), Error> {
     let (control, dump) = (server.control.load(), disk::path(&config.snapshot.dbfilename));
     let is_replica = control.is_replica() || control.cluster.as_ref().is_some_and(|view| !view.me().is_primary);
-    if is_replica || peek::has_aof(&*server.disk, config) {
+    if is_replica || peek::has_aof(&*server.disk, config) || service::group::is_restored(server) {
         return Ok(());
     }
     let ticket = server.disk.read(Path::new(TICKET_FILE)).map_err(local)?;
@@ -112,7 +112,7 @@ fn restore_shard(
     write(ID_FILE, format!("{}\n", catalog.format.deployment))?;
     write(TICKET_FILE, Ticket { restored, position, is_transient: true, ..files.ticket.clone() }.to_text())?;
     restore.set_position(&plan.position(restore.offset()));
-    restore.save().map_err(local)
+    restore.save().and_then(|()| service::group::note_restore(server)).map_err(local)
 }
 
 fn local(cause: impl ToString) -> Error {

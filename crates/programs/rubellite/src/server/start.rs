@@ -98,6 +98,7 @@ struct Texts {
     registry: Registry,
     users: Vec<Declared>,
     file: Option<PathBuf>,
+    flags: service::info::Arguments,
     /// In a Sentinel, what its lines say.
     machine: Option<::sentinel::Sentinel>,
     /// What there is to say about the file.
@@ -144,7 +145,8 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
     {
         warning = Some(format!("Cannot remove a superseded password from {}: {}", path.display(), why.text));
     }
-    Ok(Texts { loaded, registry, users, file, machine, warning })
+    let flags = service::info::Arguments::of(line.texts(b"", &stdin).iter().map(|(_, text)| *text));
+    Ok(Texts { loaded, registry, users, file, flags, machine, warning })
 }
 
 /// A Sentinel must be able to keep what it learns.
@@ -160,7 +162,7 @@ pub fn during(step: &'static str) -> impl Fn(io::Error) -> String {
 }
 
 fn run(name: &str, texts: Texts) -> Result<u8, String> {
-    let Texts { loaded, registry, users: declared, file, machine, warning } = texts;
+    let Texts { loaded, registry, users: declared, file, flags, machine, warning } = texts;
     let mut config = loaded.config;
     if machine.is_some() {
         log::set_role(log::Role::Sentinel);
@@ -271,6 +273,7 @@ fn run(name: &str, texts: Texts) -> Result<u8, String> {
         );
         server.features.attach(Arc::new(watch));
     }
+    server.features.attach(Arc::new(flags));
     // It lives as long as the process: a crash report may need it at any time, and freeing the data at the end helps nobody.
     let server: &'static Server = Box::leak(Box::new(server));
     let _ = reported.set(server);

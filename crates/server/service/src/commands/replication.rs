@@ -49,6 +49,10 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
         return super::durability::report(call);
     }
+    let is_option = |name: &[u8]| args.len() == 3 && args.at(1).eq_ignore_ascii_case(name);
+    if is_option(b"standby") || is_option(b"forget-standby") {
+        return crate::group::standbys::serve(call, is_option(b"forget-standby"));
+    }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
         return shared::serve_question(call, state);
     }

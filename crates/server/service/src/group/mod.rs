@@ -5,6 +5,8 @@ mod damage;
 mod housekeeping;
 mod open;
 mod own;
+mod restored;
+pub(crate) mod standbys;
 mod steps;
 
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use resp::Error;
 
 pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
+pub use self::restored::{is_restored, note_restore};
 pub(crate) use self::steps::enter;
 use crate::{group_port, reconfigure};
 
@@ -92,7 +95,7 @@ impl GroupCron {
             server.host.wake_control();
         }
         let config = executor.control().config.clone();
-        group.poll(server.monotonic_ms(), &server.host, |address| peer(&config, address));
+        group.poll(server.monotonic_ms(), &server.host, &config, |address| peer(&config, address));
     }
 
     fn follow_server(&mut self, executor: &mut Executor<'_>, embedded: &Embedded) {

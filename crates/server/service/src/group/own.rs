@@ -66,6 +66,7 @@ pub(super) fn describe(server: &Server, control: &Control, group: &Group) -> Opt
         omits_save_points: super::housekeeping::omits_save_points(group),
         is_rewriting: server.persistence.is_rewriting(),
         holds: match () {
+            () if has_data && super::is_restored(server) => Holds::Backup,
             () if has_data => Holds::Data,
             () if is_standalone => Holds::Clients,
             () if version > 0 => Holds::Settings,

@@ -5,6 +5,7 @@ use group::driver::{Embedded, Group};
 use node::server::Server;
 
 use super::Page;
+use crate::group::standbys;
 
 pub(super) fn is_there(server: &Server) -> bool {
     let control = server.control.load();
@@ -34,6 +35,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("group_state", decision.status.state.name());
     page.field("group_reason", decision.status.reason.map_or("none", |reason| reason.name()));
     page.field("group_waiting_for", joined(&decision.status.concerned));
+    page.field("group_standbys", joined(standbys::known(group).addresses()));
+    let stale = report.as_ref().is_some_and(|report| report.leads).then(|| standbys::stale(server, group));
+    page.field("group_stale_standbys", joined(stale.unwrap_or_default().addresses()));
     let weakened = config.membership.as_ref().map(|_| config.weaker_than_group_defaults());
     page.field("group_weakened", weakened.unwrap_or_default().join(","));
     page.field("group_damaged_files", crate::group::Damage::of(server).map(|it| it.files()).unwrap_or_default());

@@ -130,6 +130,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
     ("group_state", "group_member", Gauge, Word("member"), "Whether this member has its copy and its vote."),
     ("group_state", "group_waiting", Gauge, Word("waiting"), "Whether this member knows no primary."),
     ("group_reason", "group_reason_none", Gauge, Word("none"), "Whether this member sees no fault in its group."),
+    ("group_stale_standbys", "group_stale_standbys", Gauge, Count, "Standbys that do not replicate from this leader."),
     ("group_weakened", "group_weakened_settings", Gauge, Count, "Settings that are weaker than a group's defaults."),
     ("durability_committed_offset", "durability_committed_offset", Gauge, Same, "Offset that all in-sync copies have."),
     ("durability_held_clients", "durability_held_clients", Gauge, Same, "Clients whose replies are being held."),

@@ -14,6 +14,7 @@
 
 pub mod absent;
 mod archive;
+mod arguments;
 mod clients;
 mod cluster;
 mod commandstats;
@@ -47,6 +48,7 @@ use node::run::Executor;
 use node::server::Server;
 use resp::args::Args;
 
+pub use self::arguments::Arguments;
 use self::shown::Shown as Value;
 
 /// When a section is shown.

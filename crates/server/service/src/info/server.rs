@@ -44,6 +44,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("executable", &facts.executable);
     let config_file = facts.config_file.as_deref().unwrap_or(Path::new(""));
     page.field("config_file", config_file.to_string_lossy());
+    page.field("config_arguments", server.features.get::<super::Arguments>().map_or("", |it| &it.0));
     page.flag("io_threads_active", server.clients.mailboxes.len() > 1);
     page.field("availability_zone", String::from_utf8_lossy(&config.cluster.availability_zone));
     listeners(page);

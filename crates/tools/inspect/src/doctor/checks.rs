@@ -19,6 +19,7 @@ mod sentinel;
 mod serving;
 mod sites;
 mod speed;
+mod standbys;
 mod survival;
 
 use discovery::Fields;
@@ -127,6 +128,7 @@ impl Case {
 const CHECKS: &[&[Check]] = &[
     logins::CHECKS,
     group::CHECKS,
+    standbys::CHECKS,
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,

@@ -184,6 +184,7 @@ fn every_check_has_an_example_in_which_it_finds_something() {
     let needs_deployment = |check: &&Check| matches!(check.look, Look::Risk(_) | Look::All(_) | Look::Cases(_));
     shown.extend(risks.iter().map(|it| it.check).filter(needs_deployment).map(|check| check.name));
     shown.extend(group::tests::examples().iter().flat_map(|(picture, ..)| examine(picture)).map(|it| it.check.name));
+    shown.extend(examine(&standbys::tests::example("")).iter().map(|it| it.check.name));
     let all: Vec<_> = CHECKS.iter().flat_map(|subject| subject.iter()).collect();
     let names: BTreeSet<_> = all.iter().map(|check| check.name).collect();
     assert_eq!(names.len(), all.len(), "two checks have one name");
