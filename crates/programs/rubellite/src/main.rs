@@ -9,6 +9,7 @@
 //!                                   rubellite up, status, down    several servers at once
 //!                                   rubellite adopt        takes over a running Redis or Valkey
 //!                                   rubellite upgrade      gives running servers a new version
+//!                                   rubellite group        the routine tasks of a group
 //!                                   rubellite restore, archive    point-in-time restore, and what an archive holds
 //!                                   rubellite reset-identity      a new identity for a copied directory
 //!                                   rubellite certificates a CA, and TLS certificates for hosts
@@ -45,6 +46,13 @@ use crate::usage::USAGE;
 
 const VERSION: &str = concat!("rubellite ", env!("CARGO_PKG_VERSION"), "\n");
 
+const BACKUPS: adopt::Backups = adopt::Backups {
+    past_time: backup::past_time,
+    restore: |url, time, directory| {
+        backup::restore_shard(url, Some(time), 0, &[], directory, server::offline).map_err(|error| error.to_string())
+    },
+};
+
 /// One allocator for every program; it counts what the server's `used_memory` tells.
 #[global_allocator]
 static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;
@@ -63,6 +71,7 @@ enum Program {
     Down,
     Adopt,
     Upgrade,
+    Group,
     Restore,
     Archive,
     ResetIdentity,
@@ -99,6 +108,7 @@ impl Program {
             "down" => Program::Down,
             "adopt" => Program::Adopt,
             "upgrade" => Program::Upgrade,
+            "group" => Program::Group,
             "restore" => Program::Restore,
             "archive" => Program::Archive,
             "reset-identity" => Program::ResetIdentity,
@@ -154,6 +164,7 @@ fn main() -> ExitCode {
         Program::Down => topology::down_main(&args),
         Program::Adopt => adopt::main(&args),
         Program::Upgrade => adopt::upgrade_main(&args, env!("RUBELLITE_SOURCE_ID")),
+        Program::Group => adopt::group_main(&args, BACKUPS),
         Program::Restore => backup::restore_main(&args, server::offline),
         Program::Archive => backup::archive_main(&args, server::offline),
         Program::ResetIdentity => identity::main(&args),

@@ -17,6 +17,7 @@ Usage: rubellite <program> [arguments]
   down            stop a local topology:         rubellite down [--dir directory]
   adopt           migrate from Redis or Valkey:  rubellite adopt host:port
   upgrade         upgrade running servers:       rubellite upgrade [--dir directory]
+  group           operate a group:               rubellite group task host:port
   restore         restore to a point in time:    rubellite restore url directory [--to-time time]
   archive         list or verify backups:        rubellite archive list|verify url
   reset-identity  renew a copied directory:      rubellite reset-identity directory

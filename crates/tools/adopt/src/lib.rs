@@ -1,4 +1,4 @@
-//! Live migration from Redis or Valkey (`rubellite adopt`), and rolling upgrades (`rubellite upgrade`).
+//! Live migration from Redis or Valkey (`rubellite adopt`), rolling upgrades (`rubellite upgrade`), and `rubellite group`.
 //!
 //! ```text
 //!   survey ─► Deployment ─► Recipe of its kind ─┬─► findings: OK, warning, blocker   ─► printed, nothing changed
@@ -36,6 +36,7 @@
 //! | `cluster/` | clusters: new nodes join as replicas and are promoted |
 //! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
 //! | `upgrade/` | rolling upgrade of Rubellite servers |
+//! | `group/` | the routine tasks of a group, built from the parts of `upgrade/` |
 //!
 //! To add a kind, write a `recipe::Recipe` and name it in `deployment::Kind::recipe`.
 
@@ -48,6 +49,7 @@ mod config_file;
 mod deployment;
 mod error;
 mod finding;
+mod group;
 mod grow;
 mod guard;
 mod last_copy;
@@ -80,6 +82,8 @@ pub mod verify {
 use std::ffi::OsString;
 use std::io::Write;
 
+pub use group::Backups;
+
 /// Runs `rubellite adopt`: `args` begins with the program's name. The exit code is 0 when what was asked for is done, 1 when
 /// something is in the way, 2 when nobody could look.
 pub fn main(args: &[OsString]) -> i32 {
@@ -96,5 +100,12 @@ pub fn main(args: &[OsString]) -> i32 {
 pub fn upgrade_main(args: &[OsString], source: &str) -> i32 {
     let Err(error) = upgrade::main(args.get(1..).unwrap_or_default(), source) else { return 0 };
     let _ = writeln!(std::io::stderr(), "rubellite upgrade: {error}");
+    error.exit_code()
+}
+
+/// Runs `rubellite group`, with the same exit codes.
+pub fn group_main(args: &[OsString], backups: Backups) -> i32 {
+    let Err(error) = group::main(args.get(1..).unwrap_or_default(), backups) else { return 0 };
+    let _ = writeln!(std::io::stderr(), "rubellite group: {error}");
     error.exit_code()
 }

@@ -93,6 +93,12 @@ fn restore(options: &Options, offline: Offline) -> Result<(), Error> {
     Ok(())
 }
 
+/// An argument of `--to-time` in UTC, so that each moment has one spelling. A time in the future is an error.
+pub fn past_time(text: &str) -> Result<String, String> {
+    let time = archive::time::Utc(options::time(text)?);
+    if time.0 > output::now() { Err(format!("{time} is in the future")) } else { Ok(time.to_string()) }
+}
+
 /// Restores one shard, counted from 0, of a new deployment. `addresses` has one entry for each shard of a cluster, and is otherwise
 /// empty. It fails unless the whole archive covers the time and has that layout, so that all shards agree on the result.
 pub fn restore_shard(

@@ -300,7 +300,7 @@ fn address(value: &str) -> Result<(String, String), String> {
     Ok((shard.to_owned(), address.to_owned()))
 }
 
-fn time(text: &str) -> Result<i64, String> {
+pub(crate) fn time(text: &str) -> Result<i64, String> {
     let name = std::env::var("TZ").ok();
     let definition = match &name {
         Some(name) => zone_definition(name),

@@ -1,4 +1,4 @@
-//! Why an upgrade cannot start or go on.
+//! Why an upgrade, or a task of `rubellite group`, cannot start or go on.
 
 use std::io;
 use std::process::ExitStatus;
@@ -28,15 +28,18 @@ pub enum Error {
     MissingCommand { server: String, command: String },
     #[error("the failover of a group needs --user _member, with its member-password; nothing was changed")]
     NotMemberUser,
+    /// A check of `rubellite group` has failed. The text has the remedy.
+    #[error("{0}")]
+    Check(String),
 
-    #[error("{0} has no valid host name and TCP port for the command given to --restart")]
-    BadAddress(String),
-    #[error("the command given to --restart cannot be run: {}", os_text(.0))]
-    RestartCommand(io::Error),
-    #[error("the command given to --restart has failed for {0}: {1}")]
-    RestartFailed(Address, ExitStatus),
-    #[error("the command given to --restart did not finish for {0} within {1} s")]
-    RestartHung(Address, u64),
+    #[error("{1} has no valid host name and TCP port for the command given to {0}")]
+    BadAddress(&'static str, String),
+    #[error("the command given to {option} cannot be run: {}", os_text(cause))]
+    CannotRun { option: &'static str, cause: io::Error },
+    #[error("the command given to {0} has failed for {1}: {2}")]
+    CommandFailed(&'static str, Address, ExitStatus),
+    #[error("the command given to {0} did not finish for {1} within {2} s")]
+    CommandHung(&'static str, Address, u64),
     #[error("{server} restarted with {found} instead of {expected}: is the new version installed there?")]
     WrongRelease { server: String, found: Box<Release>, expected: Box<Release> },
     #[error("no replica can take over, and the plan does not include: {0}")]
@@ -45,10 +48,12 @@ pub enum Error {
     FailoverAborted { primary: String, tries: usize, advice: &'static str },
     #[error("a failover from {0} could lose writes: it lacks FAILOVER, or its Sentinels lack COORDINATED")]
     LossyFailover(String),
-    #[error("timed out {what} after {seconds} s: {state}")]
+    #[error("timed out {what} after {seconds} s without progress: {state}")]
     TimedOut { what: &'static str, seconds: u64, state: String },
     #[error("{cause}\n\nCurrent state:\n{table}\nThe upgrade has stopped. Rerun the command to resume.")]
     Stopped { cause: Box<Error>, table: String },
+    #[error("{0}\nThe task has stopped. Rerun the command to resume.")]
+    Unfinished(Box<Error>),
 }
 
 impl Error {

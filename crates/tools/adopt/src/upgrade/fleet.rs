@@ -1,6 +1,5 @@
 //! The servers of an upgrade: a connection to each, and how each is restarted.
 
-use std::ffi::OsString;
 use std::time::Duration;
 
 use client::{Address, Value};
@@ -12,8 +11,9 @@ use inspect::text::{shown, shown_bytes};
 use topology::group::Group;
 use topology::node::{Files, Node};
 
-use super::command;
+use super::command::Hook;
 use super::error::Result;
+use super::progress::Progress;
 use super::words::Target;
 use crate::error::Error as Common;
 use crate::work::Link;
@@ -21,7 +21,7 @@ use crate::work::Link;
 /// How long a server of a directory may take to reply.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-const DEPTH: Depth = Depth { settings: true, ..Depth::STATUS };
+pub const DEPTH: Depth = Depth { settings: true, ..Depth::STATUS };
 
 /// The list of servers is fixed, so that one that is restarting stays in it.
 pub struct Fleet {
@@ -29,6 +29,8 @@ pub struct Fleet {
     pub names: Vec<String>,
     /// The replicas that a group's primary still lists, although they are no members and are gone.
     pub vanished: Vec<String>,
+    /// Every reading updates it.
+    pub progress: Progress,
     seats: Vec<Seat>,
     starter: Starter,
 }
@@ -42,7 +44,7 @@ struct Seat {
 enum Starter {
     Folder(Group),
     /// Only a plan can do without the command.
-    Command(Option<OsString>),
+    Command(Option<Hook>),
 }
 
 impl Fleet {
@@ -71,21 +73,40 @@ impl Fleet {
                     names.push(name);
                     seats.push(seat(access, server.address.clone(), server.aliases.clone()));
                 }
-                Starter::Command(restart.clone())
+                Starter::Command(restart.clone().map(|text| Hook { option: "--restart", text }))
             }
         };
-        Ok(Fleet { names, vanished, seats, starter })
+        Ok(Fleet { names, vanished, progress: Progress::default(), seats, starter })
+    }
+
+    /// These servers, whether they run or not.
+    pub fn of(access: &Access, addresses: &[Address], service: Option<Hook>) -> Fleet {
+        let seat =
+            |it: &Address| Seat { probe: Probe::new(access, it.clone()), access: access.clone(), aliases: Vec::new() };
+        Fleet {
+            names: addresses.iter().map(|address| shown(&address.to_string())).collect(),
+            vanished: Vec::new(),
+            progress: Progress::default(),
+            seats: addresses.iter().map(seat).collect(),
+            starter: Starter::Command(service),
+        }
     }
 
     /// Reads all servers. Those that fail to answer are in the result too.
     pub fn read_all(&mut self) -> Picture {
         let mut servers = read_all(self.seats.iter_mut().map(|seat| &mut seat.probe), DEPTH);
         servers.iter_mut().zip(&self.seats).for_each(|(server, seat)| server.aliases.clone_from(&seat.aliases));
-        Survey::of(servers).partial()
+        let picture = Survey::of(servers).partial();
+        for (at, server) in picture.servers.iter().enumerate() {
+            self.progress.observe(at, &server.info, picture.primary_of(server).map(|primary| &primary.info));
+        }
+        picture
     }
 
     pub fn read(&mut self, at: usize) -> Server {
-        self.seats[at].probe.read(DEPTH)
+        let server = self.seats[at].probe.read(DEPTH);
+        self.progress.observe(at, &server.info, None);
+        server
     }
 
     /// Sends a command at most once. An error reply is an error.
@@ -95,6 +116,8 @@ impl Fleet {
         match probe.call(words) {
             Err(reason) => Err(Common::Connect { address, reason }),
             Ok(Value::Error(reply)) => {
+                // The value of a directive may be a password.
+                let words = if words.starts_with(&["CONFIG", "SET"]) { &words[..3] } else { words };
                 Err(Common::Refused { address, command: shown(&words.join(" ")), reply: shown_bytes(&reply) })
             }
             Ok(reply) => Ok(reply),
@@ -110,12 +133,25 @@ impl Fleet {
         Ok(Link::open(&self.seats[at].access, self.seats[at].probe.address())?)
     }
 
-    pub fn restart(&self, at: usize, within: Duration) -> Result<()> {
+    pub fn restart(&mut self, at: usize, within: Duration) -> Result<()> {
         match &self.starter {
             Starter::Folder(group) => Ok(group.restart(at).map_err(Common::process)?),
-            Starter::Command(Some(command)) => command::run(command, self.seats[at].probe.address(), within),
-            Starter::Command(None) => Err(Common::Usage("--restart is missing".to_owned()).into()),
+            Starter::Command(_) => self.service(at, "restart", within),
         }
+    }
+
+    /// Runs the operator's command. It may block while the server saves or loads, as `systemctl` does.
+    pub fn service(&mut self, at: usize, action: &str, within: Duration) -> Result<()> {
+        let Starter::Command(Some(hook)) = &self.starter else {
+            return Err(Common::Usage(format!("no command was given to {action} a server")).into());
+        };
+        let (hook, address) = (hook.clone(), self.seats[at].probe.address().clone());
+        let child = hook.spawn(&address, |command| command.env("RUBELLITE_ACTION", action))?;
+        self.progress = Progress::default();
+        hook.wait(child, &address, within, || {
+            self.read_all();
+            self.progress.take()
+        })
     }
 }
 

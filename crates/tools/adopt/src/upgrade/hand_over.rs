@@ -8,11 +8,11 @@ use discovery::{Fields, HostPort};
 use inspect::picture::{Server, order};
 
 use super::error::{Error, Result};
-use super::run::{Upgrade, answer};
+use super::operation::{Operation, answer};
 use crate::error::Error as Common;
 use crate::work::Seen;
 
-impl Upgrade {
+impl Operation {
     /// `chosen`: this replica and no other.
     pub fn hand_over(&mut self, members: &Members, from: usize, to: usize, chosen: bool) -> Result<()> {
         let (recipient, failover) = match &members.0[from].way {
@@ -30,15 +30,6 @@ impl Upgrade {
         let has_state = members.0[from].way == Way::Cluster || self.read(from)?.is_member();
         let has_file = |at: &usize| !has_state && members.0[*at].remembers;
         [from, to].into_iter().filter(has_file).try_for_each(|at| self.send(at, &["CONFIG", "REWRITE"]))
-    }
-
-    /// Sends an idempotent command until it gets a reply: servers close their connections when they change roles.
-    fn send(&mut self, at: usize, words: &[&str]) -> Result<()> {
-        self.wait("sending a command", |fleet| match fleet.ask(at, words) {
-            Ok(_) => Ok(Seen::Is(())),
-            Err(lost @ Common::Connect { .. }) => Ok(Seen::NotYet(lost.to_string())),
-            Err(refused) => Err(refused.into()),
-        })
     }
 
     /// Requests a failover until it is complete. Returns the time since the last request, if there was one.

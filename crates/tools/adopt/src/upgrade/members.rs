@@ -10,11 +10,31 @@ use inspect::{durability, group};
 use super::release::Release;
 use crate::cluster::members::{open_slots, uncovered};
 
+/// Which servers are to be restarted.
+#[derive(Clone)]
+pub enum Outdated {
+    /// Those that run another program.
+    OtherThan(Release),
+    /// Those with these run IDs.
+    Processes(Vec<String>),
+}
+
+impl Outdated {
+    pub const NONE: Outdated = Outdated::Processes(Vec::new());
+
+    fn includes(&self, server: &Server) -> bool {
+        match self {
+            Outdated::OtherThan(ours) => ours.replaces(server),
+            Outdated::Processes(ids) => ids.iter().any(|id| server.info.is("run_id", id)),
+        }
+    }
+}
+
 /// The members, or else a line for each problem. `names` are in the order of the servers.
-pub fn read(names: &[String], picture: &Picture, ours: &Release) -> Result<Members, Vec<String>> {
+pub fn read(names: &[String], picture: &Picture, outdated: &Outdated) -> Result<Members, Vec<String>> {
     let (mut members, mut problems) = (Vec::new(), Vec::new());
     for (server, name) in picture.servers.iter().zip(names) {
-        let (is_old, primary) = (ours.replaces(server), picture.primary_of(server));
+        let (is_old, primary) = (outdated.includes(server), picture.primary_of(server));
         problems.extend(problem(picture, server, primary, is_old).map(|what| format!("{name} {what}")));
         members.push(Member {
             name: name.clone(),
@@ -195,7 +215,7 @@ mod tests {
     fn members(servers: &[Server]) -> Result<Vec<Member>, Vec<String>> {
         let ours = Release { version: "2".to_owned(), ..Release::of(&server(0, "")) };
         let (names, picture) = picture(servers);
-        read(&names, &picture, &ours).map(|members| members.0)
+        read(&names, &picture, &Outdated::OtherThan(ours)).map(|members| members.0)
     }
 
     #[test]

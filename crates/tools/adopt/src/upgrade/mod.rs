@@ -17,15 +17,17 @@
 //!    ctrl-C, after a failure, and after somebody else has changed something.
 //! 3. A server whose data are nowhere else and on no disk is not restarted.
 
-mod command;
-mod effects;
-mod error;
-mod fleet;
+pub mod command;
+pub mod effects;
+pub mod error;
+pub mod fleet;
 mod hand_over;
-mod members;
+pub mod members;
+pub mod operation;
+mod progress;
 mod release;
 mod run;
-mod words;
+pub mod words;
 
 use std::ffi::OsString;
 

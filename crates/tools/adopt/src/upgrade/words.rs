@@ -17,7 +17,7 @@ pub struct Request {
     pub target: Target,
     /// Do it, instead of telling what would be done.
     pub apply: bool,
-    /// How long a server may take to restart and be in sync.
+    /// How long a step may go without progress.
     pub within: Duration,
     /// Whoever is a primary now is one in the end.
     pub same_primaries: bool,
@@ -81,11 +81,9 @@ const OWN: &[Flag<Draft>] = &[
     Flag::new(
         &["--within"],
         Some("<seconds>"),
-        "How long a server may take to be back and in sync (300).",
+        "How long a step may go without progress in a load, a sync or an index build (300).",
         Value(|draft, value| {
-            let seconds = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
-            let seconds = seconds.filter(|seconds| (1..=1_000_000).contains(seconds));
-            draft.own.within = Duration::from_secs(seconds.ok_or("--within takes a number of seconds, at least 1")?);
+            draft.own.within = within(value)?;
             Ok(())
         }),
     ),
@@ -121,6 +119,13 @@ An older version loads the files of this one unless they hold data types that it
 The password may also come from REDISCLI_AUTH or VALKEYCLI_AUTH in the environment.
 Exit code: 0 on success, or if the plan has no blocker; 1 on a blocker or a failed step; 2 on bad arguments or an unreachable server.
 ";
+
+/// The argument of `--within`.
+pub fn within(value: &[u8]) -> Result<Duration, &'static str> {
+    let seconds = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
+    let seconds = seconds.filter(|seconds| (1..=1_000_000).contains(seconds));
+    seconds.map(Duration::from_secs).ok_or("--within takes a number of seconds, at least 1")
+}
 
 pub fn parse(words: &[OsString]) -> Result<Parsed> {
     let mut draft = Draft::new(Own {

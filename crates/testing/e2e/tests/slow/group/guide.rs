@@ -54,10 +54,12 @@ fn the_guide_runs_as_it_is_printed() {
         file_under("With a Sentinel client")
     ));
 
+    // The standby goes through all the other tasks.
+    deployment.follow("Keep a standby in another region");
     deployment.follow("Rotate a password");
     deployment.run(
-        "for host in $hosts; do
-           app $host PING 2>&1 | grep WRONGPASS
+        "for host in $hosts dr1; do
+           app $host -p 6379 PING 2>&1 | grep WRONGPASS
            REDISCLI_AUTH=MEMBER-PASSWORD cli -h $host PING 2>&1 | grep WRONGPASS
          done
          password=NEW-APP-PASSWORD; everywhere greeting hello",
@@ -79,22 +81,23 @@ fn the_guide_runs_as_it_is_printed() {
          test $(field db1 rubellite_source_id) != {source_id}"
     ));
     deployment.follow("Upgrade");
+    deployment.follow("Change a setting");
+    deployment.run("for host in $hosts; do test $(field $host maxclients) = 2000; done");
     deployment.run(&format!("for host in $hosts; do test $(field $host rubellite_source_id) = {source_id}; done"));
     deployment.run("everywhere failover survived");
 
     deployment.run(&format!("when={}; app db1 SET greeting mistake", instant()));
     deployment.follow("Restore");
     deployment.run(
-        "everywhere greeting hello; everywhere before-replacement yes
+        "everywhere greeting hello; everywhere before-replacement yes; test $(app dr1 -p 6379 GET greeting) = hello
          app db2 SET after-restore yes; cli -h db1 -p 16379 ARCHIVE FLUSH
          rubellite restore s3://backups/shop latest; grep -a after-restore latest/dump.rdb",
     );
 
-    deployment.follow("Keep a standby in another region");
     deployment.run(
-        "former=$(primary db1); ssh $former systemctl restart rubellite; await $former
+        "former=$(primary db1); ssh $former systemctl restart rubellite; group wait $former:6379
          follows() { test $(primary db1) != $former && test \"$(field dr1 master_host)\" = $(primary db1); }
-         eventually follows; eventually app db1 SET last write",
+         eventually follows; group wait dr1:6379; eventually app db1 SET last write",
     );
     deployment.follow("Switch to the standby");
     deployment.run(

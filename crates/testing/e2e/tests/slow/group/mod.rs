@@ -6,4 +6,6 @@ mod full_disks;
 mod guide;
 mod impaired;
 mod machine;
+mod operator;
 mod planned;
+mod tasks;

@@ -30,6 +30,8 @@ def start():
 
 
 def stop():
+    if not pid_file.exists():
+        return
     server = os.pidfd_open(int(pid_file.read_text()))
     signal.pidfd_send_signal(server, signal.SIGTERM)
     select.select([server], [], [])

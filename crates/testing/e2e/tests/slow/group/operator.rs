@@ -1,0 +1,177 @@
+//! A group with a standby and an archive, on which `rubellite group` is killed and run again.
+//!
+//! The commands of `--service` and `--shell` report to the test and wait for it, so a kill can hit each of their calls.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::Command;
+
+use e2e::load::{Discovery, Endpoint, Job, Load, keys};
+use e2e::{Output, Program, Server, members};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tempfile::TempDir;
+
+pub const OLD: &str = "old-secret";
+pub const NEW: &str = "new'$secret";
+/// The index of the standby. The members come before it.
+pub const STANDBY: usize = 3;
+const SERVICE: &str = "echo \"@$RUBELLITE_ACTION $RUBELLITE_PORT\"; read _ <gate";
+const SHELL: &str = "echo \"@shell $RUBELLITE_PORT\" >&2; read _ <gate; exec sh";
+
+pub struct Operator {
+    pub servers: Vec<Server>,
+    stopped: BTreeSet<usize>,
+    home: TempDir,
+}
+
+impl Operator {
+    pub fn start() -> Operator {
+        let servers = (0..4).map(|_| Server::prepare_member_file("main.conf", "")).collect();
+        let mut it = Operator { servers, stopped: BTreeSet::new(), home: tempfile::tempdir().unwrap() };
+        assert!(Command::new("mkfifo").arg(it.file("gate")).status().unwrap().success());
+        fs::write(it.file("password"), format!("{NEW}\n")).unwrap();
+        let list = it.list();
+        (0..STANDBY).for_each(|at| it.boot(at, &format!("group {list}")));
+        it.run("wait", 0, "").success();
+        it.servers[0].connect().expect(&format!("CONFIG SET group \"{list}\""), "OK");
+        // It has to find the primary by itself.
+        let port = it.servers[(it.primary() + 1) % 3].port();
+        it.boot(STANDBY, &format!("replicaof 127.0.0.1 {port}\nshared-config yes\nappendonly yes"));
+        it.run("wait", STANDBY, "").success();
+        it.servers[..STANDBY].iter().for_each(|member| member.wait_for_info("group_standbys", &it.address(STANDBY)));
+        it
+    }
+
+    /// Starts an empty server with the list as it was at first.
+    pub fn add_server(&mut self) -> usize {
+        self.servers.push(Server::prepare_member_file("main.conf", ""));
+        self.boot(self.servers.len() - 1, &format!("group {}", self.list()));
+        self.servers.len() - 1
+    }
+
+    fn list(&self) -> String {
+        members::list(&Vec::from_iter(&self.servers[..STANDBY]))
+    }
+
+    fn boot(&mut self, at: usize, role: &str) {
+        let archive = format!("archive-url file://{}\narchive-restore-on-start yes", self.file("archive").display());
+        let server = &mut self.servers[at];
+        let text = format!("port {}\nbind 127.0.0.1\ninclude secret*.conf\n{archive}\n{role}\n", server.port());
+        fs::write(server.file("main.conf"), text).unwrap();
+        fs::write(server.file("secret.conf"), format!("member-password {OLD}\n")).unwrap();
+        server.set_member_password(OLD);
+        server.boot();
+    }
+
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    pub fn address(&self, at: usize) -> String {
+        self.servers[at].address().to_string()
+    }
+
+    pub fn primary(&self) -> usize {
+        let leads = |at: &usize| !self.stopped.contains(at) && self.servers[*at].info("durability_state") == "leading";
+        e2e::wait::until_some("a primary", || (0..self.servers.len()).find(leads))
+    }
+
+    /// The group ports, for the default user.
+    pub fn endpoint(&self) -> Endpoint {
+        Endpoint::ports(Discovery::Servers, self.servers[..STANDBY].iter().map(|it| members::front(it).port()))
+    }
+
+    pub fn load(&self, name: &str) -> Load {
+        let job = Job { pause: std::time::Duration::from_millis(20), ..Job::append(keys(name, 3)) };
+        Load::start(self.endpoint(), [job])
+    }
+
+    /// Like `systemctl`, it does nothing if the server is in that state.
+    pub fn set_running(&mut self, at: usize, is_running: bool) {
+        if is_running && self.stopped.remove(&at) {
+            self.servers[at].boot();
+        } else if !is_running && self.stopped.insert(at) {
+            self.servers[at].signal("TERM");
+            self.servers[at].wait_for_end();
+        }
+    }
+
+    pub fn tool(&self, words: &str) -> Command {
+        let mut command = Program::ours().by_own_name();
+        command
+            .args(words.split_whitespace())
+            .args(["--user", "_member"])
+            .env("REDISCLI_AUTH", OLD)
+            .current_dir(&self.home);
+        command
+    }
+
+    pub fn run(&self, task: &str, at: usize, options: &str) -> Output {
+        Output::of(self.tool(&format!("group {task} {} {options}", self.address(at))))
+    }
+
+    /// Kills a task at each step and at each call of a command, and runs it again until it ends by itself. `after_kill`
+    /// gets the step and the last line. Returns the steps at which it was killed.
+    pub fn kill_at_each_step(
+        &mut self,
+        (task, at, options): (&str, usize, &str),
+        mut after_kill: impl FnMut(&mut Operator, &str, &str),
+    ) -> BTreeSet<String> {
+        let mut passed = BTreeSet::new();
+        loop {
+            let (output, writer) = std::io::pipe().unwrap();
+            let mut command = self.tool(&format!("group {task} {} {options} --apply --within 120", self.address(at)));
+            command.args(["--service", SERVICE, "--shell", SHELL]).process_group(0);
+            let mut child = command.stderr(writer.try_clone().unwrap()).stdout(writer).spawn().unwrap();
+            drop(command);
+            let (mut text, mut step, mut calls) = (String::new(), String::new(), Vec::new());
+            let mut lines = BufReader::new(output).lines().map(Result::unwrap);
+            let fatal = lines.find(|line| {
+                text += &format!("{line}\n");
+                let call = line.strip_prefix('@').and_then(|call| call.split_once(' '));
+                let is_step =
+                    line.starts_with(char::is_lowercase) && !line.starts_with("rubellite") && !line.ends_with('.');
+                if is_step {
+                    (step, calls) = (line.clone(), Vec::new());
+                } else if call.is_none() {
+                    return false;
+                }
+                calls.push(line.clone());
+                let point = (step.clone(), line.clone(), calls.iter().filter(|it| *it == line).count());
+                let kills = !step.is_empty() && passed.insert(point);
+                call.into_iter().for_each(|(action, port)| self.answer(action, port, kills));
+                kills
+            });
+            if fatal.is_some() {
+                kill_process_group(Pid::from_child(&child), Signal::KILL).unwrap();
+            }
+            // The pipe closes when all its processes have ended.
+            text.extend(lines);
+            let status = child.wait().unwrap();
+            assert!(!text.contains(OLD) && !text.contains(NEW), "{text}");
+            let Some(line) = fatal else {
+                assert!(status.success(), "{text}");
+                println!("{task} was killed {} times", passed.len());
+                return passed.into_iter().map(|(step, ..)| step).collect();
+            };
+            after_kill(self, &step, &line);
+        }
+    }
+
+    /// A restart that is killed leaves its server stopped.
+    fn answer(&mut self, action: &str, port: &str, kills: bool) {
+        let at = self.servers.iter().position(|server| server.port().to_string() == port).unwrap();
+        if action == "stop" || action == "restart" {
+            self.set_running(at, false);
+        }
+        if action == "start" || action == "restart" && !kills {
+            self.set_running(at, true);
+        }
+        if !kills {
+            fs::write(self.file("gate"), "\n").unwrap();
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! `wait`: until every member has its copy and its vote, and the named server is in sync.
+
+use inspect::access::Failure;
+use inspect::survey::Gap;
+
+use super::layout::{Layout, leads, survey};
+use super::options::Request;
+use super::plan::{WAIT, ensure, joined, say};
+use crate::upgrade::error::{Error, Result};
+use crate::upgrade::members::Outdated;
+use crate::upgrade::operation::Operation;
+use crate::work::Seen;
+
+pub fn run(request: &Request) -> Result<()> {
+    let mut operation = Operation::new(request.fleet(&[]), Outdated::NONE, request.within)?;
+    let primary = operation.step(WAIT, |it| {
+        let layout = it.wait("waiting for the server", |_| match survey(request) {
+            Err(Error::Survey(gap)) if is_starting(&gap) => Ok(Seen::NotYet(gap.to_string())),
+            Ok(picture) if picture.listed().is_empty() && picture.servers.iter().any(|it| it.away.is_some()) => {
+                Ok(Seen::NotYet("no member answers".to_owned()))
+            }
+            picture => Layout::of(picture?).map(Seen::Is),
+        })?;
+        let (named, mut servers) = (&layout.picture.servers[0], layout.members.clone());
+        ensure!(named.is_member() || named.is_replica(), "{} is neither a member nor a standby", named.address);
+        if !named.addresses().any(|address| servers.contains(address)) {
+            servers.push(named.address.clone());
+        }
+        it.fleet = request.fleet(&servers);
+        it.settle()?;
+        // A new standby may begin with another member.
+        it.wait("waiting for the standby", |fleet| {
+            let picture = fleet.read_all();
+            let mut standbys = picture.data().filter(|it| it.info.is("group_state", "unlisted"));
+            Ok(match standbys.find(|it| !picture.primary_of(it).is_some_and(leads)) {
+                Some(standby) => Seen::NotYet(format!("{} does not follow the primary", standby.address)),
+                None => Seen::Is(()),
+            })
+        })?;
+        let primary = it.settle()?.leader(0);
+        it.read(primary)
+    })?;
+    let needed = primary.config.number("min-replicas-to-write");
+    let accepts_writes =
+        primary.info.get("min_slaves_good_slaves").is_none() || needed <= primary.info.number("connected_slaves");
+    ensure!(accepts_writes, "the group refuses writes, as after a switch: min-replicas-to-write is {needed}");
+    let layout = Layout::of(survey(request)?)?;
+    layout.warn_of_stale()?;
+    say(&format!("{} is whole: {}. The primary is {}.", layout.name, joined(&layout.members, ", "), primary.address))
+}
+
+fn is_starting(gap: &Gap) -> bool {
+    match gap {
+        Gap::Unreachable { failure: Failure::Login(reply) | Failure::Info(reply), .. } => reply.starts_with("LOADING"),
+        Gap::Unreachable { failure, .. } => failure.is_down(),
+        _ => false,
+    }
+}
