@@ -26,6 +26,13 @@ const STATE_FILES: &str =
 /// The lines of `group.state` that hold for the restored group too.
 const LASTING: [&str; 6] = ["list ", "address ", "commanded ", "password ", "no-save-points ", "standby "];
 
+/// A `shared.state`. The numbers of two versions are comparable if their origin is the same.
+pub struct SharedState {
+    pub number: u64,
+    pub origin: u64,
+    pub file: Vec<u8>,
+}
+
 pub struct Directory<'a> {
     shell: &'a Shell,
     at: Address,
@@ -78,11 +85,13 @@ impl<'a> Directory<'a> {
         self.shell.write(&self.at, &format!("{}/new/{name}", self.work), bytes)
     }
 
-    /// Its `shared.state` with the version's number, if that is intact.
-    pub fn shared_state(&self) -> Result<Option<(u64, Vec<u8>)>> {
+    /// `None` if the file is missing or damaged.
+    pub fn shared_state(&self) -> Result<Option<SharedState>> {
         let file = self.shell.read(&self.at, &format!("{}/{}", self.paths[0], SHARED.name))?;
-        let number = SHARED.envelope().open(&file).ok().and_then(|text| text.split(' ').nth(2));
-        Ok(number.and_then(|number| u64::from_str_radix(number, 16).ok()).map(|number| (number, file)))
+        let text = SHARED.envelope().open(&file).unwrap_or_default();
+        let word = |at: usize| u64::from_str_radix(text.split_ascii_whitespace().nth(at)?, 16).ok();
+        let version = word(2).zip(word(4));
+        Ok(version.map(|(number, origin)| SharedState { number, origin, file }))
     }
 
     pub fn unmark(&self) -> Result<()> {

@@ -45,7 +45,13 @@ pub fn check(request: &Request, server: &Server, name: &str) -> Result<()> {
 /// Fails if the files, as far as they can be read, would keep a server from rejoining after a restart.
 pub fn check_restart(request: &Request, server: &Server) -> Result<()> {
     let Some(shell) = request.shell.as_ref().filter(|_| decide(server, PASSWORD)) else { return Ok(()) };
-    let Some(stored) = Files::read(shell, server)?.1.security.member_password else { return Ok(()) };
+    let Some(stored) = Files::read(shell, server)?.1.security.member_password else {
+        // A server that has grown into a group keeps it there.
+        let state = shell.read(&server.address, &format!("{}/{}", server.config.text("dir"), statefile::GROUP.name))?;
+        let is_kept = !server.has_member_password() || String::from_utf8_lossy(&state).contains("\npassword ");
+        ensure!(is_kept, "the files of {} have no {PASSWORD}, so it could not rejoin", server.address);
+        return Ok(());
+    };
     let login = request.access.server.password.as_deref();
     let has_login = stored.split(|byte| *byte == b' ').any(|password| Some(password) == login);
     ensure!(has_login, "the files of {} have another {PASSWORD}, so it could not rejoin", server.address);
@@ -70,14 +76,14 @@ pub fn running(operation: &mut Operation, at: usize, name: &str) -> Result<Strin
     Ok(Fields::of_reply(&operation.fleet.ask(at, &["CONFIG", "GET", name])?).text(name).to_owned())
 }
 
-/// Sets a directive in the file of `--config`, if that has it. Without a value, it only checks that this would work.
+/// Sets a directive in the file of `--config`. Without a value, it only checks that this would work.
 pub fn update_copy(request: &Request, name: &str, value: Option<&str>) -> Result<()> {
     let Some(path) = &request.config else { return Ok(()) };
     let text = std::fs::read(path).map_err(Common::file(path))?;
     let shell = Shell { hook: Hook { option: "--config", text: "sh".into() }, within: request.within };
     let (here, path) = (Address::tcp("localhost", 0), path.to_string_lossy());
+    ensure!(names(&text, name), "{path} has no {name} line. Give --config the file that has it");
     match value {
-        _ if !names(&text, name) => Ok(()),
         None => check_writable(&shell, &here, &path),
         Some(value) => shell.write(&here, &path, edited(&text, name, value)),
     }
@@ -95,6 +101,7 @@ fn check_writable(shell: &Shell, at: &Address, path: &str) -> Result<()> {
 }
 
 fn names(text: &[u8], name: &str) -> bool {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     split(text).iter().any(|words| directives::find(&words[0]).is_some_and(|it| it.name == name))
 }
 
@@ -168,7 +175,7 @@ mod tests {
     fn only_the_lines_of_the_directive_change() {
         let edit = |text: &str, name, value| String::from_utf8(edited(text.as_bytes(), name, value)).unwrap();
         assert_eq!(edit("# group x\n GROUP a b\nhz 5", "group", "a c"), "# group x\ngroup a c\nhz 5");
-        assert_eq!(edit("slaveof a 1\nhz 5\nreplicaof b 1\n", "replicaof", ""), "hz 5\n");
+        assert_eq!(edit("\u{feff}slaveof a 1\nhz 5\nreplicaof b 1\n", "replicaof", ""), "hz 5\n");
         assert_eq!(edit("hz 5", PASSWORD, "a\"b c"), "hz 5\nmember-password \"a\\\"b\" c\n");
     }
 }

@@ -87,3 +87,23 @@ impl Layout {
 pub fn leads(server: &Server) -> bool {
     server.info.is("durability_state", "leading")
 }
+
+/// 0.6.0 does not report its command line, and ignores a part of the state that a restore prepares.
+pub fn check_release(server: &Server) -> Result<()> {
+    ensure!(
+        server.info.get("config_arguments").is_some(),
+        "{} runs an earlier release. Upgrade it first",
+        server.address
+    );
+    Ok(())
+}
+
+/// Fails if a primary refuses writes. One that is out of memory still serves deletes.
+pub fn check_writes(primary: &Server) -> Result<()> {
+    let (Server { address, info, .. }, needed) = (primary, primary.config.number("min-replicas-to-write"));
+    let is_fenced = info.get("min_slaves_good_slaves").is_some() && needed > info.number("connected_slaves");
+    ensure!(!is_fenced, "{address} refuses writes, as after a switch: min-replicas-to-write is {needed}");
+    let error = info.text("serving_write_error");
+    ensure!(["", "none", "OOM"].contains(&error), "{address} refuses writes with {error}; see `rubellite doctor`");
+    Ok(())
+}

@@ -75,7 +75,11 @@ const OWN: &[Flag<Draft>] = &[
     flag!("--old", "<host:port>", "replace: the member that leaves, dead or alive."),
     flag!("--new", "<host:port>", "replace: a running, empty server with the group's configuration file."),
     flag!("--new-password-file", "<file>", "rotate-password: the file with the new member-password."),
-    flag!("--to-time", "<time>", "restore: keep the writes before this time, given as for `rubellite restore`."),
+    flag!(
+        "--to-time",
+        "<time>",
+        "restore: keep the writes before this time: Unix seconds, or with a date and an offset."
+    ),
     flag!("--group-is-lost", "switch: do without the group, and the writes that the standby lacks."),
     flag!("--standby", "<host:port>", "forget: the standby that is gone."),
     flag!("--service", "<command>", "Starts, stops or restarts a server, as RUBELLITE_ACTION says."),
@@ -106,7 +110,7 @@ out. It stops at the first error; rerun the command to resume.
 ";
 
 const END: &str = "
-  rubellite group restore db1:6379 --to-time 14:05 --shell 'ssh \"$RUBELLITE_HOST\" sudo sh' --service 'ssh \"$RUBELLITE_HOST\" sudo systemctl \"$RUBELLITE_ACTION\" rubellite'
+  rubellite group restore db1:6379 --to-time 2026-03-01T14:05:00Z --shell 'ssh \"$RUBELLITE_HOST\" sudo sh' --service 'ssh \"$RUBELLITE_HOST\" sudo systemctl \"$RUBELLITE_ACTION\" rubellite'
 
 Both commands get RUBELLITE_HOST and RUBELLITE_PORT in their environment.
 Log in with --user _member if there is a member-password. The password may come from REDISCLI_AUTH or VALKEYCLI_AUTH.

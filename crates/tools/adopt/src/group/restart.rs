@@ -5,7 +5,7 @@ use inspect::access::Failure;
 use super::files;
 use super::layout::Layout;
 use super::options::Request;
-use super::plan::{WAIT, carry_out, say};
+use super::plan::{WAIT, carry_out, ensure, say};
 use super::record::Record;
 use crate::upgrade::effects;
 use crate::upgrade::error::{Error, Result};
@@ -57,6 +57,13 @@ pub fn run(request: &Request) -> Result<()> {
             Ok(pending.map_or(Seen::Is(()), |(address, state)| Seen::NotYet(format!("{address}: {state}"))))
         })?;
         record.remove()?;
+        for server in operation.fleet.read_all().servers {
+            let (address, items) = (&server.address, server.info.text("shared_config_conflicts"));
+            ensure!(
+                items.is_empty(),
+                "these edits in the files of {address} have no effect: {items}. See `rubellite doctor`"
+            );
+        }
         Ok(format!("All {} servers have restarted, and are in sync.", servers.len()))
     })
 }

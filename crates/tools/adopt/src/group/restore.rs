@@ -20,7 +20,7 @@ use statefile::SHARED;
 use super::archive::{TAKE_OVER, take_over};
 use super::directory::{Directory, PATHS};
 use super::files;
-use super::layout::{Layout, leads};
+use super::layout::{Layout, check_release, check_writes, leads};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined, say};
 use super::record::Record;
@@ -41,9 +41,13 @@ pub struct Backups {
     pub restore: fn(url: &str, time: &str, &Path) -> Result<(), String>,
 }
 
-pub fn run(request: &Request, time: &str, backups: Backups) -> Result<()> {
+pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
     let shell = request.shell.as_ref().ok_or_else(|| Common::Usage("restore needs --shell; see --help".to_owned()))?;
-    let time = (backups.past_time)(time).map_err(Common::Usage)?;
+    let time = (backups.past_time)(typed).map_err(Common::Usage)?;
+    if request.apply && !is_absolute(typed) {
+        let why = "a rerun on another day or in another time zone must mean the same restore";
+        return Err(Common::Usage(format!("with --apply, write --to-time {time}: {why}")).into());
+    }
     let name = format!("restore-{}", time.replace(['-', ':'], ""));
     let mut record = Record::open(request, &name)?;
     if record.is_at("done") {
@@ -110,9 +114,16 @@ pub fn run(request: &Request, time: &str, backups: Backups) -> Result<()> {
             })?;
         }
         directories.iter().try_for_each(Directory::clean_up)?;
+        check_writes(&operation.read(primary)?)?;
         record.save("done")?;
         Ok(format!("The group is back at {time}. Its former data are in {} on each member.", directories[0].work))
     })
+}
+
+/// Whether a valid time is a Unix time, or has a date and an offset.
+fn is_absolute(time: &str) -> bool {
+    let has_offset = |(date, clock): (&str, &str)| date.contains('-') && clock.contains(['Z', 'z', '+', '-']);
+    time.split_once(':').is_none_or(has_offset)
 }
 
 /// Notes what a rerun needs while the servers are stopped. Returns the members, beginning with the leader.
@@ -125,6 +136,7 @@ fn describe(request: &Request, record: &mut Record) -> Result<Vec<Server>> {
         let is_member = server.is_member() && server.info.is("group_name", &layout.name);
         ensure!(is_member, "{} is listed, but is no member of {}", server.address, layout.name);
         ensure!(server.config.get("dir").is_some(), "{} refuses CONFIG GET", server.address);
+        check_release(server)?;
         files::check_restart(request, server)?;
         PATHS.iter().for_each(|name| record.fields.set(&format!("{name}{at}"), server.config.text(name)));
     }
@@ -153,10 +165,12 @@ fn stop(operation: &mut Operation, at: usize) -> Result<()> {
 fn exchange_files(directories: &[Directory<'_>]) -> Result<()> {
     // The leadership may have moved since the plan. Of equal versions, the last one is chosen.
     let shared = directories.iter().rev().map(Directory::shared_state).collect::<Result<Vec<_>>>()?;
-    let newest = shared.into_iter().flatten().max_by_key(|(number, _)| *number);
+    let shared = Vec::from_iter(shared.into_iter().flatten());
+    let related = shared.iter().filter(|it| shared.last().is_some_and(|leader| leader.origin == it.origin));
+    let newest = related.max_by_key(|it| it.number);
     for directory in directories {
         directory.unmark()?;
-        newest.iter().try_for_each(|(_, file)| directory.add(SHARED.name, file.clone()))?;
+        newest.iter().try_for_each(|it| directory.add(SHARED.name, it.file.clone()))?;
     }
     directories.iter().try_for_each(Directory::exchange)
 }

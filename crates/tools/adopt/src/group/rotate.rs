@@ -10,7 +10,7 @@ use inspect::picture::Server;
 use inspect::survey::Gap;
 
 use super::files::{self, PASSWORD};
-use super::layout::{Layout, survey};
+use super::layout::{Layout, check_release, survey};
 use super::options::Request;
 use super::plan::{WAIT, carry_out, ensure, joined};
 use crate::error::Error as Common;
@@ -22,7 +22,7 @@ const CLOSE: &str = "close the connections that have logged in as _member";
 
 pub fn run(mut request: Request, file: &Path) -> Result<()> {
     let text = std::fs::read_to_string(file).map_err(Common::file(file))?;
-    let new = text.trim_ascii();
+    let new = text.trim_start_matches('\u{feff}').trim_ascii();
     let is_valid = !new.is_empty() && new.bytes().all(|byte| byte.is_ascii_graphic());
     ensure!(is_valid, "{} must hold one password of printable ASCII characters, without spaces", file.display());
     // The members drop the old password before the standbys do.
@@ -39,7 +39,7 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
     servers.retain(|server| server.is_member() || server.has_member_password());
     for server @ Server { address, .. } in &servers {
         ensure!(server.has_member_password(), "{address} has no {PASSWORD}");
-        ensure!(server.info.get("config_arguments").is_some(), "{address} runs an earlier release. Upgrade it first");
+        check_release(server)?;
         files::check(request, server, PASSWORD)?;
     }
     files::update_copy(request, PASSWORD, None)?;
@@ -68,7 +68,7 @@ pub fn run(mut request: Request, file: &Path) -> Result<()> {
             all().try_for_each(|at| set(request, it, at, new))?;
             files::update_copy(request, PASSWORD, Some(new))
         })?;
-        let kill = ["CLIENT", "KILL", "USER", "_member", "TYPE", "normal"];
+        let kill = ["CLIENT", "KILL", "USER", "_member"];
         operation.step(CLOSE, |it| all().try_for_each(|at| it.send(at, &kill)))?;
         operation.step(WAIT, |it| {
             for at in all() {

@@ -12,7 +12,7 @@ use inspect::picture::Server;
 
 use super::archive::{TAKE_OVER, take_over};
 use super::files;
-use super::layout::{Layout, leads, survey};
+use super::layout::{Layout, check_release, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, say};
 use super::record::Record;
@@ -45,6 +45,9 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             || standby.info.is_linked() && standby.info.number("master_last_io_seconds_ago") < 3;
         ensure!(!is_alive, "the group is not lost. Switch without --group-is-lost, which loses no write");
         ensure!(standby.info.offset() > 1 || standby.keys() > 0, "{address} has never had the group's data");
+        if check_release(standby).is_err() {
+            say(&format!("Warning: if {address} has --replicaof on its command line, remove it before a restart."))?;
+        }
     } else if standby.is_replica() {
         let follows = standby.info.is_linked() && picture.primary_of(standby).is_some_and(leads);
         ensure!(
@@ -52,6 +55,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             "{address} does not follow a primary of a group, so it may lack writes; see `rubellite doctor`. If the \
              group is gone, add --group-is-lost"
         );
+        check_release(standby)?;
         servers.extend(Layout::read(request)?.members);
     }
 
@@ -85,6 +89,10 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
             // A replica would pass this change on to the group.
             ensure!(!it.read(0)?.is_replica(), "{address} has become a replica again");
             it.send(0, &["CONFIG", "SET", MIN_REPLICAS, "0"])?;
+            if request.shell.is_none() {
+                // The last rewrite has stored the fence.
+                it.send(0, &["CONFIG", "REWRITE"])?;
+            }
             it.wait("waiting for the standby to serve", |fleet| {
                 let server = fleet.read(0);
                 let serves = !server.is_replica() && server.info.is("serving_state", "open");
@@ -94,6 +102,7 @@ pub fn run(request: &Request, is_group_lost: bool) -> Result<()> {
         if has_archive {
             operation.step(TAKE_OVER, |it| take_over(it, 0))?;
         }
+        check_writes(&operation.read(0)?)?;
         record.save("done").map(|()| result)
     })
 }

@@ -3,7 +3,7 @@
 use inspect::access::Failure;
 use inspect::survey::Gap;
 
-use super::layout::{Layout, leads, survey};
+use super::layout::{Layout, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{WAIT, ensure, joined, say};
 use crate::upgrade::error::{Error, Result};
@@ -40,10 +40,7 @@ pub fn run(request: &Request) -> Result<()> {
         let primary = it.settle()?.leader(0);
         it.read(primary)
     })?;
-    let needed = primary.config.number("min-replicas-to-write");
-    let accepts_writes =
-        primary.info.get("min_slaves_good_slaves").is_none() || needed <= primary.info.number("connected_slaves");
-    ensure!(accepts_writes, "the group refuses writes, as after a switch: min-replicas-to-write is {needed}");
+    check_writes(&primary)?;
     let layout = Layout::of(survey(request)?)?;
     layout.warn_of_stale()?;
     say(&format!("{} is whole: {}. The primary is {}.", layout.name, joined(&layout.members, ", "), primary.address))

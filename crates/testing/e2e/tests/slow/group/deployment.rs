@@ -118,9 +118,7 @@ impl Deployment {
         let (path, end) = (self.directory.path().join("script"), format!("--- end of script {}.", self.scripts));
         fs::write(&path, script).unwrap();
         self.shell.type_line(&format!("cat {0}; echo; . {0} </dev/null; echo '{end}'", path.display()));
-        let before = self.shell.output().len();
         self.shell.wait_for(&end);
-        print!("{}", &self.shell.output()[before..]);
     }
 
     pub fn on_workstation(&self, file: &str) -> PathBuf {

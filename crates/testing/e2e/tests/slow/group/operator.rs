@@ -23,6 +23,8 @@ const SHELL: &str = "echo \"@shell $RUBELLITE_PORT\" >&2; read _ <gate; exec sh"
 
 pub struct Operator {
     pub servers: Vec<Server>,
+    /// Of the calls for one server in one step, the first is hit, and then every so many.
+    pub stride: usize,
     stopped: BTreeSet<usize>,
     home: TempDir,
 }
@@ -30,7 +32,7 @@ pub struct Operator {
 impl Operator {
     pub fn start() -> Operator {
         let servers = (0..4).map(|_| Server::prepare_member_file("main.conf", "")).collect();
-        let mut it = Operator { servers, stopped: BTreeSet::new(), home: tempfile::tempdir().unwrap() };
+        let mut it = Operator { servers, stride: 1, stopped: BTreeSet::new(), home: tempfile::tempdir().unwrap() };
         assert!(Command::new("mkfifo").arg(it.file("gate")).status().unwrap().success());
         fs::write(it.file("password"), format!("{NEW}\n")).unwrap();
         let list = it.list();
@@ -141,7 +143,7 @@ impl Operator {
                 }
                 calls.push(line.clone());
                 let point = (step.clone(), line.clone(), calls.iter().filter(|it| *it == line).count());
-                let kills = !step.is_empty() && passed.insert(point);
+                let kills = !step.is_empty() && (point.2 - 1).is_multiple_of(self.stride) && passed.insert(point);
                 call.into_iter().for_each(|(action, port)| self.answer(action, port, kills));
                 kills
             });

@@ -8,6 +8,9 @@ use e2e::{Connection, Output, Server, wait};
 use super::operator::{NEW, OLD, Operator, STANDBY};
 use crate::support::archive::instant;
 
+/// An edit of a server's files is three reads, a write, and three reads.
+const AROUND_WRITES: usize = 4;
+
 #[track_caller]
 fn assert_fails(output: Output, code: i32, text: &str) {
     assert!(output.status.code() == Some(code) && output.stderr.contains(text), "{}{}", output.stdout, output.stderr);
@@ -39,6 +42,7 @@ fn a_rolling_restart_resumes() {
 #[test]
 fn the_replacement_of_the_primary_and_of_a_dead_member_resumes() {
     let mut group = Operator::start();
+    group.stride = AROUND_WRITES;
     let (first, mut load) = (group.primary(), group.load("key"));
     // The new servers restore this when they start, and have to give it up.
     wait::until("the archive", || !group.servers[first].run("ARCHIVE FLUSH").is_error());
@@ -62,6 +66,7 @@ fn the_replacement_of_the_primary_and_of_a_dead_member_resumes() {
 #[test]
 fn a_rotation_resumes_and_survives_restarts() {
     let mut group = Operator::start();
+    group.stride = AROUND_WRITES;
     let mut load = group.load("key");
     let steps = group.kill_at_each_step(("rotate-password", 0, "--new-password-file password"), |group, step, _| {
         let has = |it: &Server, password| {
@@ -182,6 +187,8 @@ fn a_task_that_cannot_finish_changes_nothing() {
     for (task, options, code, text) in [
         ("restore", "--shell sh --to-time 2001-01-01T00:00:00Z", 1, "2001-01-01"),
         ("restore", "--shell sh --to-time 2200-01-01T00:00:00Z", 2, "in the future"),
+        ("restore", "--shell sh --to-time 2001-01-01T00:00:00", 2, "must mean the same restore"),
+        ("rotate-password", "--new-password-file password --config password", 1, "has no member-password line"),
         ("restore", "--shell true --to-time 2001-01-01T00:00:00Z", 1, "must start a shell"),
         ("replace", &format!("--old {a} --new {free}"), 1, "is unreachable"),
         ("replace", &format!("--old {a} --new {b}"), 1, "a member already"),
