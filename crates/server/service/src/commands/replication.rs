@@ -42,20 +42,24 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         return Err(error::common::SYNTAX);
     }
     let client = call.client.id();
-    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability") {
+    let is_option = |name: &[u8]| args.len() == 3 && args.at(1).eq_ignore_ascii_case(name);
+    if is_option(b"durability") {
         return super::durability::greet(call);
     }
-    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
+    if is_option(b"durability-copy") {
         return super::durability::report(call);
     }
-    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-tail") {
+    if is_option(b"durability-tail") {
         return super::durability::tail(call);
     }
-    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-history") {
+    if is_option(b"durability-history") {
         return super::durability::history(call);
     }
     if args.len() == 5 && args.at(1).eq_ignore_ascii_case(b"relay") {
         return crate::group_port::primary::answer(server, call.client, args.at(2), args.at(4));
+    }
+    if is_option(b"standby") || is_option(b"forget-standby") {
+        return crate::group::standbys::serve(call, is_option(b"forget-standby"));
     }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
         return shared::serve_question(call, state);
