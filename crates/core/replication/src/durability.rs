@@ -198,11 +198,23 @@ impl Durability {
         MemberFile::follow_port_change(&self.platform, config, former_ports);
     }
 
+    /// The replica that this server would be with an AOF that ends at this position. Nothing that it does is saved.
+    pub fn preview(&self, config: &Config, id: ReplId, end: ReplOffset) -> Option<Member> {
+        let (stored, boot) = (MemberFile::open(&self.platform, config).1?, &self.platform.host.process().boot_id);
+        let found = Found { boot, aof: true, id: &id.to_string(), end: end.0, ..Found::default() };
+        let copy = stored.copy;
+        let member = Member::new(Some(stored), &found, settings_of(config, false), false, 1, self.started);
+        (member.roster().is_some() && member.stored().copy == copy).then_some(member)
+    }
+
     /// The data are loaded. `has_aof`: from an existing AOF, and all of it. `cut`: see [`Found::cut`].
     pub fn start(&self, config: &Config, is_primary: bool, has_aof: bool, cut: Option<(ReplId, ReplOffset)>) {
         let (file, stored) = MemberFile::open(&self.platform, config);
         let history = self.journal.history();
-        let (id, offset) = history.second().unwrap_or((history.id, self.journal.end()));
+        // A replica's second ID may be one that only its primary has had.
+        let is_recorded = stored.as_ref().is_some_and(|stored| stored.history.has_id(&history.id.to_string()));
+        let has_new_id = is_primary || config.aof.appendonly && !is_recorded;
+        let (id, offset) = history.second().filter(|_| has_new_id).unwrap_or((history.id, self.journal.end()));
         let id = id.to_string();
         let snapshot = (!config.aof.appendonly).then_some((id.as_str(), offset.0));
         let end = snapshot.map_or(self.journal.end().0, |(_, offset)| offset);
@@ -384,6 +396,11 @@ impl Durability {
         }
     }
 
+    /// [`Member::commit_report`], as far as this server's own disk has it too.
+    pub fn commit_report(&self, state: &mut State, at: Moment) -> Option<u64> {
+        Some(state.member.commit_report(at)?.min(self.level(&state.aim)))
+    }
+
     /// The periodic work. `aof_is_sound`: it has lost nothing, and is where a start looks. `aof_is_complete` is asked under the lock, so
     /// that its answer cannot be from before a full sync.
     pub fn tick(&self, may_found: bool, aof_is_sound: bool, aof_is_complete: impl FnOnce() -> bool) {
@@ -409,9 +426,7 @@ impl Durability {
     pub fn describe_data(&self, has_keys: bool) {
         self.with(|state, _| {
             // Under the lock, so that an ID from before a full sync is not taken for a later one.
-            let history = self.journal.history();
-            let former_id = history.second().map(|(id, offset)| (id.to_string(), offset.0));
-            state.member.set_contents(Contents { has_keys, id: history.id.to_string(), former_id });
+            state.member.set_contents(Contents { has_keys, history: Some(Box::new(self.journal.history())) });
         });
     }
 
@@ -443,9 +458,11 @@ impl Durability {
     }
 
     /// The snapshot of the shutdown is about to be cut, or has been given up. A replica acknowledges nothing that it would lack.
-    pub fn begin_final_snapshot(&self, begins: bool) {
-        let history = self.journal.history().id.to_string();
-        self.with(|state, at| state.final_snapshot = begins.then_some(Proof::Saved { history, offset: at.end }));
+    /// `id` is the replication ID that it will record.
+    pub fn begin_final_snapshot(&self, id: Option<ReplId>) {
+        self.with(|state, at| {
+            state.final_snapshot = id.map(|id| Proof::Saved { history: id.to_string(), offset: at.end });
+        });
     }
 
     /// The process ends, after its final snapshot if one was begun. `sync_aof` returns whether the AOF now holds everything up to an offset, durably.
@@ -538,7 +555,7 @@ impl State {
     }
 
     /// Whether a replica's data are exactly what its stream gives.
-    fn is_fit(&self) -> bool {
+    pub fn is_fit(&self) -> bool {
         !self.may_diverge && !self.has_diverged
     }
 

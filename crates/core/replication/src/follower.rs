@@ -168,6 +168,7 @@ impl<'s, L: Local> Follower<'s, L> {
             dual_channel: options.dual_channel_replication_enabled && may_use_channel,
             skips_ping: self.backoff.is_primary_full,
             resume,
+            history: Some(history),
             probes,
         };
         let mut actions = Vec::new();
@@ -261,6 +262,9 @@ impl<'s, L: Local> Follower<'s, L> {
         }
         self.local.detach(!is_refusal);
         self.replication.with(|state| state.stream_buffered(0));
+        if error == Some(&LinkError::LogCut) {
+            self.backoff = Backoff::default();
+        }
         if let Some(delay) = self.backoff.end(streamed_ms, is_refusal, now) {
             self.note(log_text::replica::rests(delay / 1000));
         }
@@ -299,6 +303,7 @@ impl<'s, L: Local> Follower<'s, L> {
                     self.session()?.link.proceed(&mut next);
                     self.act(next, line)?;
                 }
+                Action::History(history) => self.local.note_history(*history),
                 Action::OpenChannel => self.open_channel(line)?,
                 Action::Continue(id) if self.session()?.channel.is_some() => self.main_resumed(id)?,
                 Action::Stream(bytes) if self.session()?.channel.is_some() => self.buffer(bytes)?,

@@ -25,13 +25,16 @@ pub mod durability;
 pub mod feed;
 pub mod follower;
 pub mod link;
+mod resync;
 mod screen;
 mod shared;
 mod state;
 pub mod stream;
 mod sync_guard;
+mod sync_reason;
 
 pub use announced::{Announced, NEWER_DATA, Version, Wants};
+pub use resync::Resync;
 pub use screen::Screen;
 pub use shared::Replication;
 pub use state::{
@@ -39,3 +42,4 @@ pub use state::{
     backlog_info,
 };
 pub use sync_guard::SyncGuard;
+pub use sync_reason::FullSyncReason;

@@ -53,6 +53,14 @@ pub enum Rule {
     Found,
     /// Rule 27: a primary that is loading counts as serving.
     Replace,
+    /// Rule 28: a log is cut below its fork.
+    Cut,
+    /// Rule 29: a winner fetches the tail of any longer log.
+    Level,
+    /// Rule 28: a log is cut for the leader of any reign after its own.
+    CutForNewest,
+    /// Rule 28: a replica records a fork where it resumed.
+    CopyForks,
     /// A replica leads before it has applied all that it has stored.
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
@@ -61,8 +69,8 @@ pub enum Rule {
 
 #[cfg(feature = "weaken")]
 impl Rule {
-    /// Every rule with its number.
-    pub const NUMBERED: [(u8, Rule); 26] = [
+    /// Every rule with its number. Further ways to weaken one add a multiple of 100.
+    pub const NUMBERED: [(u8, Rule); 30] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -87,8 +95,12 @@ impl Rule {
         (23, Rule::Stamps),
         (24, Rule::Found),
         (27, Rule::Replace),
+        (28, Rule::Cut),
+        (29, Rule::Level),
         (40, Rule::Apply),
         (41, Rule::Base),
+        (128, Rule::CutForNewest),
+        (228, Rule::CopyForks),
     ];
 }
 
@@ -111,4 +123,18 @@ pub fn is_weak(rule: Rule) -> bool {
 #[cfg(not(feature = "weaken"))]
 pub const fn is_weak(_: Rule) -> bool {
     false
+}
+
+#[cfg(feature = "weaken")]
+thread_local!(static FORBIDS_GUESSES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) });
+
+/// Makes [`crate::guesses`] panic on this thread.
+#[cfg(feature = "weaken")]
+pub fn forbid_guesses() {
+    FORBIDS_GUESSES.set(true);
+}
+
+pub(crate) fn note_guess() {
+    #[cfg(feature = "weaken")]
+    assert!(!FORBIDS_GUESSES.get(), "a server's data were guessed, although all servers report their history");
 }

@@ -104,6 +104,23 @@ impl History {
         self.forks[0].map(|fork| (fork.id, fork.at))
     }
 
+    /// The history before the current ID.
+    pub fn previous(mut self) -> Option<History> {
+        self.id = self.forks[0].take()?.id;
+        self.forks.rotate_left(1);
+        Some(self)
+    }
+
+    /// The ID under which the last byte of a log that ends at `end` was written.
+    pub fn last_written(&self, end: ReplOffset) -> ReplId {
+        self.forks.iter().flatten().rfind(|fork| fork.at >= end).map_or(self.id, |fork| fork.id)
+    }
+
+    /// Whether this is the current ID or a former one.
+    pub fn includes(&self, id: &ReplId) -> bool {
+        self.covers(id, ReplOffset(0))
+    }
+
     /// Continues under an ID that this server has created at `at`, the end of its log.
     pub fn shift(&mut self, id: ReplId, at: ReplOffset) {
         self.push(id, at, true);
@@ -122,6 +139,15 @@ impl History {
             fork.is_exact = is_exact;
             fork.at = at;
         }
+    }
+
+    /// The history of the log's first `end` bytes: without the IDs that begin later.
+    pub fn up_to(mut self, end: ReplOffset) -> Self {
+        while let Some(fork) = self.forks[0].take_if(|fork| fork.at > end) {
+            self.id = fork.id;
+            self.forks.rotate_left(1);
+        }
+        self
     }
 
     /// Whether a log that has `id` up to `from` has the same bytes as this one.

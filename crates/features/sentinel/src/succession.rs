@@ -139,6 +139,7 @@ impl Sentinel {
             let it = &mut group.succession;
             (it.verified, it.seen, it.offset) = (runid, Some(now), Some(data.end));
         }
+        self.note_persistence(primary);
         if !reason.is_empty() {
             self.log(LogLevel::Warning, text!(self.described(primary), " ", reason), out);
         }
@@ -210,9 +211,8 @@ impl Sentinel {
                 || replica.refuses_since.is_some() && self.follows(replica, primary)
                 || primary.guard == Guard::Stale
         };
-        let can_replace =
-            |replica: &Instance| is_fresh(replica) && !replica.s_down && replica.priority != 0 && is_certain(replica);
-        if let Some((replica, loss)) = ahead().find(|(replica, _)| can_replace(replica)) {
+        let mut successors = self.successors_with_more(id);
+        if let Some((replica, loss)) = successors.find(|(replica, _)| is_fresh(replica) && is_certain(replica)) {
             let what = match loss {
                 Loss::Behind => "has restarted with older data than replica ",
                 Loss::Unrelated => "has restarted without the data of replica ",
@@ -279,8 +279,8 @@ impl Sentinel {
         Dataset { origin, ..primary.data.clone() }.lacks(&replica.data)
     }
 
-    /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Each restart begins a new ID, and
-    /// INFO shows two, so after two restarts only the offset relates the primary to a replica that was away.
+    /// Whether the primary has loaded the group's data under IDs that this Sentinel has missed. Only the offset then
+    /// relates it to a replica whose ID was abandoned, or is older than those that the primary reports.
     fn has_outgrown(&self, id: GroupId, replica: &Instance) -> bool {
         let (it, primary) = (&self.group(id).succession, self.primary_of(id));
         // What a replica has received after a failover left it out does not count.
@@ -291,6 +291,7 @@ impl Sentinel {
             && self.lists_us(primary)
             && place_in(&it.chain, &primary.data.history).is_none()
             && primary.data.fork >= Some(needed)
+            && primary.data.data_end.is_none_or(|end| end >= needed)
     }
 
     /// A verified primary holds its writes for a replica whose data are not the group's: lets it continue.

@@ -31,6 +31,7 @@ pub struct Target {
 /// All of them.
 pub const TARGETS: &[Target] = &[
     Target { name: "acl_file", run: texts::acl_file },
+    Target { name: "aof_frames", run: files::aof_frames },
     Target { name: "aof_manifest", run: files::aof_manifest },
     Target { name: "aof_scan", run: files::aof_scan },
     Target { name: "archive", run: archives::archive },
@@ -69,6 +70,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "private_key", run: tls::hostile::key },
     Target { name: "rdb", run: files::rdb },
     Target { name: "regex", run: data::regex },
+    Target { name: "relay_header", run: texts::relay_header },
     Target { name: "reply", run: wire::reply },
     Target { name: "reply_frames", run: wire::reply_frames },
     Target { name: "screen", run: wire::screen },
@@ -88,6 +90,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "series_payload", run: data::series_payload },
     Target { name: "series_query", run: data::series_query },
     Target { name: "server", run: server::clients },
+    Target { name: "shared_baseline", run: texts::shared_baseline },
     Target { name: "shared_config", run: texts::shared_config },
     Target { name: "site_merge", run: server::site_merge },
     Target { name: "site_round", run: server::site_round },

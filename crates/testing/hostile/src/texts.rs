@@ -42,10 +42,25 @@ pub fn shared_config(bytes: &[u8]) {
     assert!(again.changed.is_empty() && acl::lines(&same) == acl::lines(&users));
 }
 
+/// The body of `shared.baseline`.
+pub fn shared_baseline(bytes: &[u8]) {
+    let Some(baseline) = service::shared::Baseline::decode(&String::from_utf8_lossy(bytes)) else { return };
+    assert_eq!(service::shared::Baseline::decode(&baseline.encode()), Some(baseline));
+}
+
 /// What a member of a group shows the others.
 pub fn group_report(bytes: &[u8]) {
     let Some(report) = group::Report::parse(String::from_utf8_lossy(bytes).trim_end()) else { return };
     assert_eq!(group::Report::parse(&report.to_string()), Some(report));
+}
+
+/// The first line of a relayed connection. It reads back as it was signed, and verifies only with its key.
+pub fn relay_header(bytes: &[u8]) {
+    use service::group_port::header::Header;
+    let Some(header) = Header::parse(bytes) else { return };
+    let line = header.sign("key");
+    assert_eq!(Header::parse(&line), Some(header));
+    assert!(header.verify(&line, "key") && !header.verify(&line, "other"));
 }
 
 /// The body of `group.state`.
@@ -96,6 +111,7 @@ pub fn roster(bytes: &[u8]) {
     let mut member = Member::new(None, &Found::default(), settings, true, 1, 0);
     member.set_contents(roster::Contents::default());
     let mut witness = Witnesses::new(1).with_stamps();
+    let _ = roster::Greeting::with_history(bytes);
     for (n, line) in (0..).zip(String::from_utf8_lossy(bytes).lines()) {
         let at = Moment { now: 100 * n, end: 100 * n };
         member.add_sentinel(at.now, "a", 3);
@@ -115,6 +131,8 @@ pub fn roster(bytes: &[u8]) {
         } else if let Ok(report) = line.parse() {
             member.reported(at.now, "a", [("a:1".to_owned(), report)]);
             member.better_copy(at);
+        } else if let Ok(roster::TailRequest { id, roster, .. }) = line.parse() {
+            member.donate(at, &roster, &journal::History::new(id), &id);
         } else if line == "force" {
             member.force(at, 1);
         }

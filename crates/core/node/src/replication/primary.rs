@@ -153,7 +153,10 @@ fn append_notice(executor: &mut Executor<'_>, bytes: &[u8]) -> bool {
     if server.engine.gate.global_lock_wanted() || executor.lease.enter(&mut attempt) != Taken::Yes {
         return false;
     }
-    if !executor.control().is_replica() && !frozen(&executor.control()) {
+    let control = executor.control();
+    // The offset that this primary has loaded is yet to be compared with those of its other replicas.
+    let is_withheld = !control.authority.allows_own_writes() && server.has_unused_id();
+    if !control.is_replica() && !frozen(&control) && !is_withheld {
         append_raw(server, bytes);
     }
     true
@@ -258,6 +261,10 @@ impl ReplicationCron {
         let now = server.engine.now().0;
         self.global_work(executor, &control, now);
         let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
+        if let Some(list) = control.config.group.list.as_ref().filter(|_| control.config.membership.is_some()) {
+            let in_sync = server.durability.with(|state, _| state.member.roster().map(|roster| roster.members.len()));
+            server.persistence.aof.set_group_in_sync(in_sync.flatten() >= Some(list.members.len()));
+        }
         let spill = server.persistence.spill.tick(control.config.replication.repl_backlog_disk_size);
         for action in server.replication.tick(&Tick { config: &control.config, now, monotonic_ms, end, spill }) {
             match action {

@@ -17,6 +17,10 @@
 //! | what is written, where to, and what a failed sync means | `writer.rs` |
 //! | a primary's snapshot as the base | `received.rs` |
 //! | the replication id and offset of the files | `position.rs` writes them, `resume.rs` recovers them |
+//! | a torn tail or damage | `verify.rs` |
+//! | an offset in the files | `index.rs`, `cursor.rs`; before they are loaded, `stored.rs` |
+//! | removing an uncommitted tail | `cut.rs` |
+//! | a partial sync from the files | `replay.rs`; `retention.rs` keeps files for it |
 //! | what a disk promises | [`platform::disk`] |
 
 use std::collections::VecDeque;
@@ -36,21 +40,30 @@ use parking_lot::Mutex;
 use platform::disk::{self, Disk, DiskError};
 use platform::{DiskThread, Platform};
 
+mod cursor;
+pub mod cut;
 mod digest;
 mod error;
 mod faults;
+mod index;
+mod inserts;
 mod messages;
 mod orders;
 mod position;
 pub mod received;
+mod replay;
 mod requests;
 pub mod resume;
+mod retention;
+pub mod stored;
+pub(crate) mod verify;
 mod writer;
 
-use digest::Digest;
 pub use error::AofError;
 pub use faults::outlasts_failures;
+use index::Index;
 use orders::Order;
+pub use replay::Replay;
 pub use requests::FlushRequests;
 use writer::Writer;
 
@@ -65,6 +78,8 @@ pub struct Aof {
     state: Mutex<Option<State>>,
     orders: Mutex<VecDeque<Order>>,
     health: Mutex<Health>,
+    /// Never held during disk I/O.
+    index: Arc<Mutex<Index>>,
     /// The thread of the state files, whose fences hold the journal back.
     state_files: Arc<DiskThread>,
     /// Calls of [`Aof::finish`] that have not been carried out.
@@ -85,6 +100,8 @@ pub struct Aof {
     incomplete: AtomicBool,
     /// This server has a primary or replicas, or had them: the position file is kept up to date.
     replicates: AtomicBool,
+    /// See [`Aof::set_group_in_sync`].
+    is_group_in_sync: AtomicBool,
     /// The first base of the log was empty.
     began_empty: AtomicBool,
     /// A rewrite while it is off: the manifest that gets the new base.
@@ -128,6 +145,8 @@ struct Health {
     failed_at: u64,
     /// The working directory under which the log was opened.
     home: Vec<u8>,
+    /// Where its files are.
+    dir: PathBuf,
     /// The result of the last [`Aof::check_files`].
     damage: Option<Trouble>,
 }
@@ -154,6 +173,7 @@ impl Aof {
             state: Mutex::new(None),
             orders: Mutex::default(),
             health: Mutex::default(),
+            index: Arc::default(),
             state_files,
             finishing: AtomicU64::new(0),
             syncing: Mutex::new(()),
@@ -164,6 +184,7 @@ impl Aof {
             is_on_reserve: AtomicBool::new(false),
             incomplete: AtomicBool::new(false),
             replicates: AtomicBool::new(false),
+            is_group_in_sync: AtomicBool::new(false),
             began_empty: AtomicBool::new(false),
             offline: Mutex::new(None),
             files: Mutex::new(()),
@@ -211,23 +232,35 @@ impl Aof {
         first_base: bool,
         at: ReplOffset,
     ) -> Result<Writer, AofError> {
-        let mut log = Writer::open(&self.platform, &self.journal, config, manifest, first_base, at)?;
+        let mut log =
+            Writer::open(&self.platform, &self.journal, config, manifest, first_base, at, self.index.clone())?;
         log.position.is_wanted = self.replicates.load(Ordering::Relaxed);
         log.position.is_archived = config.archive.url.is_some();
         Ok(log)
     }
 
-    /// Continues the files that were loaded at startup, which have this digest. `replicates`: they have a position file.
+    /// Continues the files that were loaded at startup. `replicates`: they have a position file.
     pub fn resume(
         &self,
         config: &Config,
         manifest: Manifest,
-        digest: Digest,
+        files: resume::Files,
         replicates: bool,
     ) -> Result<(), AofError> {
         self.replicates.fetch_or(replicates, Ordering::Relaxed);
         self.open(config, manifest, false)?;
-        self.lock().iter_mut().flat_map(State::logs).for_each(|log| log.position.resume(digest.clone()));
+        if let Some(State { log, .. }) = &mut *self.lock() {
+            let is_past_checkpoint = files.is_past_checkpoint;
+            log.position.resume(files);
+            if replicates {
+                // After `kill -9` the loaded bytes may be only in the page cache. The next sync reports a failure.
+                let _ = log.settle(&self.journal);
+            }
+            if is_past_checkpoint {
+                // The next sync records this end, even if nothing is written.
+                log.recorder(&self.journal);
+            }
+        }
         Ok(())
     }
 
@@ -314,6 +347,7 @@ impl Aof {
         let damage = self.damage_of(log);
         let mut health = self.health.lock();
         health.home.clone_from(&log.home);
+        health.dir.clone_from(&log.dir);
         health.damage = damage;
     }
 
@@ -449,7 +483,7 @@ impl Aof {
         self.sync_log()?;
         if let Some(state) = &mut *self.lock() {
             self.tell_durable(&state.log);
-            state.log.position.sync();
+            state.log.position.sync(&self.journal);
         }
         Ok(())
     }
@@ -520,7 +554,7 @@ impl Aof {
                 return Err(AofError::TurnedOff);
             };
             let new = NewBase { path, snapshot, seq: u64::MAX };
-            return finish(&self.platform, &dir, &names, &mut manifest, &new, config).map(drop);
+            return finish(self, &dir, &names, &mut manifest, &new, config).map(drop);
         };
         let log = match &mut state.next {
             Some(next) if next.home != config.general.dir => return Err(AofError::Moved),
@@ -563,8 +597,9 @@ impl Aof {
         config: &Config,
     ) -> Result<PathBuf, AofError> {
         log.recorder(&self.journal).prepare_base(&self.journal, digest);
-        let name = finish(&self.platform, &log.dir, &log.names, &mut log.manifest, new, config)?;
+        let name = finish(self, &log.dir, &log.names, &mut log.manifest, new, config)?;
         log.position.take_base(digest);
+        log.store_history(&self.journal, log.position.history(&self.journal));
         log.first_base = false;
         let orders = self.orders.lock();
         self.incomplete.store(orders.iter().any(Order::needs_base), Ordering::Release);
@@ -644,7 +679,7 @@ fn size_of(disk: &dyn Disk, dir: &Path, manifest: &Manifest) -> u64 {
 
 /// Puts a new base in force, removes what it replaces, and answers its name. After an error everything is in force that was before.
 fn finish(
-    platform: &Platform,
+    aof: &Aof,
     dir: &Path,
     names: &Names,
     manifest: &mut Manifest,
@@ -654,26 +689,9 @@ fn finish(
     let mut next = manifest.clone();
     let base = next.add_base(names, new.snapshot).name.clone();
     next.retire_increments_before(new.seq);
-    platform.disk.rename(new.path, &dir.join(disk::path(&base)))?;
-    write_manifest(&*platform.disk, dir, names, &next)?;
+    aof.platform.disk.rename(new.path, &dir.join(disk::path(&base)))?;
+    write_manifest(&*aof.platform.disk, dir, names, &next)?;
     *manifest = next;
-    if !config.aof.aof_disable_auto_gc
-        && let Err(why) = collect(platform, dir, names, manifest)
-    {
-        // The manifest on the disk still names what is gone, as something that nobody needs.
-        platform.warning(why.to_string());
-    }
+    aof.collect_unless_disabled(dir, names, manifest, config);
     Ok(disk::path(&base).to_owned())
-}
-
-fn collect(platform: &Platform, dir: &Path, names: &Names, manifest: &mut Manifest) -> Result<(), AofError> {
-    let history = manifest.take_history();
-    if history.is_empty() {
-        return Ok(());
-    }
-    for file in history {
-        platform.notice(log_text::aof::removing_history(&String::from_utf8_lossy(&file.name)));
-        platform.disk.remove(&dir.join(disk::path(&file.name)));
-    }
-    Ok(write_manifest(&*platform.disk, dir, names, manifest)?)
 }

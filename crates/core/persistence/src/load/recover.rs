@@ -18,6 +18,7 @@ use rdb::encode::{Checksum, Form};
 
 use super::{LoadError, Options, Reader, Summary};
 use crate::aof::resume::{self, Found};
+use crate::aof::verify::Verifier;
 use crate::aof::{AofError, BEGAN_EMPTY, read_manifest, write_manifest};
 
 /// What is known about the data that a start has loaded.
@@ -25,6 +26,9 @@ use crate::aof::{AofError, BEGAN_EMPTY, read_manifest, write_manifest};
 pub enum Recovery {
     /// Nothing casts doubt on them.
     Clean,
+    /// A replica without persistence has loaded a snapshot of Redis, Valkey or an earlier release. They keep the file of
+    /// a full sync, however old it gets.
+    Leftover,
     /// A replica's AOF has writes beyond its recorded replication offset.
     Unverified,
     /// A primary's AOF no longer matches its recorded replication offset, as after a repair.
@@ -39,10 +43,24 @@ impl Reader<'_> {
         if config.aof.appendonly {
             return recover_log(self, &config, began);
         }
-        if recover_snapshot(self, disk::path(&config.snapshot.dbfilename), true)?.is_some() {
-            self.platform.notice(log_text::snapshot::loaded_in((self.platform.micros() - began) as f64 / 1e6));
-        }
-        Ok(Recovery::Clean)
+        let Some(summary) = recover_snapshot(self, disk::path(&config.snapshot.dbfilename), true)? else {
+            return Ok(Recovery::Clean);
+        };
+        self.platform.notice(log_text::snapshot::loaded_in((self.platform.micros() - began) as f64 / 1e6));
+        let is_cache = config.snapshot.save.is_empty() && !config.replication.repl_sync_guard;
+        let is_leftover = is_cache && self.server.is_replica() && summary.history.is_none();
+        Ok(if is_leftover { Recovery::Leftover } else { Recovery::Clean })
+    }
+
+    /// The same for an AOF whose data are in memory already.
+    pub fn reopen_aof(&mut self) -> Result<Recovery, LoadError> {
+        let (config, platform) = (self.server.config(), self.platform);
+        let (dir, names) = (disk::path(&config.aof.appenddirname), Names::new(&config.aof.appendfilename));
+        let manifest = read_manifest(platform, dir, &names)?;
+        self.found_aof = manifest.is_some();
+        let (manifest, size) = (manifest.unwrap_or_default(), config.replication.repl_backlog_size);
+        let found = resume::find(&*platform.disk, (dir, &names, &manifest), size, &mut || self.importer.pause(0))?;
+        continue_log(self, manifest, found, &config)
     }
 
     /// Whether [`Reader::recover`] has loaded an existing AOF and left nothing out.
@@ -95,15 +113,24 @@ fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<R
             if unmoved && manifest.increments().is_empty() && platform.disk.len(old).is_some() {
                 read_old(reader, old, config)?;
                 adopt_file(platform, old, &adopted)?;
-            } else if reader.log(&dir, &manifest, config)? {
-                platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
+            } else {
+                // The load reports an unreadable base in better words.
+                reader.verifier = Verifier::new(&*platform.disk, (&dir, &names, &manifest)).ok();
+                if reader.log(&dir, &manifest, config)? {
+                    platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
+                }
             }
             manifest
         }
         None => first_base(reader, &dir, &names, config)?,
     };
     let size = config.replication.repl_backlog_size;
-    let found = resume::find(&*platform.disk, (&dir, &names, &manifest), size, &mut || reader.importer.pause(0))?;
+    let mut verifier =
+        reader.verifier.take().map_or_else(|| Verifier::new(&*platform.disk, (&dir, &names, &manifest)), Ok)?;
+    if config.membership.is_some() && !config.aof.aof_disable_auto_gc {
+        verifier.include_history(&names, &manifest);
+    }
+    let found = resume::conclude(verifier, size, &mut || reader.importer.pause(0))?;
     continue_log(reader, manifest, found, config)
 }
 
@@ -115,7 +142,7 @@ fn continue_log(
     config: &Config,
 ) -> Result<Recovery, LoadError> {
     let (journal, platform) = (&reader.persistence.journal, reader.platform);
-    let Found { digest, has_file, is_copied, is_altered, recovered, cut } = found;
+    let Found { mut files, has_file, is_copied, is_altered, recovered, cut } = found;
     reader.is_altered = is_altered;
     let is_as_written = !reader.is_incomplete && !reader.importer.was_flushed();
     reader.cut = cut.filter(|_| is_as_written);
@@ -138,10 +165,11 @@ fn continue_log(
                     recovery = Recovery::Altered;
                 }
             }
+            files.forget_position();
             journal.wake(new_id);
         }
     }
-    reader.persistence.aof.resume(config, manifest, digest, has_file)?;
+    reader.persistence.aof.resume(config, manifest, files, has_file)?;
     Ok(recovery)
 }
 
@@ -190,7 +218,7 @@ fn read_old(reader: &mut Reader<'_>, old: &Path, config: &Config) -> Result<(), 
     let platform = reader.platform;
     reader.persistence.loading.begin(platform.clock.unix_millis() / 1000, platform.disk.len(old).unwrap_or(0));
     let began = platform.micros();
-    reader.log_file(old, config, true)?;
+    reader.log_file(old, config, None, true)?;
     platform.notice(log_text::aof::loaded_in((platform.micros() - began) as f64 / 1e6));
     Ok(())
 }

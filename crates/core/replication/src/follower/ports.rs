@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use config::Config;
 use engine::lag::ApplyLag;
-use journal::{ReplId, ReplOffset};
+use journal::{History, ReplId, ReplOffset};
 use session::ClientInfo;
 
 use super::silence::Inquiry;
@@ -21,6 +21,8 @@ pub enum LinkError {
     Timeout(LinkStage),
     /// Under `durability replicated`, the connection was found dead before that.
     Silent,
+    /// The replica has cut its log, so its handshake is outdated.
+    LogCut,
     /// A socket or file operation failed.
     Io(String),
     /// The primary replied with an error, or sent malformed data.
@@ -44,6 +46,7 @@ impl fmt::Display for LinkError {
             LinkError::Timeout(LinkStage::Sync) => log_text::replica::SYNC_TIMEOUT,
             LinkError::Timeout(_) => log_text::replica::SHAKE_TIMEOUT,
             LinkError::Silent => "Durability: the link to the primary is silent. Reconnecting",
+            LinkError::LogCut => "Durability: reconnecting to continue from the cut",
             LinkError::Io(why) | LinkError::Protocol(why) | LinkError::Refused(why) => why,
             LinkError::Untrusted { why, .. } => why,
         })
@@ -181,6 +184,8 @@ pub trait Local {
 
     /// Judges the replies to the probes; `None` is an error reply.
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError>;
+    /// The primary has sent its history.
+    fn note_history(&mut self, history: History);
     /// Judges the position that `+FULLRESYNC` announces.
     fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError>;
     /// Completes or aborts a `FAILOVER` that waits for the reply to `PSYNC`.

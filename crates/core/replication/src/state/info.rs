@@ -27,6 +27,10 @@ impl State {
                 put("replica_announced", u8::from(config.replication.replica_announced).to_string());
             }
         }
+        if !self.full_syncs().is_empty() {
+            let counts = self.full_syncs().iter().map(|(reason, count)| format!("{}={count}", reason.name()));
+            put("full_sync_reasons", Vec::from_iter(counts).join(","));
+        }
         let replicas = || self.replicas.iter().filter(|replica| !replica.is_closing());
         put("connected_slaves", replicas().count().to_string());
         put("replicas_waiting_psync", self.channels_waiting().to_string());
@@ -87,6 +91,7 @@ pub fn backlog_info(journal: &Journal, spill: SpillStatus, config: &Config, end:
     put("master_replid2", second.to_string());
     put("master_repl_offset", end.to_string());
     put("second_repl_offset", limit.to_string());
+    put("master_repl_history", history.to_string());
     let backlog = journal.backlog();
     put("repl_backlog_active", u8::from(backlog.is_some()).to_string());
     put("repl_backlog_size", config.replication.repl_backlog_size.to_string());

@@ -11,7 +11,6 @@ use node::replication::{failover, primary, wait, watched};
 use node::run::Executor;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
-use persistence::export::{Position, Tail};
 use platform::replication_id;
 use replication::{LinkStage, NEWER_DATA, Version, Wants};
 use resp::error::{self, Error};
@@ -43,11 +42,24 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
         return Err(error::common::SYNTAX);
     }
     let client = call.client.id();
-    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability") {
+    let is_option = |name: &[u8]| args.len() == 3 && args.at(1).eq_ignore_ascii_case(name);
+    if is_option(b"durability") {
         return super::durability::greet(call);
     }
-    if args.len() == 3 && args.at(1).eq_ignore_ascii_case(b"durability-copy") {
+    if is_option(b"durability-copy") {
         return super::durability::report(call);
+    }
+    if is_option(b"durability-tail") {
+        return super::durability::tail(call);
+    }
+    if is_option(b"durability-history") {
+        return super::durability::history(call);
+    }
+    if args.len() == 5 && args.at(1).eq_ignore_ascii_case(b"relay") {
+        return crate::group_port::primary::answer(server, call.client, args.at(2), args.at(4));
+    }
+    if is_option(b"standby") || is_option(b"forget-standby") {
+        return crate::group::standbys::serve(call, is_option(b"forget-standby"));
     }
     if let Some(state) = shared::is_question(&args).then(|| SharedConfig::of(server)).flatten() {
         return shared::serve_question(call, state);
@@ -325,15 +337,20 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if announced.wants != Wants::All && !announced.eof {
         return Err(error::replication::FILTER_NEEDS_EOF);
     }
+    let wish = wish.map(|wish| announced.position_in(&server.journal.history(), wish));
+    if announced.history.is_some() && !announced.old_sync {
+        client.out.raw(format!("+HISTORY {}\r\n", server.journal.history()).as_bytes());
+    }
     let (config, history) = (call.executor.control().config.clone(), server.journal.history().id);
     let wish = server.replication.with(|state| {
         state.announce(client.id()).assume_modules(&config);
         wish.filter(|(_, from)| !state.would_be_withheld(client.id(), history, *from))
     });
-    let tail = wish.and_then(|(id, offset)| Tail::spillable(&server.journal, Position { id, offset, db: None }).ok());
+    let resync =
+        wish.and_then(|wish| replication::Resync::find(&server.journal, &server.persistence.aof, &config, wish));
     let (resumes_at, mailbox) =
-        (tail.as_ref().map(|tail| tail.offset().0), server.clients.mailboxes[client.info.thread].clone());
-    if tail.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
+        (resync.as_ref().map(|it| it.held_from()), server.clients.mailboxes[client.info.thread].clone());
+    if resync.is_none() && announced.dual_channel && !announced.old_sync && !announced.rdb_only {
         let ip = client.info.addr.map_or_else(String::new, |addr| addr.ip().to_canonical().to_string());
         let name = format!("{}:{}", announced.ip.unwrap_or(ip), announced.port);
         server.host.log(LogLevel::Notice, &log_text::primary::asks(&name));
@@ -359,14 +376,14 @@ fn begin(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Done {
     if !announced.is_backup() {
         server.persistence.aof.record_position();
     }
-    if let Some(from) = resumes_at.map(ReplOffset) {
+    if let Some((_, from)) = wish.filter(|_| resync.is_some()) {
         match announced.psync2 {
             true => client.out.raw(format!("+CONTINUE {}\r\n", server.journal.history().id).as_bytes()),
             false => client.out.raw(b"+CONTINUE\r\n"),
         }
         notice(&log_text::primary::partial_accepted(&name, server.journal.end().0 - from.0, from.next_byte()));
         add(&call.executor.counters.sync_partial_ok, 1);
-        call.executor.pending.feeds.add(replica, tail, mailbox);
+        call.executor.pending.feeds.add(replica, resync, mailbox);
         server.host.wake_control();
         return Ok(());
     }
@@ -583,6 +600,21 @@ mod tests {
         assert_eq!(node.streamed(replica), "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n2\r\n");
         assert!(node.say(a, "CLIENT LIST ID 2").contains(" flags=S "));
         assert!(node.say(a, "ROLE").contains("$9\r\n127.0.0.1\r\n$4\r\n7777\r\n"));
+    }
+
+    #[test]
+    fn a_replica_that_has_no_byte_of_its_current_id_continues_by_its_history() {
+        let mut node = awake();
+        let (a, id, other) = (node.connect(), String::from_utf8_lossy(ID), "b".repeat(40));
+        node.say(a, "SET k 1");
+        let end = node.server.journal.end();
+        for (fork, continues) in [(end.0, true), (end.0 - 1, false)] {
+            let replica = node.connect();
+            node.say(replica, &format!("REPLCONF capa psync2 capa history={other},{id}:{fork}"));
+            let answer = node.say(replica, &format!("PSYNC {other} {}", end.next_byte()));
+            let rest = answer.strip_prefix(&format!("+HISTORY {id}\r\n")).expect("the history comes first");
+            assert_eq!(rest == format!("+CONTINUE {id}\r\n"), continues, "{answer}");
+        }
     }
 
     #[test]

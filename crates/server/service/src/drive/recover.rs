@@ -24,6 +24,7 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         let former_ports = node.ask(|machine| machine.former_ports().to_vec());
         server.durability.follow_port_change(&server.control.load().config, &former_ports);
     }
+    super::early_cut::run(server);
     let Loaded { recovery, has_whole_aof, has_cut_commands, cut } = load(Files::at_startup(&mut executor, sleeper))?;
     if server.features.shadows.is_some()
         && let Some(site::Unmergeable { db, key, what }) = executor.lease.all_shards().find_map(site::Unmergeable::find)
@@ -35,9 +36,14 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
         server.persistence.schedule_rewrite();
     }
     let offset = server.journal.end().0;
+    if !executor.control().is_replica() {
+        let data_offset = ReplOffset(server.persistence.loading.figures().data_offset.unwrap_or(offset));
+        server.data_offset.loaded(&server.journal.history(), data_offset, &server.stats);
+    }
     server.notify(Event::Loaded { from_aof });
     match recovery {
         Recovery::Clean => {}
+        Recovery::Leftover => server.watched.with(|monitored| monitored.loaded_leftover()),
         Recovery::Unverified => server.watched.with(|monitored| monitored.loaded_unverified()),
         Recovery::Altered => server.watched.with(|monitored| monitored.loaded_altered()),
     }

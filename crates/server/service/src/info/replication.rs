@@ -1,5 +1,6 @@
 //! `# Replication`: role, ids, offsets. Sentinel and clients read it, under the historical names.
 
+use node::run::admission::write_check::write_error;
 use node::server::Readiness;
 
 use super::Page;
@@ -20,6 +21,8 @@ pub(super) fn write(page: &mut Page<'_>) {
     server.replication.with(|state| state.info(&control.role, &control.config, now, end, distrusts, put));
     server.watched.with(|monitored| monitored.info(put));
     replication::backlog_info(&server.journal, server.persistence.spill.status(), &control.config, end, put);
+    let data_offset = server.data_offset.get(server.journal.history().id, &server.stats);
+    put("master_repl_data_offset", data_offset.map_or(end, |offset| offset.0).to_string());
     let has_limit = control.config.clients.client_output_buffer_limit.replica_given;
     put("repl_output_limit_set", u8::from(has_limit).to_string());
     if let Some(status) = crate::sync_guard::status(server) {
@@ -27,6 +30,9 @@ pub(super) fn write(page: &mut Page<'_>) {
     }
     put("serving_state", verdict.name().to_owned());
     put("serving_reason", verdict.reason().map_or("none", |reason| reason.name()).to_owned());
+    let error = write_error(server, &control);
+    let code = error.as_ref().and_then(|error| error.text().split(|byte| *byte == b' ').next());
+    put("serving_write_error", String::from_utf8_lossy(code.unwrap_or(b"none")).into_owned());
     put("serving_lease_ms", lease_ms.map_or("-1".to_owned(), |ms| ms.to_string()));
     let (ready, reason) = match server.readiness() {
         Readiness::Ready => ("yes", "none"),

@@ -72,9 +72,7 @@ impl<'s> Intake<'s> {
             return end.0;
         };
         server.replication.set_keepalive_bytes(server.replication.keepalive_bytes() + end.0 - start.0);
-        if let Some(roster) = keepalive.commands().find_map(|args| gate::announced(&args)) {
-            server.durability.with(|state, at| state.member.announced(at, &roster));
-        }
+        keepalive.commands().for_each(|args| gate::note_heartbeat(server, &args));
         end.0
     }
 

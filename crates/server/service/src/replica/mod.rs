@@ -9,6 +9,8 @@
 //!    old data (`Control::async_loading`).
 //! 4. With `shared-config`, nothing is applied or acknowledged until the primary's value of that moment is saved.
 
+pub(crate) mod cut;
+mod history;
 mod intake;
 mod load;
 mod parallel;
@@ -32,9 +34,9 @@ use node::run::{Executor, OwnTask};
 use node::server::{LogLevel, Server};
 use platform::process::Crash;
 use platform::sockets::{PeerReply, PeerRequest};
-use replication::LinkStage;
 use replication::follower::{Inquiry, Introduction, LinkError, Load, Local, Store};
 use replication::stream::{Batch, LARGEST_BATCH};
+use replication::{FullSyncReason, LinkStage};
 use session::{Client, ClientInfo, Flag};
 use stats::add;
 
@@ -81,6 +83,10 @@ pub struct Applier<'s> {
     check: Check,
     /// The link began with the handshake of `durability replicated`.
     has_greeted: bool,
+    /// What the primary of this link has sent with its answer to `PSYNC`.
+    primary_history: Option<History>,
+    /// Why this link's handshake has not cut a tail that the leader lacks.
+    uncut: Option<FullSyncReason>,
     incoming: Option<Incoming>,
     stored: Option<StoredBase>,
     /// `None` without `shared-config`.
@@ -115,6 +121,8 @@ impl<'s> Applier<'s> {
             generation: 0,
             check,
             has_greeted: false,
+            primary_history: None,
+            uncut: None,
             incoming: None,
             stored: None,
             fetch: None,
@@ -266,6 +274,7 @@ impl<'s> Local for Applier<'s> {
         });
         let (greeting, needs_full_sync) = own.flatten().unzip();
         self.has_greeted = greeting.is_some();
+        (self.primary_history, self.uncut) = (None, None);
         self.intake = Intake::new(self.server, generation, self.has_greeted, self.client.info.clone());
         durability.describe_data(!self.is_empty());
         let report = durability.with(|it, at| it.member.report(at)).flatten();
@@ -316,15 +325,20 @@ impl<'s> Local for Applier<'s> {
 
     fn verify(&mut self, replies: &[Option<Vec<u8>>]) -> Result<(), LinkError> {
         if self.has_greeted {
-            self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())
+            self.check.greeted(self.server, replies).and_then(|()| self.give_up_damaged_files())?;
+            self.cut_if_ahead(replies)
         } else {
             self.check.probed(self.server, replies)
         }
     }
 
+    fn note_history(&mut self, history: History) {
+        self.primary_history = Some(history);
+    }
+
     fn verify_full_sync(&mut self, id: ReplId, offset: ReplOffset) -> Result<(), LinkError> {
         self.sync_began = self.server.engine.clock().nanos();
-        self.check.full_sync(self.server, id, offset)
+        self.check.full_sync(self.server, id, offset).inspect(|()| self.note_full_sync(offset))
     }
 
     fn end_failover(&mut self, is_accepted: bool) {
@@ -341,24 +355,7 @@ impl<'s> Local for Applier<'s> {
     fn resume(&mut self, asked: ReplId, id: Option<ReplId>) -> Result<(), LinkError> {
         self.lock_globally()?;
         let server = self.server;
-        let (mut history, id) = (server.journal.history(), id.unwrap_or(asked));
-        if id != history.id {
-            let at = server.journal.end();
-            if asked != history.id {
-                history = History::new(asked);
-            }
-            let text = log_text::replica::second_id(&history.id.to_string(), at.next_byte(), &id.to_string());
-            server.host.log(LogLevel::Warning, &text);
-            if id != asked {
-                history.follow(id, at);
-            }
-            server.journal.set_history(history);
-            if self.has_greeted {
-                // The state file has to know the ID before the AOF has writes under it.
-                server.describe_data();
-            }
-            server.disconnect_replicas();
-        }
+        self.continue_history(asked, id.unwrap_or(asked));
         server.persistence.aof.record_position();
         self.go_online();
         self.executor.lease.release();

@@ -175,3 +175,54 @@ fn an_announced_number_of_keys_costs_no_memory() {
         assert!(memory(announced).abs_diff(grown) < grown / 10, "{announced}");
     }
 }
+
+/// A server that has started from this snapshot.
+fn restarted(config: &str, dump: &[u8]) -> (Node<'static>, Peer) {
+    let mut node = Node::with_files(config, &[("dump.rdb", dump)]);
+    crate::drive::assemble::recover(node.server, 1).expect("a good file");
+    let client = node.connect();
+    (node, client)
+}
+
+#[test]
+fn a_snapshot_keeps_the_replication_ids_under_which_something_was_written() {
+    let (mut dump, mut expected) = (strings(0, std::iter::empty()), "a".repeat(40));
+    for writes in [false, false, true, false, true, false] {
+        let (mut node, client) = restarted("", &dump);
+        let history = node.server.journal.history();
+        assert_eq!(history.previous().expect("it has a new ID").to_string(), expected);
+        if writes {
+            node.say(client, "INCR counter");
+            expected = history.to_string();
+        }
+        assert_eq!(node.say(client, "SAVE"), "+OK\r\n");
+        dump = node.disk.get("dump.rdb").expect("it was saved");
+    }
+}
+
+#[test]
+fn a_replica_without_persistence_does_not_protect_a_snapshot_of_an_earlier_release() {
+    let dump = strings(1, [("k".to_owned(), "v".to_owned(), None)].into_iter());
+    for (config, protected) in [("save ''", 0), ("save 60 1", 1), ("save ''\nrepl-sync-guard yes", 1)] {
+        let (node, _) = restarted(&format!("replicaof 127.0.0.1 1\n{config}"), &dump);
+        assert_eq!(crate::sync_guard::own(node.server).keys, protected, "{config}");
+    }
+}
+
+#[test]
+fn expiries_and_messages_do_not_move_the_data_offset_of_a_restarted_primary() {
+    let keys = [-1, 1000].map(|ttl| (format!("k{ttl}"), "v".to_owned(), Some(START_MS + ttl)));
+    let offsets = |node: &mut Node<'_>, client| {
+        let it = authority::dataset::Dataset::parse(node.say(client, "INFO replication").as_bytes());
+        (it.data_end.expect("it is reported"), it.end)
+    };
+    let (mut node, client) = restarted("", &strings(2, keys.into_iter()));
+    node.pass(2000);
+    node::expiry::Expirer::new(node.server, 1).cycle(1_000_000);
+    assert_eq!(node.say(client, "DBSIZE\r\nPUBLISH channel text\r\nSAVE"), ":0\r\n:0\r\n+OK\r\n");
+    let (mut node, client) = restarted("", &node.disk.get("dump.rdb").expect("it was saved"));
+    assert!(matches!(offsets(&mut node, client), (0, 1..)));
+    node.say(client, "SET k v");
+    let (data_end, end) = offsets(&mut node, client);
+    assert_eq!(data_end, end);
+}

@@ -7,6 +7,7 @@ mod cluster;
 mod drift;
 mod durability;
 mod failover;
+mod file_edits;
 mod group;
 mod logins;
 mod machine;
@@ -19,6 +20,7 @@ mod sentinel;
 mod serving;
 mod sites;
 mod speed;
+mod standbys;
 mod survival;
 
 use discovery::Fields;
@@ -127,6 +129,7 @@ impl Case {
 const CHECKS: &[&[Check]] = &[
     logins::CHECKS,
     group::CHECKS,
+    standbys::CHECKS,
     persistence::CHECKS,
     memory::CHECKS,
     durability::CHECKS,
@@ -138,6 +141,7 @@ const CHECKS: &[&[Check]] = &[
     sentinel::CHECKS,
     survival::CHECKS,
     drift::CHECKS,
+    file_edits::CHECKS,
     sites::CHECKS,
     proxy::CHECKS,
     access::CHECKS,

@@ -143,7 +143,7 @@ impl Deployment {
     pub fn bring_back(&mut self, name: &str) {
         self.hosts.mend(index(name));
         self.machines[index(name)].power_on();
-        self.run(&format!("ssh {name} systemctl start rubellite; await {name}"));
+        self.run(&format!("ssh {name} systemctl start rubellite; group wait {name}:6379"));
     }
 }
 

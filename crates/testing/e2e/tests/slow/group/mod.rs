@@ -6,4 +6,7 @@ mod full_disks;
 mod guide;
 mod impaired;
 mod machine;
+mod operator;
 mod planned;
+mod relay;
+mod tasks;

@@ -32,6 +32,7 @@ const EXAMPLES: &[&[(&str, &str)]] = &[
     balance::EXAMPLES,
     sentinel::EXAMPLES,
     drift::EXAMPLES,
+    file_edits::EXAMPLES,
     sites::EXAMPLES,
     proxy::EXAMPLES,
     access::EXAMPLES,
@@ -184,6 +185,7 @@ fn every_check_has_an_example_in_which_it_finds_something() {
     let needs_deployment = |check: &&Check| matches!(check.look, Look::Risk(_) | Look::All(_) | Look::Cases(_));
     shown.extend(risks.iter().map(|it| it.check).filter(needs_deployment).map(|check| check.name));
     shown.extend(group::tests::examples().iter().flat_map(|(picture, ..)| examine(picture)).map(|it| it.check.name));
+    shown.extend(examine(&standbys::tests::example("")).iter().map(|it| it.check.name));
     let all: Vec<_> = CHECKS.iter().flat_map(|subject| subject.iter()).collect();
     let names: BTreeSet<_> = all.iter().map(|check| check.name).collect();
     assert_eq!(names.len(), all.len(), "two checks have one name");
@@ -271,4 +273,13 @@ fn advice_on_replicas_takes_the_backlog_on_disk_into_account() {
         let text = remedies(check, &format!("{SPILLS}; {fact}"), "");
         assert!(text.contains(expected), "{text}");
     }
+}
+
+#[test]
+fn containers_and_protected_mode_are_not_taken_for_other_faults() {
+    let container = "tcp_port:6379; dir=/d; dbfilename=a";
+    assert_eq!(found(&format!("process_id:7; {container}; another 10.0.0.1; {container}")), [""; 0]);
+    let protected = "rejected_connections:3; bind=*; protected-mode=yes; user default on nopass ~* +@all";
+    let text = format!("{:?}", examine(&picture(protected))[0].cases);
+    assert!(text.contains("protected mode") && !text.contains("maxclients"), "{text}");
 }
