@@ -165,7 +165,8 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("appendonlydir/appendonly.aof.position");
             let (id, stream) = ([b'a'; 40], Default::default());
-            let position = Position { id, second: None, stream, before: None, checkpoints: Vec::new(), is_local };
+            let position =
+                Position { id, second: None, stream, before: None, checkpoints: Vec::new(), key: None, is_local };
             fs::create_dir(path.parent().unwrap()).and_then(|()| fs::write(&path, position.to_bytes())).unwrap();
             for _ in 0..2 {
                 take_over(directory.path(), FORMER, OWN, false).unwrap();
