@@ -52,7 +52,9 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt, may_rewrite: boo
         if executor.lease.take_global_lock(attempt) != Taken::Yes {
             return;
         }
-        if server.persistence.begin_due(due, &mut executor.dataset()) {
+        // A replica may have begun to load meanwhile, and releases the lock between two pieces.
+        let has_data = !server.control.load().loading && !server.is_emptied();
+        if has_data && server.persistence.begin_due(due, &mut executor.dataset()) {
             note_started(server);
         }
         executor.lease.release();
