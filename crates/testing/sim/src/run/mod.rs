@@ -582,7 +582,8 @@ impl<'s> World<'s> {
         let began = self.u.now;
         let limit = began + self.scenario.heal_ms * 1000;
         while self.u.now < limit {
-            self.step(self.u.now + SLICE)?;
+            // Out of step with the servers' ticks, just after which a heartbeat is always on its way.
+            self.step(self.u.now + SLICE + SLICE / 14)?;
             let Some(why) = self.roster_disagreement().or_else(|| self.disagreement()) else {
                 self.healed_in = self.u.now - began;
                 return Ok(true);
