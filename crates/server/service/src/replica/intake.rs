@@ -124,8 +124,8 @@ impl Store for Intake<'_> {
     fn store_ahead(&self, mut batch: Batch, end: u64, ceiling: u64) -> u64 {
         let (server, _appending) = (self.server, self.appending.lock());
         let mut stored = server.journal.end().0;
-        if !self.follows() {
-            // After a promotion, the journal's end says nothing about this stream.
+        if !self.is_current() {
+            // After a promotion or a fetched tail, the journal's end says nothing about this stream.
             return 0;
         }
         if stored >= end.min(ceiling) {
