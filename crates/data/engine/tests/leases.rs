@@ -334,16 +334,21 @@ fn one_shard_is_shared_by_leases_that_keep_it() {
 #[test]
 fn the_global_lock_waits_for_a_lag_and_keeps_another_from_beginning() {
     let store_and_apply = |engine: &Engine| {
+        let sleeper = Sleeper::new();
+        let (mut lease, mut attempt) = (Lease::new(engine, ExecutorId(2), sleeper.clone()), Attempt::new(1000));
         for end in 0..3 {
             engine.lag.extend(end, || end + 1);
-            worker(engine, 2, &[ONE], false);
+            while lease.enter(&mut attempt) != Taken::Yes {
+                sleeper.sleep();
+            }
             if engine.lag.applied().is_some() {
                 engine.lag.advance(1);
             }
+            lease.release();
         }
     };
     explore_with(1, &[&[Global, Global, ONE], &[DiesAlone, Global]], store_and_apply, |engine| {
-        assert!(engine.operations(0) == 4 && !engine.gate.has_postponed());
+        assert!(engine.operations(0) == 1 && !engine.gate.has_postponed());
     });
 }
 
