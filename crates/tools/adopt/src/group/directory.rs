@@ -3,6 +3,7 @@
 //! ```text
 //!   <dir>/restore-<time>/new/       the files that it is to start with
 //!                        former/    its former data and state files; `former+` and so on if the step was repeated
+//!                        valid      no other restore has replaced the data since this one was prepared
 //!                        done       the files are exchanged
 //! ```
 //!
@@ -61,9 +62,14 @@ impl<'a> Directory<'a> {
         Ok(self.run(r#"test -e "$work/done" || echo no"#)?.is_empty())
     }
 
+    /// False if the directory was wiped, or restored to another time, since it was prepared.
+    pub fn is_valid(&self) -> Result<bool> {
+        Ok(self.run(r#"test -e "$work/valid" || echo no"#)?.is_empty())
+    }
+
     /// Fills `new` while the server runs. The founder gets the files in `restored`.
     pub fn prepare(&self, list: &str, restored: Option<&Path>) -> Result<()> {
-        self.run(r#"rm -rf "$work/new"; mkdir -p "$work/new""#)?;
+        self.run(r#"rm -rf "$work/new"; mkdir -p "$work/new"; : >"$work/valid"; sync "$work" ."#)?;
         let state = self.shell.read(&self.at, &format!("{}/{}", self.paths[0], GROUP.name))?;
         let fallback = format!("list {list}");
         let lines = GROUP.envelope().open(&state).unwrap_or(&fallback).lines();
@@ -103,6 +109,9 @@ impl<'a> Directory<'a> {
         let data = Vec::from_iter(self.paths[1..].iter().map(|name| quote(name))).join(" ");
         let script = format!(
             r#"test -e "$work/new/group.state"
+            for mark in restore-*/valid; do
+                test "$mark" -ef "$work/valid" || (rm "$mark"; sync "$(dirname "$mark")")
+            done
             former=$work/former; while test -e "$former"; do former=$former+; done
             mkdir "$former"
             set -- $(ls -nd .); chown -R "$3:$4" "$work"

@@ -13,6 +13,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use client::Address;
+use discovery::Fields;
 use inspect::access::Failure;
 use inspect::picture::{Server, order};
 use statefile::SHARED;
@@ -20,7 +21,7 @@ use statefile::SHARED;
 use super::archive::{TAKE_OVER, take_over};
 use super::directory::{Directory, PATHS};
 use super::files;
-use super::layout::{Layout, check_release, check_writes, leads};
+use super::layout::{Layout, check_release, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, joined, say};
 use super::record::Record;
@@ -31,6 +32,7 @@ use crate::work::Seen;
 
 const STOP: &str = "stop all members";
 const START: &str = "start all members, and wait until the group is whole";
+const AGAIN: &str = "To discard the present data and restore again, give a time that is one millisecond earlier";
 
 /// The parts of `rubellite restore`. The binary supplies them, because they need a server.
 #[derive(Clone, Copy)]
@@ -51,6 +53,8 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
     let name = format!("restore-{}", time.replace(['-', ':'], ""));
     let mut record = Record::open(request, &name)?;
     if record.is_at("done") {
+        let is_restored = survey(request)?.data().filter_map(lineage).any(|it| record.fields.is("lineage", &it));
+        ensure!(is_restored, "a restore to {time} has finished before, but no member continues its data. {AGAIN}");
         return say(&format!("The restore to {time} has already finished. Nothing was changed."));
     }
     let readings = if record.is_new() { describe(request, &mut record)? } else { Vec::new() };
@@ -72,6 +76,16 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
     }
     let marks = directories.iter().map(Directory::is_exchanged).collect::<Result<Vec<_>>>()?;
     let is_exchanged = record.is_at("exchanged") || !marks.contains(&false);
+    if !record.is_new() {
+        // After the exchange, the others get the data from the first.
+        let needed = if is_exchanged { 1 } else { members.len() };
+        for (address, directory) in members.iter().zip(&directories).take(needed) {
+            ensure!(
+                directory.is_valid()?,
+                "this restore cannot resume: {address} has lost its files, or was restored to another time. {AGAIN}"
+            );
+        }
+    }
 
     let url = record.fields.text("archive").to_owned();
     let prepare = format!("restore {url} to {time}, and copy the data to {}", members[0]);
@@ -114,10 +128,17 @@ pub fn run(request: &Request, typed: &str, backups: Backups) -> Result<()> {
             })?;
         }
         directories.iter().try_for_each(Directory::clean_up)?;
-        check_writes(&operation.read(primary)?)?;
+        let restored = operation.read(primary)?;
+        check_writes(&restored)?;
+        record.fields.set("lineage", lineage(&restored).unwrap_or_default());
         record.save("done")?;
         Ok(format!("The group is back at {time}. Its former data are in {} on each member.", directories[0].work))
     })
+}
+
+/// The ID that a member's group got when it was founded. Failovers and new members keep it.
+fn lineage(server: &Server) -> Option<String> {
+    Fields::of_words(server.info.text("group_report"), ',').get("lineage").map(str::to_owned)
 }
 
 /// Whether a valid time is a Unix time, or has a date and an offset.

@@ -134,6 +134,28 @@ fn a_restore_resumes_and_is_never_repeated_over_new_writes() {
     discarded.verify_at(&group.endpoint());
 }
 
+#[test]
+fn a_restore_that_another_has_replaced_reports_no_success() {
+    let mut group = Operator::start();
+    group.stride = usize::MAX;
+    wait::until("the archive", || !group.servers[group.primary()].run("ARCHIVE FLUSH").is_error());
+    group.load("key").finish();
+    let [first, second] = ["first", "second"].map(|dir| format!("--to-time {} --dir {dir}", instant()));
+    for options in [&first, &second] {
+        group.kill_at_each_step(("restore", 0, options.as_str()), |_, _, _| ());
+    }
+
+    let rerun = |options: &str| group.run("restore", 0, &format!("{options} --apply --shell sh --service false"));
+    assert!(rerun(&second).success().contains("already finished"));
+    assert_fails(rerun(&first), 1, "no member continues its data");
+    // As if the first had been interrupted before its last step.
+    for entry in fs::read_dir(group.file("first")).unwrap().flatten() {
+        let record = fs::read_to_string(entry.path()).unwrap();
+        fs::write(entry.path(), record.replace("stage:done", "stage:exchanged")).unwrap();
+    }
+    assert_fails(rerun(&first), 1, "was restored to another time");
+}
+
 fn work_directory(server: &Server) -> Option<std::path::PathBuf> {
     let mut entries = fs::read_dir(server.folder()).unwrap().flatten();
     entries.find(|it| it.file_name().to_string_lossy().starts_with("restore-")).map(|it| it.path())
