@@ -32,6 +32,8 @@ pub struct Dataset {
     pub origin: Origin,
     /// It is known to have no AOF, snapshot, save points or archive. Redis and Valkey do not report their save points.
     pub is_cache: bool,
+    /// It has the list of a group.
+    pub has_group: bool,
     /// The other fields are not final yet.
     pub loading: bool,
     /// It is a primary that holds writes until its role is confirmed.
@@ -65,6 +67,7 @@ impl Dataset {
                 b"loading" => it.loading = value == b"1",
                 b"aof_enabled" => hints.has_aof = value == b"1",
                 b"rdb_enabled" => may_save = value != b"0",
+                b"group_state" => it.has_group = true,
                 b"archive_state" => has_archive = true,
                 b"rdb_last_load_keys_loaded" => hints.has_loaded_keys = number(value).is_some_and(|keys| keys > 0),
                 b"rdb_last_load_keys_expired" => hints.has_loaded_expired_keys = value != b"0",

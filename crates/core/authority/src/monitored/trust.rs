@@ -150,7 +150,8 @@ impl Monitored {
             Some(Loss::Behind) => (text::PRIMARY_BEHIND, true),
             Some(Loss::Unrelated) if !is_successor => (text::PRIMARY_UNRELATED, is_ours || may_be_wiped),
             // Counting keys is a guess. The Sentinels know whether this server started empty before it wrote its AOF.
-            None if is_ours && !is_related && own.keys > 0 && primary.fork.is_none() => {
+            // A group keeps its replication IDs, so one without them was founded again, from a backup.
+            None if (is_ours || primary.has_group) && !is_related && own.keys > 0 && primary.fork.is_none() => {
                 (text::PRIMARY_UNRELATED, false)
             }
             _ => return Ok(()),
@@ -328,6 +329,16 @@ mod tests {
         replica.order_repeated(0);
         replica.ordered_by_sentinel();
         assert!(replica.judge(0, own, &member).is_ok());
+    }
+
+    #[test]
+    fn a_standby_refuses_a_group_that_was_founded_from_a_backup() {
+        let (mut standby, own) = replica();
+        let info = format!("run_id:{}\nmaster_replid:{}\ngroup_state:waiting\ndb0:keys=1\n", id("c"), id("b"));
+        let founder = Dataset { origin: Origin::Untracked, ..Dataset::parse(info.as_bytes()) };
+        assert!(standby.judge(0, own, &founder).is_err_and(|refusal| !refusal.claims));
+        standby.order_repeated(0);
+        assert!(standby.judge(0, own, &founder).is_ok());
     }
 
     #[test]
