@@ -7,7 +7,7 @@
 //! An error ends the link with the data and the offset untouched, and the next attempt follows after the usual pause.
 
 use authority::dataset::Dataset;
-use authority::monitored::Refusal;
+use authority::monitored::{Own, Refusal};
 use journal::{History, ReplId, ReplOffset};
 use node::control::Role;
 use node::server::Server;
@@ -35,8 +35,10 @@ impl Check {
         if server.cluster.as_ref().is_some_and(|node| node.view().nodes().len() > 1) {
             return Check::Cluster;
         }
-        let is_monitored = server.cluster.is_none()
-            && server.watched.with(|monitored| monitored.verifies_primary(|| server.has_sentinel_client()));
+        // The Sentinels of a group find a standby only after some time, and never behind a firewall.
+        let has_sentinels = || is_standby(server) || server.has_sentinel_client();
+        let is_monitored =
+            server.cluster.is_none() && server.watched.with(|monitored| monitored.verifies_primary(has_sentinels));
         let is_guarded = sync_guard::is_on(server);
         if (is_monitored || is_guarded) && !server.replication.with(|state| state.is_handing_over()) {
             Check::Data { is_monitored, is_guarded }
@@ -89,6 +91,8 @@ impl Check {
         match (&*self, replies.first()) {
             (&Check::Data { is_monitored, is_guarded }, Some(Some(info))) => {
                 let (own, primary) = (own(server), Dataset::parse(info));
+                // A standby cannot replace the primary, so it must not stop its writes.
+                let own = Own { is_electable: own.is_electable && !is_standby(server), ..own };
                 // Both judge, so that the guard also learns of a primary that the other rules refuse only for a time.
                 let guarded = if is_guarded { sync_guard::verify_primary(server, &primary) } else { Ok(()) };
                 let is_founder = primary.runid.as_ref().is_some_and(|runid| crate::group::is_founder(server, runid));
@@ -128,6 +132,12 @@ impl Check {
 pub(super) fn answer(replies: &[Option<Vec<u8>>]) -> Option<(Greeting, Option<History>)> {
     let [full, plain, short] = replies.last_chunk()?;
     Greeting::with_history(full.as_ref().or(short.as_ref()).or(plain.as_ref())?)
+}
+
+/// Whether this replica has the list of a group, and is no member.
+fn is_standby(server: &Server) -> bool {
+    let control = server.control.load();
+    control.config.group.list.is_some() && control.config.membership.is_none()
 }
 
 fn awaits_leader() -> LinkError {

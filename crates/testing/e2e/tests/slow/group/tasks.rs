@@ -201,6 +201,31 @@ fn a_standby_takes_over_from_a_lost_group() {
 }
 
 #[test]
+fn a_standby_that_no_sentinel_has_reached_refuses_a_new_group() {
+    let mut group = Operator::start();
+    group.load("key").finish();
+    group.run("wait", STANDBY, "").success();
+    group.servers.iter_mut().for_each(Server::kill);
+    let standby = &group.servers[STANDBY];
+    // The file exists only if a Sentinel has found it already.
+    let _ = fs::remove_file(standby.file(&format!("sentinels-{}.conf", standby.port())));
+    for member in &mut group.servers[..STANDBY] {
+        let empty = member.file("empty");
+        fs::create_dir(&empty).unwrap();
+        member.add_arguments(&["--dir", empty.to_str().unwrap(), "--archive-restore-on-start", "no"]);
+        member.boot();
+    }
+    group.run("wait", 0, "").success();
+
+    group.servers[STANDBY].boot();
+    let standby = &group.servers[STANDBY];
+    standby.wait_for_log("Refusing a full sync");
+    assert!(standby.info("db0").starts_with("keys="));
+    assert!(!standby.run(&format!("REPLICAOF 127.0.0.1 {}", group.servers[group.primary()].port())).is_error());
+    standby.wait_for_sync();
+}
+
+#[test]
 fn a_task_that_cannot_finish_changes_nothing() {
     let mut group = Operator::start();
     let (before, mut load) = (run_ids(&group), group.load("key"));
