@@ -134,6 +134,28 @@ fn a_restore_resumes_and_is_never_repeated_over_new_writes() {
     discarded.verify_at(&group.endpoint());
 }
 
+#[test]
+fn a_restore_that_another_has_replaced_reports_no_success() {
+    let mut group = Operator::start();
+    group.stride = usize::MAX;
+    wait::until("the archive", || !group.servers[group.primary()].run("ARCHIVE FLUSH").is_error());
+    group.load("key").finish();
+    let [first, second] = ["first", "second"].map(|dir| format!("--to-time {} --dir {dir}", instant()));
+    for options in [&first, &second] {
+        group.kill_at_each_step(("restore", 0, options.as_str()), |_, _, _| ());
+    }
+
+    let rerun = |options: &str| group.run("restore", 0, &format!("{options} --apply --shell sh --service false"));
+    assert!(rerun(&second).success().contains("already finished"));
+    assert_fails(rerun(&first), 1, "no member continues its data");
+    // As if the first had been interrupted before its last step.
+    for entry in fs::read_dir(group.file("first")).unwrap().flatten() {
+        let record = fs::read_to_string(entry.path()).unwrap();
+        fs::write(entry.path(), record.replace("stage:done", "stage:exchanged")).unwrap();
+    }
+    assert_fails(rerun(&first), 1, "was restored to another time");
+}
+
 fn work_directory(server: &Server) -> Option<std::path::PathBuf> {
     let mut entries = fs::read_dir(server.folder()).unwrap().flatten();
     entries.find(|it| it.file_name().to_string_lossy().starts_with("restore-")).map(|it| it.path())
@@ -176,6 +198,31 @@ fn a_standby_takes_over_from_a_lost_group() {
     assert_eq!(group.kill_at_each_step(("switch", STANDBY, "--group-is-lost"), |_, _, _| ()).len(), 2);
     load.verify_at(&Endpoint::fixed(&group.servers[STANDBY]));
     group.servers[STANDBY].connect().expect("SET first write", "OK");
+}
+
+#[test]
+fn a_standby_that_no_sentinel_has_reached_refuses_a_new_group() {
+    let mut group = Operator::start();
+    group.load("key").finish();
+    group.run("wait", STANDBY, "").success();
+    group.servers.iter_mut().for_each(Server::kill);
+    let standby = &group.servers[STANDBY];
+    // The file exists only if a Sentinel has found it already.
+    let _ = fs::remove_file(standby.file(&format!("sentinels-{}.conf", standby.port())));
+    for member in &mut group.servers[..STANDBY] {
+        let empty = member.file("empty");
+        fs::create_dir(&empty).unwrap();
+        member.add_arguments(&["--dir", empty.to_str().unwrap(), "--archive-restore-on-start", "no"]);
+        member.boot();
+    }
+    group.run("wait", 0, "").success();
+
+    group.servers[STANDBY].boot();
+    let standby = &group.servers[STANDBY];
+    standby.wait_for_log("Refusing a full sync");
+    assert!(standby.info("db0").starts_with("keys="));
+    assert!(!standby.run(&format!("REPLICAOF 127.0.0.1 {}", group.servers[group.primary()].port())).is_error());
+    standby.wait_for_sync();
 }
 
 #[test]
