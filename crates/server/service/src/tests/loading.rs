@@ -184,6 +184,12 @@ fn restarted(config: &str, dump: &[u8]) -> (Node<'static>, Peer) {
     (node, client)
 }
 
+fn save(node: &mut Node<'_>, client: Peer) -> Vec<u8> {
+    node.say(client, "BGSAVE");
+    crate::drive::snapshot::work(node.server, 1, node.server.persistence.jobs.take().expect("a save"));
+    node.disk.get("dump.rdb").expect("it was saved")
+}
+
 #[test]
 fn a_snapshot_keeps_the_replication_ids_under_which_something_was_written() {
     let (mut dump, mut expected) = (strings(0, std::iter::empty()), "a".repeat(40));
@@ -195,8 +201,7 @@ fn a_snapshot_keeps_the_replication_ids_under_which_something_was_written() {
             node.say(client, "INCR counter");
             expected = history.to_string();
         }
-        assert_eq!(node.say(client, "SAVE"), "+OK\r\n");
-        dump = node.disk.get("dump.rdb").expect("it was saved");
+        dump = save(&mut node, client);
     }
 }
 
@@ -204,7 +209,10 @@ fn a_snapshot_keeps_the_replication_ids_under_which_something_was_written() {
 fn a_replica_without_persistence_does_not_protect_a_snapshot_of_an_earlier_release() {
     let dump = strings(1, [("k".to_owned(), "v".to_owned(), None)].into_iter());
     for (config, protected) in [("save ''", 0), ("save 60 1", 1), ("save ''\nrepl-sync-guard yes", 1)] {
-        let (node, _) = restarted(&format!("replicaof 127.0.0.1 1\n{config}"), &dump);
+        let mut node = Node::with_files(config, &[("dump.rdb", &dump)]);
+        let client = node.connect();
+        assert_eq!(node.say(client, "REPLICAOF 127.0.0.1 1"), "+OK\r\n");
+        crate::drive::assemble::recover(node.server, 1).expect("a good file");
         assert_eq!(crate::sync_guard::own(node.server).keys, protected, "{config}");
     }
 }
@@ -219,8 +227,8 @@ fn expiries_and_messages_do_not_move_the_data_offset_of_a_restarted_primary() {
     let (mut node, client) = restarted("", &strings(2, keys.into_iter()));
     node.pass(2000);
     node::expiry::Expirer::new(node.server, 1).cycle(1_000_000);
-    assert_eq!(node.say(client, "DBSIZE\r\nPUBLISH channel text\r\nSAVE"), ":0\r\n:0\r\n+OK\r\n");
-    let (mut node, client) = restarted("", &node.disk.get("dump.rdb").expect("it was saved"));
+    assert_eq!(node.say(client, "DBSIZE\r\nPUBLISH channel text"), ":0\r\n:0\r\n");
+    let (mut node, client) = restarted("", &save(&mut node, client));
     assert!(matches!(offsets(&mut node, client), (0, 1..)));
     node.say(client, "SET k v");
     let (data_end, end) = offsets(&mut node, client);
