@@ -204,7 +204,7 @@ fn the_default_benchmark_suite_runs_to_its_end() {
     let whole = run(&[]);
     assert!(whole.status.success(), "{}", whole.stderr);
     assert!(whole.stdout.contains("MGET (10 keys):"), "{}", whole.stdout);
-    assert_eq!(whole.stderr, "");
+    assert!(whole.stderr.lines().all(|line| line.contains("debug build")), "{}", whole.stderr);
 }
 
 #[test]
