@@ -3,7 +3,7 @@
 use std::os::unix::net::UnixDatagram;
 
 use e2e::load::{Client, Discovery, Endpoint};
-use e2e::{Connection, Program, Server, tls, wait};
+use e2e::{Connection, Program, Server, wait};
 use serde_json::Value;
 
 use crate::support::archive::{Archive, flush, instant};
@@ -111,14 +111,18 @@ fn doctor_is_silent_with_tls_until_a_default_is_weakened() {
     if !is_rubellite("groups") {
         return;
     }
-    let [certificate, key, authority] = ["server.crt", "server.key", "authority.crt"].map(tls::file);
+    let directory = tempfile::tempdir().unwrap();
+    let path = format!("{}/tls", directory.path().display());
+    run(&["certificates", &path, "127.0.1.1", "127.0.1.2", "127.0.1.3"]).unwrap();
+    let [certificate, key, authority] =
+        ["node.crt", "node.key", "ca.crt"].map(|name| format!("{path}/127.0.1.1/{name}"));
     let mut members = plan(&format!(
         "requirepass first\nmember-password between\nport 0\ntls-port $PORT\ntls-replication yes\n\
          tls-cert-file {certificate}\ntls-key-file {key}\ntls-ca-cert-file {authority}"
     ));
     members.iter_mut().for_each(Server::boot);
-    let (tls, seed) = (tls::client_flags(), addresses(&members, 0).remove(0));
-    let flags = Vec::from_iter(tls.iter().map(String::as_str).chain(LOGIN));
+    let seed = addresses(&members, 0).remove(0);
+    let flags = [&["--tls", "--cacert", &authority, "--cert", &certificate, "--key", &key][..], &LOGIN].concat();
     diagnose(&seed, &flags, &[]);
     let set = run(&[
         &["cli", "-p", &members[0].port().to_string()][..],
