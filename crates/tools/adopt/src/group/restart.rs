@@ -23,7 +23,7 @@ pub fn run(request: &Request) -> Result<()> {
         record.set_addresses("servers", &layout.running());
         record.fields.set("processes", Vec::from_iter(servers.iter().map(|it| it.info.text("run_id"))).join(" "));
     } else {
-        say(&format!("This resumes an earlier restart. To begin anew, delete {}.", record.path.display()))?;
+        say(&format!("This resumes an earlier restart. To start over, delete {}.", record.path.display()))?;
     }
     let outdated = Outdated::Processes(record.fields.text("processes").split(' ').map(str::to_owned).collect());
     let servers = record.addresses("servers");

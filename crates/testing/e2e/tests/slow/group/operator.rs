@@ -39,7 +39,7 @@ impl Operator {
         (0..STANDBY).for_each(|at| it.boot(at, &format!("group {list}")));
         it.run("wait", 0, "").success();
         it.servers[0].connect().expect(&format!("CONFIG SET group \"{list}\""), "OK");
-        // It has to find the primary by itself.
+        // The standby must discover the primary.
         let port = it.servers[(it.primary() + 1) % 3].port();
         it.boot(STANDBY, &format!("replicaof 127.0.0.1 {port}\nshared-config yes\nappendonly yes"));
         it.run("wait", STANDBY, "").success();
@@ -115,7 +115,7 @@ impl Operator {
         Output::of(self.tool(&format!("group {task} {} {options}", self.address(at))))
     }
 
-    /// Kills a task at each step and at each call of a command, and runs it again until it ends by itself. `after_kill`
+    /// Kills a task at each step and at each call of a command, and runs it again until it completes. `after_kill`
     /// gets the step and the last line. Returns the steps at which it was killed.
     pub fn kill_at_each_step(
         &mut self,
