@@ -50,7 +50,7 @@ pub fn rotate_password(scene: &mut Scene) -> Checked {
 
 pub fn rotate_certificate(scene: &mut Scene) -> Checked {
     let name = &mut scene.nodes.secrets.certificate;
-    *name = if *name == "server" { "client" } else { "server" };
+    *name = if *name == "server" { "renewed" } else { "server" };
     let path = tls::text(name);
     scene.nodes.data_nodes().try_for_each(|node| node.set(&format!("tls-cert-file {path}.crt tls-key-file {path}.key")))
 }
