@@ -22,14 +22,25 @@ fn start_load(endpoint: Endpoint, name: &str) -> Load {
     Load::start(endpoint, jobs.map(|job| Job { pause: std::time::Duration::from_millis(10), ..job }))
 }
 
-/// Runs `rubellite upgrade` and plays the service manager: the restart command creates a file with the port's name, and returns when the
-/// test has restarted that process with the new program and removed the file.
-fn upgrade<'s>(processes: impl IntoIterator<Item = &'s mut Server>, loads: &[&Load]) {
+/// Stops a process as a service manager does, and starts another release on its files.
+fn restart_with(process: &mut Server, program: &Program) {
+    let old_source = process.info("rubellite_source_id");
+    process.signal("TERM");
+    assert!(process.wait_for_end().success());
+    println!("--- log of {old_source} on port {}\n{}", process.port(), process.log());
+    process.set_program(program);
+    process.boot();
+    assert_ne!(process.info("rubellite_source_id"), old_source);
+}
+
+/// Runs a program's `rubellite upgrade` and plays the service manager: the restart command creates a file with the port's name, and returns when the
+/// test has restarted that process with that program and removed the file.
+fn switch_to<'s>(program: &Program, processes: impl IntoIterator<Item = &'s mut Server>, loads: &[&Load]) {
     const RESTART: &str = r#"touch "$RUBELLITE_PORT"; while [ -e "$RUBELLITE_PORT" ]; do sleep 0.05; done"#;
     let (mut waiting, requests) = (Vec::from_iter(processes), tempfile::tempdir().unwrap());
     let seed = waiting[0].address().to_string();
     let tool = |words: &[&str]| -> Command {
-        let mut command = Program::ours().by_own_name();
+        let mut command = program.by_own_name();
         command.args(["upgrade", &seed]).args(words).current_dir(&requests);
         command
     };
@@ -44,13 +55,7 @@ fn upgrade<'s>(processes: impl IntoIterator<Item = &'s mut Server>, loads: &[&Lo
         (index.is_some() || running.is_finished()).then_some(index)
     }) {
         let process = waiting.remove(index);
-        let old_source = process.info("rubellite_source_id");
-        process.signal("TERM");
-        assert!(process.wait_for_end().success());
-        println!("--- log of the released program on port {}\n{}", process.port(), process.log());
-        process.set_program(&Program::ours());
-        process.boot();
-        assert_ne!(process.info("rubellite_source_id"), old_source);
+        restart_with(process, program);
         std::fs::remove_file(request(process)).unwrap();
         // Every mixture of the two versions takes writes.
         loads.iter().for_each(|load| load.wait_for_every_key());
@@ -59,6 +64,10 @@ fn upgrade<'s>(processes: impl IntoIterator<Item = &'s mut Server>, loads: &[&Lo
     assert_eq!(Vec::from_iter(waiting.iter().map(|process| process.port())), [0_u16; 0], "these were not restarted");
     let plan = Output::of(tool(&[])).success();
     assert!(plan.contains("All servers already run this version"), "{plan}");
+}
+
+fn upgrade<'s>(processes: impl IntoIterator<Item = &'s mut Server>, loads: &[&Load]) {
+    switch_to(&Program::ours(), processes, loads);
 }
 
 fn upgrade_group(group: &mut Group, loads: &[&Load]) {
@@ -106,6 +115,40 @@ fn a_durable_cluster_loses_no_write() {
     let mut load = start_load(Endpoint::servers(&cluster.nodes), "key");
     upgrade(&mut cluster.nodes, &[&load]);
     // The cluster still survives a crash.
+    cluster.nodes.iter().for_each(|node| node.connect().expect("CONFIG SET cluster-node-timeout 3000", "OK"));
+    cluster.kill_primary("key");
+    load.finish();
+}
+
+#[test]
+fn a_durable_cluster_that_is_rolled_back_halfway_loses_no_write() {
+    let mut cluster = released().durable().cluster(3, 1);
+    let mut load = start_load(Endpoint::servers(&cluster.nodes), "key");
+    load.wait_for_every_key();
+    // Each shard stops at another stage: both nodes are upgraded, only the primary is, or only the replica.
+    let replicas = [0, 1, 2].map(|primary| cluster.replica_of(&cluster.nodes[primary]));
+    for (node, takes_over) in [(replicas[0], true), (0, false), (replicas[1], true), (replicas[2], false)] {
+        restart_with(&mut cluster.nodes[node], &Program::ours());
+        cluster.settle();
+        load.wait_for_every_key();
+        if takes_over {
+            e2e::cluster::take_over(&cluster.nodes[node], &cluster.nodes);
+            load.wait_for_every_key();
+        }
+    }
+    // One node leaves a base file of the new release.
+    let rewriter = &cluster.nodes[replicas[0]];
+    assert!(!rewriter.run("BGREWRITEAOF").is_error());
+    for field in ["aof_rewrite_scheduled", "aof_rewrite_in_progress"] {
+        rewriter.wait_for_info(field, "0");
+    }
+    assert_eq!(rewriter.info("aof_last_bgrewrite_status"), "ok");
+
+    let ours = rewriter.info("rubellite_source_id");
+    let upgraded = cluster.nodes.iter_mut().filter(|node| node.info("rubellite_source_id") == ours);
+    switch_to(&Program::released(), upgraded, &[&load]);
+    // The second attempt finds files that both releases have written.
+    upgrade(&mut cluster.nodes, &[&load]);
     cluster.nodes.iter().for_each(|node| node.connect().expect("CONFIG SET cluster-node-timeout 3000", "OK"));
     cluster.kill_primary("key");
     load.finish();
