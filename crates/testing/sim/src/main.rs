@@ -23,10 +23,6 @@ use sim::run::{Orders, Outcome, run};
 use sim::scenario::Scenario;
 use sim::shrink::shrink;
 
-/// What servers run on, too: making and ending universes is mostly taking and giving back memory.
-#[global_allocator]
-static ALLOCATOR: runtime::alloc::Allocator = runtime::alloc::Allocator;
-
 struct Arguments {
     scenario: String,
     seed: Option<u64>,

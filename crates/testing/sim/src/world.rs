@@ -160,10 +160,15 @@ impl Trace {
     /// Takes note of bytes.
     pub fn note(&mut self, at: Micros, what: u64, bytes: &[u8]) {
         let mut hash = self.hash ^ at.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ what.rotate_left(17);
-        for chunk in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            hash = (hash.rotate_left(5) ^ u64::from_le_bytes(word)).wrapping_mul(0x517c_c1b7_2722_0a95);
+        let mut mix = |word: u64| hash = (hash.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
+        // Every byte on the network passes here, and test builds do not inline slice iterators.
+        let mut rest = bytes;
+        while let &[a, b, c, d, e, f, g, h, ref later @ ..] = rest {
+            mix(u64::from_le_bytes([a, b, c, d, e, f, g, h]));
+            rest = later;
+        }
+        if !rest.is_empty() {
+            mix(rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)));
         }
         self.hash = (hash ^ bytes.len() as u64).wrapping_mul(0x2127_599b_f432_5c37) ^ (hash >> 29);
     }
