@@ -65,12 +65,14 @@ pub enum Rule {
     Apply,
     /// A rewrite labels its base with the stored offset, although less is applied.
     Base,
+    /// A primary serves a partial sync from its AOF although a digest does not match.
+    Digest,
 }
 
 #[cfg(feature = "weaken")]
 impl Rule {
     /// Every rule with its number. Further ways to weaken one add a multiple of 100.
-    pub const NUMBERED: [(u8, Rule); 30] = [
+    pub const NUMBERED: [(u8, Rule); 31] = [
         (2, Rule::Commit),
         (3, Rule::Drop),
         (4, Rule::Add),
@@ -99,6 +101,7 @@ impl Rule {
         (29, Rule::Level),
         (40, Rule::Apply),
         (41, Rule::Base),
+        (42, Rule::Digest),
         (128, Rule::CutForNewest),
         (228, Rule::CopyForks),
     ];

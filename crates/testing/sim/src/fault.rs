@@ -123,6 +123,8 @@ pub enum Name {
     RollBackUnseen,
     /// A member of a whole group is killed, and one bit of a value in its AOF flips before it starts again.
     FlipBit,
+    /// A replica of a whole group is killed. Before it returns, one bit of a value flips in the running primary's AOF.
+    BitRot,
     /// A member is added, replaced or removed.
     ChangeMembers,
     /// A server is killed, and its supervisor restarts it at once.
@@ -215,6 +217,7 @@ const NAMES: &[(Name, &str)] = &[
     (Name::Terminate, "terminate"),
     (Name::RollBackUnseen, "roll-back-unseen"),
     (Name::FlipBit, "flip-bit"),
+    (Name::BitRot, "bit-rot"),
     (Name::ChangeMembers, "change-members"),
     (Name::Kill, "kill"),
     (Name::CrashLoop, "crash-loop"),
@@ -400,7 +403,7 @@ pub fn plan(settings: &Settings, targets: u64, random: &mut Random) -> Vec<Fault
             let at = random.between(scenario.calm_ms * 1000, run.saturating_sub(100_000));
             // Short ones and long ones are found by different time-outs.
             let length = match random.below(4) {
-                _ if matches!(name, Name::Outage | Name::OneWayOutage | Name::MemoryPressure) => {
+                _ if matches!(name, Name::Outage | Name::OneWayOutage | Name::MemoryPressure | Name::BitRot) => {
                     random.between(8_000_000, 16_000_000)
                 }
                 _ if *name == Name::HangDisk => random.between(1_000_000, 16_000_000),

@@ -46,6 +46,7 @@ scenarios! {
     cluster_zones: "cluster-zones.txt",
     durable: "durable.txt",
     files: "files.txt",
+    group_bit_rot: "group-bit-rot.txt",
     group_five: "group-five.txt",
     group_founding: "group-founding.txt",
     group_log: "group-log.txt",
@@ -161,7 +162,7 @@ fn a_weakened_durability_rule_is_caught() {
         .map(|rule| (rule, "replicated-sentinel.txt"));
     let disks = [Rule::Compare, Rule::Unique, Rule::Await, Rule::Intent].map(|rule| (rule, "replicated-disks.txt"));
     let lags = [Rule::Apply, Rule::Base].map(|rule| (rule, "replicated-slow-apply.txt"));
-    for (rule, file) in failures.into_iter().chain(disks).chain(lags) {
+    for (rule, file) in failures.into_iter().chain(disks).chain(lags).chain([(Rule::Digest, "group-bit-rot.txt")]) {
         let scenario = Scenario { weakened: Some(rule), ..scenario(file) };
         assert_caught(&scenario, 500, "");
     }

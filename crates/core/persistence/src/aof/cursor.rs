@@ -6,6 +6,7 @@ use ::aof::frame::{Line, RunningDigest};
 use ::aof::{Item, Scanner};
 use journal::History;
 use platform::disk::{Disk, DiskError, ReadFile};
+use roster::weaken::{Rule, is_weak};
 
 use super::index::Entry;
 use super::messages;
@@ -82,7 +83,9 @@ impl Cursor {
         };
         let bytes = self.scanner.bytes_since(at);
         let (step, len) = match Line::parse(bytes) {
-            Some(Line::Trailer(it)) if it.offset == self.offset && it.digest == self.digest.short() => {
+            Some(Line::Trailer(it))
+                if it.offset == self.offset && (it.digest == self.digest.short() || is_weak(Rule::Digest)) =>
+            {
                 (Step::Verified, 0)
             }
             Some(Line::Header(it)) if it.offset == self.offset => {

@@ -171,7 +171,12 @@ impl World<'_> {
                 unreachable!("the plan has its parts instead")
             }
             Name::Wipe | Name::WipeMajority | Name::Blackout | Name::HostLoss => unreachable!("it needs a group"),
-            Name::StopAll | Name::Terminate | Name::RollBackUnseen | Name::FlipBit | Name::ChangeMembers => {
+            Name::StopAll
+            | Name::Terminate
+            | Name::RollBackUnseen
+            | Name::FlipBit
+            | Name::BitRot
+            | Name::ChangeMembers => {
                 unreachable!("it needs a group")
             }
             Name::Reset | Name::Clock | Name::Failover | Name::ForceFailover | Name::Handovers => {}

@@ -22,6 +22,13 @@ impl World<'_> {
             }
             (Name::FlipBit, true) => self.flip_bit(if fault.side & 1 == 1 { self.chosen.0 } else { member }),
             (Name::FlipBit, false) => {}
+            (Name::BitRot, true) => self.active[number] = self.kill_replica(member),
+            (Name::BitRot, false) => {
+                if let Some(leader) = self.leader() {
+                    self.damage_aof(leader);
+                }
+                self.revive(who);
+            }
             (Name::Wipe, false) => self.revive(who),
             (Name::WipeMajority, true) => self.wipe_majority(number, &fault),
             (Name::Blackout, true) => self.black_out(&fault),
@@ -106,11 +113,26 @@ impl World<'_> {
     }
 
     /// The AOF still parses, so only a checksum can find the damage.
-    fn flip_bit(&mut self, pid: Pid) {
-        if self.defect().is_none() && self.processes[pid.index()].disk.flip_bit(&mut self.u.random) {
+    fn damage_aof(&mut self, pid: Pid) -> bool {
+        let is_damaged = self.processes[pid.index()].disk.flip_bit(&mut self.u.random);
+        if is_damaged {
             self.u.trace.say(self.u.now, || format!("a bit flips in the AOF of server {}", pid.0));
-            self.group.requests.borrow_mut().floors.remove(&pid);
             self.availability.allow_full_syncs();
+        }
+        is_damaged
+    }
+
+    /// Kills a replica if the group is whole, and returns it.
+    fn kill_replica(&mut self, preferred: Pid) -> Option<Pid> {
+        let leader = self.leader().filter(|_| self.defect().is_none())?;
+        let pid = *[&preferred].into_iter().chain(&self.group.listed).find(|pid| **pid != leader)?;
+        self.processes[pid.index()].stop(true, &mut self.u);
+        Some(pid)
+    }
+
+    fn flip_bit(&mut self, pid: Pid) {
+        if self.defect().is_none() && self.damage_aof(pid) {
+            self.group.requests.borrow_mut().floors.remove(&pid);
             self.processes[pid.index()].stop(true, &mut self.u);
             self.revive(pid);
         }
