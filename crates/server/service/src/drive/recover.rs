@@ -99,7 +99,7 @@ fn load(mut files: Files<'_, '_>) -> Result<Loaded, LoadError> {
         None => None,
         Some(Ok(recovery)) => {
             if let Some(damage) = damage.filter(|_| reader.found_altered_aof()) {
-                damage.note_altered(platform::disk::path(&control.config.aof.appenddirname));
+                damage.note_altered(server);
             }
             return Ok(Loaded {
                 recovery,

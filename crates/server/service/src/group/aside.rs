@@ -9,7 +9,7 @@ use platform::disk::{self, Disk, DiskError};
 /// It holds the files of the last damage only.
 pub(super) const DIRECTORY: &str = "damaged-files";
 /// The same for the last copy that could not cut its log.
-const DIVERGED: &str = "diverged-files";
+pub(crate) const DIVERGED: &str = "diverged-files";
 /// It is in the first while files are being moved, so that a second attempt keeps those of the first.
 const UNFINISHED: &str = "unfinished";
 const MAX_BYTES: u64 = 1 << 30;
@@ -38,8 +38,8 @@ fn fitting<'p>(disk: &dyn Disk, paths: &'p [PathBuf]) -> Vec<(&'p PathBuf, bool)
 
 /// Links the data files into a directory, so that they outlast a full sync and still serve a start if that fails.
 /// Returns where they are, as a sentence for the log.
-pub(crate) fn keep_diverged(disk: &dyn Disk, config: &Config) -> Result<String, DiskError> {
-    let (directory, mut paths) = (Path::new(DIVERGED), data_files(disk, config)?);
+pub(crate) fn keep(disk: &dyn Disk, config: &Config, directory: &str) -> Result<String, DiskError> {
+    let (directory, mut paths) = (Path::new(directory), data_files(disk, config)?);
     // That file is overwritten in place.
     let position = aof::Names::new(&config.aof.appendfilename).position();
     paths.retain(|path| !path.ends_with(disk::path(&position)));

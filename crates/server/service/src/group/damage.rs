@@ -68,8 +68,18 @@ impl Damage {
         names(findings.needed.iter().map(|file| &file.path).chain(&findings.others))
     }
 
-    /// The AOF in this directory has loaded, but is not what was written.
-    pub fn note_altered(&self, directory: &Path) {
+    /// The AOF has loaded, but is not what was written. Its files are kept at once, because a rewrite can replace them
+    /// before the full sync does. It waits for the disk.
+    pub fn note_altered(&self, server: &Server) {
+        let config = server.control.load().config.clone();
+        let directory = disk::path(&config.aof.appenddirname);
+        let kept = aside::keep(&*server.disk, &config, aside::DIRECTORY)
+            .unwrap_or_else(|error| format!("Cannot keep its files: {}: {error}", error.path.display()));
+        let line = format!(
+            "Group: the AOF in {} fails its digest, so this member refills once another one leads. {kept}",
+            directory.display()
+        );
+        server.host.log(LogLevel::Warning, &line);
         let mut findings = self.0.lock();
         findings.others.push(directory.into());
         findings.is_altered = true;

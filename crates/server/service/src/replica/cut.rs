@@ -198,7 +198,7 @@ fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u6
     let mut text =
         format!("Durability: the leader lacks this copy's log after offset {fork}, so a full sync discards {writes}");
     let tail = cut.map(|cut| cut.keep(&*server.disk, config));
-    for kept in tail.into_iter().chain(keeps_all.then(|| aside::keep_diverged(&*server.disk, config))) {
+    for kept in tail.into_iter().chain(keeps_all.then(|| aside::keep(&*server.disk, config, aside::DIVERGED))) {
         text += ". ";
         text += &kept.unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
     }

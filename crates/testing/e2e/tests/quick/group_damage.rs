@@ -216,11 +216,16 @@ fn files_of_a_later_release_stop_the_start_and_altered_data_are_not_served() {
         assert_eq!(member.wait_for_end().code(), Some(1), "{suffix}");
         fs::write(path, intact).unwrap();
     }
-    edit(member, "incr.aof", |aof| replace(aof, "item20", "itemXX"));
+    let (path, altered) = edit(member, "incr.aof", |aof| replace(aof, "item20", "itemXX"));
     member.boot();
     member.wait_for_log("Reason: unreachable");
     assert!(member.run("LINDEX list 19").is_error());
     assert_eq!(member.info("group_damaged_files"), "appendonlydir");
+    let kept = member.file("damaged-files").join(path.file_name().unwrap());
+    (1..3).for_each(|step| group.servers[(replica + step) % 3].boot());
+    assert_whole(&group, WRITES);
+    assert!(fs::read(kept).expect("the altered file is kept").starts_with(&altered));
+    group.servers[replica].wait_for_log("fails its digest");
 }
 
 #[test]
