@@ -14,6 +14,7 @@ pub mod spikes;
 pub mod times;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use command::registry::RowId;
 use config::Config;
@@ -32,7 +33,7 @@ use self::times::Distribution;
 /// The statistics of one server.
 pub struct Stats {
     /// The counters of each executor, I/O threads first.
-    pub counters: Box<[Counters]>,
+    pub counters: Arc<[Counters]>,
     /// The latency monitor.
     pub latency: Monitor,
     /// Slow commands, large requests and large replies.
@@ -124,7 +125,7 @@ impl Stats {
     /// Error replies by code since the last reset.
     pub fn error_codes(&self) -> BTreeMap<Box<[u8]>, u64> {
         let mut sums = BTreeMap::new();
-        for counters in &self.counters {
+        for counters in self.counters.iter() {
             for (code, count) in &*counters.error_codes.lock() {
                 *sums.entry(code.clone()).or_insert(0) += count;
             }
@@ -168,7 +169,7 @@ impl Stats {
             times: rows.map(|row| (row, self.all_times(row))).filter(|(_, times)| times.calls() > 0).collect(),
             evicted_scripts,
         };
-        for counters in &self.counters {
+        for counters in self.counters.iter() {
             counters.error_codes.lock().clear();
             counters.peaks.commands.set(0);
             counters.peaks.turn_nanos.set(0);

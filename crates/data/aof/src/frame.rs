@@ -28,7 +28,7 @@ const TRAILER: &[u8] = b"#SUM:";
 /// The longest trailer, with its line end.
 const MAX_TRAILER: u64 = 58;
 /// How much of a chain of IDs fits into a line.
-const MAX_HISTORY: usize = 940;
+const MAX_HISTORY: usize = 924;
 
 /// The secret of the checks. The position file holds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,8 @@ pub struct Header<'a> {
     pub added: u64,
     /// The replication IDs up to the next header, newest first, separated by commas.
     pub history: &'a [u8],
+    /// Up to the next header, the stream has only expiries and messages after this offset.
+    pub data_offset: Option<u64>,
 }
 
 /// The last line of a flush.
@@ -103,6 +105,9 @@ impl Header<'_> {
         let fitting = self.history.get(..=MAX_HISTORY).map(|ids| memchr::memrchr(b',', ids).unwrap_or(0));
         out.extend_from_slice(&self.history[..fitting.unwrap_or(self.history.len())]);
         out.push(b' ');
+        if let Some(offset) = self.data_offset {
+            write_number(out, offset, b" ");
+        }
         let check = check(&out[start..], key.0 ^ at);
         write_number(out, check, b"\r\n");
     }
@@ -141,6 +146,8 @@ impl<'a> Line<'a> {
             db,
             added: number(words.next()?)?,
             history: words.next()?,
+            // The last word is the check.
+            data_offset: words.next().filter(|_| words.next().is_some()).and_then(number),
         }))
     }
 }
@@ -207,7 +214,7 @@ mod tests {
 
     #[test]
     fn lines_are_found_only_with_their_key_and_headers_only_in_their_place() {
-        let header = Header { len: 0, offset: 0x2a00, db: None, added: 23, history: b"b,a:5" };
+        let header = Header { len: 0, offset: 0x2a00, db: None, added: 23, history: b"b,a:5", data_offset: Some(5) };
         let trailer = Trailer { offset: MOST, synced: 0, digest: u32::MAX };
         let mut bytes = b"$999999\r\n#".to_vec();
         header.write(&mut bytes, KEY, 110);
@@ -225,8 +232,15 @@ mod tests {
     #[test]
     fn the_longest_header_fits_into_a_line() {
         let (history, mut bytes) = (["a"; 600].join(","), Vec::new());
-        Header { len: MOST, offset: MOST, db: Some(u16::MAX), added: MOST, history: history.as_bytes() }
-            .write(&mut bytes, KEY, 0);
+        Header {
+            len: MOST,
+            offset: MOST,
+            db: Some(u16::MAX),
+            added: MOST,
+            history: history.as_bytes(),
+            data_offset: Some(MOST),
+        }
+        .write(&mut bytes, KEY, 0);
         assert!(matches!(lines(&bytes, 0, KEY)[..], [Line::Header(it)] if it.history.ends_with(b",a")));
     }
 

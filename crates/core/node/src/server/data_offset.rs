@@ -2,35 +2,40 @@
 //!
 //! A primary that has lost writes in a restart stops waiting for a missing replica after a while. Its expired keys and its
 //! Sentinels' hellos then take its offset past that replica's, although no client has written. This offset stands still
-//! until one does, and snapshots carry it through further restarts.
+//! until one does, and snapshots and the AOF carry it through further restarts.
+//!
+//! A write is counted before it is journaled. So an offset that [`DataOffset::get`] returns holds for all bytes read before the call.
+
+use std::sync::Arc;
 
 use journal::{History, ReplId, ReplOffset};
 use parking_lot::Mutex;
 use stats::{Counters, Stats};
 
-/// `None` once the data have changed.
-#[derive(Default, Debug)]
-pub struct DataOffset(Mutex<Option<Loaded>>);
+/// `None` once the data have changed. Clones share it.
+#[derive(Clone, Default)]
+pub struct DataOffset(Arc<Mutex<Option<Loaded>>>);
 
-#[derive(Debug)]
 struct Loaded {
     /// A sync or a promotion changes it.
     id: ReplId,
     offset: ReplOffset,
-    /// The part of [`Stats::changes`] that loading and expiry account for.
+    counters: Arc<[Counters]>,
+    /// The part of their changes that loading and expiry account for.
     changes: u64,
 }
 
 impl DataOffset {
     /// A primary has loaded data that end at `offset`.
     pub fn loaded(&self, history: &History, offset: ReplOffset, stats: &Stats) {
-        *self.0.lock() = history.second().map(|_| Loaded { id: history.id, offset, changes: stats.changes() });
+        let (counters, changes) = (stats.counters.clone(), stats.changes());
+        *self.0.lock() = history.second().map(|_| Loaded { id: history.id, offset, counters, changes });
     }
 
     /// The loaded offset, unless the data have changed since. `id` is the current replication ID.
-    pub fn get(&self, id: ReplId, stats: &Stats) -> Option<ReplOffset> {
+    pub fn get(&self, id: ReplId) -> Option<ReplOffset> {
         let mut loaded = self.0.lock();
-        loaded.take_if(|it| it.id != id || it.changes != stats.changes());
+        loaded.take_if(|it| it.id != id || it.changes != it.counters.iter().map(|one| one.changes.get()).sum::<u64>());
         loaded.as_ref().map(|it| it.offset)
     }
 

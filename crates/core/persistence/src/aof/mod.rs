@@ -63,6 +63,7 @@ pub use error::AofError;
 pub use faults::outlasts_failures;
 use index::Index;
 use orders::Order;
+pub use position::DataOffsetSource;
 pub use replay::Replay;
 pub use requests::FlushRequests;
 use writer::Writer;
@@ -262,6 +263,13 @@ impl Aof {
             }
         }
         Ok(())
+    }
+
+    /// Has the headers of a restarted primary state its data offset, for the next start. It waits for the disk.
+    pub fn record_data_offset(&self, source: DataOffsetSource) {
+        if let Some(state) = &mut *self.lock() {
+            state.log.position.data_offset = Some(source);
+        }
     }
 
     /// The log has just been created without data, or its base has the field [`BEGAN_EMPTY`].

@@ -28,6 +28,9 @@ use super::resume::Files;
 use platform::Platform;
 use platform::disk::{DiskError, FixedFile};
 
+/// Gives the offset of the last write, as long as only expiries and messages have been journaled after it.
+pub type DataOffsetSource = Box<dyn Fn() -> Option<ReplOffset> + Send>;
+
 /// A place between two transactions in the current increment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Point {
@@ -63,6 +66,8 @@ pub(super) struct Recorder {
     /// The IDs that the files have, while their end is recorded.
     history: Option<History>,
     index: Arc<Mutex<Index>>,
+    /// It is dropped when the data have changed.
+    pub(super) data_offset: Option<DataOffsetSource>,
     /// The length of the increment from which a flush gets a header; 0 until it has one.
     header_due: u64,
     /// How much of the increment this process has seen synced.
@@ -99,6 +104,7 @@ impl Recorder {
             key: None,
             history: None,
             index,
+            data_offset: None,
             header_due: 0,
             synced_len: 0,
             is_stale: false,
@@ -175,6 +181,11 @@ impl Recorder {
     /// Appends the first line of a flush. Returns its place if it is a header.
     pub(super) fn open_frame(&mut self, journal: &Journal, flush: &Flush<'_>, out: &mut Vec<u8>) -> Option<Stream> {
         let history = flush.history?;
+        let data_offset = self.data_offset.as_ref().and_then(|source| source());
+        if data_offset.is_none() && self.data_offset.take().is_some() {
+            // A new header withdraws the offset in the last one.
+            self.header_due = self.header_due.min(flush.start);
+        }
         if !flush.begins && flush.start < self.header_due && !self.lacks_header(history) {
             frame::write_length(out, flush.len);
             return None;
@@ -186,6 +197,7 @@ impl Recorder {
             db: stream.db,
             added: flush.added as u64,
             history: ids.as_bytes(),
+            data_offset: data_offset.map(|offset| offset.0),
         };
         header.write(out, self.key(), flush.start);
         Some(stream)

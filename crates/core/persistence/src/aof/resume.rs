@@ -74,6 +74,8 @@ pub struct Recovered {
     history: History,
     /// The offset of the last checkpoint or trailer, or of the end of an increment that is shorter.
     verified: ReplOffset,
+    /// The files have only expiries and messages after it.
+    pub(crate) data_offset: Option<u64>,
     backlog: Backlog,
 }
 
@@ -231,9 +233,10 @@ fn recover<E: From<DiskError>>(
         })?;
     }
     backlog.seal();
+    let data_offset = verifier.data_offset.filter(|_| backlog.end() == verified);
     let verified = ReplOffset(verified);
     let history = verifier.history().or_else(|| history_of(verifier.position.as_ref()?)).filter(|_| is_sound);
-    Ok(history.map(|history| Recovered { history: history.up_to(verified), verified, backlog }))
+    Ok(history.map(|history| Recovered { history: history.up_to(verified), verified, data_offset, backlog }))
 }
 
 /// The two IDs in a position file.

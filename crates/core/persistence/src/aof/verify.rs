@@ -74,8 +74,10 @@ pub struct Verifier<'d> {
     /// The last trailer that has matched, and the IDs there.
     framed: Option<Point>,
     history: Option<History>,
+    /// That of the last header.
+    pub(super) data_offset: Option<u64>,
     /// A header counts only when its trailer has matched.
-    header: Option<(Entry, Option<History>)>,
+    header: Option<(Entry, Option<History>, Option<u64>)>,
     pub(super) index: Index,
     has_wrong_trailer: bool,
     is_damaged: bool,
@@ -122,6 +124,7 @@ impl<'d> Verifier<'d> {
             end: None,
             framed: None,
             history: None,
+            data_offset: None,
             header: None,
             index: Index::default(),
             has_wrong_trailer: false,
@@ -170,7 +173,7 @@ impl<'d> Verifier<'d> {
             self.end = None;
         }
         if self.framed != self.end {
-            (self.index, self.history) = (Index::default(), None);
+            (self.index, self.history, self.data_offset) = (Index::default(), None, None);
         }
         Ok(self)
     }
@@ -280,7 +283,8 @@ impl<'d> Verifier<'d> {
                 Line::Header(header) => {
                     let stream = Stream { start: self.len, offset: header.offset, db: header.db };
                     let (name, digest) = (self.increments[self.number()].clone(), self.digest.increment.clone());
-                    self.header = Some((Entry { name, stream, digest }, History::parse(header.history)));
+                    self.header =
+                        Some((Entry { name, stream, digest }, History::parse(header.history), header.data_offset));
                     self.hash(&buffer[place]);
                 }
                 Line::Trailer(trailer) => self.trailer(trailer, &buffer[place]),
@@ -319,14 +323,14 @@ impl<'d> Verifier<'d> {
         // The digest covers one file. Its first header must continue the previous one, unless a checkpoint covers both.
         let mut is_linked = self.end.is_some_and(|end| end.byte > self.start())
             || self.checkpoint.is_some_and(|(number, _)| number == self.number());
-        if let Some((entry, history)) = self.header.take() {
+        if let Some((entry, history, data_offset)) = self.header.take() {
             let start = Some(Point { byte: self.start() + entry.stream.start, offset: entry.stream.offset });
             if self.framed != start {
                 self.index.0.clear();
             }
             is_linked |= self.end == start;
             self.index.0.push(entry);
-            self.history = history;
+            (self.history, self.data_offset) = (history, data_offset);
         }
         let point = Point { byte: self.bytes(), offset: trailer.offset };
         (self.framed, self.matched) = (Some(point), (self.len, self.digest.clone()));

@@ -19,7 +19,7 @@ pub struct Figures {
     pub used_mem: u64,
     /// When the last snapshot was created, in Unix seconds.
     pub saved_at: i64,
-    /// The offset of the last write in the snapshot from which the journal continues.
+    /// The offset of the last write in the files from which the journal continues.
     pub data_offset: Option<u64>,
     /// Keys loaded from the last snapshot.
     pub last_keys: u64,

@@ -156,6 +156,7 @@ fn continue_log(
             if is_replica && recovered.surplus() > 0 {
                 recovery = Recovery::Unverified;
             }
+            reader.persistence.loading.update(|figures| figures.data_offset = recovered.data_offset);
             recovered.install(journal, is_replica, new_id);
         }
         None => {

@@ -39,6 +39,8 @@ pub fn recover(server: &Server, controls: ControlTable, executor: usize) -> Resu
     if !executor.control().is_replica() {
         let data_offset = ReplOffset(server.persistence.loading.figures().data_offset.unwrap_or(offset));
         server.data_offset.loaded(&server.journal.history(), data_offset, &server.stats);
+        let (source, journal) = (server.data_offset.clone(), server.journal.clone());
+        server.persistence.aof.record_data_offset(Box::new(move || source.get(journal.history().id)));
     }
     server.notify(Event::Loaded { from_aof });
     match recovery {

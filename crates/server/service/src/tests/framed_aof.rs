@@ -164,3 +164,23 @@ fn a_stored_aof_can_end_between_any_two_operations() {
         assert!(cut.has_keys(keys) && cut.recovered() == Some(offset));
     }
 }
+
+#[test]
+fn the_data_offset_outlasts_restarts_until_a_client_writes() {
+    let data_offset = |it: &Server| it.node.server.data_offset.get(it.history().id);
+    let mut server = Server::primary();
+    let (_, written) = server.write("SET a 1\r\nSET b 1 PX 1000");
+    for _ in 0..3 {
+        server = server.restart("", |_| ());
+        assert_eq!(data_offset(&server), Some(written));
+        server.node.pass(2000);
+        node::expiry::Expirer::new(server.node.server, 1).cycle(1_000_000);
+        let (_, end) = server.write("PUBLISH chat hello");
+        server.node.server.persistence.aof.write_and_sync(&config("")).expect("the disk works");
+        assert!(end > written && server.has_keys(1));
+    }
+    let appended = server.restart("", |bytes| resp::encode::command(bytes, &["SET", "c", "1"]));
+    assert_eq!(data_offset(&appended), Some(appended.node.server.journal.end()));
+    let (_, written) = server.write("DEL a");
+    assert_eq!(data_offset(&server.restart("", |_| ())), Some(written));
+}

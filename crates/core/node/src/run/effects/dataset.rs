@@ -26,7 +26,7 @@ impl Executor<'_> {
             functions: server.functions.codes(),
             changes: server.stats.changes(),
             history: server.history_to_store(),
-            data_offset: server.data_offset.get(server.journal.history().id, &server.stats),
+            data_offset: server.data_offset.get(server.journal.history().id),
             has_local_writes: server.replication.has_local_writes(),
             times_put_back: server.cluster.as_ref().map_or(0, |node| node.aside.times_put_back()),
             slot_imports: self.control().cluster.as_deref().map(encode_imports).unwrap_or_default(),
