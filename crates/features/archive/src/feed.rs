@@ -1,11 +1,11 @@
 //! The part of the journal that the archive may still need, on a primary and on its replicas.
 //!
-//! A *run* is a stretch in which the journal only grows. It survives a promotion, which adds a parent. A full sync or a new unrelated
+//! A *run* is a stretch in which the journal only grows. It survives promotions, which add parents. A full sync or a new unrelated
 //! replication ID ends it.
 
 use std::sync::Arc;
 
-use journal::{Hold, Journal, Reached, ReadError, ReplOffset};
+use journal::{History, Hold, Journal, Reached, ReadError, ReplId, ReplOffset};
 use parking_lot::Mutex;
 
 use crate::format::{Fork, Layout, Move, Notes, Origin};
@@ -81,8 +81,7 @@ impl Feed {
         if let Some((run, hold)) = &mut state.run
             && hold.advance(ReplOffset(run.start))
         {
-            if let Some((parent, fork)) = history.second().filter(|(parent, _)| parent.as_bytes() == run.id.as_bytes())
-            {
+            for (parent, fork) in forks_since(history, &run.id) {
                 // A replica may be promoted before it reaches a fork that it has copied from its primary.
                 run.origin.parents.iter_mut().for_each(|older| older.offset = older.offset.min(fork.0));
                 run.origin.parents.insert(0, Fork { id: parent.to_string(), offset: fork.0 });
@@ -98,6 +97,7 @@ impl Feed {
         let is_from_start = std::mem::take(&mut state.has_just_loaded);
         let backlog = self.journal.backlog().filter(|_| is_from_start);
         let start = backlog.map_or_else(|| self.journal.end(), |backlog| backlog.start);
+        // Older IDs would not show whose archive it is, because the copies of a backup share them.
         let parents = history.second().iter().map(|(id, fork)| Fork { id: id.to_string(), offset: fork.0 }).collect();
         let origin = Origin { began: now, parents, floor: if is_from_start { now } else { 0 } };
         state.runs += 1;
@@ -172,5 +172,35 @@ impl Feed {
 
     pub fn notes_before(&self, time: i64) -> Notes {
         self.state.lock().notes.before(time)
+    }
+}
+
+/// The forks that lead from the ID `from` to the current one, oldest first. One partial sync can pass several.
+fn forks_since(history: History, from: &str) -> Vec<(ReplId, ReplOffset)> {
+    let mut forks =
+        Vec::from_iter(std::iter::successors(Some(history), |it| it.previous()).filter_map(|it| it.second()));
+    forks.truncate(forks.iter().position(|(id, _)| id.as_bytes() == from.as_bytes()).map_or(0, |oldest| oldest + 1));
+    forks.reverse();
+    forks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_survives_a_partial_sync_across_several_failovers() {
+        let [a, b, c] = [1, 2, 3].map(|byte| ReplId::from_entropy([byte; 20]));
+        let mut history = History::new(a);
+        let feed = Feed::new(Arc::new(Journal::new(history, ReplOffset(50), 1 << 20)));
+        feed.journal.wake(a);
+        let before = feed.track(1).expect("the journal is awake");
+        history.shift(b, ReplOffset(100));
+        history.shift(c, ReplOffset(200));
+        feed.journal.set_history(history);
+        let after = feed.track(2).expect("the journal is awake");
+        assert_eq!((after.serial, &after.id), (before.serial, &c.to_string()));
+        assert_eq!(after.followed(), [(b, 200), (a, 100)].map(|(id, offset)| Fork { id: id.to_string(), offset }));
+        assert_eq!(feed.track(3), Some(after));
     }
 }
