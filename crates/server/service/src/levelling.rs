@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use cluster_driver::fanout::peers;
 use config::Config;
-use journal::{Record, RecordKind, ReplId, ReplOffset, Scope};
+use journal::{ReplId, ReplOffset};
 use newtypes::HostPort;
 use node::control::{Pause, PauseReason, Role};
 use node::feature::{self, Feature};
 use node::handle::Handle;
-use node::import::{self, Event, Renamed, Resolved, Source};
+use node::import::{Event, Renamed, Resolved, Source};
 use node::replication::gate;
 use node::run::Executor;
 use node::run::execution::busy::NoOtherClients;
@@ -27,7 +27,6 @@ use parking_lot::Mutex;
 use platform::sockets::{Peer, PeerReply, PeerRequest};
 use replication::stream::{Batch, Cutter};
 use resp::Value;
-use resp::args::Args;
 use roster::{Reign, TailRequest};
 use session::{Client, ClientInfo, Flag};
 
@@ -177,8 +176,7 @@ fn apply(executor: &mut Executor<'_>, client: &mut Client, operation: &Batch) ->
     let server = executor.server;
     let commands = operation.operations().flat_map(|it| it.commands());
     let resolved = Resolved::resolve(server, Source::Primary, &mut Renamed::default(), commands);
-    let is_known = resolved.unknown().is_none() && resolved.bad_record().is_none();
-    if !is_known || resolved.commands().any(|args| needs_link(executor, &args)) {
+    if resolved.database_after(server, executor.present(), client.db, |_| false).is_none() {
         return false;
     }
     let mut has_failed = false;
@@ -193,12 +191,44 @@ fn apply(executor: &mut Executor<'_>, client: &mut Client, operation: &Batch) ->
     !has_failed
 }
 
-/// Whether only a replication link handles this command: it has effects beyond the data, or ends the link.
-fn needs_link(executor: &mut Executor<'_>, args: &Args<'_>) -> bool {
-    let is = |name: &[u8]| args.at(0).eq_ignore_ascii_case(name);
-    match Record::of_command(args) {
-        Ok(Some(record)) => record.scope == Scope::Slots || record.kind == RecordKind::SharedConfig,
-        _ if is(b"select") => args.get(1).and_then(|db| import::database(executor.present(), db)).is_none(),
-        _ => is(b"cluster"),
+#[cfg(test)]
+mod tests {
+    use engine::lease::Taken;
+    use journal::RecordKind;
+    use node::run::OwnTask;
+
+    use super::*;
+    use crate::testing::Node;
+
+    #[test]
+    fn a_fetched_tail_ends_before_an_effect_that_the_aof_would_not_restore() {
+        let node = Node::start("");
+        let (server, change) = (node.server, format!("{}1f", RecordKind::SharedConfig.prefix()));
+        let cases: [(&[&str], bool); 9] = [
+            (&["SET", "a", "1"], true),
+            (&["PUBLISH", "chat", "hello"], true),
+            (&["REPLCONF", "GETACK", "*"], true),
+            (&["SELECT", "3"], true),
+            (&["SELECT", "99"], false),
+            (&["PING", &change], false),
+            (&["CLUSTER", "SETSLOT", "1", "STABLE"], false),
+            (&["TRIMSLOTS", "RANGES", "1", "0", "5"], false),
+            (&["FUTURE"], false),
+        ];
+        let mut executor = Executor::new(server, crate::commands::table(), 1);
+        let mut attempt = executor.new_attempt(OwnTask::InPassing);
+        assert_eq!(executor.lease.take_global_lock(&mut attempt), Taken::Yes);
+        server.journal.wake(ReplId::NONE);
+        let mut client = Client::new(Arc::new(ClientInfo::new(0, 0, -1, 0)), true);
+        client.info.set(Flag::Primary, true);
+        for (words, continues) in cases {
+            let (mut bytes, mut cutter, end) = (Vec::new(), Cutter::default(), server.journal.end());
+            resp::encode::command(&mut bytes, words);
+            cutter.feed(&bytes);
+            let operation = cutter.next_batch(1).ok().flatten().expect("a whole command");
+            assert_eq!(apply(&mut executor, &mut client, &operation), continues, "{words:?}");
+            assert_eq!(server.journal.end() > end, continues, "{words:?}");
+        }
+        executor.lease.release();
     }
 }

@@ -22,7 +22,7 @@ use command::binding::Class;
 use command::registry::{Lookup, RowId};
 use command::row::{Flags, Row};
 use engine::lease::{Scope, Taken};
-use journal::{BadRecord, Record};
+use journal::{BadRecord, DbIndex, Record, RecordKind};
 use keyspace::shadow;
 pub use persistence::load::Refused;
 use resp::args::Args;
@@ -149,8 +149,27 @@ impl<'a> Resolved<'a> {
         self.steps.iter().find_map(|(step, _)| if let Step::BadRecord(bad) = step { Some(bad) } else { None })
     }
 
+    /// The stream's database after these commands, which begin in `db`. `None` if only the applier of a replication link may
+    /// journal them. `has_config`: whether this server has the shared configuration with that stamp.
+    pub fn database_after(
+        &self,
+        server: &Server,
+        control: &Control,
+        mut db: DbIndex,
+        has_config: impl Fn(&[u8]) -> bool,
+    ) -> Option<DbIndex> {
+        for args in self.commands() {
+            if args.at(0).eq_ignore_ascii_case(b"select") {
+                db = database(control, args.get(1)?)?;
+            } else if Record::payload_of(RecordKind::SharedConfig, &args).is_some_and(|stamp| !has_config(stamp)) {
+                return None;
+            }
+        }
+        self.can_be_applied_later(server).then_some(db)
+    }
+
     /// Whether this server can run all of it, and loading it from the AOF would restore all its lasting effects.
-    pub fn can_be_applied_later(&self, server: &Server) -> bool {
+    fn can_be_applied_later(&self, server: &Server) -> bool {
         self.steps.iter().all(|(step, args)| match step {
             Step::Run(id) => match server.registry.row(*id) {
                 // The caller follows the database by this name.
@@ -359,7 +378,7 @@ fn restore_shadows(executor: &mut Executor<'_>, state: Option<&[u8]>) {
     }
 }
 
-fn apply_shadow(executor: &mut Executor<'_>, control: &Control, db: keyspace::DbIndex, args: Args<'_>) {
+fn apply_shadow(executor: &mut Executor<'_>, control: &Control, db: DbIndex, args: Args<'_>) {
     let (Some(owner), Some(note)) = (&executor.server.features.shadows, shadow::Note::parse(args.at(1))) else {
         return skip_shadows(executor);
     };
@@ -379,7 +398,7 @@ fn select(client: &mut Client, control: &Control, args: Args<'_>) -> Result<(), 
 }
 
 /// The database that `SELECT` names, if this server has it.
-pub fn database(control: &Control, name: &[u8]) -> Option<keyspace::DbIndex> {
+pub fn database(control: &Control, name: &[u8]) -> Option<DbIndex> {
     let db = u16::try_from(structures::number::parse_i64(name)?).ok()?;
-    (db < control.env.databases).then_some(keyspace::DbIndex(db))
+    (db < control.env.databases).then_some(DbIndex(db))
 }

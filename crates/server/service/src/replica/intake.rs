@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use engine::lag::ApplyLag;
-use journal::{DbIndex, Record, RecordKind};
+use journal::DbIndex;
 use node::control::{Control, Pause, PauseReason};
-use node::import::{self, Renamed, Resolved, Source};
+use node::import::{Renamed, Resolved, Source};
 use node::replication::gate;
 use node::run::effects::durability::flush_aof;
 use node::server::Server;
@@ -101,18 +101,11 @@ impl<'s> Intake<'s> {
     }
 
     /// The stream's database after an operation; `None` if the operation has to be applied before it is stored.
-    fn database_after(&self, control: &Control, operation: &Operation<'_>, mut db: DbIndex) -> Option<DbIndex> {
-        for args in operation.commands() {
-            if is(&args, 0, b"select") {
-                db = import::database(control, args.get(1)?)?;
-            } else if let Some(stamp) = Record::payload_of(RecordKind::SharedConfig, &args)
-                && SharedConfig::of(self.server).is_some_and(|shared| stamp != shared.value().version.stamp())
-            {
-                return None;
-            }
-        }
+    fn database_after(&self, control: &Control, operation: &Operation<'_>, db: DbIndex) -> Option<DbIndex> {
+        let has_config =
+            |stamp: &[u8]| SharedConfig::of(self.server).is_none_or(|it| stamp == it.value().version.stamp());
         let resolved = Resolved::resolve(self.server, Source::Primary, &mut Renamed::default(), operation.commands());
-        resolved.can_be_applied_later(self.server).then_some(db)
+        resolved.database_after(self.server, control, db, has_config)
     }
 }
 
