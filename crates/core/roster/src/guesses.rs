@@ -44,15 +44,18 @@ pub struct Hints {
 impl Hints {
     /// In place of `master_repl_origin`.
     pub fn origin(&self, keys: u64) -> Origin {
-        match () {
+        let origin = match () {
             () if self.has_aof && keys > 0 => Origin::Untracked,
             () if self.has_loaded_keys => Origin::Loaded,
-            () => Origin::Empty,
-        }
+            () => return Origin::Empty,
+        };
+        note_guess();
+        origin
     }
 
     /// In place of `master_repl_data_offset`: whether it has only deleted the expired keys of its snapshot.
     pub fn has_only_expired(&self, reported: Option<Origin>) -> bool {
+        note_guess();
         // Rubellite counts each key that it expires after loading as a change.
         let later = if reported == Some(Origin::Loaded) { self.expired_keys } else { 0 };
         (self.has_loaded_expired_keys || later > 0) && self.unsaved_changes == later && !self.has_saved && !self.has_aof
