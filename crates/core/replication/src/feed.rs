@@ -361,7 +361,7 @@ impl Feeds {
         let Some(first) = self.list.first() else { return };
         let mut end = source.journal.end();
         if !std::mem::replace(&mut self.is_watching, true) {
-            while source.journal.applied.wait(ReplOffset(end.0 + 1), first.wakeup.clone(), 0).is_none() {
+            while source.journal.appended.wait(ReplOffset(end.0 + 1), first.wakeup.clone(), 0).is_none() {
                 end = source.journal.end();
             }
         }

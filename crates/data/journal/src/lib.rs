@@ -3,7 +3,7 @@
 //! ```text
 //!   operations ──append──► [block][block][linked value][open block…]        offsets grow to the right, without end
 //!                      ▲ start        ▲ a reader       ▲ end
-//!                      │              │                └ the applied offset
+//!                      │              │                └ the appended offset
 //!                      │              └ replicas and the AOF writer are positions, not buffers
 //!                      └ the backlog size before the end, or the oldest hold
 //! ```
@@ -19,7 +19,7 @@
 //! - `marks`: the times of appends, for archives.
 //! - `record`: Rubellite's own records, which travel inside `PING`.
 //! - [`renames`]: how renamed commands are written.
-//! - [`watermark`]: the applied, written and fsynced offsets, and their waiters.
+//! - [`watermark`]: the appended, written and fsynced offsets, and their waiters.
 //!
 //! The crate does no I/O and generates no random IDs. It reads a clock only if it is given one for time marks.
 #![forbid(unsafe_code)]

@@ -1,7 +1,7 @@
 //! The log as operations, replicas, the AOF writer and snapshots see it.
 //!
 //! ```text
-//!   append ─► lock · MULTI SELECT … EXEC into the open block · unlock ─► applied level rises ─► sleepers on it are called
+//!   append ─► lock · MULTI SELECT … EXEC into the open block · unlock ─► appended level rises ─► sleepers on it are called
 //!   read   ─► lock · references to blocks · unlock
 //!   trim   ─► when a block fills: whole blocks that are older than the backlog and than every hold; freed after unlocking
 //! ```
@@ -48,7 +48,7 @@ pub struct Journal {
     /// Bytes of blocks that were trimmed and are not free yet. Other threads must not take them for data, and evict keys.
     leaving: AtomicU64,
     /// Offsets that are in the log. Also the end of the log, and what a reader that has read everything waits for.
-    pub applied: Watermark,
+    pub appended: Watermark,
     /// Offsets that the AOF's file has been given; moved by its writer.
     pub written: Watermark,
     /// Offsets that are on disk; moved by the AOF's writer.
@@ -111,7 +111,7 @@ impl Journal {
             clock: OnceLock::new(),
             spiller: OnceLock::new(),
             leaving: AtomicU64::new(0),
-            applied: Watermark::new(at),
+            appended: Watermark::new(at),
             written: Watermark::new(at),
             fsynced: Watermark::new(at),
             committed: Watermark::new(ReplOffset(0)),
@@ -130,7 +130,7 @@ impl Journal {
 
     /// The end of the log.
     pub fn end(&self) -> ReplOffset {
-        self.applied.get()
+        self.appended.get()
     }
 
     /// The watermark of a durability level.
@@ -216,7 +216,7 @@ impl Journal {
             state.marks.note(now, start.0);
         }
         self.trim(state);
-        self.applied.advance(end);
+        self.appended.advance(end);
         (start, end)
     }
 
@@ -367,7 +367,7 @@ impl Journal {
         };
         drop(old);
         self.abandon_waits();
-        self.applied.reset(at);
+        self.appended.reset(at);
         self.written.reset(at);
         self.fsynced.reset(at);
     }
@@ -686,7 +686,7 @@ mod tests {
         let journal = awake(1 << 20);
         raw(&journal, b"old");
         let count = Arc::new(Count(Default::default()));
-        journal.applied.wait(ReplOffset(200), count.clone(), 0).unwrap();
+        journal.appended.wait(ReplOffset(200), count.clone(), 0).unwrap();
         let hold = journal.hold(ReplOffset(100)).unwrap();
         journal.restart(History::new(id(9)), ReplOffset(50), Some(DbIndex(2)));
         assert_eq!((journal.end(), journal.stream_db()), (ReplOffset(50), Some(DbIndex(2))));
@@ -733,7 +733,8 @@ mod tests {
                 let chunk = reader.next(&journal, 10_000).unwrap();
                 chunk.pieces.iter().for_each(|piece| bytes.extend_from_slice(piece));
                 hold.advance(reader.at);
-                if chunk.pieces.is_empty() && journal.applied.wait(ReplOffset(reader.at.0 + 1), me.clone(), 0).is_some()
+                if chunk.pieces.is_empty()
+                    && journal.appended.wait(ReplOffset(reader.at.0 + 1), me.clone(), 0).is_some()
                 {
                     std::thread::park();
                 }

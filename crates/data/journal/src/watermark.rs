@@ -5,7 +5,7 @@
 //!   waits: 1,250 → (owner, token) · 1,300 → … · 1,300 → …
 //! ```
 //!
-//! One watermark per level: applied (in the journal), written (handed to the operating system), fsynced. An I/O thread with held
+//! One watermark per level: appended (in the journal), written (handed to the operating system), fsynced. An I/O thread with held
 //! replies waits here, and so does a reader that has read everything, for the next byte.
 //!
 //! No lost call: who waits puts itself in the list, publishes the earliest offset waited for, and then looks at the level;

@@ -71,7 +71,7 @@ impl OffsetReporter {
     pub fn report(&mut self, executor: &mut Executor<'_>) {
         let (server, journal) = (executor.server, &executor.server.journal);
         if let Some(wait) = self.wait.take() {
-            journal.applied.cancel(wait);
+            journal.appended.cancel(wait);
         }
         if let Some(offset) = self.to_release.take() {
             server.watched.set_reported(offset);
@@ -87,7 +87,7 @@ impl OffsetReporter {
                 offset = journal.end().0;
             }
             if self.pacer.follows_each_write() {
-                self.wait = journal.applied.wait(ReplOffset(end + 1), self.wake.clone(), 0);
+                self.wait = journal.appended.wait(ReplOffset(end + 1), self.wake.clone(), 0);
                 if self.wait.is_none() {
                     server.host.wake_control();
                 }

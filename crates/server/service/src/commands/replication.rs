@@ -269,7 +269,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
     if let Some((_, from)) = wish.filter(|(_, from)| !has_waited && server.journal.end() < *from) {
         // It was not kept waiting for our acknowledgement (FORCE), and what we lack may be on its way, or stand in the link's socket.
         let mailbox = server.clients.mailboxes[call.client.info.thread].clone();
-        server.journal.applied.wait(from, Arc::new(CaughtUp(mailbox)), 0);
+        server.journal.appended.wait(from, Arc::new(CaughtUp(mailbox)), 0);
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
         call.client.suspend(Wait::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline });
         return Ok(());
