@@ -130,7 +130,7 @@ section! {
     rdb_compatible_with: RdbCompatibility = RdbCompatibility::DEFAULT => "rdb-compatible-with", Compatibility;
     /// Name of the RDB file, inside `dir`.
     dbfilename: Vec<u8> = b"dump.rdb".to_vec() => "dbfilename", text(file_name), [protected, per_host];
-    /// Delete RDB files that were written only for a full sync.
+    /// Delete RDB files that were written only for a full sync. A replica without save points, an AOF or `repl-sync-guard` always does.
     rdb_del_sync_files: bool = false => "rdb-del-sync-files", YES_NO;
     /// Fsync every few megabytes while writing a snapshot.
     rdb_save_incremental_fsync: bool = true => "rdb-save-incremental-fsync", YES_NO, [shared];
