@@ -109,7 +109,9 @@ impl Trial {
         let now = Now { mono_ms: 1_000_000, unix_ms: 1_700_000_000_000 };
         let loaded = config::load(file, Mode::Sentinel, &mut Alone).map_err(|why| why.to_string())?;
         let own = Own { port: 26379, ..Own::default() };
-        let sentinel = Sentinel::new(&loaded.sentinel, own, 1, now, &mut Anywhere).map_err(|why| why.to_string())?;
+        let mut sentinel =
+            Sentinel::new(&loaded.sentinel, own, 1, now, &mut Anywhere).map_err(|why| why.to_string())?;
+        sentinel.restore_caches(file);
         let mut trial =
             Trial { sentinel, now, servers: Default::default(), connections: BTreeMap::new(), saved: Vec::new() };
         trial.tell(Event::Started);
@@ -172,7 +174,13 @@ impl Trial {
         self.sentinel.command(self.now, flush.as_args(), &mut Reply::new(Proto::Resp2), &mut Anywhere, &mut out);
         self.obey(out);
         let loaded = config::load(old, Mode::Sentinel, &mut Alone).expect("it was read before");
-        let text = sentinel::seal(&config::rewrite(old, &loaded.config, &self.saved, Mode::Sentinel, false));
+        let text = sentinel::seal(&config::rewrite(
+            &sentinel::without_caches(old),
+            &loaded.config,
+            &self.saved,
+            Mode::Sentinel,
+            false,
+        ));
         let again = Self::start(&text).unwrap_or_else(|why| panic!("{why} in {}", text.escape_ascii()));
         assert_eq!(again.sentinel.myid(), self.sentinel.myid());
     }
