@@ -43,6 +43,8 @@ pub(super) struct Cursor {
     pub(super) scanner: Scanner,
     pub(super) digest: RunningDigest,
     pub(super) offset: u64,
+    /// The database that the stream has selected.
+    pub(super) db: Option<u16>,
     /// Of the last header.
     pub(super) history: Option<History>,
 }
@@ -59,6 +61,7 @@ impl Cursor {
             scanner: Scanner::new(entry.stream.start),
             digest: entry.digest.clone(),
             offset: entry.stream.offset,
+            db: entry.stream.db,
             history: None,
         }))
     }
@@ -73,7 +76,11 @@ impl Cursor {
         let at = self.scanner.offset();
         let (is_command, gap) = loop {
             match self.scanner.next() {
-                Ok(Some(Item::Command(..))) => break (true, None),
+                Ok(Some(Item::Command(args, _))) => {
+                    let selected = args.get(1).filter(|_| args.at(0).eq_ignore_ascii_case(b"select"));
+                    self.db = selected.and_then(structures::number::parse_i64).map(|db| db as u16).or(self.db);
+                    break (true, None);
+                }
                 Ok(Some(Item::Annotation(annotation))) => break (false, messages::gap(annotation)),
                 Ok(None) => {}
                 Err(_) => return Ok(Step::Damage),

@@ -93,15 +93,18 @@ impl Cut {
         Ok(Some(Cut { surplus, location, manifest }))
     }
 
-    /// Copies the tail to a file of its own. Returns where it is, as a sentence for the log.
-    pub fn keep(&self, disk: &dyn Disk, config: &Config) -> Result<String, DiskError> {
-        let like = self.location.removed.first().map(|(path, _)| path.as_path());
-        let mut file = disk.create(Path::new(KEPT), Making { like, ..Making::default() })?;
-        let len = read(disk, &self.location, MAX_KEPT, |bytes| file.write(bytes))?;
+    /// Copies as much of the tail as there is room for to a file in `directory`. Returns where it is, as a sentence for the log.
+    pub fn keep(&self, disk: &dyn Disk, config: &Config, directory: &str) -> Result<String, DiskError> {
+        let (like, path) =
+            (self.location.removed.first().map(|(path, _)| path.as_path()), Path::new(directory).join(KEPT));
+        let limit = disk.space().map_or(MAX_KEPT, |space| MAX_KEPT.min(space.free / 2));
+        let (mut file, mut select) = (disk.create(&path, Making { like, ..Making::default() })?, Vec::new());
+        resp::encode::command(&mut select, &[&b"SELECT"[..], self.location.db.unwrap_or(0).to_string().as_bytes()]);
+        file.write(&select)?;
+        let len = read(disk, &self.location, limit, |bytes| file.write(bytes))?;
         file.commit()?;
-        let what =
-            if len < MAX_KEPT { "They are".to_owned() } else { format!("Their first {} MB are", MAX_KEPT >> 20) };
-        Ok(format!("{what} kept in {}", disk::path(&config.general.dir).join(KEPT).display()))
+        let what = if len < limit { "They are".to_owned() } else { format!("Their first {len} bytes are") };
+        Ok(format!("{what} kept in {}", disk::path(&config.general.dir).join(path).display()))
     }
 }
 

@@ -21,6 +21,8 @@ const READ: u64 = 1 << 20;
 pub struct Location {
     /// What follows it: each increment, with the byte from which it goes.
     pub removed: Vec<(PathBuf, u64)>,
+    /// The database that the stream has selected there.
+    pub(super) db: Option<u16>,
     dir: PathBuf,
     names: Names,
     /// The manifest, the position file and the last line of an AOF that ends there.
@@ -92,7 +94,7 @@ pub fn locate(disk: &dyn Disk, config: &Config, offset: ReplOffset) -> Result<Op
     let mut removed = Vec::from_iter(verifier.increments[number..].iter().map(|name| (dir.join(name), 0)));
     removed[0].1 = len;
     manifest.truncate_increments(number + 1);
-    Ok(Some(Location { removed, dir: dir.into(), names, manifest, position, trailer }))
+    Ok(Some(Location { removed, db: cursor.db, dir: dir.into(), names, manifest, position, trailer }))
 }
 
 impl Location {

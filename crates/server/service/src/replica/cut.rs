@@ -35,7 +35,7 @@ pub(crate) fn obstacle(member: &Member, fork: u64, surplus: Surplus) -> Option<F
 pub(crate) fn announce(server: &Server, cut: Option<&Cut>, fork: u64, end: u64) -> Result<(), DiskError> {
     let what = format!("Durability: cutting the log from offset {end} to {fork}, where the leader's continues");
     let config = server.control.load().config.clone();
-    match cut.filter(|cut| cut.surplus.has_writes).map(|cut| cut.keep(&*server.disk, &config)).transpose()? {
+    match cut.filter(|cut| cut.surplus.has_writes).map(|cut| cut.keep(&*server.disk, &config, "")).transpose()? {
         Some(kept) => server.host.log(LogLevel::Warning, &format!("{what}. That removes uncommitted writes. {kept}")),
         None => server.host.log(LogLevel::Notice, &format!("{what}. That removes no write")),
     }
@@ -197,8 +197,10 @@ fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u6
     };
     let mut text =
         format!("Durability: the leader lacks this copy's log after offset {fork}, so a full sync discards {writes}");
-    let tail = cut.map(|cut| cut.keep(&*server.disk, config));
-    for kept in tail.into_iter().chain(keeps_all.then(|| aside::keep(&*server.disk, config, aside::DIVERGED))) {
+    let files = keeps_all.then(|| aside::keep(&*server.disk, config, aside::DIVERGED));
+    // Beside those files, the next ordinary cut does not replace it.
+    let directory = if matches!(files, Some(Ok(_))) { aside::DIVERGED } else { "" };
+    for kept in cut.map(|cut| cut.keep(&*server.disk, config, directory)).into_iter().chain(files) {
         text += ". ";
         text += &kept.unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
     }

@@ -1,6 +1,7 @@
 //! What a start makes of the frames in an AOF whose position file is older than its last writes.
 
 use journal::{History, ReplOffset};
+use persistence::aof::cut::Cut;
 use persistence::aof::stored;
 
 use crate::testing::{Node, Peer, config};
@@ -183,4 +184,17 @@ fn the_data_offset_outlasts_restarts_until_a_client_writes() {
     assert_eq!(data_offset(&appended), Some(appended.node.server.journal.end()));
     let (_, written) = server.write("DEL a");
     assert_eq!(data_offset(&server.restart("", |_| ())), Some(written));
+}
+
+#[test]
+fn a_kept_tail_selects_its_database_and_fits_the_disk() {
+    let (mut server, config) = (Server::primary(), config(""));
+    let (_, fork) = server.write("SELECT 3\r\nSET a 1");
+    server.write(&format!("SET b {}", "v".repeat(5000)));
+    server.node.disk.set_free_space(2000);
+    let disk = &*server.node.server.disk;
+    let cut = Cut::prepare(disk, &config, fork).expect("the disk works").expect("it is a boundary");
+    assert!(cut.keep(disk, &config, "").expect("the disk works").starts_with("Their first 1000 bytes"));
+    let kept = server.file("aof-tail.cut");
+    assert!(kept.len() < 2000 && kept.starts_with(b"*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n"));
 }

@@ -96,7 +96,8 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
     for member in [primary, other].map(|n| &group.servers[n]) {
         member.wait_for_log("discards writes that may have been acknowledged");
         assert_eq!(member.info("full_sync_reasons"), "below-commit=1");
-        assert!(aof(member, "diverged-files").contains("acknowledged"));
+        assert!(fs::read_to_string(member.file("diverged-files/aof-tail.cut")).unwrap().contains("acknowledged"));
+        assert!(aof(member, "diverged-files").matches("acknowledged").count() > 1);
     }
 }
 
