@@ -1,7 +1,7 @@
 //! The rules that apply only in a group, where each member's directory holds a copy and a witness (rules 22 to 25).
 
 use roster::weaken::{self, Rule};
-use roster::{Reason, Record, Request, Settings, Standing, Witnesses};
+use roster::{Found, Member, Moment, Reason, Record, Refusal, Request, Settings, Standing, Upstream, Witnesses};
 
 use crate::maintenance::depends_on;
 use crate::model::{Image, Model, TIMEOUT, Verdict};
@@ -333,6 +333,22 @@ fn a_restored_member_and_an_outdated_one_do_not_resume_without_a_write() {
     // Otherwise they decide the version of the drop a second time.
     weaken::set(Some(Rule::Stamps));
     assert!(restore_beside_an_outdated_member(1, 2, true).is_err_and(|why| why.starts_with("two rosters")));
+}
+
+#[test]
+fn a_copy_with_a_rival_roster_follows_the_leader_and_cuts_nothing() -> Verdict {
+    let mut model = Model::group(1, 3)?;
+    let mut stored = model.servers[2].member.stored().clone();
+    stored.roster.as_mut().unwrap().reign = "0123456789abcdef".parse().unwrap();
+    let found = Found { aof: true, end: 50, ..Found::default() };
+    let mut rival = Member::new(Some(stored), &found, model.servers[2].settings, false, 1, model.now);
+    for verdict in [Err(Refusal::NotLeader), Ok(Upstream::Leader)] {
+        let answer = model.call(0, |leader, at| leader.greeted(at, &rival.greeting(), false))?;
+        assert_eq!(rival.judge(Moment { now: model.now, end: 50 }, Some(&answer), false), verdict);
+        assert!(commits(&mut model, 0, TIMEOUT)?);
+    }
+    assert!(rival.may_be_committed(49));
+    Ok(())
 }
 
 #[test]

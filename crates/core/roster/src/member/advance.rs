@@ -36,6 +36,13 @@ impl Member {
         }
     }
 
+    /// A leader proposes the next version without a change.
+    pub(super) fn renew_roster(&mut self, at: Moment) {
+        if let Some(next) = self.roster().map(Roster::next) {
+            self.propose(at, next);
+        }
+    }
+
     /// Makes the transitions that are due. It runs for every acknowledgement, so a leader's path is short.
     pub(super) fn advance(&mut self, at: Moment) {
         if self.has_won() && self.is_primary && self.roster().is_none() {

@@ -136,6 +136,13 @@ impl Member {
         if let Some(roster) = &greeting.roster {
             self.check_premise(at.now, roster, greeting.claim());
             self.learn(at, roster);
+            if self.leads() && self.proposer.is_none() && self.is_rival(roster) {
+                self.warn(
+                    "a replica has another primary in this roster version, so a member's directory was rolled back. \
+                     This server may lack acknowledged writes, which that replica keeps in diverged-files",
+                );
+                self.renew_roster(at);
+            }
             self.advance(at);
             if let Some(claim) = greeting.claim() {
                 self.recognize_predecessor(claim);
@@ -253,6 +260,14 @@ impl Member {
         self.warn("this server's directory was rolled back, so it joins under a new copy ID");
         self.discard_copy(now);
         self.stored.marks.rejected = self.stored.marks.former;
+    }
+
+    /// Whether a group has decided this roster in place of the known one. That takes a rollback of which no running
+    /// member had evidence (rule 23). Neither supersedes the other, so the leader decides one more version.
+    pub(super) fn is_rival(&self, theirs: &Roster) -> bool {
+        let is_tie =
+            |own: &Roster| own.group == theirs.group && own.rank() == theirs.rank() && own.reign != theirs.reign;
+        self.settings.is_group && !theirs.is_founding() && self.roster().is_some_and(is_tie)
     }
 
     /// Stops this primary if a replica's roster shows that it has lost its directory, or an earlier state of it was restored.

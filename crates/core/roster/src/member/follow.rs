@@ -115,6 +115,10 @@ impl Member {
         }
         if let Some(theirs) = theirs {
             self.learn(at, theirs);
+            if role == Some(Role::Leader) && self.is_rival(theirs) {
+                // That leader was never compared with this log, so any part of it may be committed.
+                self.note_committed(at.end);
+            }
             let own_ids = [Some(self.stored.copy), self.stored.marks.former];
             if role == Some(Role::Leader) && own_ids.contains(&Some(theirs.primary)) {
                 // This server was started from a copy of the primary's directory.
