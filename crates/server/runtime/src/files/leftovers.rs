@@ -12,7 +12,7 @@ pub(super) fn claim(file: &File) {
     let _ = file.try_lock();
 }
 
-/// How long nobody must have written to a file: it is made before it is locked.
+/// How old an empty file must be. A file is locked after its creation, and before its first write.
 const QUIET: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// Removes what killed processes have left in a folder. Answers how many files that were, and their bytes.
@@ -24,8 +24,8 @@ pub fn remove_leftovers(folder: &Path) -> (usize, u64) {
         }
         let Some(facts) = entry.metadata().ok().filter(std::fs::Metadata::is_file) else { continue };
         let is_quiet = facts.modified().ok().and_then(|at| at.elapsed().ok()).is_some_and(|age| age >= QUIET);
-        let is_free = File::open(entry.path()).is_ok_and(|file| file.try_lock().is_ok());
-        if is_quiet && is_free && super::remove(&entry.path()).is_ok() {
+        let is_free = || File::open(entry.path()).is_ok_and(|file| file.try_lock().is_ok());
+        if (is_quiet || facts.len() > 0) && is_free() && super::remove(&entry.path()).is_ok() {
             (files, bytes) = (files + 1, bytes + facts.len());
         }
     }
@@ -66,10 +66,11 @@ mod tests {
             "temp--1",
         ];
         names.iter().for_each(|name| drop(make(name, 100)));
-        drop(make("temp-8-0.aof", 0));
+        make("temp-8-0.aof", 0).set_len(0).unwrap();
+        drop(make("temp-8-1.aof", 0));
         let held = make("temp-9-0.aof", 100);
         claim(&held);
-        assert_eq!(remove_leftovers(folder.path()), (3, 30));
+        assert_eq!(remove_leftovers(folder.path()), (4, 40));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), names.len() - 3 + 2);
         held.unlock().unwrap();
         assert_eq!(remove_leftovers(folder.path()), (1, 10));
