@@ -484,7 +484,8 @@ impl Sentinel {
         let group = self.group(id);
         let primary = group.primary;
         let Some(promoted) = group.failover.promoted else { return };
-        if self.instance(promoted).s_down {
+        let server = self.instance(promoted);
+        if server.s_down || self.member.is_some() && server.calls.part.is_outside() && self.cannot_lead(server) {
             // The other members have switched to it, and need this vote to replace it.
             if self.member.is_some() {
                 self.notify(LogLevel::Warning, "+failover-end", primary, "", out);

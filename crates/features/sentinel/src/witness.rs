@@ -66,6 +66,11 @@ impl Part {
         !self.state.is_empty() && self.state != b"off"
     }
 
+    /// Whether it is a primary that has given up the lead, or cannot take it.
+    pub fn is_outside(&self) -> bool {
+        self.state == b"outside"
+    }
+
     /// Whether it leads, or is about to.
     pub fn leads(&self) -> bool {
         self.is_member && matches!(self.state.as_slice(), b"leading" | b"stalled" | b"taking-over")
@@ -203,7 +208,7 @@ impl Sentinel {
             |other: &Instance| other.calls.part.is_member && Some(other.calls.since) < primary.info_refresh;
         let is_ignorant = !part.is_on() && !part.has_roster && self.servers(primary.group).any(is_earlier_member);
         let has_lasted = self.now - since > DEPOSED_MS && !primary.data.loading;
-        primary.role_reported == Role::Primary && (part.state == b"outside" || is_ignorant) && has_lasted
+        primary.role_reported == Role::Primary && (part.is_outside() || is_ignorant) && has_lasted
             || self.is_stranded(primary)
             || self.startup_failure(primary.group).is_some()
     }

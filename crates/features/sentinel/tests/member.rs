@@ -124,13 +124,24 @@ fn sentinels_that_have_lost_different_primaries_of_one_epoch_agree_on_one() {
 
 #[test]
 fn a_failover_ends_if_the_promoted_member_fails() {
+    assert_failover_ends_after(|it| it.kill(2));
+}
+
+#[test]
+fn a_failover_ends_if_the_promoted_member_leaves_the_lead_to_another() {
+    assert_failover_ends_after(|it| {
+        it.server(2).extra_info = "durability_state:outside\r\ndurability_version:4\r\n".into();
+    });
+}
+
+fn assert_failover_ends_after(event: fn(&mut Universe)) {
     let mut universe = with_roster();
     (universe.server(2).priority, universe.server(3).loses_orders) = (1, 100);
     universe.kill(1);
     universe.run(3_000);
     assert!(universe.sentinel(0, "FAILOVER shop").is_ok());
     universe.run_until(10_000, |it| it.any_heard("+promoted-slave", 0));
-    universe.kill(2);
+    event(&mut universe);
     assert!(!universe.any_heard("+switch-master", 0));
     universe.run_until(5_000, |it| it.any_heard("+switch-master", 0));
 }
