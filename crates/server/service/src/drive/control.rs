@@ -117,7 +117,7 @@ impl<'s> ServerCron<'s> {
         }
         let expired = clock.nanos();
         disk::follow_faults(&mut self.executor);
-        saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
+        saving::tick(&mut self.executor, &mut self.attempts.save, may_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
         self.disk.tick(&mut self.executor);
@@ -171,7 +171,7 @@ impl<'s> ServerCron<'s> {
         failover::tick(&mut self.executor, &mut self.attempts.failover);
         shutdown::tick(&mut self.executor, &mut self.attempts.shutdown);
         disk::follow_faults(&mut self.executor);
-        saving::tick(&mut self.executor, &mut self.attempts.save, !shutdown::forbids_rewrite(self.server));
+        saving::tick(&mut self.executor, &mut self.attempts.save, may_rewrite(self.server));
         self.replicas.tick(&mut self.executor);
         self.executor.lease.release();
         crate::group_port::work(&mut self.executor);
@@ -190,6 +190,17 @@ impl<'s> ServerCron<'s> {
         };
         shutdown::request(self.server, wish, None, None);
     }
+}
+
+/// A restarted copy may have to cut its log, which a new base would prevent. So growth alone starts no rewrite until
+/// the copy is verified.
+fn may_rewrite(server: &Server) -> bool {
+    let aof = &server.persistence.aof;
+    let may_be_cut = server.durability.is_on()
+        && server.durability.with(|state, _| state.member.is_unverified()) == Some(true)
+        && aof.can_be_cut(&server.control.load().config);
+    let waits = may_be_cut && !aof.is_failing() && !server.persistence.status().rewrites.scheduled;
+    !waits && !shutdown::forbids_rewrite(server)
 }
 
 #[cfg(test)]

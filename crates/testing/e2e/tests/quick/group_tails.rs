@@ -125,3 +125,24 @@ fn a_winner_fetches_what_another_member_has_beyond_its_log() {
     assert_eq!(copy_ids(&group), before);
     assert!(!third.log().contains("cutting the log"));
 }
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_restarted_member_postpones_its_rewrite_until_it_is_verified() {
+    if !is_rubellite("groups") {
+        return;
+    }
+    let mut group = Builder::ours().config("auto-aof-rewrite-min-size 100kb").members(3);
+    let mut client = group.servers[group.settle()].connect();
+    group.servers[0].connect().expect("CONFIG SET rdb-key-save-delay 600000000", "OK");
+    client.expect("MSET a 1 b 1", "OK");
+    assert!(!client.call(&["SET", "large", &"v".repeat(300_000)]).unwrap().is_error());
+    group.servers[0].wait_for_info("aof_rewrite_in_progress", "1");
+    group.servers.iter().for_each(|member| member.signal("STOP"));
+    group.servers.iter_mut().for_each(Server::kill);
+    group.servers[0].boot();
+    group.servers[0].wait_for_log("Reason: unreachable");
+    assert_eq!(group.servers[0].info("aof_rewrites"), "0");
+    group.servers[1..].iter_mut().for_each(Server::boot);
+    group.servers[0].wait_for_log("Background AOF rewrite finished successfully");
+}
