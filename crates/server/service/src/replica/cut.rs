@@ -133,9 +133,14 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// A cut has failed halfway. The files stay until a full sync replaces them.
+    /// A cut has failed halfway, so a full sync has to replace the data.
     fn give_up_data(&mut self) {
         let (server, config) = (self.server, self.config());
+        let kept = aside::keep(&*server.disk, &config, aside::DIVERGED)
+            .unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
+        server
+            .host
+            .log(LogLevel::Warning, &format!("Durability: the cut has failed, so this copy needs a full sync. {kept}"));
         server.durability.with(|state, at| {
             state.diverge(at);
             state.member.replace_data(at.now);
