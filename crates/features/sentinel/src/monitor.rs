@@ -65,6 +65,7 @@ impl Sentinel {
             let is_new = self.link(id).age(ConnKind::Commands, now).is_some_and(|age| age < NEW);
             let is_refused = group.replicas.values().any(|id| self.instance(*id).refuses_since.is_some());
             let of_primary = group.failover.is_planned() || in_doubt || is_refused || is_new && !self.is_guarded(id);
+            let of_replica = of_replica || self.has_missed_takeover(instance);
             let watched = instance.data.holds_writes || if instance.is_replica() { of_replica } else { of_primary };
             // Clients are waiting, or an early failure detection depends on the answer.
             let is_urgent = match instance.is_primary() {

@@ -294,7 +294,8 @@ impl Sentinel {
         let stuck = instance.hand_over == HandOver::Running;
         let since = |at: Ms| self.now - at > wait;
         let due = stuck && since(instance.hand_over_since) || astray && since(instance.conf_changed_at);
-        if due && self.primary_looks_sane(id) && self.instance(id).no_down_for(wait, self.now) {
+        let due = due && instance.no_down_for(wait, self.now) || astray && !stuck && self.has_missed_takeover(instance);
+        if due && self.primary_looks_sane(id) {
             self.put_right(id, "+fix-slave-config", out);
         } else if self.is_refusal_unfounded(id) && self.put_right(id, "+fix-slave-config", out) {
             self.instance_mut(id).refuses_since = None;

@@ -200,6 +200,24 @@ impl Sentinel {
         self.group(id).succession.startup.failure(self.now as u64).filter(|_| self.alive(id).any(can_take_over))
     }
 
+    /// Whether a durable replica still dials a former primary. Writes may wait for it, and the roster protects its data
+    /// from a wrong order, so it is redirected before the failover timeout. The member of a group redirects itself.
+    pub(crate) fn has_missed_takeover(&self, replica: &Instance) -> bool {
+        let (group, primary) = (self.group(replica.group), self.primary_of(replica.group));
+        let version = |server: &Instance| reported::<u64>(server, b"durability_version");
+        // A server that is up may have just been promoted, and the hello about that be on its way.
+        let is_settled = self.now - replica.conf_changed_at > self.periods.publish * 4;
+        let is_gone = |server: &Instance| server.s_down || self.link(server.id).refused.is_some();
+        let mut others = group.replicas.values().map(|id| self.instance(*id));
+        self.member.is_none()
+            && !group.failover.in_progress()
+            && replica.calls.part.has_roster
+            && !replica.primary_link_up
+            && primary.calls.part.leads()
+            && version(primary) >= version(replica)
+            && others.any(|former| self.follows(replica, former) && (is_gone(former) || is_settled))
+    }
+
     /// Whether a primary is known to be unable to lead its group.
     pub(crate) fn cannot_lead(&self, primary: &Instance) -> bool {
         let Calls { part, since, .. } = &primary.calls;

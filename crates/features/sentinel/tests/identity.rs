@@ -540,3 +540,20 @@ fn a_dns_outage_does_not_prevent_a_failover() {
     it.kill(1);
     it.run_until(20_000, |it| it.server(2).primary.is_none());
 }
+
+#[test]
+fn a_durable_replica_that_dials_a_dead_server_is_redirected_unless_it_knows_a_later_roster() {
+    for (version, is_redirected) in [(3, true), (5, false)] {
+        let mut it = Universe::new(3, &FILE.replace("10000", "180000"), 23).with_servers(2);
+        it.start_all();
+        it.settle("mymaster");
+        for (number, state, version) in [(1, "leading", 4), (2, "following", version)] {
+            it.server(number).extra_info =
+                format!("durability_state:{state}\r\ndurability_version:{version}\r\ndurability_member:1\r\n");
+        }
+        it.kill(3);
+        it.server(2).primary = Some(server_at(3));
+        it.run(25_000);
+        assert_eq!(it.server(2).primary == Some(server_at(1)), is_redirected, "{}", it.story());
+    }
+}
