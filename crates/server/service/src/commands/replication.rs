@@ -149,6 +149,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                         let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
                         let health =
                             position(b"health").and_then(|at| super::durability::parse(args.get(at + 1)?).ok());
+                        // 0.6.0 reports none. After a rollback of the binary, the copy would otherwise count as silent.
+                        let health = health.or(ack.map(|_| roster::Health::default()));
                         server.durability.with(|state, at| {
                             if let Some(health) = health.filter(|_| is_listed || has_flag(b"member")) {
                                 state.health_reported(at.now, client, health);
@@ -269,7 +271,7 @@ fn take_over(call: &mut Call<'_, '_>, wish: Option<(ReplId, ReplOffset)>) -> Don
     if let Some((_, from)) = wish.filter(|(_, from)| !has_waited && server.journal.end() < *from) {
         // It was not kept waiting for our acknowledgement (FORCE), and what we lack may be on its way, or stand in the link's socket.
         let mailbox = server.clients.mailboxes[call.client.info.thread].clone();
-        server.journal.applied.wait(from, Arc::new(CaughtUp(mailbox)), 0);
+        server.journal.appended.wait(from, Arc::new(CaughtUp(mailbox)), 0);
         let deadline = Some(UnixMillis(server.engine.now().0 + CATCHES_UP_MS));
         call.client.suspend(Wait::Replicated { args: call.args.to_owned_args(), wanted: 0, offset: from.0, deadline });
         return Ok(());

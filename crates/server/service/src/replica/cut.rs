@@ -35,7 +35,7 @@ pub(crate) fn obstacle(member: &Member, fork: u64, surplus: Surplus) -> Option<F
 pub(crate) fn announce(server: &Server, cut: Option<&Cut>, fork: u64, end: u64) -> Result<(), DiskError> {
     let what = format!("Durability: cutting the log from offset {end} to {fork}, where the leader's continues");
     let config = server.control.load().config.clone();
-    match cut.filter(|cut| cut.surplus.has_writes).map(|cut| cut.keep(&*server.disk, &config)).transpose()? {
+    match cut.filter(|cut| cut.surplus.has_writes).map(|cut| cut.keep(&*server.disk, &config, "")).transpose()? {
         Some(kept) => server.host.log(LogLevel::Warning, &format!("{what}. That removes uncommitted writes. {kept}")),
         None => server.host.log(LogLevel::Notice, &format!("{what}. That removes no write")),
     }
@@ -133,9 +133,14 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// A cut has failed halfway. The files stay until a full sync replaces them.
+    /// A cut has failed halfway, so a full sync has to replace the data.
     fn give_up_data(&mut self) {
         let (server, config) = (self.server, self.config());
+        let kept = aside::keep(&*server.disk, &config, aside::DIVERGED)
+            .unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
+        server
+            .host
+            .log(LogLevel::Warning, &format!("Durability: the cut has failed, so this copy needs a full sync. {kept}"));
         server.durability.with(|state, at| {
             state.diverge(at);
             state.member.replace_data(at.now);
@@ -197,8 +202,10 @@ fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u6
     };
     let mut text =
         format!("Durability: the leader lacks this copy's log after offset {fork}, so a full sync discards {writes}");
-    let tail = cut.map(|cut| cut.keep(&*server.disk, config));
-    for kept in tail.into_iter().chain(keeps_all.then(|| aside::keep_diverged(&*server.disk, config))) {
+    let files = keeps_all.then(|| aside::keep(&*server.disk, config, aside::DIVERGED));
+    // Beside those files, the next ordinary cut does not replace it.
+    let directory = if matches!(files, Some(Ok(_))) { aside::DIVERGED } else { "" };
+    for kept in cut.map(|cut| cut.keep(&*server.disk, config, directory)).into_iter().chain(files) {
         text += ". ";
         text += &kept.unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
     }

@@ -1,6 +1,7 @@
 //! What a start makes of the frames in an AOF whose position file is older than its last writes.
 
 use journal::{History, ReplOffset};
+use persistence::aof::cut::Cut;
 use persistence::aof::stored;
 
 use crate::testing::{Node, Peer, config};
@@ -163,4 +164,37 @@ fn a_stored_aof_can_end_between_any_two_operations() {
         let mut cut = server.restart(DURABLE, |_| ());
         assert!(cut.has_keys(keys) && cut.recovered() == Some(offset));
     }
+}
+
+#[test]
+fn the_data_offset_outlasts_restarts_until_a_client_writes() {
+    let data_offset = |it: &Server| it.node.server.data_offset.get(it.history().id);
+    let mut server = Server::primary();
+    let (_, written) = server.write("SET a 1\r\nSET b 1 PX 1000");
+    for _ in 0..3 {
+        server = server.restart("", |_| ());
+        assert_eq!(data_offset(&server), Some(written));
+        server.node.pass(2000);
+        node::expiry::Expirer::new(server.node.server, 1).cycle(1_000_000);
+        let (_, end) = server.write("PUBLISH chat hello");
+        server.node.server.persistence.aof.write_and_sync(&config("")).expect("the disk works");
+        assert!(end > written && server.has_keys(1));
+    }
+    let appended = server.restart("", |bytes| resp::encode::command(bytes, &["SET", "c", "1"]));
+    assert_eq!(data_offset(&appended), Some(appended.node.server.journal.end()));
+    let (_, written) = server.write("DEL a");
+    assert_eq!(data_offset(&server.restart("", |_| ())), Some(written));
+}
+
+#[test]
+fn a_kept_tail_selects_its_database_and_fits_the_disk() {
+    let (mut server, config) = (Server::primary(), config(""));
+    let (_, fork) = server.write("SELECT 3\r\nSET a 1");
+    server.write(&format!("SET b {}", "v".repeat(5000)));
+    server.node.disk.set_free_space(2000);
+    let disk = &*server.node.server.disk;
+    let cut = Cut::prepare(disk, &config, fork).expect("the disk works").expect("it is a boundary");
+    assert!(cut.keep(disk, &config, "").expect("the disk works").starts_with("Their first 1000 bytes"));
+    let kept = server.file("aof-tail.cut");
+    assert!(kept.len() < 2000 && kept.starts_with(b"*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n"));
 }
