@@ -20,6 +20,8 @@ pub struct Situation {
     pub is_linked: bool,
     /// False while it may have been replaced without knowing it, as just after a restart.
     pub may_begin: bool,
+    /// It is a cluster node without slots or replicas, which may yet become a replica instead of a shard.
+    pub is_spare: bool,
     /// No later offset is uploaded.
     pub committed: u64,
     /// The position of its last snapshot file.

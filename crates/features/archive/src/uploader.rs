@@ -128,7 +128,7 @@ impl Uploader {
                 return Ok(false);
             }
         }
-        if !situation.may_begin {
+        if !situation.may_begin || situation.is_spare && !situation.is_urgent && !self.lineage.has_claimed() {
             return Ok(false);
         }
         let written = run.origin.parents.first().map_or(pending.end, |fork| fork.offset);

@@ -13,7 +13,7 @@ use platform::LogLevel;
 use resp::error::persistence::{ARCHIVE_NOT_BEGUN, ARCHIVE_ON_REPLICA};
 
 use super::{POLL, answer, failure, monotonic_ms, startup};
-use crate::driver::state::{Archive, Goal, Work, shard_name};
+use crate::driver::state::{Archive, Goal, Work, is_spare, shard_name};
 
 /// The pause after a failure, in ms.
 const RETRY_MS: i64 = 1000;
@@ -141,6 +141,7 @@ fn situation(server: &BackupHandle<'_>, control: &Control, now: i64) -> Situatio
         fsynced: (aof.is_on() && !aof.is_incomplete()).then(|| server.journal.fsynced.get().0),
         is_primary: !control.is_replica(),
         may_begin: control.authority.verdict(false) == authority::Verdict::Open && !is_joining,
+        is_spare: is_spare(control),
         committed: server.committed(),
         // Early by one poll, so that no write waits longer than the interval.
         interval: i64::from(control.config.archive.interval) * 1000 - POLL.as_millis() as i64,

@@ -121,7 +121,7 @@ impl Archive {
                 format!("Archive: giving up {bytes} unarchived bytes, which exceed repl-backlog-disk-size or the disk");
             self.platform.host.log(LogLevel::Warning, &text);
         }
-        let is_unprotected = !control.is_replica() && !self.archiver.status().covers(0);
+        let is_unprotected = !control.is_replica() && !is_spare(control) && !self.archiver.status().covers(0);
         let since = &mut self.state.lock().unprotected_since;
         *since = is_unprotected.then(|| since.unwrap_or(self.platform.clock.unix_millis()));
     }
@@ -172,12 +172,13 @@ impl Archive {
         let state = self.state.lock();
         let [logs, bases, retention] = state.errors.each_ref().map(Option::as_ref);
         let error = logs.or(bases);
-        let is_unarchived = !control.is_replica() || logs == Some(&Error::NoWriter);
+        let is_standby = control.is_replica() || is_spare(control) && status.timeline.is_none();
+        let is_unarchived = !is_standby || logs == Some(&Error::NoWriter);
         let since = oldest.into_iter().chain(state.unprotected_since).min().filter(|_| is_unarchived);
         let restorable = status.restorable.or(state.unprotected_since);
         let name = match error {
             Some(error) => state_name(error),
-            None if control.is_replica() => "standby",
+            None if is_standby => "standby",
             None if status.covers(0) => "archiving",
             None => "starting",
         };
@@ -215,6 +216,14 @@ fn state_name(error: &Error) -> &'static str {
         Error::Refused(_) => "fenced",
         _ => "failing",
     }
+}
+
+/// See [`crate::Situation::is_spare`].
+pub(crate) fn is_spare(control: &Control) -> bool {
+    control.cluster.as_ref().is_some_and(|view| {
+        let is_importing = view.has_open_slots() || !view.jobs().is_empty();
+        view.my_shard().count() == 1 && !is_importing && !Slot::all().any(|slot| view.is_mine(slot))
+    })
 }
 
 /// The directory of this server's shard in the archive.

@@ -61,6 +61,11 @@ impl Lineage {
         Lineage { loaded, deployment, ticket, watch, beaten, served, released_to, is_unsaved }
     }
 
+    /// Whether this directory has been a writer's.
+    pub fn has_claimed(&self) -> bool {
+        !self.ticket.histories.is_empty()
+    }
+
     /// Whether an `ARCHIVE TAKEOVER` is still to be carried out.
     pub fn is_forced(&self, situation: &Situation) -> bool {
         situation.takeover > self.served
