@@ -5,14 +5,14 @@ use std::sync::Arc;
 use journal::watermark::Reached;
 use journal::{ReplId, ReplOffset};
 use keyspace::UnixMillis;
-use node::control::Role;
+use node::control::{Control, Role};
 use node::replication::role::change_role;
 use node::replication::{failover, primary, wait, watched};
 use node::run::Executor;
 use node::run::admission::login;
 use node::server::{LogLevel, Server};
 use platform::replication_id;
-use replication::{LinkStage, NEWER_DATA, Version, Wants};
+use replication::{LinkStage, NEWER_DATA, Replica, Version, Wants};
 use resp::error::{self, Error};
 use roster::Ack;
 use session::{Flag, Mailbox, Message, Wait};
@@ -132,19 +132,18 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 let position = |word: &[u8]| (i + 2..args.len()).find(|at| args.at(*at).eq_ignore_ascii_case(word));
                 let has_flag = |flag: &[u8]| position(flag).is_some();
                 let declines = has_flag(b"stopping");
-                let config = &call.executor.present().config;
-                let list = config.member_address().and(config.group.list.as_ref());
+                let control = call.executor.present();
                 let sender = server.replication.with(|state| {
                     state.set_declines_promotion(client, declines);
                     let replica = state.replica(client).filter(|it| !it.is_ending())?;
-                    let announced = replica.announced();
-                    let address = || config::Endpoint { host: replica.ip().into_bytes(), port: announced.port };
-                    Some((announced.shares_config, list.is_none_or(|list| list.has(&address()))))
+                    Some((replica.announced().shares_config, Listing::of(replica, control)))
                 });
-                if let (Some((shares_config, is_listed)), Some(offset)) = (sender, number) {
+                if let (Some((shares_config, listing)), Some(offset)) = (sender, number) {
+                    let is_listed = listing == Listing::Listed;
                     let has_ack = args.at(args.len() - 2).eq_ignore_ascii_case(b"durability");
                     if has_ack || server.durability.is_on() {
                         let ack = has_ack.then(|| super::durability::parse(args.at(args.len() - 1)).ok()).flatten();
+                        let ack = ack.filter(|_| listing != Listing::Removed);
                         // A copy without the shared users must not be able to take over.
                         let ack = ack.filter(|_| shares_config || !SharedConfig::has_value(server));
                         let health =
@@ -153,7 +152,7 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                             if let Some(health) = health.filter(|_| is_listed || has_flag(b"member")) {
                                 state.health_reported(at.now, client, health);
                             }
-                            // A group adds only the copies that it lists, and those of members that are leaving.
+                            // Only listed copies are added, and those of members that are leaving.
                             let is_member =
                                 |ack: &Ack| state.member.roster().is_some_and(|it| it.members.contains(&ack.copy));
                             let ack = ack.filter(|ack| is_listed || is_member(ack) || has_flag(b"member"));
@@ -175,6 +174,35 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
     server.replication.with(|state| *state.announce(client) = announced);
     call.client.out.ok();
     Ok(())
+}
+
+/// Whether a replica could be promoted, and so may count as a copy.
+#[derive(Clone, Copy, PartialEq)]
+enum Listing {
+    /// It is in the group's list or a known node of this shard, or there is neither.
+    Listed,
+    /// It does not join the roster.
+    Unlisted,
+    /// The cluster does not know its node ID, so it also leaves the roster.
+    Removed,
+}
+
+impl Listing {
+    fn of(replica: &Replica, control: &Control) -> Listing {
+        let (announced, config) = (replica.announced(), &control.config);
+        let is_listed = match (&control.cluster, &announced.node_id) {
+            (Some(view), Some(id)) => match view.nodes().iter().find(|node| node.id.as_bytes() == id) {
+                Some(node) => node.shard == view.me().shard,
+                None => return Listing::Removed,
+            },
+            (Some(_), None) => false,
+            (None, _) => {
+                let address = || config::Endpoint { host: replica.ip().into_bytes(), port: announced.port };
+                config.member_address().and(config.group.list.as_ref()).is_none_or(|list| list.has(&address()))
+            }
+        };
+        if is_listed { Listing::Listed } else { Listing::Unlisted }
+    }
 }
 
 /// A version as a replica tells it: three numbers.
