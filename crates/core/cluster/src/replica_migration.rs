@@ -34,6 +34,12 @@ impl Cluster {
         node.votes() && is_reachable && node.is(Flags::MIGRATE_TO) && self.nodes.working_replicas(key) == 0
     }
 
+    /// Whether this node joins the shard that takes its shard's last slot. Under a roster, every write there would
+    /// then wait for a node that is about to be removed.
+    pub(crate) fn follows_last_slot(&self) -> bool {
+        self.config.allow_replica_migration && !self.durability.own.is_active && !self.durability.own.is_loading
+    }
+
     /// Whether this node is a spare replica.
     pub(crate) fn may_migrate(&self) -> bool {
         let Some(primary) = self.nodes.myself().replica_of else { return false };

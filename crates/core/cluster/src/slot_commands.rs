@@ -153,7 +153,7 @@ impl Cluster {
         self.note_owner(t, slot, to);
         self.slots.give(&mut self.nodes, slot, to);
         if was_ours && to != primary && self.nodes[primary].slot_count == 0 {
-            if self.config.allow_replica_migration {
+            if self.follows_last_slot() {
                 t.notice(|| {
                     let who = self.called(to);
                     format!("Lost my last slot during slot migration. Reconfiguring myself as a replica of {who}")

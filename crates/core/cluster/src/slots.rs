@@ -342,7 +342,7 @@ impl Cluster {
             // After a failover and a migration, the last slot can go to another shard although this shard still has slots.
             let primary = if same_shard { claimant } else { self.promoted_in_shard().unwrap_or(claimant) };
             let leaves_shard = !self.nodes.same_shard(primary, me);
-            if self.config.allow_replica_migration || !leaves_shard {
+            if self.follows_last_slot() || !leaves_shard {
                 t.notice(|| {
                     format!(
                         "Configuration change detected. Reconfiguring myself as a replica of node {}",
@@ -493,6 +493,20 @@ mod tests {
                 cluster.claim(&mut t, claimant, Epoch(epoch.into()), &[slot].into_iter().collect());
             }
             assert_eq!(cluster.nodes.myself().replica_of, Some(promoted), "case {case}");
+        }
+    }
+
+    #[test]
+    fn a_drained_node_stays_in_its_shard_if_that_has_a_roster() {
+        for has_roster in [false, true] {
+            let (mut cluster, id) = with_another_primary();
+            cluster.durability.own.is_active = has_roster;
+            let (me, target, slot) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap(), Slot::new(1).unwrap());
+            cluster.slots.give(&mut cluster.nodes, slot, me);
+            cluster.nodes[target].config_epoch = Epoch(1);
+            let mut t = Turn { now: 100, out: &mut Outbox::new(), verbosity: LogLevel::Warning };
+            cluster.claim(&mut t, target, Epoch(1), &[slot].into_iter().collect());
+            assert_eq!(cluster.nodes.myself().replica_of, (!has_roster).then_some(target));
         }
     }
 
