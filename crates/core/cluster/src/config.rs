@@ -49,6 +49,8 @@ pub struct Config {
     pub migration_barrier: u64,
     /// `cluster-allow-replica-migration`.
     pub allow_replica_migration: bool,
+    /// Without a hostname in `announced`, the node starts with the one in `nodes.conf`.
+    pub keeps_hostname: bool,
     /// `cluster-spread-primaries`.
     pub spread_primaries: bool,
     /// `cluster-require-full-coverage`.
@@ -93,6 +95,7 @@ impl Default for Config {
             replica_no_failover: false,
             migration_barrier: 1,
             allow_replica_migration: true,
+            keeps_hostname: false,
             spread_primaries: false,
             require_full_coverage: true,
             link_sendbuf_limit: 0,
@@ -159,6 +162,8 @@ pub enum Endpoint {
     Ip,
     /// Its announced hostname, `?` when it has none.
     Hostname,
+    /// Its announced hostname, or else its address.
+    HostnameOrIp,
     /// Nothing: they go on with the address that they used.
     Unknown,
 }

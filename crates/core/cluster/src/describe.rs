@@ -204,7 +204,8 @@ impl Cluster {
         let endpoint = match self.config.preferred_endpoint {
             Endpoint::Ip => ip.clone(),
             Endpoint::Hostname if announced.hostname.is_empty() => b"?".to_vec(),
-            Endpoint::Hostname => announced.hostname.clone(),
+            Endpoint::HostnameOrIp if announced.hostname.is_empty() => ip.clone(),
+            Endpoint::Hostname | Endpoint::HostnameOrIp => announced.hostname.clone(),
             Endpoint::Unknown => Vec::new(),
         };
         ShardNode {

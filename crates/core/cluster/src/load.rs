@@ -52,6 +52,9 @@ impl Cluster {
                 let me = self.nodes.me;
                 self.nodes.rename(me, saved.id);
                 self.durability.former_ports = vec![saved.address.port, saved.address.tls_port];
+                if self.config.keeps_hostname && self.config.announced.hostname.is_empty() {
+                    self.config.announced.hostname.clone_from(&saved.announced.hostname);
+                }
                 self.nodes[me] = node;
             } else {
                 self.nodes.add(node);

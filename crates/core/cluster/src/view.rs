@@ -84,6 +84,11 @@ impl View {
         &self.nodes[usize::from(self.myself)]
     }
 
+    /// The nodes of this node's shard, including itself.
+    pub fn my_shard(&self) -> impl Iterator<Item = &ViewNode> {
+        self.nodes.iter().filter(|node| node.shard == self.me().shard)
+    }
+
     pub fn my_index(&self) -> NodeIndex {
         NodeIndex(self.myself)
     }
@@ -212,7 +217,8 @@ impl View {
         match self.preferred {
             Endpoint::Ip => node.ip_for(ipv6),
             Endpoint::Hostname if node.hostname.is_empty() => b"?",
-            Endpoint::Hostname => &node.hostname,
+            Endpoint::HostnameOrIp if node.hostname.is_empty() => node.ip_for(ipv6),
+            Endpoint::Hostname | Endpoint::HostnameOrIp => &node.hostname,
             Endpoint::Unknown => b"",
         }
     }

@@ -150,7 +150,7 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
         may_found,
         recovers,
         is_electable,
-        is_group: config.group.list.is_some(),
+        is_group: if config.cluster.enabled { config.cluster.name.is_some() } else { config.group.list.is_some() },
     }
 }
 

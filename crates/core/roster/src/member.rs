@@ -71,7 +71,7 @@ pub struct Settings {
     pub recovers: bool,
     /// As a replica it may be promoted without a command.
     pub is_electable: bool,
-    /// The server is a member of a `group`, where rules 22 to 25 apply.
+    /// The server is a member of a `group`, where rules 22 to 25 apply, or of a shard with `cluster`, where 22 and 25 do.
     pub is_group: bool,
 }
 
@@ -508,7 +508,7 @@ impl Member {
         if let Some(roster) = &record.newest {
             self.learn(at, roster);
         }
-        if self.settings.is_group && !is_weak(Rule::Stamps) {
+        if self.has_member_list() && !is_weak(Rule::Stamps) {
             for outdated in self.peers.note_stamps(record, self.stored.roster.as_ref()) {
                 self.proposer.iter_mut().for_each(|proposer| proposer.withdraw(outdated));
             }
@@ -529,7 +529,7 @@ impl Member {
         }
         self.advance(at);
         self.review(at);
-        if self.settings.is_group && self.leads() && self.proposer.is_none() && self.peers.needs_stamp(at.now, name) {
+        if self.has_member_list() && self.leads() && self.proposer.is_none() && self.peers.needs_stamp(at.now, name) {
             self.peers.ask_for_stamp(at.now, name, self.stored.roster.as_ref());
         }
     }
@@ -678,6 +678,11 @@ impl Member {
             self.set_proof(proof);
             self.omit_history();
         }
+    }
+
+    /// Whether the copies are listed by address and are their own witnesses, as rules 23 and 24 need. A shard's are not.
+    fn has_member_list(&self) -> bool {
+        self.settings.is_group && self.shard.is_none()
     }
 
     // --- transitions

@@ -25,7 +25,7 @@ pub(crate) use lists::{
     addresses, buffer_limits, events, oom_scores, percentiles, primary, save_points, seeds, upstreams,
 };
 pub(crate) use number::{hertz, int, memory, octal, optional_int, real, share, signed_memory};
-pub(crate) use peers::{check_site_name, peers};
+pub(crate) use peers::{check_site_name, is_name, peers};
 pub(crate) use text::{YES_NO, anything, directory, optional_text, passwords, text};
 
 pub use choice::ShutdownFlags;

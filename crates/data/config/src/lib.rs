@@ -38,6 +38,7 @@ pub mod effect;
 mod line;
 pub mod load;
 pub mod modules;
+mod named_cluster;
 pub mod notify;
 mod other_defaults;
 pub mod query;

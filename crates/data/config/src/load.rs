@@ -111,12 +111,15 @@ pub fn load_all(
         loader.text(text, place)?;
     }
     let Loader { mut loaded, included, secrets, .. } = loader;
+    loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
+    loaded.config.sources.named.0 = loaded.given.clone().into();
+    if loaded.given.contains(&"cluster") {
+        loaded.config.complete_named_cluster().map_err(LineError::whole)?;
+    }
     if loaded.config.cluster.enabled && loaded.config.replication.replicaof.is_some() {
         return Err(LineError::whole(reason::REPLICAOF_IN_CLUSTER));
     }
     loaded.config.check_site().map_err(|(_, reason)| LineError::whole(reason))?;
-    loaded.config.sources = Sources::new(included, &[&loaded.users, &loaded.sentinel], secrets);
-    loaded.config.sources.named.0 = loaded.given.clone().into();
     loaded.users = outermost(loaded.users, |line| line.words.iter().take(2).cloned().collect());
     loaded.sentinel = outermost(loaded.sentinel, |line| {
         let declares = line.words.get(1).is_some_and(|what| what.eq_ignore_ascii_case(b"monitor"));

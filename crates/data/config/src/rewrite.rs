@@ -60,8 +60,8 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
                 let forced = config.general.extended_redis_compatibility != (sources.dialect == Dialect::Redis);
                 page.put(option, vec![RewriteLine::new(name, &directive.show(config), forced)], every);
             }
-            // Without its line, a member would start with the group's default.
-            Stands::Nowhere if differs_from_group_default(directive, config) => {
+            // Without its line, the server would start with the default of `group` or `cluster`.
+            Stands::Nowhere if differs_from_implied_default(directive, config) => {
                 page.put(option, directive.setting.lines(name, config), true);
             }
             Stands::Nowhere => page.put(option, directive.setting.lines(name, config), every),
@@ -79,9 +79,9 @@ pub fn rewrite(old: &[u8], config: &Config, generated: &[Generated], mode: Mode,
     sources.secrets.mark(&text, &page.text())
 }
 
-fn differs_from_group_default(directive: &Directive, config: &Config) -> bool {
+fn differs_from_implied_default(directive: &Directive, config: &Config) -> bool {
     let differs = |(name, value): &(&str, &str)| *name == directive.name && directive.show(config) != value.as_bytes();
-    config.group.list.is_some() && directives::group::GROUP_DEFAULTS.iter().any(differs)
+    config.implied_defaults().iter().any(differs)
 }
 
 /// Whether an included file has lines of this `sentinel` option, over which the last one wins.

@@ -7,6 +7,7 @@
 
 mod control;
 mod dialer;
+mod node_file;
 mod page;
 mod start;
 mod thread;

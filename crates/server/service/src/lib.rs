@@ -15,6 +15,7 @@
 //! | [`shared`] | Users and directives that belong to the deployment |
 //! | [`group_port`] | Where the connections of the group port go |
 //! | [`group`] | A member of a group: its start, and the steps that its state machine decides |
+//! | [`named_cluster`] | The start of a node with `cluster NAME` |
 //! | [`replica`] | Applies what the primary sends |
 //! | [`shutdown`] | The steps of a shutdown |
 //! | [`watchdog`] | Reports stalls |
@@ -33,6 +34,7 @@ pub mod group_port;
 pub mod health;
 pub mod info;
 pub mod levelling;
+pub mod named_cluster;
 pub mod reconfigure;
 pub mod replica;
 pub mod shared;

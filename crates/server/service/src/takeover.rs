@@ -46,7 +46,7 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     let is_settled = !control.loading && server.cluster.as_ref().is_none_or(|node| !node.data_arrived());
     let is_agreed = match control.config.membership {
         Some(_) => server.features.get::<Group>().is_some_and(Group::may_found),
-        None => !(is_on && expects_replicas(server)),
+        None => !(control.is_damaged || is_on && expects_replicas(server)),
     };
     let may_found = is_settled && control.authority.on_writes() == Verdict::Open && is_agreed;
     let is_sound = is_on && aof.holds_acknowledged(&control.config);

@@ -50,6 +50,7 @@ pub const FAILOVER_ON_PRIMARY: Error = Error::fixed("ERR You should send CLUSTER
 pub const FAILOVER_UNKNOWN_PRIMARY: Error = Error::fixed("ERR I'm a replica but my master is unknown to me");
 pub const FAILOVER_NOT_MEMBER: Error =
     Error::fixed("ERR This replica may lack committed writes: it is not a member of its shard's durability roster");
+pub const DAMAGED: Error = Error::fixed("LOADING This node has a damaged file, and waits to refill from its shard");
 pub const SETSLOT_NOT_DURABLE: Error =
     Error::fixed("ERR This shard has durability replicated, and the shard of the target node does not");
 pub const SETSLOT_UNCOMMITTED: Error =

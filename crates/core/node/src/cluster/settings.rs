@@ -38,6 +38,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         },
         preferred_endpoint: match c.preferred_endpoint_type {
             EndpointType::Ip => Endpoint::Ip,
+            EndpointType::Hostname if c.name.is_some() => Endpoint::HostnameOrIp,
             EndpointType::Hostname => Endpoint::Hostname,
             EndpointType::Unknown => Endpoint::Unknown,
         },
@@ -46,6 +47,7 @@ pub fn settings(config: &Config) -> ::cluster::Config {
         replica_no_failover: c.replica_no_failover,
         migration_barrier: u64::from(c.migration_barrier),
         allow_replica_migration: c.allow_replica_migration,
+        keeps_hostname: c.name.is_some(),
         spread_primaries: c.spread_primaries,
         require_full_coverage: c.require_full_coverage,
         link_sendbuf_limit: c.link_sendbuf_limit,

@@ -261,9 +261,11 @@ impl ReplicationCron {
         let now = server.engine.now().0;
         self.global_work(executor, &control, now);
         let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
-        if let Some(list) = control.config.group.list.as_ref().filter(|_| control.config.membership.is_some()) {
+        let shard_size = control.cluster.as_ref().map(|view| view.my_shard().count());
+        let copies = shard_size.or(control.config.group.list.as_ref().map(|list| list.members.len()));
+        if copies.is_some() && control.config.has_group_guarantees() {
             let in_sync = server.durability.with(|state, _| state.member.roster().map(|roster| roster.members.len()));
-            server.persistence.aof.set_group_in_sync(in_sync.flatten() >= Some(list.members.len()));
+            server.persistence.aof.set_group_in_sync(in_sync.flatten() >= copies);
         }
         let spill = server.persistence.spill.tick(control.config.replication.repl_backlog_disk_size);
         for action in server.replication.tick(&Tick { config: &control.config, now, monotonic_ms, end, spill }) {

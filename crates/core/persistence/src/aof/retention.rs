@@ -13,7 +13,7 @@ use platform::disk;
 use super::{Aof, AofError, State, write_manifest};
 
 impl Aof {
-    /// Whether every listed member of the group is in sync. Until the first call, one is assumed to be behind.
+    /// Whether every listed member of the group or shard is in sync. Until the first call, one is assumed to be behind.
     pub fn set_group_in_sync(&self, is_in_sync: bool) {
         self.is_group_in_sync.store(is_in_sync, Ordering::Relaxed);
     }
@@ -60,7 +60,7 @@ impl Aof {
 
     /// The names of the history files to keep.
     fn kept(&self, dir: &Path, manifest: &Manifest, config: &Config) -> Vec<PathBuf> {
-        if config.membership.is_none() || self.is_group_in_sync.load(Ordering::Relaxed) {
+        if !config.has_group_guarantees() || self.is_group_in_sync.load(Ordering::Relaxed) {
             return Vec::new();
         }
         let mut names =

@@ -190,7 +190,7 @@ impl<'a> Reader<'a> {
         let mut begins = 0;
         let may_truncate = is_last && config.aof.aof_load_truncated;
         let feed = if may_truncate { Scanner::feed_padded } else { Scanner::feed };
-        let is_member = config.membership.is_some();
+        let is_member = config.has_group_guarantees();
         // Other servers keep the whole commands of a torn tail, as Redis does: an edit of unsynced bytes looks the same.
         let cuts_torn_flushes =
             may_truncate && (is_member || outlasts_failures(config) && config.aof.appendfsync != AppendFsync::No);

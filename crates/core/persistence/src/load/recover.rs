@@ -127,7 +127,7 @@ fn recover_log(reader: &mut Reader<'_>, config: &Config, began: u64) -> Result<R
     let size = config.replication.repl_backlog_size;
     let mut verifier =
         reader.verifier.take().map_or_else(|| Verifier::new(&*platform.disk, (&dir, &names, &manifest)), Ok)?;
-    if config.membership.is_some() && !config.aof.aof_disable_auto_gc {
+    if config.has_group_guarantees() && !config.aof.aof_disable_auto_gc {
         verifier.include_history(&names, &manifest);
     }
     let found = resume::conclude(verifier, size, &mut || reader.importer.pause(0))?;

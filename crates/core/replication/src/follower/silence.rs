@@ -52,6 +52,9 @@ impl Silence {
             Some(Some(Value::Error(text))) if text.starts_with(b"BUSY") => {}
             Some(Some(Value::Error(_))) if silent_ms < UNPROVEN_MS => {}
             Some(Some(_)) => self.drop_at = Some(now + limit / 2),
+            Some(None) if received.is_some() && config.cluster.name.is_some() => {
+                return silent_ms > config.cluster.node_timeout;
+            }
             Some(None) if received.is_some() && config.group.list.is_some() => {
                 return silent_ms > config.group.down_after.into();
             }
@@ -101,11 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn only_a_group_gives_up_a_primary_that_does_not_answer() {
+    fn only_a_group_or_named_cluster_gives_up_a_primary_that_does_not_answer() {
         let mut config = Config::default();
         assert_eq!(dropped_at(&config, Some(70), None), None);
         config.group.list = config::GroupList::parse("shop a:1 b:1 c:1");
         assert_eq!(dropped_at(&config, Some(70), None), Some(5_100));
         assert_eq!(dropped_at(&config, None, None), None);
+        (config.group.list, config.cluster.name, config.cluster.node_timeout) = (None, Some(b"shop".to_vec()), 5_000);
+        assert_eq!(dropped_at(&config, Some(70), None), Some(5_100));
     }
 }

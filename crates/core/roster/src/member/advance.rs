@@ -155,7 +155,7 @@ impl Member {
         let mut first = self.first_roster(group, reign);
         if let Some(last) = &self.stored.roster {
             (first.group, first.generation, first.version) = (last.group, last.generation, last.version + 1);
-        } else if self.settings.is_group && self.settings.min_copies > 1 {
+        } else if self.has_member_list() && self.settings.min_copies > 1 {
             first.generation = 0;
         }
         first.witnesses = self.peers.choose(now, &first, now);

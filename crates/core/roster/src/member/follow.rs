@@ -82,7 +82,7 @@ impl Member {
         if verdict == Ok(Upstream::Leader) && greeting.is_some_and(Greeting::rejects_claim) {
             self.warn("this server's directory was cloned or rolled back, so it joins under a new copy ID");
             // A group excludes a clone by its address, so there no other server has this ID.
-            if !self.settings.is_group {
+            if !self.has_member_list() {
                 self.stored.marks.rejected = Some(self.stored.copy);
             }
             self.discard_copy(at.now);

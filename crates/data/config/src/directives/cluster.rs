@@ -1,7 +1,7 @@
 //! The gossip cluster.
 
 use super::{INT_MAX, LONG_MAX, OTHER_MIGRATION};
-use crate::kind::{Seed, YES_NO, choice, int, memory, optional_text, seeds, signed_memory, slot_stats, text};
+use crate::kind::{Seed, YES_NO, choice, int, is_name, memory, optional_text, seeds, signed_memory, slot_stats, text};
 use crate::reason::{self, Reason};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -28,6 +28,8 @@ section! {
     /// The cluster.
     Cluster in cluster;
 
+    /// The name of a cluster with the guarantees and defaults of a group. It sets `cluster-enabled` and `durability replicated`.
+    name: Option<Vec<u8>> = None => "cluster", optional_text(cluster_name), [immutable, restatable];
     /// Run as a cluster node.
     enabled: bool = false => "cluster-enabled", YES_NO, [immutable];
     /// File in which the node stores its cluster state.
@@ -119,6 +121,14 @@ section! {
     /// Percentage of commands checked for cluster compatibility.
     compatibility_sample_ratio: u32 = 0 => "cluster-compatibility-sample-ratio", int(0, 100),
         accepted "Commands are not sampled.";
+}
+
+fn cluster_name(name: &[u8]) -> Result<(), Reason> {
+    match &name.to_ascii_lowercase()[..] {
+        b"yes" | b"no" => Err(Reason::fixed("cluster takes a name: did you mean 'cluster-enabled'?")),
+        _ if is_name(name) => Ok(()),
+        _ => Err(Reason::fixed("cluster takes a name of up to 64 letters, digits, '-', '_' and '.'")),
+    }
 }
 
 fn not_empty(name: &[u8]) -> Result<(), Reason> {

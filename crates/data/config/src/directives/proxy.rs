@@ -1,4 +1,4 @@
-//! The directives of `rubellite proxy`. A server refuses to start with them.
+//! The directives of `rubellite proxy`. A server refuses to start with them, unless it has `cluster` and so shares its file.
 
 use super::INT_MAX;
 use crate::kind::{YES_NO, anything, choice, int, optional_text, upstreams};
@@ -37,6 +37,8 @@ section! {
     /// The proxy.
     Proxy in proxy;
 
+    /// The port of a proxy that starts from a node's file with `cluster`. 0 means the node's port plus 20000.
+    port: u16 = 0 => "proxy-port", int(0, 65_535), [immutable, hidden, per_process];
     /// The `host:port` addresses of cluster nodes, of Sentinels, or of a standalone server, separated by spaces or
     /// commas. Several lines add up; the command line replaces the file's.
     upstream: Vec<Vec<u8>> = Vec::new() => "upstream", upstreams(), [immutable, hidden];

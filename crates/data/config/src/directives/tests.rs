@@ -179,9 +179,9 @@ fn other_value(directive: &Directive) -> (Config, Vec<u8>) {
     panic!("no other value for {}", directive.name);
 }
 
-/// The directives that are valid without another.
+/// The directives that are valid without another, and set no other.
 fn independent() -> impl Iterator<Item = &'static Directive> {
-    all().filter(|directive| !["site-peers", "group"].contains(&directive.name))
+    all().filter(|directive| !["site-peers", "group", "cluster"].contains(&directive.name))
 }
 
 #[test]

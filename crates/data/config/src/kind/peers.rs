@@ -18,7 +18,7 @@ pub struct Peer {
 }
 
 /// Names appear in `INFO` fields and metric labels, so their characters are limited.
-pub(super) fn is_name(name: &[u8]) -> bool {
+pub(crate) fn is_name(name: &[u8]) -> bool {
     name.len() <= MAX_NAME && name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(byte))
 }
 

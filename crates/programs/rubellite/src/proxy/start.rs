@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use command::Registry;
-use config::{CommandLine, Config, LineError, Mode};
+use config::{CommandLine, Config, LineError, Mode, Place};
 use newtypes::LogLevel;
 use proxy::{Process, Settings, Shared};
 use runtime::accept::Acceptor;
@@ -19,7 +19,7 @@ use runtime::{Reactor, Waker, alloc, cores, crash, daemon, entropy, errno, log, 
 use super::control::Control;
 use super::dialer::Dialer;
 use super::thread::IoThread;
-use super::{now, page};
+use super::{node_file, now, page};
 use crate::links::LinkLoop;
 use crate::server::settings::{self, Outside, Title};
 use crate::server::start::{self, Files, VERSION, during};
@@ -46,13 +46,18 @@ server. Any directive can be given in the file, or as --name value.
   --cross-slot <refuse|split>
                             Whether transactions and blocking pops may span slots (default: refuse).
   --port <port>             The port for clients (default: 6379).
+  --proxy-port <port>       The same with a node's file (default: the node's port plus 20000).
   --threads <count>         I/O threads (default: one per CPU, up to 8).
   --metrics-port <port>     Serve /metrics, /healthz and /readyz over HTTP.
 
 The server's bind, unixsocket, protected-mode, tls-*, maxclients, timeout, buffer limit and logging directives also apply.
 Repeat the servers' rename-command lines, so that the proxy can route those commands.
 
+Given the file of a node with the directive cluster, the proxy finds the cluster through that node, with its
+member-password and TLS settings. Its port opens when the cluster has formed.
+
 Examples:
+       rubellite proxy /etc/rubellite/rubellite.conf
        rubellite proxy --port 6380 --upstream 127.0.0.1:7000 127.0.0.1:7001
        rubellite proxy --port 6380 --upstream 127.0.0.1:26379 --upstream-name mymaster
 ";
@@ -96,11 +101,17 @@ fn load(line: &CommandLine) -> Result<(Config, Registry), String> {
     let stdin = if line.stdin { source::read_stdin().map_err(|e| e.to_string())? } else { Vec::new() };
     let loaded =
         config::load_all(&line.texts(&text, &stdin), Mode::Server, &mut Files).map_err(|e| e.message(VERSION))?;
-    let mut config = loaded.config;
+    let (mut config, mut users) = (loaded.config, loaded.users);
+    if config.cluster.name.is_some() {
+        config = node_file::derive(&config, line)?;
+        users.retain(|user| user.place == Place::Arguments);
+    } else if config.proxy.port != 0 {
+        return Err("proxy-port is for the file of a node with the directive cluster. Use port here".into());
+    }
     settings::check_log(&config).map_err(|why| LineError::whole(why).message(VERSION))?;
     // Ignoring these would leave open what the operator believes to be closed.
     let has_password = config.security.requirepass.as_ref().is_some_and(|password| !password.is_empty());
-    if has_password || !config.security.aclfile.is_empty() || !loaded.users.is_empty() {
+    if has_password || !config.security.aclfile.is_empty() || !users.is_empty() {
         return Err("The proxy has no users of its own: set requirepass, user and aclfile on the servers".into());
     }
     let registry = settings::registry(&loaded.renames, command::Mode::Server).map_err(|e| e.message(VERSION))?;
@@ -174,7 +185,10 @@ fn run(title: Title, mut config: Config, registry: Registry) -> Result<ExitCode,
         Acceptor::start(inboxes, config.network.tcp_keepalive).map_err(during("cannot accept connections"))?;
     acceptor.keep_free(super::dialer::reserved_descriptors());
     log::notice(log_text::start::mode("proxy", config.main_port()));
-    if !settings::listen_all(&config, &acceptor).map_err(during("cannot listen"))? {
+    let listen = || settings::listen_all(&config, &acceptor).map_err(during("cannot listen"));
+    // A load balancer that only checks the port must not choose the proxy of a blank node.
+    let mut awaits_cluster = config.cluster.name.is_some();
+    if !awaits_cluster && !listen()? {
         // The last line of the log says where.
         return Ok(ExitCode::FAILURE);
     }
@@ -202,13 +216,28 @@ fn run(title: Title, mut config: Config, registry: Registry) -> Result<ExitCode,
             .spawn(work)
             .map_err(during("cannot start a thread"))?;
     }
-    announce(&config);
-    outside.tell_supervisor("STATUS=Ready to accept connections\nREADY=1\n");
+    let report_ready = || {
+        announce(&config);
+        outside.tell_supervisor("STATUS=Ready to accept connections\nREADY=1\n");
+    };
+    if awaits_cluster {
+        log::notice(format!("Port {} opens when the cluster has formed", config.main_port()));
+        outside.tell_supervisor("STATUS=Waiting for the cluster to form\nREADY=1\n");
+    } else {
+        report_ready();
+    }
     daemon::report_started();
 
     let mut control = LinkLoop::new(Control::new(shared.clone(), dialer));
     while !control.driver.is_signalled && !has_failed.load(Ordering::Acquire) {
         own.turn(&mut control).map_err(during("the event loop has failed"))?;
+        if awaits_cluster && shared.topology().unready().is_none() {
+            if !listen()? {
+                return Ok(ExitCode::FAILURE);
+            }
+            awaits_cluster = false;
+            report_ready();
+        }
     }
     outside.tell_supervisor("STOPPING=1\n");
     acceptor.close_all();

@@ -131,7 +131,7 @@ fn load(name: &str, line: &CommandLine, mode: CommandMode) -> Result<Texts, Stri
     // A file without the directive is rewritten with it, and may be used from elsewhere then.
     loaded.config.general.dir = settings::enter(&loaded.config.general.dir).map_err(whole)?;
     settings::check_log(&loaded.config).map_err(whole)?;
-    if loaded.config.proxy != Default::default() {
+    if loaded.config.proxy != Default::default() && loaded.config.cluster.name.is_none() {
         return Err(whole(Reason::new(
             "upstream and the other proxy directives are for `rubellite proxy` only".to_owned(),
         )));

@@ -105,6 +105,9 @@ fn set(call: &mut Call<'_, '_>) -> Done {
     } else if update.touches("member-password") && update.config.membership.is_some() {
         let checked = group::driver::check_member(&update.config, &control.users, &server.registry);
         checked.map_err(|why| error::group::refused(&why))?;
+    } else if update.touches("member-password") {
+        let checked = crate::named_cluster::check_login(&update.config, &control.users);
+        checked.map_err(|why| error::config::set_failed(b"member-password", why))?;
     }
     let switches_off = update.config.replication.durability == Durability::Async
         && pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(b"durability"));

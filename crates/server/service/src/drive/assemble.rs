@@ -17,9 +17,9 @@ use platform::Platform;
 use platform::disk_monitor::DiskMonitor;
 
 use super::recover;
-use crate::group::Opening;
+use crate::group::{Damage, Opening};
 use crate::shared::SharedConfig;
-use crate::{commands, group_port};
+use crate::{commands, group_port, named_cluster};
 
 /// Executors of threads without clients, by their place behind the I/O threads. The control thread has the first two.
 pub const LINK: usize = 2;
@@ -71,7 +71,14 @@ pub fn assemble(parts: Parts, mut platform: Platform) -> Result<Server, String> 
     if has_data {
         platform.disk.keep_reserve(control.config.aof.appendonly && outlasts_failures(&control.config));
     }
+    let is_named_cluster = control.config.cluster.name.is_some();
+    if is_named_cluster {
+        named_cluster::check_start(&control, &platform).map_err(|why| format!("Cluster: {why}"))?;
+    }
     let mut server = build(control, registry, (threads, shards), &platform, monitor)?;
+    if is_named_cluster && named_cluster::can_refill(&server.control.load(), &platform) {
+        server.features.attach(Arc::new(Damage::default()));
+    }
     server.features.attach(Arc::new(shared));
     if let Some((group, damage)) = group {
         server.features.attach(Arc::new(group));
@@ -105,6 +112,7 @@ pub(super) fn build(
         control.role = Role::Replica { host, port: primary.port, online: false };
     }
     control.cluster = member.as_ref().map(ClusterNode::view);
+    named_cluster::restore_hostname(&mut control);
     let executors = threads + EXECUTORS + usize::from(config.site.name.is_some());
     let mut server = crate::features::attach(control, shards, platform, |control| {
         Server::new(control, threads, executors, shards, platform.clone(), registry, &commands::ALL)

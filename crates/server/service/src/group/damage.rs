@@ -1,4 +1,4 @@
-//! A member with a damaged file.
+//! A member of a group, or a node of a named cluster, with a damaged file.
 //!
 //! ```text
 //!   start ─► damaged: empty, with its files untouched ── handshake with the leader ──► files set aside ─► full sync
@@ -23,6 +23,7 @@ use statefile::{GROUP, SHARED, SHARED_RECEIPT};
 use super::aside;
 
 /// The feature: what the start has found. It is forgotten when the member has rejoined.
+#[derive(Default)]
 pub(crate) struct Damage(Mutex<Findings>);
 
 #[derive(Default)]
@@ -95,9 +96,9 @@ impl Damage {
         let mut findings = self.0.lock();
         findings.needed.extend(file);
         for DamagedFile { path, why } in &findings.needed {
-            let (name, remedy) = (path.display(), remedy(path));
+            let (topic, name, remedy) = (topic(server), path.display(), remedy(path));
             let line = format!(
-                "Group: {name} is damaged: {why}. This member serves no data and keeps its files until another one leads, \
+                "{topic}: {name} is damaged: {why}. This member serves no data and keeps its files until another one leads, \
                  and then refills from it. If no member can lead: {remedy}"
             );
             server.host.log(LogLevel::Warning, &line);
@@ -117,8 +118,11 @@ impl Damage {
         server.durability.set_damaged(false);
         let deleted = aside::set_aside(&*server.disk, &paths).inspect_err(|_| server.durability.set_damaged(true))?;
         let place = disk::path(&config.general.dir).join(aside::DIRECTORY);
-        let mut line =
-            format!("Group: another member leads, so this one refills. Its files are set aside in {}", place.display());
+        let mut line = format!(
+            "{}: another member leads, so this one refills. Its files are set aside in {}",
+            topic(server),
+            place.display()
+        );
         if !deleted.is_empty() {
             line += &format!(". These did not fit there, and are deleted: {}", names(&deleted));
         }
@@ -126,6 +130,10 @@ impl Damage {
         server.features.get::<Group>().into_iter().for_each(|group| group.set_file_damaged(false));
         Ok(())
     }
+}
+
+fn topic(server: &Server) -> &'static str {
+    if server.cluster.is_some() { "Cluster" } else { "Group" }
 }
 
 fn names<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> String {

@@ -26,7 +26,7 @@ use resp::Error;
 pub(crate) use self::damage::Damage;
 pub(crate) use self::open::Opening;
 pub use self::restored::{is_restored, note_restore};
-pub(crate) use self::steps::enter;
+pub(crate) use self::steps::{enter, warn_of_weak_values};
 use crate::{group_port, reconfigure};
 
 /// Whether the program is to run this server's Sentinel. See [`crate::drive::member_sentinel`].

@@ -128,11 +128,12 @@ pub(crate) fn enter(executor: &mut Executor<'_>, is_commanded: bool) {
     server.host.wake_control();
 }
 
-pub(super) fn warn_of_weak_values(host: &dyn platform::Host, config: &Config) {
+pub(crate) fn warn_of_weak_values(host: &dyn platform::Host, config: &Config) {
+    let (topic, kind) = if config.cluster.enabled { ("Cluster", "named cluster") } else { ("Group", "group") };
     for name in config.weaker_than_group_defaults() {
         let value = config::directives::find(name.as_bytes()).map(|it| it.show(config)).unwrap_or_default();
         let value = String::from_utf8_lossy(&value);
-        host.log(LogLevel::Warning, &format!("Group: '{name} {value}' is weaker than the default of a group"));
+        host.log(LogLevel::Warning, &format!("{topic}: '{name} {value}' is weaker than the default of a {kind}"));
     }
 }
 

@@ -71,9 +71,7 @@ pub(super) fn editable() -> impl Iterator<Item = &'static Directive> {
 /// The configuration of this node if its files set no shared directive.
 pub(super) fn defaults(own: &Config) -> Config {
     let mut defaults = Config::default();
-    if own.group.list.is_some() {
-        defaults.apply_group_defaults(&[]);
-    }
+    defaults.apply_defaults(&own.implied_defaults());
     defaults
 }
 

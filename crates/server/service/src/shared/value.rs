@@ -92,7 +92,8 @@ impl Value {
         let (users, unstated, mut items) = (table(&own.users), table(&Users::default()), self.items());
         items.retain(|item| match (self.settings.get(item), directives::find(item.as_bytes())) {
             (Some(shared), Some(it)) => {
-                let is_implied = GROUP_DEFAULTS.iter().any(|(name, _)| name == item);
+                let is_implied =
+                    GROUP_DEFAULTS.iter().chain(&own.config.implied_defaults()).any(|(name, _)| name == item);
                 let is_stated =
                     own.config.sources.names(item) || !is_implied && !it.same(&own.config, &Config::default());
                 is_stated && it.show(&own.config) != *shared

@@ -45,6 +45,10 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
         let is_kept = |item: &str| match item {
             // A member does not start without its line.
             "group" if can_read && servers[at].is_member() => told.file.arguments("group").next().is_some(),
+            // It is in `nodes.conf`.
+            "cluster-announce-hostname" if servers[at].info.get("cluster_name").is_some() => {
+                told.file.arguments(item).next().is_none()
+            }
             // This default is in `group.state`.
             "save"
                 if told.setting(item) == Some(b"")

@@ -230,6 +230,9 @@ pub fn judge(
             Err(error) => return Admission::Redirect(error),
         }
     }
+    if control.is_damaged && control.cluster.is_some() && (needs_own_data(row) || is_on_data(server, client, row)) {
+        return Refuse(error::cluster::DAMAGED);
+    }
     if matches!(control.authority.on_writes(), Verdict::Hold(_)) && starts_to_write(client, row, flags) {
         return Admission::Pause;
     }

@@ -90,7 +90,7 @@ fn write_node(out: &mut Reply, view: &View, node: &ViewNode, who: ::cluster::Ask
     if preferred != Endpoint::Ip {
         more.push((b"ip", node.ip_for(who.ipv6)));
     }
-    if preferred != Endpoint::Hostname && !node.hostname.is_empty() {
+    if matches!(preferred, Endpoint::Ip | Endpoint::Unknown) && !node.hostname.is_empty() {
         more.push((b"hostname", &node.hostname));
     }
     if !node.availability_zone.is_empty() {
