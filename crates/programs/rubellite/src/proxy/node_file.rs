@@ -13,6 +13,13 @@ pub fn derive(node: &Config, line: &CommandLine) -> Result<Config, String> {
         directive.set_shown(&mut config, &directive.show(&defaults)).expect("a valid default");
     }
     let is_tls = node.tls.port != 0 && (node.tls.replication || node.network.port == 0);
+    if is_tls && node.tls.auth_clients_user != defaults.tls.auth_clients_user {
+        return Err(
+            "With tls-auth-clients-user, the node's certificate could log in every client of the proxy. Give the \
+                    proxy a certificate that names no user, and pass --tls-auth-clients-user off"
+                .to_owned(),
+        );
+    }
     let node_port = if is_tls { node.tls.port } else { node.network.port };
     let port = match node.proxy.port {
         0 => node_port.checked_add(SENTINEL_PORT_OFFSET).ok_or("Set proxy-port: the node's port is above 45535")?,

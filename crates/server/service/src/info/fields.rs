@@ -317,7 +317,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
         ("group_server_run_id", "On the Sentinel port: the `run_id` of the server in the same process."),
     ]),
     ("archive", &[
-        ("archive_state", "`starting` (no base yet), `archiving`, `failing`, `fenced` (this primary may not write the archive), or `standby` on a replica. The section needs `archive-url`."),
+        ("archive_state", "`starting` (no base yet), `archiving`, `failing`, `fenced` (this primary may not write the archive), or `standby` on a replica and on a new cluster node without slots or replicas. The section needs `archive-url`."),
         ("archive_url", "The `archive-url` directive."),
         ("archive_last_status archive_last_error", "`ok`, or `err` and the cause."),
         ("archive_restorable_time", "Writer: the newest Unix time that is known to be restorable; otherwise 0."),
