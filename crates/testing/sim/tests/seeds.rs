@@ -39,6 +39,7 @@ scenarios! {
     cluster_early: "cluster-early.txt",
     cluster_hung_disk: "cluster-hung-disk.txt",
     cluster_migration: "cluster-migration.txt",
+    cluster_named: "cluster-named.txt",
     cluster_planned: "cluster-planned.txt",
     cluster_reshard: "cluster-reshard.txt",
     cluster_restart: "cluster-restart.txt",

@@ -68,6 +68,8 @@ impl World<'_> {
             Name::Crash | Name::CrashPrimary | Name::Power => self.revive(who),
             Name::PowerInTurn if begins => self.active[number] = self.begin_power_in_turn(who).then_some(who),
             Name::PowerInTurn => self.end_power_in_turn(who),
+            // See `black_out_cluster`.
+            Name::Blackout if self.cluster.is_some() => {}
             Name::RestartEmpty if begins => {
                 self.processes[who.index()].stop(true, &mut self.u);
                 self.processes[who.index()].disk.wipe(&[CONFIG, "nodes.conf", "nodes.conf.previous"]);

@@ -6,6 +6,7 @@
 
 mod archive;
 mod availability;
+mod blackout;
 mod cluster;
 mod cluster_restart;
 mod durable;
@@ -377,6 +378,7 @@ impl<'s> World<'s> {
         while self.u.now < self.faults_end {
             self.step((self.u.now + SLICE).min(self.faults_end))?;
         }
+        self.black_out_cluster()?;
         self.heal()?;
         self.await_sentinel_service()?;
         if !self.converge()? {
