@@ -12,6 +12,7 @@
 
 mod atomic;
 mod create_cluster;
+mod directive;
 mod failover;
 mod load;
 mod manager;

@@ -1,0 +1,104 @@
+//! The directive `cluster`: its start, host names, the proxy from the same file, and damaged or removed nodes.
+
+use e2e::cluster::{Cluster, wait_for_agreement};
+use e2e::{Builder, Connection, Program, Server, wait};
+
+fn named() -> Builder {
+    Builder::ours().durable().config("cluster shop")
+}
+
+fn write(node: &Server, line: &str) {
+    wait::until(line, || node.read(line).to_string() == "OK");
+}
+
+#[test]
+fn shared_users_with_a_password_need_a_member_password() {
+    let mut node = Server::prepare(&Program::ours(), &["--cluster", "shop", "--requirepass", "secret"]);
+    node.spawn();
+    node.wait_for_log("cluster needs member-password");
+    assert!(!node.wait_for_end().success());
+    node.add_arguments(&["--member-password", "other", "--appendfsync", "no"]);
+    node.set_member_password("other");
+    node.boot();
+    assert_eq!([node.info("cluster_name"), node.info("cluster_weakened")], ["shop", "appendfsync"]);
+    assert!(node.run("CONFIG SET member-password ''").to_string().contains("needs member-password"));
+}
+
+#[test]
+fn clients_get_the_host_name_if_there_is_one_also_after_a_restart() {
+    let mut node = named().config("cluster-announce-ip 127.0.0.1").node();
+    write(&node, "CLUSTER ADDSLOTSRANGE 0 16383");
+    for (name, endpoint) in [("localhost", "localhost"), ("", "127.0.0.1")] {
+        write(&node, &format!("CONFIG SET cluster-announce-hostname '{name}'"));
+        node.shut_down("NOW");
+        node.boot();
+        write(&node, "CONFIG SET cluster-announce-human-nodename db");
+        assert_eq!(node.run("CLUSTER SLOTS").items()[0].items()[2].items()[0].text(), endpoint);
+    }
+}
+
+#[test]
+fn a_proxy_starts_from_a_nodes_file_and_listens_once_the_cluster_has_formed() {
+    let nodes = named().shared("secret").config("user default off; durability-min-copies 1").config_file().nodes(3);
+    let file = nodes[0].file("server.conf");
+    let mut proxy = Server::prepare_proxy_file(&format!("include {}\nproxy-port PORT\npidfile pid", file.display()));
+    proxy.spawn();
+    proxy.wait_for_log("opens when the cluster has formed");
+    assert!(Connection::open(proxy.port()).is_err() && !proxy.file("pid").exists());
+    let cluster = Cluster::create(nodes, 0);
+    write(&cluster.nodes[1], "ACL SETUSER app on >pw ~* +@all");
+    let mut client = proxy.connect();
+    assert!(client.run("GET a").to_string().contains("NOAUTH"));
+    assert_eq!(["AUTH app pw", "MSET a 1 b 2 c 3"].map(|line| client.run(line).to_string()), ["OK", "OK"]);
+}
+
+#[test]
+fn a_durable_cluster_takes_the_line_by_a_rolling_restart_and_then_refills_a_damaged_primary() {
+    let mut cluster = Builder::ours().durable().config("shutdown-on-sigterm failover").cluster(3, 1);
+    write(&cluster.nodes[cluster.owner("a")], "SET a 1");
+    for at in 0..cluster.nodes.len() {
+        let node = &mut cluster.nodes[at];
+        node.signal("TERM");
+        node.wait_for_end();
+        node.add_arguments(&["--cluster", "shop"]);
+        node.boot();
+        cluster.settle();
+        cluster.nodes[at].wait_for_info("durability_member", "1");
+    }
+    let at = cluster.owner("a");
+    write(&cluster.nodes[at], "SET {a}b 2");
+    let node = &mut cluster.nodes[at];
+    node.kill();
+    let files = std::fs::read_dir(node.file("appendonlydir")).unwrap().map(|entry| entry.unwrap().path());
+    for base in files.filter(|path| path.to_string_lossy().ends_with(".base.rdb")) {
+        std::fs::write(base, "REDIS0011 damaged").unwrap();
+    }
+    node.boot();
+    node.wait_for_log("so this one refills");
+    node.wait_for_info("durability_member", "1");
+    assert!(node.file("damaged-files").exists());
+    assert_eq!(node.run("DBSIZE").integer(), 2);
+}
+
+#[test]
+fn a_forgotten_replica_is_no_copy() {
+    let cluster = Builder::ours().durable().cluster(3, 1);
+    let primary = &cluster.nodes[0];
+    let replica = &cluster.nodes[cluster.replica_of(primary)];
+    write(primary, &format!("CLUSTER FORGET {}", replica.cluster_id()));
+    wait_for_agreement(cluster.nodes.iter().filter(|node| node.port() != replica.port()));
+    primary.wait_for_info("durability_copies", "1");
+}
+
+#[test]
+fn a_node_without_slots_or_replicas_is_no_shard_of_the_archive() {
+    let archive = tempfile::tempdir().unwrap();
+    let builder = Builder::ours().config(&format!("archive-url file://{}", archive.path().display()));
+    let (cluster, spare) = (builder.cluster(3, 0), builder.node());
+    write(&spare, &format!("CLUSTER MEET 127.0.0.1 {}", cluster.nodes[0].port()));
+    wait_for_agreement(cluster.nodes.iter().chain([&spare]));
+    cluster.nodes.iter().for_each(|node| write(node, "ARCHIVE FLUSH"));
+    assert_eq!([spare.info("archive_state"), spare.info("archive_writer_epoch")], ["standby", "0"]);
+    e2e::cluster::reshard(&cluster.nodes[0], &spare, "1");
+    spare.wait_for_info("archive_state", "archiving");
+}
