@@ -144,6 +144,7 @@ fn settings_of(config: &Config, may_found: bool) -> Settings {
     let listed = config.group.list.as_ref().filter(|_| config.membership.is_some() && !is_weak(Rule::Found));
     Settings {
         founding_witnesses: listed.map_or(1, |list| list.members.len()),
+        is_shard: config.cluster.enabled,
         is_replicated: it.durability == Mode::Replicated,
         min_copies,
         timeout_ms,

@@ -73,6 +73,8 @@ pub struct Settings {
     pub is_electable: bool,
     /// The server is a member of a `group`, where rules 22 to 25 apply, or of a shard with `cluster`, where 22 and 25 do.
     pub is_group: bool,
+    /// The server is a cluster node.
+    pub is_shard: bool,
 }
 
 /// `durability replicated`, with the defaults of the other directives.
@@ -87,6 +89,7 @@ impl Default for Settings {
             recovers: false,
             is_electable: true,
             is_group: false,
+            is_shard: false,
         }
     }
 }
@@ -682,7 +685,7 @@ impl Member {
 
     /// Whether the copies are listed by address and are their own witnesses, as rules 23 and 24 need. A shard's are not.
     fn has_member_list(&self) -> bool {
-        self.settings.is_group && self.shard.is_none()
+        self.settings.is_group && !self.settings.is_shard
     }
 
     // --- transitions
