@@ -609,6 +609,9 @@ impl<'s> World<'s> {
         if let Some(process) = self.processes[..self.servers].iter().find(|it| it.server().is_some_and(is_stopping)) {
             return Some(format!("server {} is shutting down", process.pid.0));
         }
+        if self.processes[..self.servers].iter().any(|it| it.server().is_some_and(ServerProgram::is_applying)) {
+            return Some("a replica has yet to apply what it has stored".to_owned());
+        }
         if let Some(why) = self.lost_witness().or_else(|| self.users_disagreement()) {
             return Some(why);
         }

@@ -70,6 +70,11 @@ impl ServerProgram<'_> {
         !self.threads.is_calm()
     }
 
+    /// Whether a slow apply is under way, for which reads wait.
+    pub fn is_applying(&self) -> bool {
+        self.slow_apply.is_some()
+    }
+
     /// Whether it leads under a durability roster.
     pub fn leads(&self) -> bool {
         self.server.control.load().authority.leads()
