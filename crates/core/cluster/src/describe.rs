@@ -105,7 +105,7 @@ impl Cluster {
             self.epochs.current,
             self.epochs.last_vote,
             self.synced_at(),
-            &self.migrations.handovers,
+            &(self.migrations.handovers.vars() + &self.source_var()),
         )
     }
 
@@ -272,6 +272,7 @@ impl Cluster {
             format!("cluster_current_epoch:{}", self.epochs.current),
             format!("cluster_my_epoch:{}", self.nodes.epoch_of(self.nodes.me)),
         ];
+        lines.extend(self.source_info());
         for (counts, way) in [(&self.stats.sent, "sent"), (&self.stats.received, "received")] {
             for (kind, count) in Kind::ALL.iter().zip(counts).filter(|(_, count)| **count > 0) {
                 lines.push(format!("cluster_stats_messages_{}_{way}:{count}", kind.name()));

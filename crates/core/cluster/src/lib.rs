@@ -45,6 +45,7 @@ mod role;
 mod seek;
 mod slot_commands;
 mod slots;
+mod source;
 mod spread;
 mod stats;
 mod successor;

@@ -79,6 +79,7 @@ impl Cluster {
             }
         }
         self.slots.moved = None;
+        self.source.clone_from(&conf.source);
         self.migrations.handovers = conf.handovers.clone();
         let failed = self.nodes.iter().filter(|(_, node)| node.has_failed()).map(|(key, _)| key).collect();
         self.recovery = Recovery::Loading { synced_at: conf.synced_at, failed };

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   <id> <ip>:<port>@<bus port>,<hostname>,<name>=<value>,… <flags> <primary or -> <ping> <pong> <epoch> <link> <slots> …
-//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]… currentEpoch <n> lastVoteEpoch <n>
+//!   vars checksum <16 hex digits> [replicaSyncedAt <ms>] [slotsGranted|slotsReceived <handover>]…
+//!        [source|promotedFrom <host>:<port>] currentEpoch <n> lastVoteEpoch <n>
 //! ```
 //!
 //! Slots are `n`, `n-m`, and on this node's own line `[n->-id]` (being given) and `[n-<-id]` (being taken). The form is
@@ -21,6 +22,7 @@ use crate::codec::cursor::{is_address, is_auxiliary};
 use crate::id::{Epoch, NodeId, ShardId};
 use crate::migration::Handovers;
 use crate::node::{Address, Announced};
+use crate::source::Source;
 use newtypes::{Slot, SlotSet, UnixMillis};
 use plaintext::Foreign;
 use std::collections::BTreeMap;
@@ -35,6 +37,7 @@ pub(crate) struct NodesConf {
     /// When this replica was last in sync with its primary.
     pub synced_at: Option<UnixMillis>,
     pub handovers: Handovers,
+    pub source: Option<Source>,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
 }
@@ -98,6 +101,7 @@ pub(crate) fn read(file: &[u8], tls: bool) -> Result<NodesConf, Damage> {
         last_vote_epoch: Epoch(0),
         synced_at: None,
         handovers: Handovers::default(),
+        source: None,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
     };
@@ -144,6 +148,8 @@ impl NodesConf {
                 self.last_vote_epoch = Epoch(number(value).ok_or(None)?);
             } else if name == b"replicaSyncedAt" {
                 self.synced_at = number(value).and_then(|ms| i64::try_from(ms).ok()).map(UnixMillis);
+            } else if Source::is_var(name) {
+                self.source = Some(Source::parse(name, value).ok_or(None)?);
             } else if name == CHECKSUM {
                 let told = std::str::from_utf8(value).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
                 let field = [b" ", CHECKSUM, b" ", value].concat();
@@ -299,10 +305,10 @@ pub(crate) fn finish(
     current_epoch: Epoch,
     last_vote_epoch: Epoch,
     synced_at: Option<UnixMillis>,
-    handovers: &Handovers,
+    more_vars: &str,
 ) -> Vec<u8> {
     let synced = synced_at.map_or_else(String::new, |at| format!(" replicaSyncedAt {}", at.0.max(0)));
-    let epochs = format!("{synced}{} currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}\n", handovers.vars());
+    let epochs = format!("{synced}{more_vars} currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}\n");
     text.extend_from_slice(b"vars");
     let sum = checksum(&[text.as_slice(), epochs.as_bytes()].concat());
     text.extend_from_slice(format!(" checksum {sum:016x}{epochs}").as_bytes());
@@ -323,7 +329,7 @@ mod tests {
     const OTHER: &str = "67ed2db8d677e59ec4a4cefb06858cf2a1a89fa1";
 
     fn lines(text: &str) -> Vec<u8> {
-        finish(text.as_bytes().to_vec(), Epoch(3), Epoch(2), None, &Handovers::default())
+        finish(text.as_bytes().to_vec(), Epoch(3), Epoch(2), None, "")
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub struct View {
     pub(crate) ok: bool,
     /// This is a restarted primary whose data set may be older than a replica's. Nothing may rely on its keys.
     pub(crate) has_unverified_data: bool,
+    pub(crate) has_source: bool,
     pub(crate) preferred: Endpoint,
 }
 
@@ -76,6 +77,7 @@ impl View {
             jobs: Vec::new(),
             ok: false,
             has_unverified_data: false,
+            has_source: false,
             preferred: Endpoint::Ip,
         }
     }
@@ -91,6 +93,11 @@ impl View {
     /// Whether the cluster serves: all slots covered (if that is required), and this node among the majority.
     pub fn is_ok(&self) -> bool {
         self.ok
+    }
+
+    /// Whether this node replicates a server outside the cluster.
+    pub fn has_source(&self) -> bool {
+        self.has_source
     }
 
     /// The evidence for the authority.
@@ -290,6 +297,7 @@ impl crate::cluster::Cluster {
             jobs: self.migrations.running_jobs(),
             ok: self.health.ok,
             has_unverified_data: self.has_unverified_data(),
+            has_source: self.has_source(),
             preferred: self.config.preferred_endpoint,
         }
     }

@@ -24,6 +24,8 @@ impl Cluster {
         let primary_up = node.replica_of.is_some_and(|key| !self.nodes[key].has_failed() && !has_stepped_down(key));
         let why = if !self.health.may_vote {
             ": it is not safe to vote in this moment".to_owned()
+        } else if self.has_source() {
+            ": this node replicates a server outside the cluster".to_owned()
         } else if header.current_epoch < current {
             format!(": reqEpoch ({}) < curEpoch({current})", header.current_epoch)
         } else if self.epochs.last_vote == current {

@@ -31,8 +31,7 @@ pub(super) enum Check {
 impl Check {
     /// Selects the rules for a connection that has just been established.
     pub fn of(server: &Server) -> Check {
-        // A node that is alone can only be replicating a standalone server, which has no node ID.
-        if server.cluster.as_ref().is_some_and(|node| node.view().nodes().len() > 1) {
+        if server.cluster.is_some() && !has_source(server) {
             return Check::Cluster;
         }
         // The Sentinels of a group find a standby only after some time, and never behind a firewall.
@@ -132,6 +131,12 @@ impl Check {
 pub(super) fn answer(replies: &[Option<Vec<u8>>]) -> Option<(Greeting, Option<History>)> {
     let [full, plain, short] = replies.last_chunk()?;
     Greeting::with_history(full.as_ref().or(short.as_ref()).or(plain.as_ref())?)
+}
+
+/// Whether this cluster node replicates a server outside the cluster. That has no node ID, and its roster is not this shard's.
+pub(super) fn has_source(server: &Server) -> bool {
+    // The link may open before the command has informed the cluster's state machine.
+    server.cluster.as_ref().map(|node| node.view()).is_some_and(|view| view.has_source() || view.nodes().len() == 1)
 }
 
 /// Whether this replica has the list of a group, and is no member.

@@ -74,6 +74,7 @@ impl Edit {
             verdict.map_err(|denied| denied.error(&name, row))?;
         }
         let (config, mut next, mut count) = (&update.config, base.clone(), None);
+        next.settings.retain(|name, _| value::applies(name, config));
         let words = node::users::vocabulary(config, &server.registry);
         let new = match self {
             Edit::SetUser => Some(set_user(&old, args, &base.retired, words)?),

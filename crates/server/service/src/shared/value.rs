@@ -143,7 +143,8 @@ impl Value {
 
     /// The configuration and the users of a node that has this value instead of its own items.
     pub fn apply(&self, config: &Config, users: &Users, registry: &Registry) -> Result<(Update, Users), Error> {
-        let pairs = Vec::from_iter(self.settings.iter().map(|(name, value)| (name.as_bytes(), &value[..])));
+        let settings = self.settings.iter().filter(|(name, _)| applies(name, config));
+        let pairs = Vec::from_iter(settings.map(|(name, value)| (name.as_bytes(), &value[..])));
         let mut update = set(config, &pairs)?;
         if self.users.is_empty() {
             return Ok((update, users.clone()));
@@ -209,6 +210,11 @@ impl Value {
         let is_canonical = value.encode().as_bytes() == text && (!value.is_empty() || value == Value::default());
         if has_table && is_canonical { Ok(value) } else { Err(error::MALFORMED) }
     }
+}
+
+/// False for the list of a group that a cluster has replicated.
+pub(super) fn applies(directive: &str, config: &Config) -> bool {
+    !config.cluster.enabled || directive != "group"
 }
 
 /// Numbers of a text, each after a space.

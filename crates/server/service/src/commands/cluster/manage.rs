@@ -1,6 +1,8 @@
 //! What changes the cluster's nodes: who belongs to it, who follows whom, epochs.
 
-use ::cluster::{FailoverMode, Slot};
+use ::cluster::FailoverMode;
+use newtypes::HostPort;
+use node::control::Role;
 use node::server::LogLevel;
 use node::slot_keys;
 use resp::error;
@@ -65,16 +67,22 @@ pub(super) fn replicate(call: &mut Call<'_, '_>) -> Done {
     Ok(())
 }
 
-/// `CLUSTER REPLICATE STANDALONE host port | NO ONE`: the only node of a cluster replicates a server outside it. It keeps its slots, and
-/// neither `nodes.conf` nor the configuration records the link, so it is a primary again after a restart.
+/// `CLUSTER REPLICATE STANDALONE host port | NO ONE`: the owner of all slots replicates a server outside the cluster.
 fn replicate_standalone(call: &mut Call<'_, '_>) -> Done {
-    let view = node(call)?.view();
-    let stops = call.args.at(3).eq_ignore_ascii_case(b"no") && call.args.at(4).eq_ignore_ascii_case(b"one");
-    let is_whole_cluster = view.nodes().len() == 1 && Slot::all().all(|slot| view.is_mine(slot));
-    if !(is_whole_cluster || stops && view.me().is_primary) {
-        return Err(error::replication::REPLICAOF_IN_CLUSTER);
-    }
-    crate::commands::replication::follow(call, 3)
+    let host = call.args.at(3);
+    let stops = host.eq_ignore_ascii_case(b"no") && call.args.at(4).eq_ignore_ascii_case(b"one");
+    change(call, |machine, _, _, _| machine.check_source((!stops).then_some(host)))?;
+    crate::commands::replication::follow(call, 3)?;
+    let (control, is_durable) = (call.executor.control(), call.executor.server.durability.is_on());
+    change(call, |machine, now, _, out| {
+        match &control.role {
+            Role::Replica { host, port, .. } => {
+                machine.follow_source(now, HostPort { host, port: *port }, is_durable, out)
+            }
+            Role::Primary => machine.leave_source(now, out),
+        }
+        Ok(())
+    })
 }
 
 pub(super) fn failover(call: &mut Call<'_, '_>) -> Done {
