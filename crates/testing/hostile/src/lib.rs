@@ -41,6 +41,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "check_rdb", run: files::check_rdb },
     Target { name: "ciphers", run: tls::hostile::ciphers },
     Target { name: "client_hello", run: wire::client_hello },
+    Target { name: "cluster_layout", run: manager::layout },
     Target { name: "cluster_nodes", run: manager::cluster_nodes },
     Target { name: "commands", run: data::commands },
     Target { name: "config_file", run: texts::config_file },

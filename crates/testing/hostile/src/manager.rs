@@ -1,5 +1,6 @@
 //! What the manager of clusters reads: `CLUSTER NODES` of nodes that may say anything, and plans that people have edited.
 
+use cluster_admin::layout::Layout;
 use cluster_admin::{Node, NodeId, Picture, Plan, Rebalance, Weights, check, fix, reshard};
 
 /// Each line is what one node says of itself. The manager judges the picture and mends it; the first byte chooses who has keys.
@@ -36,4 +37,11 @@ pub fn plan(bytes: &[u8]) {
     let _ = plan.remaining(&picture);
     plan.steps.iter().for_each(|step| picture.apply(step));
     let _ = plan.remaining(&picture);
+}
+
+/// A layout of `rubellite cluster`. What is accepted is written and read again as it was.
+pub fn layout(bytes: &[u8]) {
+    let Ok(mut layout) = Layout::parse(bytes) else { return };
+    layout.lines.iter_mut().zip(1..).for_each(|(line, number)| line.number = number);
+    assert_eq!(Layout::parse(layout.to_string().as_bytes()), Ok(layout));
 }

@@ -9,8 +9,16 @@ pub(crate) fn cluster(words: &[&str]) -> Vec<String> {
 
 /// Assigns slots that have no owner.
 pub fn add_slots(slots: &SlotSet) -> Vec<String> {
-    let bounds = slots.ranges().into_iter().flat_map(|(first, last)| [first.to_string(), last.to_string()]);
-    cluster(&["ADDSLOTSRANGE"]).into_iter().chain(bounds).collect()
+    cluster(&["ADDSLOTSRANGE"]).into_iter().chain(bounds(slots)).collect()
+}
+
+pub(crate) fn migrate_slots(slots: &SlotSet, to: &NodeId) -> Vec<String> {
+    let start = cluster(&["MIGRATESLOTS", "SLOTSRANGE"]).into_iter();
+    start.chain(bounds(slots)).chain(["NODE".to_owned(), to.to_string()]).collect()
+}
+
+fn bounds(slots: &SlotSet) -> impl Iterator<Item = String> {
+    slots.ranges().into_iter().flat_map(|(first, last)| [first.to_string(), last.to_string()])
 }
 
 /// A `bus_port` of 0 is the default one. Servers before Redis 4 do not accept the argument, so it is sent only where needed.

@@ -21,7 +21,7 @@ const PAUSE_MS: &str = "10000";
 
 /// After how long a request counts as aborted. Cluster nodes give up after five seconds.
 const RETRY: Duration = Duration::from_secs(12);
-const CLUSTER_RETRY: Duration = Duration::from_secs(7);
+pub(crate) const CLUSTER_RETRY: Duration = Duration::from_secs(7);
 
 /// How many accepted requests may be aborted.
 pub const TRIES: usize = 3;

@@ -1,5 +1,6 @@
 //! Planning for `redis-cli --cluster` and the operator: create, fix, reshard, rebalance, the [`order`] of restarts,
-//! and a planned [`failover`].
+//! and a planned [`failover`]. The [`planner`] works differently: it names one step at a time towards the wanted shards, and
+//! [`apply`] runs it on a [`layout`].
 //!
 //! ```text
 //!   CLUSTER NODES of every node ─► Picture ─► create │ fix │ reshard │ rebalance ─► Plan ─► printed, confirmed
@@ -25,6 +26,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod apply;
 pub mod capacity;
 pub mod check;
 pub mod command;
@@ -32,10 +34,12 @@ pub mod create;
 pub mod execute;
 pub mod failover;
 pub mod fix;
+pub mod layout;
 pub mod load;
 pub mod order;
 mod picture;
 mod plan;
+pub mod planner;
 mod rebalance;
 mod remaining;
 mod reshard;

@@ -1,0 +1,71 @@
+//! Whether a cluster is settled: all nodes agree, every copy is in sync, and every slot takes writes.
+
+use super::cluster::{Cluster, Member, is_leaving};
+use crate::Slot;
+
+/// The first reason why it is not.
+pub fn unsettled(cluster: &Cluster) -> Option<String> {
+    if let Some(member) = cluster.members().find(|member| !member.answers()) {
+        return Some(format!("{} does not answer: {}", member.name, member.report.error));
+    }
+    let mut in_use = cluster.leaders().into_iter().filter(|(line, _)| !(is_leaving(line) && cluster.is_vacant(line)));
+    let owned: usize = cluster.owners().map(Member::slots).sum();
+    in_use
+        .find_map(|(line, leader)| shard(cluster, line, leader))
+        .or_else(|| cluster.members().find_map(|it| Some(format!("{} {}", it.name, disagreement(cluster, it)?))))
+        .or_else(|| (owned != Slot::COUNT).then(|| "not every slot has one owner".to_owned()))
+}
+
+fn shard(cluster: &Cluster, line: &[Member], leader: Option<&Member>) -> Option<String> {
+    let Some(leader) = leader else {
+        return Some(format!("the shard of {} awaits a failover", line.first()?.name));
+    };
+    let (name, info) = (&leader.name, &leader.report.info);
+    let staying = || line.iter().filter(|it| !it.is_leaving && it.name != *name);
+    // A replica's own claim to be in the roster may be outdated.
+    let is_counted = |it: &Member| {
+        let copy = it.report.info.text("durability_copy");
+        info.numbered("durability_replica").any(|(_, entry)| entry.is("copy", copy) && entry.is("member", "1"))
+    };
+    let is_synced = |it: &Member| {
+        let is_member = it.report.info.is("durability_member", "1") && is_counted(it);
+        it.primary() == leader.id() && it.report.info.is_linked() && (is_member || !leader.is_durable())
+    };
+    let unless = |field, good| info.get(field).filter(|value| *value != good);
+    let stall = unless("durability_reason", "none");
+    if let Some(replica) = staying().find(|it| !is_synced(it) && stall.is_none_or(|it| it == "too-few-copies")) {
+        return Some(format!("{} is not in sync with {name}", replica.name));
+    }
+    let refusal = unless("serving_reason", "none").or(unless("serving_write_error", "none"));
+    let state = unless("durability_state", "leading").filter(|_| leader.is_durable());
+    if let Some(reason) = stall.or(state).or(refusal) {
+        return Some(format!("{name} takes no writes: {reason}"));
+    }
+    let has_former_witness = leader.report.witnesses.iter().any(|id| cluster.holder(id).is_none());
+    (has_former_witness || info.number("durability_witnesses_up") < info.number("durability_witnesses"))
+        .then(|| format!("{name} does not reach all its witnesses"))
+}
+
+/// How a member's view differs from what the others report of themselves.
+fn disagreement(cluster: &Cluster, member: &Member) -> Option<String> {
+    let is_current = |other: &Member| {
+        other.node().and_then(|own| Some((own, member.view(&own.id)?))).is_some_and(|(own, known)| {
+            let is_up = known.connected && !["fail", "fail?", "noaddr"].iter().any(|flag| known.has_flag(flag));
+            is_up && (&known.primary, &known.slots, &known.hostname) == (&own.primary, &own.slots, &own.hostname)
+        })
+    };
+    if let Some(other) = cluster.members().find(|other| !is_current(other)) {
+        return Some(format!("has not seen {} in its current role", other.name));
+    }
+    if member.report.nodes.len() > cluster.members().count() {
+        let extra = member.report.nodes.iter().find(|node| cluster.holder(&node.id).is_none())?;
+        return Some(format!("knows another node at {}", extra.address()));
+    }
+    let version = |it: &Member| it.report.info.int("shared_config_version");
+    let is_behind = version(member).is_some() && cluster.owners().any(|owner| version(owner) > version(member));
+    match () {
+        () if member.is_leaving => None,
+        () if is_behind => Some("lacks the newest users and settings".to_owned()),
+        () => member.report.info.is("cluster_state", "fail").then(|| "reports that the cluster is down".to_owned()),
+    }
+}
