@@ -10,6 +10,7 @@
 //!                                   rubellite adopt        takes over a running Redis or Valkey
 //!                                   rubellite upgrade      gives running servers a new version
 //!                                   rubellite group        the routine tasks of a group
+//!                                   rubellite cluster      makes a cluster match a layout
 //!                                   rubellite restore, archive    point-in-time restore, and what an archive holds
 //!                                   rubellite reset-identity      a new identity for a copied directory
 //!                                   rubellite certificates a CA, and TLS certificates for hosts
@@ -72,6 +73,7 @@ enum Program {
     Adopt,
     Upgrade,
     Group,
+    Cluster,
     Restore,
     Archive,
     ResetIdentity,
@@ -109,6 +111,7 @@ impl Program {
             "adopt" => Program::Adopt,
             "upgrade" => Program::Upgrade,
             "group" => Program::Group,
+            "cluster" => Program::Cluster,
             "restore" => Program::Restore,
             "archive" => Program::Archive,
             "reset-identity" => Program::ResetIdentity,
@@ -165,6 +168,7 @@ fn main() -> ExitCode {
         Program::Adopt => adopt::main(&args),
         Program::Upgrade => adopt::upgrade_main(&args, env!("RUBELLITE_SOURCE_ID")),
         Program::Group => adopt::group_main(&args, BACKUPS),
+        Program::Cluster => adopt::cluster_main(&args),
         Program::Restore => backup::restore_main(&args, server::offline),
         Program::Archive => backup::archive_main(&args, server::offline),
         Program::ResetIdentity => identity::main(&args),

@@ -18,6 +18,7 @@ Usage: rubellite <program> [arguments]
   adopt           migrate from Redis or Valkey:  rubellite adopt host:port
   upgrade         upgrade running servers:       rubellite upgrade [--dir directory]
   group           operate a group:               rubellite group task host:port
+  cluster         form or change a cluster:      rubellite cluster layout [--apply]
   restore         restore to a point in time:    rubellite restore url directory [--to-time time]
   archive         list or verify backups:        rubellite archive list|verify url
   reset-identity  renew a copied directory:      rubellite reset-identity directory

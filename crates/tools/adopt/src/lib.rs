@@ -1,4 +1,4 @@
-//! Live migration from Redis or Valkey (`rubellite adopt`), rolling upgrades (`rubellite upgrade`), and `rubellite group`.
+//! Live migration from Redis or Valkey (`rubellite adopt`), rolling upgrades (`rubellite upgrade`), `rubellite group` and `rubellite cluster`.
 //!
 //! ```text
 //!   survey ─► Deployment ─► Recipe of its kind ─┬─► findings: OK, warning, blocker   ─► printed, nothing changed
@@ -37,6 +37,7 @@
 //! | `grow/` | `--shards`: one server becomes a cluster behind a proxy |
 //! | `upgrade/` | rolling upgrade of Rubellite servers |
 //! | `group/` | the routine tasks of a group, built from the parts of `upgrade/` |
+//! | `shards/` | `rubellite cluster`: makes a cluster match a layout |
 //!
 //! To add a kind, write a `recipe::Recipe` and name it in `deployment::Kind::recipe`.
 
@@ -67,6 +68,7 @@ mod run;
 mod screen;
 mod serving;
 mod settings;
+mod shards;
 mod step;
 mod upgrade;
 mod words;
@@ -107,5 +109,12 @@ pub fn upgrade_main(args: &[OsString], source: &str) -> i32 {
 pub fn group_main(args: &[OsString], backups: Backups) -> i32 {
     let Err(error) = group::main(args.get(1..).unwrap_or_default(), backups) else { return 0 };
     let _ = writeln!(std::io::stderr(), "rubellite group: {error}");
+    error.exit_code()
+}
+
+/// Runs `rubellite cluster`, with the same exit codes.
+pub fn cluster_main(args: &[OsString]) -> i32 {
+    let Err(error) = shards::main(args.get(1..).unwrap_or_default()) else { return 0 };
+    let _ = writeln!(std::io::stderr(), "rubellite cluster: {error}");
     error.exit_code()
 }

@@ -16,7 +16,7 @@ mod files;
 mod forget;
 mod layout;
 mod options;
-mod plan;
+pub mod plan;
 mod record;
 mod replace;
 mod restart;

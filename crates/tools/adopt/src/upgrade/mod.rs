@@ -24,7 +24,7 @@ pub mod fleet;
 mod hand_over;
 pub mod members;
 pub mod operation;
-mod progress;
+pub mod progress;
 mod release;
 mod run;
 pub mod words;

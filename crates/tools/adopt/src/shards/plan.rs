@@ -1,0 +1,75 @@
+//! Describes how a cluster differs from its layout, and what to be aware of.
+
+use cluster_admin::SlotSet;
+use cluster_admin::apply::{Survey, endpoint};
+use cluster_admin::planner::{self, Cluster, Member};
+use inspect::text::{listed, several};
+use placement::{Place, Replica, Shard, Voters};
+
+fn names<'a>(members: impl Iterator<Item = &'a Member>) -> Option<String> {
+    Some(Vec::from_iter(members.map(|it| it.name.as_str())).join(", ")).filter(|names| !names.is_empty())
+}
+
+/// The changes, in the order in which they are made.
+pub fn changes(survey: &Survey) -> Vec<String> {
+    let cluster = survey.cluster();
+    let leaders = cluster.leaders();
+    let mut changes = Vec::from_iter(survey.set_host_names().map(|_| "announce the listed host names".to_owned()));
+    changes.extend(survey.absent.iter().map(|node| match node.has_flag("noaddr") {
+        true => format!("forget node {}, which was wiped or reset", node.id),
+        false => format!("forget {}, which does not answer", endpoint(node)),
+    }));
+    for (line, leader) in &leaders {
+        let is_new = |it: &&Member| !it.is_leaving && it.is_primary() && it.slots() == 0;
+        let new = names(line.iter().filter(is_new).filter(|it| leader.is_none_or(|leader| leader.name != it.name)));
+        let replica = line.iter().find(|it| it.primary().is_some());
+        if let (None, Some(replica)) = (leader, replica) {
+            changes.push(format!("complete the failover in the shard of {}", replica.name));
+        }
+        changes.extend(new.map(|new| match leader.or(replica) {
+            Some(it) if it.slots() > 0 || replica.is_some() => format!("add {new} to the shard of {}", it.name),
+            Some(it) => format!("create a shard of {} with the replicas {new}", it.name),
+            None => format!("create a shard with {new}"),
+        }));
+    }
+    let mut free = SlotSet::full();
+    cluster.members().flat_map(|it| &it.report.nodes).for_each(|node| free.subtract(&node.slots));
+    changes.extend((!free.is_empty()).then(|| format!("assign {}", several(free.len() as i64, "slot"))));
+    let staying = leaders.iter().filter(|(line, _)| line.iter().any(|it| !it.is_leaving));
+    let retiring = staying.filter_map(|(_, leader)| *leader).filter(|it| it.is_leaving);
+    changes.extend(names(retiring).map(|names| format!("hand over from {names}")));
+    changes.extend(planner::transfers(&cluster).iter().filter_map(|it| {
+        let (from, to) = (cluster.holder(&it.from)?, cluster.holder(&it.to)?);
+        Some(format!("move {} from {} to {}", several(it.slots.len() as i64, "slot"), from.name, to.name))
+    }));
+    changes
+        .extend(names(cluster.members().filter(|it| it.is_leaving)).map(|names| format!("reset and forget {names}")));
+    changes
+}
+
+pub fn warnings(survey: &Survey) -> Vec<String> {
+    // Only a person knows whether these data replace the archive's, or are a rehearsal beside the running cluster.
+    let fenced = survey.listed().filter(|it| it.slots() > 0 && it.report.info.is("archive_state", "fenced"));
+    let fenced = names(fenced).map(|names| {
+        format!("the writes of {names} are not backed up. To make these data the newest backup, send ARCHIVE TAKEOVER to each")
+    });
+    critical_domains(&survey.cluster()).into_iter().chain(fenced).map(|text| format!("Warning: {text}.")).collect()
+}
+
+/// The hosts and zones that the layout depends on, even with the best choice of primaries.
+fn critical_domains(cluster: &Cluster) -> Option<String> {
+    let shards = cluster.leaders().into_iter().filter_map(|(line, leader)| {
+        let mut members = Vec::from_iter(line.iter().filter(|it| !it.is_leaving));
+        members.sort_by_key(|it| leader.is_none_or(|leader| leader.name != it.name));
+        let mut replicas = members.into_iter().map(|it| Replica {
+            place: Place { host: &it.ip, zone: it.report.info.zone() },
+            can_take_over: !it.node().is_some_and(|own| own.has_flag("nofailover")),
+        });
+        Some(Shard { primary: replicas.next()?.place, replicas: replicas.collect() })
+    });
+    let mut layout = placement::Layout { shards: shards.collect(), voters: Voters::Primaries };
+    layout.spread_primaries().into_iter().for_each(|failover| layout.apply(failover));
+    let domains = Vec::from_iter(layout.losses().iter().map(|loss| loss.domain.to_string()));
+    let remedy = "Spread each line, and the primaries, over at least three";
+    (!domains.is_empty()).then(|| format!("the cluster would not survive the loss of {}. {remedy}", listed(&domains)))
+}
