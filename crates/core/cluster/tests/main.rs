@@ -8,3 +8,4 @@ mod net;
 mod placement;
 mod resign;
 mod restart;
+mod source;

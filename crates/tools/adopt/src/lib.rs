@@ -49,6 +49,7 @@ mod compare;
 mod config_file;
 mod deployment;
 mod error;
+mod fence;
 mod finding;
 mod group;
 mod grow;

@@ -62,6 +62,19 @@ pub struct Growth {
     pub allows_failures: bool,
 }
 
+impl Growth {
+    pub fn set_sample(&mut self, value: &[u8]) -> std::result::Result<(), String> {
+        let seconds = number(value, 0..=86_400).ok_or("--sample-seconds takes a number from 0 to 86400")?;
+        self.sample = Duration::from_secs(seconds as u64);
+        Ok(())
+    }
+
+    pub fn set_cross_slot(&mut self, value: &[u8]) -> std::result::Result<(), String> {
+        self.splits = value == b"split";
+        (self.splits || value == b"refuse").then_some(()).ok_or("--cross-slot takes refuse or split".into())
+    }
+}
+
 impl Default for Growth {
     fn default() -> Growth {
         let sample = Duration::from_secs(5);
@@ -168,20 +181,13 @@ const OWN: &[Flag<Draft>] = &[
         &["--sample-seconds"],
         Some("<seconds>"),
         "With --shards: how long to watch the traffic with MONITOR, which slows the server (5). 0 skips it.",
-        Value(|draft, value| {
-            let seconds = number(value, 0..=86_400).ok_or("--sample-seconds takes a number from 0 to 86400")?;
-            draft.own.growth.sample = Duration::from_secs(seconds as u64);
-            Ok(())
-        }),
+        Value(|draft, value| draft.own.growth.set_sample(value)),
     ),
     Flag::new(
         &["--cross-slot"],
         Some("<refuse|split>"),
         "With --shards: whether the proxy splits transactions and blocking pops that span slots (refuse).",
-        Value(|draft, value| {
-            draft.own.growth.splits = value == b"split";
-            [&b"split"[..], b"refuse"].contains(&value).then_some(()).ok_or("--cross-slot takes refuse or split".into())
-        }),
+        Value(|draft, value| draft.own.growth.set_cross_slot(value)),
     ),
     Flag::new(
         &["--allow-failures"],

@@ -24,6 +24,11 @@ impl Interrupt {
         Ok(Interrupt(came))
     }
 
+    /// From now on the first signal ends the process.
+    pub fn release(self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
     pub fn came(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }

@@ -16,12 +16,11 @@ use super::layout::{Layout, check_release, check_writes, leads, survey};
 use super::options::Request;
 use super::plan::{carry_out, ensure, say};
 use super::record::Record;
+use crate::fence::{LastWrite, MAX_LAG, MIN_REPLICAS};
 use crate::upgrade::error::Result;
 use crate::upgrade::operation::Operation;
 use crate::work::Seen;
 
-const MIN_REPLICAS: &str = "min-replicas-to-write";
-const MAX_LAG: &str = "min-replicas-max-lag";
 const TOO_MANY: &str = "99";
 const FENCE: &str = "make the group refuse writes";
 
@@ -114,17 +113,14 @@ fn wait_for_leader(operation: &mut Operation) -> Result<usize> {
     })
 }
 
-/// Offsets are comparable only under one replication ID, so a failover sets a new goal.
 fn wait_for_last_write(operation: &mut Operation, address: &Address) -> Result<()> {
-    let mut goal: Option<(String, u64)> = None;
+    let mut last_write = LastWrite::default();
     operation.wait("waiting for the standby", |fleet| {
         let servers = fleet.read_all().servers;
         let is_fenced = |it: &&Server| it.config.is(MIN_REPLICAS, TOO_MANY) && !it.config.is(MAX_LAG, "0");
         if let Some(Server { info, .. }) = servers.iter().filter(is_fenced).find(|it| leads(it)) {
-            goal.take_if(|(id, _)| !info.is("master_replid", id));
-            let (id, offset) = goal.get_or_insert_with(|| (info.text("master_replid").to_owned(), info.offset()));
-            let own = &servers[0].info;
-            if own.is_linked() && own.is("master_replid", id) && own.offset() >= *offset {
+            last_write.update(info);
+            if servers[0].info.is_linked() && last_write.is_on(&servers[0].info) {
                 return Ok(Seen::Is(()));
             }
         }

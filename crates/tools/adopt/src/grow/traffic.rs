@@ -105,7 +105,7 @@ impl Sample {
                 }
             },
             "a sample cannot prove that nothing crosses slots: it misses rare jobs, and MONITOR hides administrative commands",
-            "watch longer with --sample-seconds, and exercise the whole application before `finish`, while you can roll back",
+            "watch longer with --sample-seconds, and exercise the whole application meanwhile",
         )];
         let blocked = server.clients.iter().filter(|it| it.text("flags").contains('b') && !it.is("cmd", "wait"));
         let unseen: Vec<_> = blocked.filter(|it| !self.active.contains(it.text("addr"))).collect();

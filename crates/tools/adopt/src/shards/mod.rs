@@ -2,6 +2,7 @@
 //!
 //! [`cluster_admin::apply`] decides everything. This module adds the command line, the connections, the clock and the output.
 
+mod from;
 mod network;
 mod options;
 mod plan;
@@ -29,7 +30,10 @@ pub fn main(words: &[OsString]) -> Result<()> {
         Parsed::Print(request) => print::run(&request.access),
         Parsed::Run(path, request) => {
             let layout = load(&path).map_err(|reason| Usage(format!("{}: {reason}", path.display())))?;
-            run::run(&request, &layout)
+            match &request.from.member {
+                Some(member) => from::run(&request, &layout, member),
+                None => run::run(&request, &layout),
+            }
         }
     }
 }

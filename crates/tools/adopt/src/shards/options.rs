@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use arguments::Action::{Switch, Value};
 use arguments::{Flag, Server, Table};
+use client::Address;
 use inspect::access::Access;
 use inspect::draft::{self, unknown};
 
+use super::from;
 use crate::upgrade::words::within;
 
 /// How long a node may take to answer.
@@ -19,6 +21,7 @@ pub struct Request {
     pub apply: bool,
     pub may_remove: bool,
     pub within: Duration,
+    pub from: from::Options,
 }
 
 pub enum Parsed {
@@ -34,6 +37,7 @@ struct Own {
     apply: bool,
     may_remove: bool,
     print: bool,
+    from: from::Options,
     within: Option<Duration>,
 }
 
@@ -67,6 +71,40 @@ const OWN: &[Flag<Draft>] = &[
         "Print the layout of the cluster at HOST:PORT.",
         Switch(|draft| draft.own.print = true),
     ),
+    Flag::new(
+        &["--from"],
+        Some("<host:port>"),
+        "Copy the group of this member to blank nodes. The group keeps serving.",
+        Value(|draft, value| {
+            let member = str::from_utf8(value).ok().and_then(Address::parse);
+            draft.own.from.member = Some(member.ok_or("--from takes the HOST:PORT of a member")?);
+            Ok(())
+        }),
+    ),
+    Flag::new(
+        &["--cut-over"],
+        None,
+        "With --from: dissolve the group, and let the cluster take writes. This cannot be undone.",
+        Switch(|draft| draft.own.from.cuts_over = true),
+    ),
+    Flag::new(
+        &["--sample-seconds"],
+        Some("<seconds>"),
+        "With --from: how long to watch the traffic with MONITOR, which slows the group (5). 0 skips it.",
+        Value(|draft, value| draft.own.from.traffic.set_sample(value)),
+    ),
+    Flag::new(
+        &["--cross-slot"],
+        Some("<refuse|split>"),
+        "With --from: the cross-slot directive that the proxies will have (refuse).",
+        Value(|draft, value| draft.own.from.traffic.set_cross_slot(value)),
+    ),
+    Flag::new(
+        &["--allow-failures"],
+        None,
+        "With --from: go on although some of the watched commands would fail.",
+        Switch(|draft| draft.own.from.traffic.allows_failures = true),
+    ),
 ];
 /// Without the two flags for Sentinels.
 const COMMON: &[Flag<Draft>] = ALL_COMMON.split_at(2).1;
@@ -77,6 +115,7 @@ const TABLE: Table<Draft> = Table { parts: &[OWN, COMMON, SERVER, TLS], unknown,
 
 const BEGIN: &str = "\
 Usage: rubellite cluster LAYOUT [--apply] [--remove] [options]
+       rubellite cluster LAYOUT --from HOST:PORT [--apply] [--cut-over] [options]
        rubellite cluster --print HOST:PORT [options]
 
 Forms, grows, shrinks or repairs a cluster so that it matches LAYOUT, a file with the host:port addresses of one shard on each line.
@@ -106,6 +145,11 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
         return Ok(Parsed::Help(text));
     }
     let word = draft.own.word.take().ok_or("expected a layout file, or --print HOST:PORT; see --help")?;
+    if (draft.own.print || draft.own.from.member.is_none()) && draft.own.from != from::Options::default() {
+        return Err(
+            "--cut-over, --sample-seconds, --cross-slot and --allow-failures need a layout and --from".to_owned()
+        );
+    }
     if draft.own.print {
         if draft.own.apply || draft.own.may_remove {
             return Err("--print takes neither --apply nor --remove".to_owned());
@@ -114,6 +158,6 @@ pub fn parse(words: &[OsString]) -> Result<Parsed, String> {
     }
     let (access, own) = draft.finish(REPLY_TIMEOUT)?;
     let within = own.within.unwrap_or(Duration::from_secs(300));
-    let request = Box::new(Request { access, apply: own.apply, may_remove: own.may_remove, within });
+    let request = Box::new(Request { access, apply: own.apply, may_remove: own.may_remove, within, from: own.from });
     Ok(if own.print { Parsed::Print(request) } else { Parsed::Run(word.into(), request) })
 }

@@ -9,6 +9,7 @@ mod check;
 mod cli_formats;
 mod cli_modes;
 mod doctor;
+mod from_group;
 mod group;
 mod topology;
 mod upgrade;
