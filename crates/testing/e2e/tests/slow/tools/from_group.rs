@@ -61,7 +61,7 @@ impl Scene {
 
 #[test]
 fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
-    if !is_rubellite() {
+    if !is_rubellite("rubellite cluster") {
         return;
     }
     let mut scene = Scene::new();
@@ -90,7 +90,7 @@ fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
 
 #[test]
 fn a_cut_over_resumes_after_the_dissolution() {
-    if !is_rubellite() {
+    if !is_rubellite("rubellite cluster") {
         return;
     }
     let mut scene = Scene::new();

@@ -151,13 +151,14 @@ impl Move<'_> {
                 Action::Lift(_, why) if fenced_at.is_some() => _ = given_up.get_or_insert(format!("{why}{error}")),
                 _ => {}
             }
-            if let Some(step) = self.step(&action)?.filter(|step| pacer.admits(step, start.elapsed())) {
+            let step = self.step(&action)?.filter(|step| pacer.admits(step, start.elapsed()));
+            if let Some(step) = &step {
                 if title != step.message {
                     title.clone_from(&step.message);
                     self.screen.end(true);
                     self.screen.begin(&title);
                 }
-                let result = block_on(apply::send(&mut self.connections, &step));
+                let result = block_on(apply::send(&mut self.connections, step));
                 if let (Ok(()), Action::Open(_), Some(at)) = (&result, &action, fenced_at) {
                     self.screen.tell(&format!("writes were paused for {:.1} s", at.elapsed().as_secs_f64()));
                 }
@@ -176,8 +177,9 @@ impl Move<'_> {
                 let what = if state.is_paused() { "while writes are paused," } else { "copying the group" };
                 return Err(Error::TimedOut { what, seconds: self.request.within.as_secs(), state: shown(&report) });
             }
-            let is_urgent = state.is_paused() && pause < MAX_PAUSE || matches!(action, Action::Fence(_));
-            sleep(if is_urgent { POLL_PAUSED } else { POLL });
+            if step.is_none() {
+                sleep(if state.is_paused() && pause < MAX_PAUSE { POLL_PAUSED } else { POLL });
+            }
         }
     }
 
