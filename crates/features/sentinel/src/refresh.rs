@@ -172,7 +172,8 @@ impl Sentinel {
     /// Adds the replicas that the primary `id` names, by host and port.
     pub(crate) fn note_replicas(&mut self, id: InstanceId, named: &[(Vec<u8>, i64)], out: &mut Outbox) {
         let group = self.instance(id).group;
-        for (host, port) in named {
+        // A replica without a port cannot be monitored.
+        for (host, port) in named.iter().filter(|(_, port)| *port != 0) {
             let Ok(addr) = self.names.addr(host, *port) else { continue };
             if addr.ip.is_none() {
                 // Its name in our tables depends on what it means; the next INFO brings it again.

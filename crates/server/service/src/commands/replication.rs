@@ -100,6 +100,8 @@ fn replconf(call: &mut Call<'_, '_>) -> Done {
                 Some(version) => announced.version = Some(version),
                 None => return Err(error::replication::version_format(value)),
             },
+            // A cluster that copies this group is no standby. Without a port, Sentinels and tools leave it alone.
+            b"set-cluster-node-id" if call.executor.control().config.member_address().is_some() => announced.port = 0,
             b"set-cluster-node-id" => {
                 let node = server.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
                 let id = node.ask(|machine| machine.node_named(value));

@@ -73,6 +73,7 @@ fn a_group_becomes_a_cluster_although_its_primary_and_the_first_node_crash() {
     scene.expect(0, &[], 0, "takes no writes");
     scene.nodes[0].kill_and_restart();
     scene.nodes[0].wait_for_sync();
+    assert!(scene.group.servers[former].read("INFO replication").text().contains(",port=0,"), "it is no standby");
     assert_eq!(scene.nodes[0].run("CONFIG GET group").items()[1].text(), "");
 
     scene.group.servers[former].connect().expect(FENCE, "OK");

@@ -75,13 +75,19 @@ pub fn is_promoted(state: &State) -> bool {
 }
 
 fn promoted(state: &State) -> Action<'_> {
-    if let Some(Server { name, .. }) = state.primary().filter(|it| !it.is_fenced()) {
+    if let Some(Server { name, .. }) = state.members().find(|it| !it.is_fenced()) {
         return Action::Blocked(format!(
-            "the cluster is already promoted, and does not get the writes that {name} accepts. To change its layout, omit --from"
+            "the cluster is already promoted, and does not get the writes of {name}. To change its layout, omit --from"
         ));
     }
     if !state.nodes().any(Server::is_fenced) {
-        return Action::Balance;
+        let recorded = state.nodes().find_map(|it| it.info.get("cluster_promoted_from"));
+        return match recorded.filter(|source| !state.group.iter().any(|it| it.answers() || it.name == *source)) {
+            Some(source) => Action::Blocked(format!(
+                "the server of --from does not answer. The cluster was already promoted from {source}; to go on with its layout, omit --from"
+            )),
+            None => Action::Balance,
+        };
     }
     let has_data = |it: &&Server| it.info.get("cluster_promoted_from").is_some() || it.info.keys() > 0;
     let line = state.lines.iter().find(|line| line.iter().any(|it| has_data(&it))).map_or(&[][..], Vec::as_slice);
@@ -95,7 +101,7 @@ fn promoted(state: &State) -> Action<'_> {
 
 fn blank(state: &State) -> Action<'_> {
     if let Some(why) = silent(state.nodes()) {
-        return Action::Wait(why);
+        return Action::Wait(format!("{why}. Start it, or if the cluster has never taken writes, wipe all nodes"));
     }
     let Some(first) = state.nodes().next() else { return Action::Blocked("the layout is empty".to_owned()) };
     // An earlier run may have ended right after it gave the first node its slots.

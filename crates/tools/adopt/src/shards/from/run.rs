@@ -34,6 +34,7 @@ const POLL_PAUSED: Duration = Duration::from_millis(20);
 /// A group that is not dissolved after this time takes writes again.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
+const PAUSED: &str = "a cut-over was interrupted, and writes are paused";
 const PLAN: &str = "\
 Plan:
   1. copy the group to the first shard, and join the other nodes
@@ -51,11 +52,21 @@ struct Move<'a> {
     members: Vec<String>,
     screen: Screen,
     is_checked: bool,
+    /// What the planner last waited for.
+    obstacle: String,
 }
 
 pub fn run(request: &Request, layout: &Layout, member: &Address) -> Result<()> {
     let (connections, members) = (Connections::new(&request.access), vec![member.to_string()]);
-    let mut it = Move { request, layout, connections, members, screen: Screen::default(), is_checked: false };
+    let mut it = Move {
+        request,
+        layout,
+        connections,
+        members,
+        screen: Screen::default(),
+        is_checked: false,
+        obstacle: String::new(),
+    };
     let state = it.read();
     let action = next(&state, request.from.cuts_over, &mut LastWrite::default());
     if action == Action::Balance {
@@ -95,7 +106,9 @@ impl Move<'_> {
             return Err(failure(why));
         }
         if state.is_paused() && !matches!(action, Action::Begin { .. }) {
-            return say("A cut-over was interrupted, and writes are paused.");
+            let undo = if state.fenced_leader().is_some() { ", or with --apply alone to undo it" } else { "" };
+            let remedy = failure(&format!("{PAUSED}. Rerun with --apply --cut-over to finish it{undo}"));
+            return if self.request.apply { say(&format!("Resuming: {PAUSED}.")) } else { Err(remedy) };
         }
         self.check_layout()?;
         match action {
@@ -138,7 +151,7 @@ impl Move<'_> {
             if let Some(why) = given_up.as_ref().filter(|_| state.primary().is_some_and(|it| !it.is_fenced())) {
                 return Err(failure(&format!("the group takes writes again: {why}")));
             } else if interrupt.came() && (!state.is_paused() || pause > 2 * MAX_PAUSE) {
-                return Err(Common::Interrupted.into());
+                return Err(if state.is_paused() { failure(PAUSED) } else { Common::Interrupted.into() });
             }
             match &action {
                 Action::Begin { .. } | Action::Fence(_) | Action::Ready if !self.is_checked => {
@@ -164,7 +177,11 @@ impl Move<'_> {
                 }
                 error = result.err().map_or(String::new(), |it| format!("; {it}"));
             }
-            let status = if let Action::Wait(why) | Action::Join(why) = &action { why } else { &title };
+            let status = match &action {
+                Action::Wait(why) | Action::Join(why) => why,
+                Action::Repair if !self.obstacle.is_empty() => &self.obstacle,
+                _ => &title,
+            };
             let report = format!("{status}{error}");
             if report != title {
                 self.screen.progress(&report);
@@ -218,6 +235,10 @@ impl Move<'_> {
         let joining = || survey.set_host_names().or_else(|| rules.iter().find_map(|rule| rule(&cluster)));
         match if is_promoted { Some(survey.next(may_remove)) } else { survey.refusal(may_remove).or_else(joining) } {
             Some(Next::Step(step)) => Ok(Some(step)),
+            Some(Next::Wait(why) | Next::Blocked(_, why)) if is_promoted => {
+                self.obstacle = why;
+                Ok(None)
+            }
             Some(Next::Blocked(..)) => self.check_layout().map(|()| None),
             _ => Ok(None),
         }

@@ -171,6 +171,7 @@ fn the_group_serves_until_the_cut_over() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn any_two_crashes_are_survived() {
     // The last victim is the tool.
     let crashes = Vec::from_iter((0..14).flat_map(|step| [0, 1, FIRST, FIRST + 1, HOSTS].map(|victim| (step, victim))));
@@ -231,5 +232,15 @@ fn another_group_is_refused() {
         }
         let state = State { group: other, ..model.state() };
         assert!(matches!(next(&state, true, &mut LastWrite::default()), Action::Blocked(_)), "{reached}");
+    }
+}
+
+#[test]
+fn a_promoted_cluster_does_not_vouch_for_an_unknown_address() {
+    let mut model = Model::new();
+    model.run_until(true, "Balance");
+    for (name, is_known) in [("0", true), ("typo", false)] {
+        let state = State { group: vec![Server { name: name.to_owned(), info: Fields::default() }], ..model.state() };
+        assert_eq!(next(&state, true, &mut LastWrite::default()) == Action::Balance, is_known);
     }
 }
