@@ -122,7 +122,9 @@ impl Cluster {
             interval => i64::try_from(interval).unwrap_or(i64::MAX),
         };
         let node = &self.nodes[key];
-        let votes = node.votes() && self.nodes.myself().votes();
+        // The only voter needs a recent answer from a second one as soon as that has a slot.
+        let may_vote_next = node.is_primary() && self.nodes.myself().slot_count == newtypes::Slot::COUNT;
+        let votes = node.votes() && self.nodes.myself().votes() || may_vote_next;
         let is_stale = t.now - node.pong_received > interval;
         let due = is_stale || votes && t.now - node.reached > timeout / VOTERS_ASK;
         if node.ping_sent == 0 && due {

@@ -1,6 +1,6 @@
 //! A primary that replicates a server outside the cluster.
 
-use cluster::FailoverMode;
+use cluster::{Config, FailoverMode, SetSlot, Slot};
 use newtypes::HostPort;
 
 use crate::net::{Data, Net};
@@ -49,4 +49,18 @@ fn no_replica_is_elected_before_the_promotion() {
         assert_eq!(net.is_primary(1), is_promoted);
         net.ask(0, |cluster, now, out| cluster.leave_source(now, out));
     }
+}
+
+#[test]
+fn the_only_owner_keeps_serving_when_another_node_gets_a_slot() {
+    // Gossip about a node postpones its pings, as this interval does.
+    let mut net = Net::with(2, 1, Config { node_timeout_ms: 1000, ping_interval_ms: 60_000, ..Config::default() });
+    net.nodes[0].cluster.debug_mut().no_random_ping = true;
+    net.give(0, 0..16384);
+    net.meet(1, 0);
+    net.run(5000);
+    let (slot, owner) = (Slot::new(0).unwrap(), SetSlot::Node(net.id(1)));
+    net.ask(0, |cluster, now, out| cluster.set_slot(now, slot, owner, &Data::default(), false, out)).unwrap();
+    net.run(200);
+    assert!(net.nodes[0].cluster.view().is_ok());
 }
