@@ -209,6 +209,11 @@ impl Cluster {
             return;
         }
         let claims = header.replica_of.is_none();
+        // A packet from before the sender became a replica can arrive late on the other link. Only its shard ID distinguishes it
+        // from a failover in a shard without slots.
+        if let Some(shard) = extensions.shard.filter(|_| claims && was_replica && header.slots.is_empty()) {
+            self.update_shard(t, sender, shard);
+        }
         if claims {
             self.outbid_giver(t, sender, header.config_epoch, &header.slots, true);
         }
@@ -504,6 +509,23 @@ mod tests {
     use crate::node::Node;
     use newtypes::{LogLevel, Slot};
     use structures::random::Random;
+
+    #[test]
+    fn a_late_packet_from_a_replicas_former_shard_is_no_failover() {
+        for is_same_shard in [true, false] {
+            let (mut cluster, id) = crate::testing::with_another_primary();
+            let (me, sender) = (cluster.nodes.me, cluster.nodes.find(&id).unwrap());
+            let shard = Some(cluster.nodes[if is_same_shard { me } else { sender }].shard);
+            let (mut out, mut header) = (Outbox::new(), cluster.header());
+            let mut turn = Turn { now: crate::Now::at(2).timer(), out: &mut out, verbosity: LogLevel::Notice };
+            (header.sender, header.replica_of) = (id, Some(cluster.nodes[me].id));
+            cluster.hear_role(&mut turn, sender, &header);
+            (header.replica_of, header.config_epoch) = (None, Epoch(4));
+            let (link, extensions) = (LinkId::inbound(1), Extensions { shard, ..Extensions::default() });
+            cluster.hear_ping(&mut turn, link, Some(sender), &header, Kind::Pong, &Ok(Vec::new()), &extensions);
+            assert_eq!(cluster.nodes[me].is_replica(), is_same_shard);
+        }
+    }
 
     #[test]
     fn a_smaller_epoch_is_stale_from_who_had_slots_only() {
