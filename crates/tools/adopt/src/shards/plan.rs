@@ -15,7 +15,7 @@ pub fn changes(survey: &Survey) -> Vec<String> {
     let cluster = survey.cluster();
     let leaders = cluster.leaders();
     let mut changes = Vec::from_iter(survey.set_host_names().map(|_| "announce the listed host names".to_owned()));
-    changes.extend(survey.absent.iter().map(|node| match node.has_flag("noaddr") {
+    changes.extend(survey.absent.iter().map(|node| match survey.overwritten.contains(&node.id) {
         true => format!("forget node {}, which was wiped or reset", node.id),
         false => format!("forget {}, which does not answer", endpoint(node)),
     }));
@@ -70,6 +70,6 @@ fn critical_domains(cluster: &Cluster) -> Option<String> {
     let mut layout = placement::Layout { shards: shards.collect(), voters: Voters::Primaries };
     layout.spread_primaries().into_iter().for_each(|failover| layout.apply(failover));
     let domains = Vec::from_iter(layout.losses().iter().map(|loss| loss.domain.to_string()));
-    let remedy = "Spread each line, and the primaries, over at least three";
+    let remedy = "Spread each line, and the primaries, over at least three hosts and zones";
     (!domains.is_empty()).then(|| format!("the cluster would not survive the loss of {}. {remedy}", listed(&domains)))
 }

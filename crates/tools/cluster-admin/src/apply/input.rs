@@ -84,7 +84,7 @@ fn unfit(survey: &Survey, member: &Member) -> Option<String> {
         None => "no `cluster` line".to_owned(),
     };
     Some(match () {
-        () if ["NOAUTH", "WRONGPASS", "NOPERM", "DENIED", "ERR AUTH"].iter().any(|code| error.contains(code)) => {
+        () if ["AUTH", "WRONGPASS", "NOPERM", "DENIED"].iter().any(|code| error.contains(code)) => {
             format!("refuses this user ({error}). Log in with --user _member and the member-password")
         }
         () if info.is_proxy() => "is a proxy. List the nodes' own ports".to_owned(),
@@ -151,5 +151,6 @@ fn unlisted(survey: &Survey, may_remove: bool) -> Option<Next> {
         return Some(bad_input(format!("the cluster has nodes that the layout lacks: {}. {remedy}", names.join(", "))));
     }
     let node = survey.absent.iter().find(|node| !survey.cluster.has_failed(&node.id))?;
-    Some(Next::Wait(format!("{} does not answer, but its peers have not reported it as failed", describe(node))))
+    let state = if survey.overwritten.contains(&node.id) { "has a new ID" } else { "does not answer" };
+    Some(Next::Wait(format!("{} {state}, but its peers have not reported it as failed", describe(node))))
 }

@@ -13,6 +13,8 @@ mod network;
 mod pacer;
 mod read;
 mod survey;
+#[cfg(test)]
+mod tests;
 
 use std::net::IpAddr;
 

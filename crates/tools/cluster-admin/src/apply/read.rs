@@ -81,9 +81,8 @@ async fn read_functions(network: &mut impl Network, cluster: &mut Cluster) -> Re
         return Ok(());
     }
     // Such a primary would hold the reply.
-    if let Some(member) = leaders.iter().find(|it| it.is_durable() && !it.report.info.is("durability_state", "leading"))
-    {
-        return Err(format!("{} takes no writes: {}", member.name, member.report.info.text("durability_reason")));
+    if let Some(member) = leaders.iter().find(|it| !it.can_commit()) {
+        return Err(format!("{} cannot commit", member.name));
     }
     let names = Vec::from_iter(leaders.iter().map(|it| it.name.clone()));
     for (name, reply) in names.iter().zip(ask(network, &names, &["FUNCTION", "LIST", "WITHCODE"]).await) {

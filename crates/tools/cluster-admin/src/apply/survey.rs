@@ -21,7 +21,7 @@ pub struct Survey {
     /// The unlisted nodes that do not answer.
     pub absent: Vec<Node>,
     /// Those of them whose address belongs to another node now.
-    pub(super) overwritten: BTreeSet<NodeId>,
+    pub overwritten: BTreeSet<NodeId>,
     /// Why the functions or key counts are missing that a change of slots needs.
     pub(super) unread: Option<String>,
 }
@@ -103,8 +103,8 @@ impl Survey {
     pub(super) fn add_unlisted(&mut self, nodes: impl Iterator<Item = (Node, Member)>) {
         for (node, member) in nodes {
             if member.id() != Some(&node.id) {
-                // The tool's own view of an address is no proof: only the peers' counts.
-                if self.cluster.known().any(|it| it.id == node.id && it.has_flag("noaddr")) {
+                let is_taken = self.listed().any(|it| it.answers() && is_at(&node, it));
+                if is_taken || self.cluster.known().any(|it| it.id == node.id && it.has_flag("noaddr")) {
                     self.overwritten.insert(node.id.clone());
                 }
                 self.absent.push(node);

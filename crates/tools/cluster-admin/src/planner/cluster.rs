@@ -71,6 +71,13 @@ impl Member {
         self.report.info.get("durability_state").is_some_and(|state| state != "off")
     }
 
+    /// Whether a primary would answer a command on data, rather than hold the reply or refuse it.
+    pub(crate) fn can_commit(&self) -> bool {
+        let info = &self.report.info;
+        let linked = 1 + info.numbered("durability_replica").filter(|(_, it)| it.is("member", "1")).count() as u64;
+        !self.is_durable() || info.is("durability_state", "leading") && linked >= info.number("durability_min_copies")
+    }
+
     pub(crate) fn send(&self, words: &[impl AsRef<[u8]>]) -> (String, Command) {
         (self.name.clone(), command(words))
     }

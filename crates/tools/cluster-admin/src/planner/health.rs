@@ -16,12 +16,13 @@ pub fn unsettled(cluster: &Cluster) -> Option<String> {
         .or_else(|| (owned != Slot::COUNT).then(|| "not every slot has one owner".to_owned()))
 }
 
-fn shard(cluster: &Cluster, line: &[Member], leader: Option<&Member>) -> Option<String> {
-    let Some(leader) = leader else {
-        return Some(format!("the shard of {} awaits a failover", line.first()?.name));
-    };
+/// The first replica that is not a complete copy of its primary.
+pub fn unsynced(cluster: &Cluster) -> Option<String> {
+    cluster.leaders().into_iter().find_map(|(line, leader)| unsynced_replica(line, leader?))
+}
+
+fn unsynced_replica(line: &[Member], leader: &Member) -> Option<String> {
     let (name, info) = (&leader.name, &leader.report.info);
-    let staying = || line.iter().filter(|it| !it.is_leaving && it.name != *name);
     // A replica's own claim to be in the roster may be outdated.
     let is_counted = |it: &Member| {
         let copy = it.report.info.text("durability_copy");
@@ -31,19 +32,28 @@ fn shard(cluster: &Cluster, line: &[Member], leader: Option<&Member>) -> Option<
         let is_member = it.report.info.is("durability_member", "1") && is_counted(it);
         it.primary() == leader.id() && it.report.info.is_linked() && (is_member || !leader.is_durable())
     };
+    let replica = line.iter().find(|it| !it.is_leaving && it.name != *name && !is_synced(it))?;
+    Some(match info.text("durability_reason") {
+        "" | "none" | "too-few-copies" => format!("{} is not in sync with {name}", replica.name),
+        reason => format!("{name} takes no writes: {reason}"),
+    })
+}
+
+fn shard(cluster: &Cluster, line: &[Member], leader: Option<&Member>) -> Option<String> {
+    let Some(leader) = leader else {
+        return Some(format!("the shard of {} awaits a failover", line.first()?.name));
+    };
+    let (name, info) = (&leader.name, &leader.report.info);
     let unless = |field, good| info.get(field).filter(|value| *value != good);
-    let stall = unless("durability_reason", "none");
-    if let Some(replica) = staying().find(|it| !is_synced(it) && stall.is_none_or(|it| it == "too-few-copies")) {
-        return Some(format!("{} is not in sync with {name}", replica.name));
-    }
-    let refusal = unless("serving_reason", "none").or(unless("serving_write_error", "none"));
-    let state = unless("durability_state", "leading").filter(|_| leader.is_durable());
-    if let Some(reason) = stall.or(state).or(refusal) {
-        return Some(format!("{name} takes no writes: {reason}"));
-    }
-    let has_former_witness = leader.report.witnesses.iter().any(|id| cluster.holder(id).is_none());
-    (has_former_witness || info.number("durability_witnesses_up") < info.number("durability_witnesses"))
-        .then(|| format!("{name} does not reach all its witnesses"))
+    let refusal = unless("durability_reason", "none")
+        .or(unless("durability_state", "leading").filter(|_| leader.is_durable()))
+        .or(unless("serving_reason", "none"))
+        .or(unless("serving_write_error", "none"));
+    let lacks_witness = leader.report.witnesses.iter().any(|id| cluster.holder(id).is_none())
+        || info.number("durability_witnesses_up") < info.number("durability_witnesses");
+    unsynced_replica(line, leader)
+        .or_else(|| refusal.map(|reason| format!("{name} takes no writes: {reason}")))
+        .or_else(|| lacks_witness.then(|| format!("{name} does not reach all its witnesses")))
 }
 
 /// How a member's view differs from what the others report of themselves.

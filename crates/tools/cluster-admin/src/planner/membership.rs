@@ -1,7 +1,7 @@
 //! Joins new nodes to a cluster and removes former ones. Forming a cluster is the case in which all nodes are new.
 
 use super::cluster::{Cluster, Member, crowding, is_leaving};
-use super::step::{Cause, Kind, Next, step};
+use super::step::{Cause, Command, Kind, Next, step};
 use crate::failover::Failover;
 use crate::{Node, NodeId, SlotSet, command};
 
@@ -10,18 +10,31 @@ pub fn is_foreign(member: &Member, anchor: &Member) -> bool {
     member.knows_slots() && !member.report.nodes.iter().any(|node| anchor.view(&node.id).is_some())
 }
 
+/// In a new cluster, each line becomes a shard before the lines meet. Otherwise every node would join as a primary, and found a
+/// roster and negotiate an epoch with all others.
+pub fn form_shards(cluster: &Cluster) -> Option<Next> {
+    if !cluster.all_answer() || cluster.members().any(Member::knows_slots) {
+        return None;
+    }
+    let meetings = cluster.leaders().into_iter().filter_map(|(line, leader)| introductions(line.iter(), leader?));
+    step(Kind::Joining, "joining the nodes of each shard", meetings.flatten()).or_else(|| replicate(cluster))
+}
+
 pub fn meet(cluster: &Cluster) -> Option<Next> {
     // The choice must not change while nodes are joining.
     let anchor = cluster.owners().next().or_else(|| cluster.members().find(|member| member.knows_slots()));
     let anchor = anchor.or_else(|| cluster.members().next().filter(|_| cluster.all_answer()))?;
+    step(Kind::Joining, "joining new nodes to the cluster", introductions(cluster.members(), anchor)?)
+}
+
+fn introductions<'a>(members: impl Iterator<Item = &'a Member>, anchor: &Member) -> Option<Vec<(String, Command)>> {
     let own = anchor.node()?;
     // Restored nodes know each other, but possibly at their former addresses.
     let is_current = |known: &Node| known.connected || known.host == anchor.ip && known.port == anchor.port;
     let is_inside = |it: &Member, id| it.view(&own.id).is_some_and(is_current) && anchor.view(id).is_some();
-    let outside = cluster.members().filter(|it| it.id().is_some_and(|id| !is_inside(it, id)));
+    let outside = members.filter(|it| it.id().is_some_and(|id| !is_inside(it, id)));
     let meet = command::meet(&anchor.ip, anchor.port, own.bus_port);
-    let commands = outside.filter(|member| !is_foreign(member, anchor)).map(|member| member.send(&meet));
-    step(Kind::Joining, "joining new nodes to the cluster", commands)
+    Some(outside.filter(|member| !is_foreign(member, anchor)).map(|member| member.send(&meet)).collect())
 }
 
 /// Divides the slots that no node attributes to any owner among the shards that have none.
@@ -125,9 +138,7 @@ pub fn reset(cluster: &Cluster) -> Option<Next> {
     }
     let member = leaving().min_by_key(|member| member.is_primary())?;
     // A restore needs the last moves of a drained shard.
-    let is_writer = |it: &&Member| {
-        it.report.info.is("archive_state", "archiving") && !it.report.info.is("durability_state", "stalled")
-    };
+    let is_writer = |it: &&Member| it.report.info.is("archive_state", "archiving") && it.can_commit();
     let flushes = leaving().filter(is_writer).map(|it| it.send(&["ARCHIVE", "FLUSH"]));
     let commands = flushes.chain([member.send(&["CLUSTER", "RESET", "HARD"])]);
     step(Kind::Resetting, format!("resetting {}", member.name), commands)

@@ -34,16 +34,18 @@ pub(crate) use self::step::{command, step};
 
 /// The order of the rules is their priority.
 pub fn next(cluster: &Cluster) -> Next {
-    meet(cluster)
+    membership::form_shards(cluster)
+        .or_else(|| meet(cluster))
         .or_else(|| recovery::promote(cluster))
         // Once a replacement is attached, nothing shows that it replaces a node. So that node is forgotten first.
         .or_else(|| forget(cluster))
         .or_else(|| membership::await_forget(cluster))
         .or_else(|| replicate(cluster))
+        .or_else(|| recovery::restart_empty_shard(cluster))
         .or_else(|| lost_shard(cluster))
         .or_else(|| recovery::stalled(cluster))
         .or_else(|| copy_functions(cluster))
-        .or_else(|| assign(cluster))
+        .or_else(|| assign(cluster).map(|step| health::unsynced(cluster).map_or(step, Next::Wait)))
         .or_else(|| running(cluster))
         .or_else(|| slots::open(cluster))
         .or_else(|| health::unsettled(cluster).map(Next::Wait))

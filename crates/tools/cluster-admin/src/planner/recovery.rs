@@ -63,6 +63,19 @@ pub fn promote(cluster: &Cluster) -> Option<Next> {
     step(Kind::Promoting, format!("promoting {names} in place of a failed primary"), commands)
 }
 
+/// A primary that restarts during its first roster may never lead. Without slots or keys, it can start over as a new node.
+pub fn restart_empty_shard(cluster: &Cluster) -> Option<Next> {
+    cluster.leaders().into_iter().find_map(|(line, leader)| {
+        let leader = leader.filter(|it| it.report.info.is("durability_reason", "not-a-member"))?;
+        let is_empty = |it: &Member| it.report.info.keys() == 0 && it.report.info.is("loading", "0");
+        let is_unused = cluster.is_vacant(line) && !cluster.has_slots(leader.id()?) && line.iter().all(is_empty);
+        let is_idle =
+            cluster.all_answer() && cluster.members().all(|it| it.report.running_migrations().next().is_none());
+        let reset = (is_unused && is_idle).then(|| leader.send(&["CLUSTER", "RESET", "HARD"]));
+        step(Kind::Resetting, format!("resetting {}, which is empty and cannot lead", leader.name), reset)
+    })
+}
+
 /// A durable shard that needs nodes to return, or a person who accepts the loss of writes.
 pub fn stalled(cluster: &Cluster) -> Option<Next> {
     let lines = cluster.lines.iter().filter(|line| candidate(cluster, line).is_none());

@@ -93,6 +93,10 @@ pub fn move_slots(cluster: &Cluster) -> Option<Next> {
     if let Some(blocked) = overflow(cluster, &transfers) {
         return Some(blocked);
     }
+    // A single slot is a remainder of rounding, which may vanish once the larger moves are made.
+    if transfers.iter().any(|it| it.slots.len() > 1) {
+        transfers.retain(|it| it.slots.len() > 1);
+    }
     let adds_voter = |it: &Transfer| cluster.owners().count() < VOTERS && !cluster.has_slots(&it.to);
     let needs_voters = transfers.iter().any(adds_voter);
     transfers.retain(|it| !needs_voters || adds_voter(it));
@@ -104,7 +108,8 @@ pub fn move_slots(cluster: &Cluster) -> Option<Next> {
             return Some(blocked);
         }
         let slots: SlotSet = slots.iter().copied().take(batch).collect();
-        routes.push(format!("{} slots from {} to {}", slots.len(), source.name, target.name));
+        let noun = if slots.len() == 1 { "slot" } else { "slots" };
+        routes.push(format!("{} {noun} from {} to {}", slots.len(), source.name, target.name));
         commands.push(source.send(&crate::command::migrate_slots(&slots, to)));
     }
     step(Kind::MovingSlots, format!("moving {}", routes.join(", ")), commands)

@@ -8,6 +8,7 @@ mod benchmark;
 mod check;
 mod cli_formats;
 mod cli_modes;
+mod cluster;
 mod doctor;
 mod group;
 mod topology;
