@@ -53,7 +53,14 @@ pub fn warnings(survey: &Survey) -> Vec<String> {
     let fenced = names(fenced).map(|names| {
         format!("the writes of {names} are not backed up. To make these data the newest backup, send ARCHIVE TAKEOVER to each")
     });
-    critical_domains(&survey.cluster()).into_iter().chain(fenced).map(|text| format!("Warning: {text}.")).collect()
+    let renamed = names(survey.named_otherwise())
+        .map(|names| format!("clients get other names for {names}. To change those, set cluster-announce-hostname"));
+    critical_domains(&survey.cluster())
+        .into_iter()
+        .chain(fenced)
+        .chain(renamed)
+        .map(|text| format!("Warning: {text}."))
+        .collect()
 }
 
 /// The hosts and zones that the layout depends on, even with the best choice of primaries.

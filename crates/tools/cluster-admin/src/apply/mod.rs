@@ -24,7 +24,8 @@ pub use self::network::{Network, send};
 pub use self::pacer::Pacer;
 pub use self::read::read;
 pub use self::survey::{Survey, endpoint};
-use crate::planner::{self, Kind, Member, Next, step};
+use crate::Node;
+use crate::planner::{self, Kind, Member, Next, Step, step};
 
 impl Survey {
     /// The input rules alone: a blocker, or a wait for the peers' verdict on an unlisted node.
@@ -42,18 +43,49 @@ impl Survey {
             (Next::Step(step), Some(reason)) if matches!(step.kind, Kind::AssigningSlots | Kind::MovingSlots) => {
                 Next::Wait(reason.clone())
             }
+            (Next::Step(Step { kind: Kind::Replicating, .. }) | Next::Wait(_), _) => {
+                self.await_witness().unwrap_or(next)
+            }
             _ => next,
         }
     }
 
-    /// Makes each node that is listed by name announce that name, so that redirections match its certificate.
-    pub fn set_host_names(&self) -> Option<Next> {
-        let set = |member: &Member| {
-            let host = HostPort::parse(&member.name)?.host;
-            let is_new = host.parse::<IpAddr>().is_err() && !member.node()?.hostname.eq_ignore_ascii_case(host);
-            // Servers refuse a name with an underscore, which no certificate can have.
-            (is_new && !host.contains('_')).then(|| member.send(&["CONFIG", "SET", "cluster-announce-hostname", host]))
-        };
-        step(Kind::Naming, "setting host names", self.listed().filter_map(set))
+    /// A node whose vote is needed is not forgotten, and so its replacement is not attached yet.
+    fn await_witness(&self) -> Option<Next> {
+        let mut kept = self.absent.iter().filter(|node| !self.cluster.gone.contains(&node.id));
+        let (node, member) = kept.find_map(|node| Some((endpoint(node), self.needs_vote(node)?)))?;
+        let remedy = "or DURABILITY FORCE if that is gone for good";
+        Some(Next::Wait(format!(
+            "the shard of {} lacks a majority of witnesses, and needs {node}, {remedy}",
+            member.name
+        )))
     }
+
+    /// The nodes that are listed by a name that they do not announce, each with that name.
+    fn unannounced(&self) -> impl Iterator<Item = (&Member, &Node, &str)> {
+        self.listed().filter_map(|member| {
+            let (host, own) = (HostPort::parse(&member.name)?.host, member.node()?);
+            let is_tunnel = host == "localhost" && !member.ip.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+            // Servers refuse a name with an underscore, which no certificate can have.
+            let is_name = host.parse::<IpAddr>().is_err() && !host.contains('_') && !is_tunnel;
+            (is_name && !own.hostname.eq_ignore_ascii_case(host)).then_some((member, own, host))
+        })
+    }
+
+    /// The nodes that keep another name than the listed one, because clients may depend on it.
+    pub fn named_otherwise(&self) -> impl Iterator<Item = &Member> {
+        self.unannounced().filter(|(member, own, _)| keeps_name(member, own)).map(|(member, ..)| member)
+    }
+
+    /// Makes the nodes announce their listed names, so that redirections match their certificates.
+    pub fn set_host_names(&self) -> Option<Next> {
+        let unnamed = self.unannounced().filter(|(member, own, _)| !keeps_name(member, own));
+        let commands =
+            unnamed.map(|(member, _, host)| member.send(&["CONFIG", "SET", "cluster-announce-hostname", host]));
+        step(Kind::Naming, "setting host names", commands)
+    }
+}
+
+fn keeps_name(member: &Member, own: &Node) -> bool {
+    !own.hostname.is_empty() && member.knows_slots()
 }

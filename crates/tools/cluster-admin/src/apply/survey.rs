@@ -114,9 +114,31 @@ impl Survey {
                 self.cluster.lines.push(vec![Member { is_leaving: true, ..member }]);
             }
         }
+        self.cluster.gone = self.absent.iter().filter(|node| self.is_gone(node)).map(|it| it.id.clone()).collect();
+    }
+
+    /// Whether the cluster can do without an absent node.
+    fn is_gone(&self, node: &Node) -> bool {
+        let cluster = &self.cluster;
+        let is_expendable = match self.owner_for(&node.id) {
+            _ if self.overwritten.contains(&node.id) => true,
+            // Without witnesses, only a majority's verdict shows that it does not serve beyond a partition.
+            Some(owner) if owner.id == node.id => self.anchor.is_durable() || owner.has_flag("fail"),
+            // It may have the last complete copy.
+            Some(owner) if cluster.holder(&owner.id).is_none() => false,
+            _ => self.needs_vote(node).is_none(),
+        };
         // While a listed node is down, only repairs are made.
-        let removable = self.absent.iter().filter(|node| self.cluster.all_answer() || self.is_replaced(node));
-        self.cluster.gone = removable.map(|it| it.id.clone()).filter(|id| self.cluster.has_failed(id)).collect();
+        is_expendable && cluster.has_failed(&node.id) && (cluster.all_answer() || self.is_replaced(node))
+    }
+
+    /// A member whose shard has slots, and could regain its majority of witnesses if an absent node returned.
+    pub(super) fn needs_vote(&self, node: &Node) -> Option<&Member> {
+        let seating = self.members().filter(|it| it.report.witnesses.contains(&node.id));
+        let is_orphan = |it: &Member| {
+            it.primary().is_some_and(|id| self.cluster.holder(id).is_none() && self.cluster.has_slots(id))
+        };
+        seating.filter(|it| it.slots() > 0 || is_orphan(it)).find(|it| self.cluster.lacks_witnesses(it))
     }
 
     /// Whether the cluster does not shrink by forgetting an absent node: it was wiped, or its line has a new node for each absent one.

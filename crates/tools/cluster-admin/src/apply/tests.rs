@@ -267,3 +267,56 @@ fn a_primary_that_cannot_lead_starts_over_only_without_slots_and_keys() {
         .with(&[11], |it| it.info = "loading:0\ndb0:keys=1")
         .expect(layout, "Wait(1 takes no writes: not-a-member");
 }
+
+#[test]
+fn a_replaced_node_stays_known_while_its_copy_or_its_vote_may_be_needed() {
+    let met = || (10..=12).fold(Servers::formed(), |all, port| all.with(&[port], |it| it.shard = port));
+    met().failed(&[7, 8]).expect("1 2 3/4 5 6/9 10 11 12", "Wait(");
+    met().failed(&[2, 5, 7]).expect("1 10 3/4 11 6/12 8 9", "lacks a majority of witnesses, and needs 2");
+}
+
+#[test]
+fn without_witnesses_the_suspicion_of_a_minority_promotes_no_replica() {
+    let (layout, info) =
+        ("10 2 3/4 5 6/7 8 9", "durability_state:off\ndurability_member:0\nloading:0\nmaster_repl_offset:1");
+    Servers::formed()
+        .with(&[10], |it| it.shard = 10)
+        .with(&[2, 3, 7, 10], |it| it.info = info)
+        .failed(&[1, 4, 5])
+        .with(&[6], |it| it.info = info)
+        .expect(layout, "Wait(")
+        .with(&[1], |it| it.flag = ",fail")
+        .expect(layout, "[3 FAILOVER TAKEOVER]");
+}
+
+#[test]
+fn a_drained_shard_is_reset_only_with_a_working_archive() {
+    let layout = "1 2 3/4 5 6/7 8 9 --remove";
+    Servers::formed()
+        .shard(10, "")
+        .with(&[10], |it| it.info = "archive_state:failing")
+        .expect(layout, "Wait(the archive of 10")
+        .with(&[10], |it| it.info = "archive_state:archiving")
+        .expect(layout, "[10 ARCHIVE FLUSH, 11 RESET HARD]");
+}
+
+#[test]
+fn a_leaving_shard_that_was_abandoned_takes_its_slots_again() {
+    let layout = Layout::parse(b"a:1 a:2 a:3\na:4 a:5 a:6").unwrap();
+    let survey = block_on(read(&mut Servers::formed().shard(7, ""), &layout));
+    let cluster = planner::Cluster { is_attended: false, ..survey.cluster() };
+    let Some(Next::Step(step)) = planner::assign(&cluster) else { panic!("no step") };
+    assert_eq!(step.commands[0].0, "10.0.0.1:7");
+}
+
+#[test]
+fn neither_a_tunnel_nor_an_alias_changes_the_name_that_clients_get() {
+    let mut survey = block_on(read(&mut Servers::formed(), &Layout::parse(b"db1:1 localhost:2 db3:3").unwrap()));
+    survey.cluster.lines[0][0].report.nodes[0].hostname = "db1.example.com".to_owned();
+    let Some(Next::Step(step)) = survey.set_host_names() else { panic!("no step") };
+    assert_eq!(
+        Vec::from_iter(step.commands.iter().map(|it| words(&it.1))),
+        ["CONFIG SET cluster-announce-hostname db3"]
+    );
+    assert_eq!(Vec::from_iter(survey.named_otherwise().map(|it| it.name.as_str())), ["db1:1"]);
+}

@@ -127,6 +127,12 @@ impl Cluster {
         views.all(|node| ["fail", "fail?", "noaddr"].iter().any(|flag| node.has_flag(flag)))
     }
 
+    /// Whether no majority of the witnesses of a member's shard is left.
+    pub(crate) fn lacks_witnesses(&self, member: &Member) -> bool {
+        let seats = &member.report.witnesses;
+        !seats.is_empty() && seats.iter().filter(|id| self.has_failed(id)).count() * 2 >= seats.len()
+    }
+
     /// Whether a line is known to have no slots.
     pub(crate) fn is_vacant(&self, line: &[Member]) -> bool {
         line.iter().all(|it| it.answers() && it.slots() == 0 && !it.primary().is_some_and(|id| self.has_slots(id)))

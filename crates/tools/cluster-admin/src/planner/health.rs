@@ -48,7 +48,8 @@ fn shard(cluster: &Cluster, line: &[Member], leader: Option<&Member>) -> Option<
     let refusal = unless("durability_reason", "none")
         .or(unless("durability_state", "leading").filter(|_| leader.is_durable()))
         .or(unless("serving_reason", "none"))
-        .or(unless("serving_write_error", "none"));
+        // A full disk may be the reason why it leaves.
+        .or(unless("serving_write_error", "none").filter(|_| !leader.is_leaving));
     let lacks_witness = leader.report.witnesses.iter().any(|id| cluster.holder(id).is_none())
         || info.number("durability_witnesses_up") < info.number("durability_witnesses");
     unsynced_replica(line, leader)

@@ -48,6 +48,10 @@ pub fn assign(cluster: &Cluster) -> Option<Next> {
     let mut takers: Vec<&Member> = staying.map(|(_, leader)| leader).collect::<Option<_>>()?;
     let to_empty = !cluster.is_attended || takers.iter().any(|it| it.slots() == 0);
     takers.retain(|it| !to_empty || it.slots() == 0);
+    if takers.is_empty() {
+        // A leaving shard has lost its data. It takes its slots again, and is then drained.
+        takers.extend(cluster.leaders().into_iter().filter_map(|(_, leader)| leader).filter(|it| it.slots() == 0));
+    }
     let free = Vec::from_iter(free.iter());
     takers.truncate(free.len());
     let bound = |index: usize| (2 * index * free.len() + takers.len()) / (2 * takers.len());
@@ -137,7 +141,10 @@ pub fn reset(cluster: &Cluster) -> Option<Next> {
         return Some(Next::Wait(format!("{} still has keys or slots", member.name)));
     }
     let member = leaving().min_by_key(|member| member.is_primary())?;
-    // A restore needs the last moves of a drained shard.
+    // A restore needs the last moves of a drained shard, so its primary goes last, and not after a failed flush.
+    if let Some(writer) = leaving().find(|it| it.is_primary() && it.report.info.is("archive_state", "failing")) {
+        return Some(Next::Wait(format!("the archive of {} is failing", writer.name)));
+    }
     let is_writer = |it: &&Member| it.report.info.is("archive_state", "archiving") && it.can_commit();
     let flushes = leaving().filter(is_writer).map(|it| it.send(&["ARCHIVE", "FLUSH"]));
     let commands = flushes.chain([member.send(&["CLUSTER", "RESET", "HARD"])]);

@@ -32,11 +32,6 @@ fn is_in_roster(member: &Member) -> bool {
     member.report.info.is("durability_member", "1")
 }
 
-fn lacks_witnesses(cluster: &Cluster, member: &Member) -> bool {
-    let seats = &member.report.witnesses;
-    !seats.is_empty() && seats.iter().filter(|id| cluster.has_failed(id)).count() * 2 >= seats.len()
-}
-
 /// For how long a replica has had no link to its primary.
 fn orphaned_seconds(member: &Member) -> u64 {
     let info = &member.report.info;
@@ -46,7 +41,7 @@ fn orphaned_seconds(member: &Member) -> u64 {
 /// The replica to promote. Without a roster, any member that does not answer could have more data.
 fn candidate<'a>(cluster: &Cluster, line: &'a [Member]) -> Option<&'a Member> {
     let is_complete = |it: &&Member| match it.is_durable() {
-        true => is_in_roster(it) && !lacks_witnesses(cluster, it),
+        true => is_in_roster(it) && !cluster.lacks_witnesses(it),
         false => it.report.info.offset() > 0 && line.iter().all(|it| it.report.info.is("loading", "0")),
     };
     let replicas =
@@ -82,16 +77,19 @@ pub fn stalled(cluster: &Cluster) -> Option<Next> {
     lines.flatten().filter(|member| member.is_durable()).find_map(|replica| {
         absent_primary(cluster, replica).filter(|primary| cluster.has_failed(&primary.id))?;
         let is_loading = cluster.members().any(|it| it.report.info.is("loading", "1"));
-        let lack = match lacks_witnesses(cluster, replica) {
+        let lack = match cluster.lacks_witnesses(replica) {
             true => "no majority of its witnesses",
             false if orphaned_seconds(replica) >= STALLED_SECONDS && !is_loading => "no replica that may take over",
             false => return None,
         };
-        let message = format!(
-            "the shard of {} has no primary, and {lack}. Start the nodes that are down. If they are gone for good, send \
-             DURABILITY FORCE to the copy that `rubellite doctor` names; any writes that it lacks are lost",
-            replica.name
-        );
+        let remedy = match replica.report.witnesses.is_empty() {
+            true => "This copy has never been in a roster. If the cluster is copying a group, rerun with --from",
+            false => {
+                "If they are gone for good, send DURABILITY FORCE to the copy that `rubellite doctor` names; any writes that it \
+                 lacks are lost"
+            }
+        };
+        let message = format!("the shard of {} has no primary, and {lack}. Start the nodes that are down. {remedy}", replica.name);
         Some(Next::Blocked(Cause::RecoveryNeeded, message))
     })
 }

@@ -123,11 +123,15 @@ fn bytes(source: &Member, transfer: &Transfer) -> u64 {
 }
 
 fn recent_failure(cluster: &Cluster, member: &Member) -> Option<Next> {
-    let job = member.report.migrations.iter().max_by_key(|job| job.number("last_update_time"))?;
+    let job = member
+        .report
+        .migrations
+        .iter()
+        .max_by_key(|job| (job.number("last_update_time"), job.is("state", "failed")))?;
     let age =
         (member.report.info.number("server_time_usec") / 1_000_000).saturating_sub(job.number("last_update_time"));
-    let (cause, delay) = match job.text("message").contains("OOM") {
-        true => (Cause::DataWouldNotFit, if cluster.is_attended { RETRY_SECONDS } else { OOM_RETRY_SECONDS }),
+    let (cause, delay) = match job.text("message").contains("OOM") && !cluster.is_attended {
+        true => (Cause::DataWouldNotFit, OOM_RETRY_SECONDS),
         false => (Cause::StepFailed, RETRY_SECONDS),
     };
     let message =
