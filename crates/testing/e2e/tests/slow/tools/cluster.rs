@@ -64,7 +64,7 @@ fn a_cluster_forms_grows_and_shrinks_under_writes() {
     assert!(with_text("db1:6379\ndb2\n", &[], 2).contains("line 2"));
     assert!(with_nodes(&nodes[..9], &["--apply", "-a", "wrong"], 1).contains("WRONGPASS"));
     let plan = with_nodes(&nodes[..9], &[], 0);
-    assert!(plan.contains("assign 16384 slots") && plan.contains("would not survive"), "{plan}");
+    assert!(plan.contains("assign 16,384 slots") && plan.contains("would not survive"), "{plan}");
     assert!(nodes.iter().all(|node| known(node) == 1));
     apply(&nodes[..9], &[]);
     for at in primaries(&nodes[..9]) {
