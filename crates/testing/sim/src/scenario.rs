@@ -5,6 +5,7 @@
 //!   members    3             the servers are a `group` of so many; with `calm-ms 0` faults hit its founding
 //!   spares     2             so many more hosts can be added to it
 //!   shards     3..4          the servers are a cluster of so many primaries, each with its replicas
+//!   layouts    3             `rubellite cluster` forms it and applies so many further layouts, which use the spares
 //!   zones      3             the processes share the hosts of so many zones, two in each
 //!   groups     8             the Sentinels monitor so many groups
 //!   tags       12            clients of a cluster have their keys in so many slots
@@ -93,6 +94,8 @@ pub struct Scenario {
     pub members: Span,
     /// Hosts that can be added to it.
     pub spares: usize,
+    /// How often the layout of a cluster changes.
+    pub layouts: usize,
     /// Availability zones, for the faults `host` and `zone`.
     pub zones: usize,
     /// Groups that the Sentinels monitor. Clients use the first.
@@ -193,6 +196,7 @@ impl Scenario {
             shards: one(0),
             members: one(0),
             spares: 0,
+            layouts: 0,
             zones: 1,
             groups: 1,
             sites: Vec::new(),
@@ -253,6 +257,8 @@ impl Scenario {
             "shards" => self.shards = Span::parse(value)?,
             "members" => self.members = Span::parse(value).filter(|it| it.low >= 3)?,
             "spares" => self.spares = value.parse().ok()?,
+            // The checks must expect atomic migrations.
+            "layouts" => (self.layouts, self.chores.migrate) = (value.parse().ok()?, 1),
             "zones" => self.zones = value.parse().ok().filter(|n| *n > 0)?,
             "groups" => self.groups = value.parse().ok().filter(|n| *n > 0)?,
             "site" => self.sites.push(SiteShape::parse(value)?),

@@ -5,6 +5,7 @@ mod append_only;
 mod availability;
 mod early_failover;
 mod export;
+mod layouts;
 mod nodes_file;
 mod recorded;
 mod scale;

@@ -38,6 +38,7 @@ scenarios! {
     cluster: "cluster.txt",
     cluster_early: "cluster-early.txt",
     cluster_hung_disk: "cluster-hung-disk.txt",
+    cluster_layouts: "cluster-layouts.txt",
     cluster_migration: "cluster-migration.txt",
     cluster_named: "cluster-named.txt",
     cluster_planned: "cluster-planned.txt",

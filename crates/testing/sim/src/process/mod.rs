@@ -18,6 +18,7 @@ mod bus;
 pub mod client;
 pub mod group_clients;
 pub mod host;
+pub mod layout_tool;
 mod links;
 mod migrator;
 pub mod operator;

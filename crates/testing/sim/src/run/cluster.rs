@@ -69,7 +69,7 @@ pub(super) struct Watch {
     pub board: Rc<RefCell<Board>>,
     pub bench: Rc<RefCell<Bench>>,
     tags: Vec<(String, Slot)>,
-    shards: usize,
+    pub shards: usize,
     node_timeout: Micros,
     /// How old the data of an elected replica may be.
     validity: Option<Micros>,
@@ -502,8 +502,8 @@ impl World<'_> {
         if !watch.bench.borrow().clean {
             return Some("the operator is not done".to_owned());
         }
-        let mut views = Vec::new();
-        for process in &self.processes[..self.servers] {
+        let (mut views, unused) = (Vec::new(), &self.layouts.unused);
+        for process in self.processes[..self.servers].iter().filter(|it| !unused.contains(&it.pid)) {
             let Some(server) = process.server() else { return Some(format!("node {} is down", process.pid.0)) };
             let view = view_of(server)?;
             if !view.is_ok() {
@@ -512,7 +512,7 @@ impl World<'_> {
             if view.has_open_slots() || !view.jobs().is_empty() {
                 return Some(format!("node {} has open slots", process.pid.0));
             }
-            if view.nodes().len() != self.servers || view.nodes().iter().any(|node| node.failed) {
+            if view.nodes().len() != self.servers - unused.len() || view.nodes().iter().any(|node| node.failed) {
                 return Some(format!("node {} knows {} nodes, or failed ones", process.pid.0, view.nodes().len()));
             }
             views.push((process.pid, view));

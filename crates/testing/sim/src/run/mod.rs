@@ -14,6 +14,7 @@ mod files;
 mod group;
 mod groups;
 mod happen;
+mod layouts;
 mod maintenance;
 mod neighbor;
 mod operator;
@@ -31,6 +32,7 @@ mod startup;
 mod watch;
 
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
@@ -100,6 +102,8 @@ pub struct Outcome {
     pub moves: usize,
     /// The longest time for which two nodes took writes for one slot.
     pub both: Micros,
+    /// With `layouts`: the kinds of changes, steps and faults that have happened.
+    pub covered: BTreeSet<String>,
 }
 
 /// Where the servers of a universe live. They are shared by their threads, so they stay until its end.
@@ -154,6 +158,7 @@ pub fn run(scenario: &Scenario, template: &Template, orders: &Orders) -> Outcome
         longest_outage: world.availability.outage.longest,
         moves: cluster.map_or(0, |watch| watch.bench.borrow().moved),
         both: cluster.map_or(0, |watch| watch.longest_both),
+        covered: world.layouts.covered.clone(),
     }
 }
 
@@ -197,6 +202,7 @@ struct World<'s> {
     durable: Option<durable::Watch>,
     /// What is known of a `group`, where the servers are one.
     group: group::Group,
+    layouts: layouts::Layouts,
     /// What the administrators of shared users were told.
     roll: Rc<RefCell<Roll>>,
 }
@@ -212,7 +218,7 @@ impl<'s> World<'s> {
         let servers = scenario.sites.iter().map(|site| site.servers()).reduce(|sum, n| sum + n).unwrap_or(servers);
         let servers = if scenario.archive { 0 } else { servers };
         let servers = match scenario.members.high {
-            0 => servers,
+            0 => servers + scenario.spares,
             _ => scenario.members.draw(&mut shape) as usize + scenario.spares,
         };
         let sentinels = scenario.sentinels.draw(&mut shape) as usize;
@@ -254,6 +260,7 @@ impl<'s> World<'s> {
             cluster,
             durable,
             group: group::Group::default(),
+            layouts: layouts::Layouts::default(),
             roll: Rc::default(),
             u,
             settings,
@@ -364,6 +371,9 @@ impl<'s> World<'s> {
         }
         if self.is_group() {
             return self.live_as_group();
+        }
+        if self.scenario.layouts > 0 {
+            return self.live_with_layouts();
         }
         self.start_deployment()?;
         if self.cluster.is_some() {
@@ -534,7 +544,7 @@ impl<'s> World<'s> {
 
     /// A process that was killed runs again.
     fn revive(&mut self, pid: Pid) {
-        if !self.may_run(pid) {
+        if !self.may_run(pid) || self.layouts.unused.contains(&pid) {
             return;
         }
         self.u.net.power(pid, true);
