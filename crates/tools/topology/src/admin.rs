@@ -1,22 +1,23 @@
-//! Runs the plans of `cluster-admin` over blocking connections.
-//!
-//! ```text
-//!   add each node ─► picture ─► Layout::of(..).plan(..), or any other Plan ─► run ─► wait_until_ready
-//! ```
+//! Runs the planner of `cluster-admin` over blocking connections, for `up` and `adopt --shards`.
 
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::time::{Duration, Instant};
 
-use client::{Client, Value};
-use cluster_admin::execute::{Error, Executor, NodeError, Refusal, Transport, block_on};
-use cluster_admin::{Node, NodeId, Picture, Plan};
+use client::{Address, Client, Value};
+use cluster_admin::apply::{self, Network, Pacer};
+use cluster_admin::execute::{Error, Executor, NodeError, Refusal, Transport, Unready, block_on};
+use cluster_admin::layout::{Layout, Line};
+use cluster_admin::planner::{Cluster, Command, Member, Next};
+use cluster_admin::{Node, NodeId, Picture, Step};
 use discovery::Fields;
+
+const POLL: Duration = Duration::from_millis(50);
 
 /// Cluster nodes, with a connection to each.
 #[derive(Default)]
 pub struct Admin {
-    /// What the nodes reported when they were added, and the effect of the plans that ran since.
+    /// What the nodes reported when they were added.
     pub picture: Picture,
     links: BTreeMap<NodeId, Client>,
 }
@@ -41,11 +42,47 @@ impl Admin {
         Ok(id)
     }
 
-    /// Executes every step. Use [`Plan::remaining`] to resume an interrupted plan.
-    pub fn run(&mut self, plan: &Plan) -> Result<(), Error> {
-        block_on(self.executor().run(plan))?;
-        self.picture = self.picture.after(&plan.steps);
-        Ok(())
+    /// Gives new nodes distinct epochs, as `--cluster create` does.
+    pub(crate) fn set_epochs(&mut self) -> Result<(), Error> {
+        let steps = (1..).zip(&self.picture.nodes).map(|(epoch, node)| Step::Epoch { at: node.id.clone(), epoch });
+        Vec::from_iter(steps).iter().try_for_each(|step| block_on(self.executor().step(step)))
+    }
+
+    /// Takes the steps of `rules` until there is none and the nodes of each shard know each other, and returns that state. A shard
+    /// lists its nodes by the order in which they were added.
+    pub fn converge(
+        &mut self,
+        shards: &[Vec<usize>],
+        timeout: Duration,
+        rules: impl Fn(&mut Cluster) -> Option<Next>,
+    ) -> Result<Cluster, Error> {
+        let addresses = |shard: &[usize]| shard.iter().map(|at| address(&self.picture.nodes[*at])).collect();
+        let lines = (1..).zip(shards).map(|(number, shard)| Line { number, addresses: addresses(shard) }).collect();
+        let (layout, start, mut pacer) = (Layout { lines, ..Layout::default() }, Instant::now(), Pacer::default());
+        loop {
+            let mut cluster = Cluster { is_attended: false, ..block_on(apply::read(self, &layout)).cluster() };
+            if let Some(Member { name, report, .. }) = cluster.members().find(|member| !member.answers()) {
+                return Err(NodeError { address: name.clone(), refusal: Refusal::Lost(report.error.clone()) }.into());
+            }
+            let unready = match (rules(&mut cluster), cluster.lines.iter().find_map(|line| stranger(line))) {
+                (Some(Next::Step(step)), _) => {
+                    if pacer.admits(&step, start.elapsed())
+                        && let Err(error) = block_on(apply::send(self, &step))
+                        // Nodes pass a `CLUSTER FORGET` on to each other.
+                        && !error.refusal.text().contains("Unknown node")
+                    {
+                        return Err(error.into());
+                    }
+                    Unready::Down(step.commands[0].0.clone())
+                }
+                (_, Some(unready)) => unready,
+                (_, None) => return Ok(cluster),
+            };
+            if start.elapsed() > timeout {
+                return Err(Error::TimedOut(stranger(&cluster.lines.concat()).unwrap_or(unready)));
+            }
+            std::thread::sleep(POLL);
+        }
     }
 
     /// Waits until all nodes know each other in their roles, and serve.
@@ -55,6 +92,35 @@ impl Admin {
 
     fn executor(&mut self) -> Executor<'_, Links<'_>> {
         Executor::new(Links(&mut self.links, Instant::now()), &self.picture)
+    }
+}
+
+fn address(node: &Node) -> Address {
+    Address::tcp(&node.host, node.port)
+}
+
+/// One of these members that another does not know.
+fn stranger(members: &[Member]) -> Option<Unready> {
+    members.iter().find_map(|member| {
+        let id = member.id()?;
+        let other = members.iter().find(|other| other.view(id).is_none())?;
+        Some(Unready::Unknown { node: member.name.clone(), to: other.name.clone() })
+    })
+}
+
+/// Nodes that were not added count as unreachable.
+impl Network for Admin {
+    async fn exchange(&mut self, requests: &[(String, Vec<Command>)]) -> Vec<Result<Vec<Value>, Refusal>> {
+        let send = |(name, commands): &(String, Vec<Command>)| {
+            let node = self.picture.nodes.iter().find(|node| address(node).to_string() == *name);
+            let link = node.and_then(|node| self.links.get_mut(&node.id)).ok_or(client::Error::Closed);
+            link.and_then(|link| link.pipeline(commands)).map_err(lost)
+        };
+        requests.iter().map(send).collect()
+    }
+
+    fn resolve(&self, host: &str) -> Option<String> {
+        Some((host, 0).to_socket_addrs().ok()?.next()?.ip().to_string())
     }
 }
 
@@ -69,10 +135,6 @@ impl Transport for Links<'_> {
 
     fn now(&self) -> Duration {
         self.1.elapsed()
-    }
-
-    fn resolve(&self, host: &str) -> Option<String> {
-        Some((host, 0).to_socket_addrs().ok()?.next()?.ip().to_string())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The other nodes join the first, as primaries without slots or as replicas. Nothing is assumed from an earlier run.
 
-use client::Address;
-use cluster_admin::{Node, NodeId, Plan, Step as ClusterStep};
+use cluster_admin::Node;
+use cluster_admin::planner::{self, Cluster, Member, Next};
 
 use super::nodes::wait_until_loaded;
 use super::shards;
@@ -35,13 +35,26 @@ impl Step for Join {
         }
         forbid_failover(work, "yes")?;
         let mut admin = admin(&work.access, &nodes)?;
-        let views: Result<Vec<_>> = nodes.iter().map(|node| members::nodes(&mut work.connect(node)?)).collect();
-        let steps = steps(&admin.picture.nodes, &views?, shards(&work.record))?;
-        let joined = admin.run(&Plan::new("adopt", &admin.picture, steps));
-        joined.and_then(|()| admin.wait_until_ready(PATIENCE)).map_err(Error::NotJoined)?;
+        let count = shards(&work.record);
+        let shards = Vec::from_iter((0..count).map(|shard| Vec::from_iter((shard..nodes.len()).step_by(count))));
+        let cluster = admin.converge(&shards, PATIENCE, next).map_err(Error::NotJoined)?;
+        if let Some(node) = lost(&cluster) {
+            return Err(Error::ShardLost(node.id.to_string()));
+        }
+        admin.wait_until_ready(PATIENCE).map_err(Error::NotJoined)?;
         wait_until_ready(work, &nodes)?;
-        let empty = admin.picture.nodes.iter().zip(&nodes).filter(|(it, _)| it.slots.is_empty() && !it.is_replica());
-        copy_functions(work, &nodes[0], empty.map(|(_, address)| address))
+        work.wait("copying the functions", |work| {
+            let cluster = admin.converge(&shards, PATIENCE, |cluster| planner::copy_functions(cluster))?;
+            let has_functions = cluster.owners().any(|it| it.report.info.number("number_of_libraries") > 0);
+            let is_unread = |it: &Member| it.is_primary() && it.report.functions.is_none();
+            let is_empty = |it: &Member| it.is_primary() && it.slots() == 0;
+            if !(has_functions && cluster.members().any(is_empty) && cluster.members().any(is_unread)) {
+                return Ok(Seen::Is(()));
+            }
+            // This fails if the command is disabled.
+            work.connect(&nodes[0])?.ask(&["FUNCTION", "LIST"])?;
+            Ok(Seen::NotYet("a primary has not listed its functions".to_owned()))
+        })
     }
 
     /// The first node can replicate the old server again only if it knows no other node.
@@ -68,81 +81,57 @@ impl Step for Join {
     }
 }
 
-/// What is missing. `members` are the nodes as they are now, in the order of the record, each with its `CLUSTER NODES`.
-fn steps(members: &[Node], views: &[Vec<Node>], shards: usize) -> Result<Vec<ClusterStep>> {
-    let id = |at: usize| members[at].id.clone();
-    let knows = |at: usize, other: usize| views[at].iter().any(|node| node.id == members[other].id);
-    let strangers = (1..members.len()).filter(|at| !knows(*at, 0) || !knows(0, *at));
-    let mut steps: Vec<_> = strangers.map(|at| ClusterStep::Meet { at: id(at), with: id(0) }).collect();
-    for shard in 0..shards {
-        // A failover may have changed the roles.
-        let group = (shard..members.len()).step_by(shards);
-        let primary = group.clone().min_by_key(|at| (members[*at].slots.is_empty(), members[*at].is_replica()));
-        let primary = id(primary.unwrap_or(shard));
-        let is_astray = |node: &Node| node.id != primary && node.primary.as_ref() != Some(&primary);
-        let replicas = group.filter(|at| is_astray(&members[*at]) && members[*at].slots.is_empty());
-        steps.extend(replicas.map(|at| ClusterStep::Replicate { at: id(at), primary: primary.clone() }));
-    }
-    // A node that was replaced at its address has left its former ID behind.
-    let is_gone = |node: &&Node| {
-        let is_away = !node.connected || ["noaddr", "fail", "fail?"].iter().any(|flag| node.has_flag(flag));
-        is_away && !node.has_flag("handshake") && members.iter().all(|member| member.id != node.id)
-    };
-    let mut gone: Vec<&NodeId> = Vec::new();
-    for node in views.iter().flatten().filter(is_gone) {
-        if !node.slots.is_empty() {
-            return Err(Error::ShardLost(node.id.to_string()));
-        } else if !gone.contains(&&node.id) {
-            gone.push(&node.id);
-        }
-    }
-    for node in gone {
-        steps.extend((0..members.len()).map(|at| ClusterStep::Forget { at: id(at), node: node.clone() }));
-    }
-    Ok(steps)
+fn next(cluster: &mut Cluster) -> Option<Next> {
+    cluster.gone = gone(cluster).map(|node| node.id.clone()).collect();
+    planner::meet(cluster).or_else(|| planner::replicate(cluster)).or_else(|| planner::forget(cluster))
 }
 
-fn copy_functions<'a>(work: &Work, from: &Address, targets: impl Iterator<Item = &'a Address>) -> Result<()> {
-    let mut source = work.connect(from)?;
-    let dump = match source.ask(&["FUNCTION", "DUMP"]) {
-        // The command is disabled.
-        Err(Error::Refused { .. }) if source.info()?.number("number_of_libraries") == 0 => return Ok(()),
-        other => other?,
-    };
-    for target in targets {
-        work.connect(target)?.ask(&[&b"FUNCTION"[..], b"RESTORE", dump.as_bytes().unwrap_or_default(), b"FLUSH"])?;
-    }
-    Ok(())
+/// A node that was replaced at its address has left its former ID behind.
+fn gone(cluster: &Cluster) -> impl Iterator<Item = &Node> {
+    cluster.members().flat_map(|member| &member.report.nodes).filter(|node| {
+        let is_away = !node.connected || ["noaddr", "fail", "fail?"].iter().any(|flag| node.has_flag(flag));
+        is_away && !node.has_flag("handshake") && cluster.holder(&node.id).is_none()
+    })
+}
+
+fn lost(cluster: &Cluster) -> Option<&Node> {
+    gone(cluster).find(|node| !node.slots.is_empty())
 }
 
 #[cfg(test)]
 mod tests {
+    use cluster_admin::planner::{Kind, Report};
+
     use super::*;
 
-    fn parse(lines: &[&str]) -> Vec<Node> {
-        lines.iter().map(|line| Node::parse(line).unwrap()).collect()
+    /// Each member's `CLUSTER NODES` begins with its own line.
+    fn shard(views: [&[&str]; 2]) -> Cluster {
+        let member = |lines: &[&str]| {
+            let mut nodes = Vec::from_iter(lines.iter().map(|line| Node::parse(line).unwrap()));
+            nodes[0].flags.push("myself".into());
+            Member { report: Report { nodes, ..Report::default() }, ..Member::default() }
+        };
+        Cluster { lines: vec![views.map(member).to_vec()], ..Cluster::default() }
     }
 
     #[test]
     fn a_replaced_replica_joins_and_its_former_id_is_forgotten() {
-        let (first, new) = ("a h:1@2 master - 0 0 1 connected 0-16383", "c h:3@4 master - 0 0 0 connected");
-        let with = |former| steps(&parse(&[first, new]), &[parse(&[first, former]), parse(&[new])], 1);
-        let [a, b, c] = ["a", "b", "c"].map(NodeId::new);
-        assert_eq!(
-            with("b :0@0 slave,noaddr a 0 0 1 disconnected").unwrap(),
-            [
-                ClusterStep::Meet { at: c.clone(), with: a.clone() },
-                ClusterStep::Replicate { at: c.clone(), primary: a.clone() },
-                ClusterStep::Forget { at: a, node: b.clone() },
-                ClusterStep::Forget { at: c, node: b },
-            ]
-        );
-        assert!(matches!(with("b :0@0 master,noaddr - 0 0 2 disconnected 7"), Err(Error::ShardLost(_))));
+        let (first, former) = ("a h:1@2 master - 0 0 1 connected 0-16383", "b :0@0 slave,noaddr a 0 0 1 disconnected");
+        let (new, replica) = ("c h:3@4 master - 0 0 0 connected", "c h:3@4 slave a 0 0 1 connected");
+        for (mut cluster, kind) in [
+            (shard([&[first, former], &[new]]), Kind::Joining),
+            (shard([&[first, former, new], &[new, first]]), Kind::Replicating),
+            (shard([&[first, former, replica], &[replica, first]]), Kind::Forgetting),
+        ] {
+            assert!(matches!(next(&mut cluster), Some(Next::Step(step)) if step.kind == kind), "{kind:?}");
+            assert_eq!(lost(&cluster), None);
+        }
+        assert!(lost(&shard([&[first, "b :0@0 master,noaddr - 0 0 2 disconnected 7"], &[new]])).is_some());
     }
 
     #[test]
     fn a_shard_that_has_failed_over_needs_nothing() {
-        let both = parse(&["a h:1@2 slave b 0 0 1 connected", "b h:3@4 master - 0 0 2 connected 0-16383"]);
-        assert_eq!(steps(&both, &[both.clone(), both.clone()], 1).unwrap(), []);
+        let (a, b) = ("a h:1@2 slave b 0 0 1 connected", "b h:3@4 master - 0 0 2 connected 0-16383");
+        assert_eq!(next(&mut shard([&[a, b], &[b, a]])), None);
     }
 }

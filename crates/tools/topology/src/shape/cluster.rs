@@ -1,10 +1,11 @@
 //! A cluster: primaries that share the slots, and replicas of each.
 //!
-//! The nodes are started empty and made a cluster of once, by the plan that `redis-cli --cluster create` would make; where that was
-//! interrupted, the next `up` does the rest. From then on they know each other, and whatever is done to them (resharding, failovers, more nodes) is theirs: a node is well when it says
-//! that every slot is served and, if it is a replica, its link is up.
+//! The nodes start empty, and the cluster planner forms them once, with the roles that `redis-cli --cluster create` would choose. If
+//! that is interrupted, the next `up` resumes it. Later changes, such as resharding and failovers, are left alone: a node is healthy
+//! if it reports that every slot is served and, as a replica, has its link up.
 
 use cluster_admin::create::Layout;
+use cluster_admin::planner::{assign, meet, replicate};
 
 use super::{Recipe, Sizes};
 use crate::admin::Admin;
@@ -55,11 +56,15 @@ pub fn connect(nodes: &[Node], files: &[Files]) -> Result<Admin, Error> {
 /// Makes a cluster of empty nodes, or finishes an interrupted attempt.
 pub fn form(sizes: &Sizes, nodes: &[Node], files: &[Files]) -> Result<(), Error> {
     let mut admin = connect(nodes, files)?;
-    // A cluster that the plan no longer fits was formed once, and has been changed since.
-    let Some(left) = Layout::of(&admin.picture, usize::from(sizes.replicas)).resume(&admin.picture) else {
-        return Ok(());
+    let Layout { primaries, replicas, .. } = Layout::of(&admin.picture, usize::from(sizes.replicas));
+    let shard = |primary: usize| {
+        let replicas = replicas.iter().filter(|(_, of)| **of == primary).map(|(replica, _)| *replica);
+        Vec::from_iter([primary].into_iter().chain(replicas))
     };
-    Ok(admin.run(&left)?)
+    let shards = Vec::from_iter(primaries.iter().map(|(primary, ..)| shard(*primary)));
+    admin.set_epochs()?;
+    admin.converge(&shards, crate::PATIENCE, |it| meet(it).or_else(|| assign(it)).or_else(|| replicate(it)))?;
+    Ok(())
 }
 
 pub fn lacks(at: usize, _: &[Node], answers: &Answers) -> Option<String> {
