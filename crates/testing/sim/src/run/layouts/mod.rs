@@ -172,18 +172,22 @@ impl World<'_> {
         let mut shards = BTreeSet::new();
         for (number, line) in self.layouts.lines.iter().enumerate() {
             for pid in line {
-                let server = self.processes[pid.index()].server_mut().expect("all listed nodes run");
+                let server = self.processes[pid.index()].server().expect("all listed nodes run");
                 let view = view_of(server).expect("it is a cluster node");
                 shards.insert(view.me().shard);
                 let slots = Slot::all().filter(|slot| view.is_my_shards(*slot)).count();
                 if shards.len() != number + 1 || slots.abs_diff(share) > share / 20 {
                     return Err(format!("node {} is in the wrong shard, or that has {slots} slots", pid.0));
-                } else if !server.ask(&["INFO", "memory"], &mut self.u).contains("number_of_functions:1") {
-                    return Err(format!("node {} lacks the function", pid.0));
                 }
             }
         }
-        Ok(())
+        // A replica may have stored it without having applied it yet.
+        self.await_no(|World { processes, u, .. }| {
+            processes.iter_mut().find_map(|process| {
+                let info = process.server_mut()?.ask(&["INFO", "memory"], u);
+                (!info.contains("number_of_functions:1")).then(|| format!("node {} lacks the function", process.pid.0))
+            })
+        })
     }
 
     fn await_no(&mut self, obstacle: impl Fn(&mut Self) -> Option<String>) -> Result<(), String> {
