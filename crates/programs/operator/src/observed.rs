@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cluster_admin::planner::Functions;
 use discovery::sentinel::Instance;
 use discovery::{Fields, Node};
 use k8s_openapi::jiff::Timestamp;
@@ -108,6 +109,8 @@ pub struct Report {
     pub users: Vec<String>,
     pub nodes: Vec<Node>,
     pub migrations: Vec<Fields>,
+    /// Those of a primary, while a shard [may lack them](Observed::may_lack_functions).
+    pub functions: Option<Functions>,
     /// The keys in each slot of a shard that is to be removed.
     pub slot_keys: Vec<u64>,
     /// What a Sentinel monitors: the primary, the replicas and the other Sentinels.
@@ -238,6 +241,12 @@ impl Observed {
 
     pub fn primaries(&self) -> impl Iterator<Item = &Member> {
         self.shards().filter_map(|group| self.primary(group))
+    }
+
+    /// Whether a cluster has functions, and a shard without slots.
+    pub fn may_lack_functions(&self) -> bool {
+        self.servers().any(|it| it.slots() > 0 && it.report.info.number("number_of_libraries") > 0)
+            && self.shards().any(|group| self.of(group).all(|member| member.slots() == 0))
     }
 
     pub fn live_claims(&self) -> impl Iterator<Item = &Claim> {

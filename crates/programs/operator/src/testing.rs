@@ -217,6 +217,7 @@ impl Model {
         }
         let pod = self.schedule(desired, group, &name);
         let mut report = Report {
+            functions: Some(Default::default()),
             users: vec![desired.access.acl_marker.clone()],
             config: Fields::of_lines("availability-zone:\ndatabases:16\nhz:10\ndurability:async\nmaxmemory:0"),
             ..Report::default()
@@ -248,6 +249,7 @@ impl Model {
                  db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}\n\
                  uptime_in_seconds:{age}\nserver_time_usec:1000000000\navailability_zone:{zone}"
             ));
+            report.info.set("number_of_libraries", report.functions.iter().flatten().count());
             if self.is_cut_over {
                 report.info.set("master_replid2", 1);
             } else if spec.migrate_from.is_some() && *group != Group::Sentinels {
@@ -281,9 +283,11 @@ impl Model {
     fn execute(&mut self, desired: &Desired<'_>, action: &Action) {
         let claims = &mut self.observed.claims;
         match action {
-            Action::Send { pod, command } => {
-                self.command(desired, pod, &command.iter().map(String::as_str).collect::<Vec<_>>())
-            }
+            Action::Send { pod, command } => self.command(
+                desired,
+                pod,
+                &command.iter().map(|word| str::from_utf8(word).unwrap()).collect::<Vec<_>>(),
+            ),
             Action::DeletePod { name, .. } if claims.iter().any(|it| it.name == *name && !it.is_terminating) => {
                 assert!(self.node(name).slots.is_empty() || desired.spec.shard_size() == 1, "{name} is a primary");
                 self.observed.members.retain(|member| member.pod.name != *name);
@@ -344,6 +348,9 @@ impl Model {
             }
             ["CONFIG", "SET", pairs @ ..] => {
                 pairs.chunks(2).for_each(|it| self.member(pod).report.config.set(it[0], it[1]))
+            }
+            ["FUNCTION", "LOAD", "REPLACE", code] => {
+                self.member(pod).report.functions.get_or_insert_default().insert("library".into(), (*code).into());
             }
             ["CONFIG", "REWRITE"] => {}
             ["ACL", "LOAD"] => self.member(pod).report.users = vec![desired.access.acl_marker.clone()],

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use adopt::verify::Link;
 use client::{Address, Caller, Client, Options, Security, Value};
+use cluster_admin::planner::{self, Command};
 use discovery::sentinel::{Instance, instances};
 use discovery::{Fields, Node};
 use futures_util::future::join_all;
@@ -15,7 +16,7 @@ use crate::desired::final_size;
 use crate::desired::migration::{SAME_GROUP, Source};
 use crate::desired::secrets::Secrets;
 use crate::names::{PORT, SYSTEM_USER};
-use crate::observed::{Observed, Pod, Report};
+use crate::observed::{Member, Observed, Pod, Report};
 use crate::problem::{Cause::StepFailed, Problem};
 use crate::resource::{Files, Spec, Topology};
 
@@ -94,6 +95,9 @@ impl Servers {
             member.report = report.unwrap_or_else(|problem| Report { error: problem.message, ..Report::default() });
         });
         join_all(questions.collect::<Vec<_>>()).await;
+        if observed.may_lack_functions() {
+            self.list_functions(&mut observed.members).await;
+        }
         if let Some(Ok(source)) = spec.migrate_from.as_ref().map(|it| Source::new(it, secrets)) {
             let is_new = spec.topology == Topology::Sentinel && observed.sets.is_empty();
             let (servers, group) = (self.clone(), is_new.then(|| group.clone()));
@@ -108,7 +112,16 @@ impl Servers {
         }
     }
 
-    pub async fn send(&self, pod: &Pod, command: Vec<String>) -> Result<(), Problem> {
+    /// Apart from the report, because a durable primary holds this reply while it cannot commit.
+    async fn list_functions(&self, members: &mut [Member]) {
+        let questions = members.iter_mut().filter(|it| it.is_primary() && it.is_serving()).map(|member| async move {
+            let reply = self.with(&member.pod, |client| call(client, &["FUNCTION", "LIST", "WITHCODE"])).await;
+            member.report.functions = reply.ok().and_then(|reply| planner::Report::parse_functions(&reply));
+        });
+        join_all(questions.collect::<Vec<_>>()).await;
+    }
+
+    pub async fn send(&self, pod: &Pod, command: Command) -> Result<(), Problem> {
         let reply = self.with(pod, move |client| call(client, &command)).await;
         match reply {
             // Nodes pass a CLUSTER FORGET on to each other.

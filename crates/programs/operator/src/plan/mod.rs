@@ -8,36 +8,38 @@
 //! 4. A volume is deleted only while the remaining pods serve all slots.
 //! 5. A server without a replica is restarted only with settings that have started in another pod.
 
+mod cluster;
 pub mod health;
-mod membership;
 pub mod migration;
 mod pods;
 mod recovery;
 mod settings;
-mod slots;
 mod step;
 #[cfg(test)]
 mod tests;
 mod trial;
 pub mod zones;
 
+use std::cell::LazyCell;
+
+use cluster_admin::planner;
+
 pub use self::step::{Action, Next, Step};
+use crate::desired::Desired;
 use crate::desired::secrets::State;
-use crate::desired::{Desired, final_size};
 use crate::observed::Observed;
-use crate::problem::Cause;
-use crate::resource::{Balance, Spec, Topology};
+use crate::resource::Spec;
 
 /// What is done even while the spec is invalid.
 pub fn repair(spec: &Spec, state: &State, observed: &Observed) -> Option<Next> {
     migration::lift_fence(spec, state, observed)
-        .or_else(|| (spec.topology == Topology::Cluster).then(|| membership::next(observed, spec.shard_count()))?)
+        .or_else(|| cluster::repair(spec, observed))
         .or_else(|| settings::mark_volumes(state, observed))
 }
 
 /// The steps of one pass: a promotion, the main step, and a reload of the users. One that keeps failing does not delay the others.
 pub fn steps(main: Option<Next>, spec: &Spec, acl_marker: &String, observed: &Observed) -> [Option<Step>; 3] {
-    let (promotion, reload) = (recovery::promote(observed), settings::users(acl_marker, observed));
+    let (promotion, reload) = (recovery::promote(spec, observed), settings::users(acl_marker, observed));
     let main = main.filter(|main| ![promotion.as_ref(), reload.as_ref()].contains(&Some(main)));
     [promotion.filter(|_| !spec.paused), main, reload].map(|next| match next {
         Some(Next::Step(step)) => Some(step),
@@ -48,6 +50,7 @@ pub fn steps(main: Option<Next>, spec: &Spec, acl_marker: &String, observed: &Ob
 /// The order of the rules is their priority.
 pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
     let spec = desired.spec;
+    let nodes = LazyCell::new(|| cluster::describe(spec, observed));
     let wait_unless = |holds: bool, what: &str| (!holds).then(|| Next::Wait(what.to_owned()));
     repair(spec, &desired.state, observed)
         .or_else(|| settings::users(&desired.access.acl_marker, observed))
@@ -56,7 +59,7 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         // A full volume may be the reason why the deployment does not settle.
         .or_else(|| settings::grow_volumes(desired, observed))
         // It is also taken beside the rules above: see `steps`.
-        .or_else(|| recovery::promote(observed))
+        .or_else(|| recovery::promote(spec, observed))
         .or_else(|| {
             wait_unless(desired.is_proven(observed), "no proxy has started with the current image and settings")
         })
@@ -70,9 +73,9 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| pods::change_domain(observed))
         .or_else(|| pods::replace_broken(desired, observed))
         .or_else(|| pods::replace_failing(desired, observed))
-        .or_else(|| slots::running(observed))
+        .or_else(|| planner::running(&nodes).map(Next::from))
         .or_else(|| pods::remove_unused(spec, observed))
-        .or_else(|| membership::lost_shard(observed))
+        .or_else(|| planner::lost_shard(&nodes).map(Next::from))
         .or_else(|| recovery::lost_volumes(spec, observed))
         .or_else(|| migration::next(desired, observed))
         .or_else(|| health::unsettled(observed).map(Next::Wait))
@@ -80,23 +83,11 @@ pub fn next(desired: &Desired<'_>, observed: &Observed) -> Next {
         .or_else(|| pods::reset_sentinel(observed))
         .or_else(|| pods::remove_replica(spec, observed))
         .or_else(|| pods::roll_out(desired, observed))
-        .or_else(|| balance(spec, observed))
+        .or_else(|| cluster::balance(spec, observed, &nodes))
         .or_else(|| zones::spread_primaries(observed))
         .or_else(|| trial::wait(desired, observed))
         .or_else(|| wait_unless(desired.are_proxies_done(observed), "not all proxies are up to date and ready"))
         .or_else(|| settings::await_volumes(desired, observed))
         .or_else(|| migration::watch_source(desired, observed))
         .unwrap_or(Next::Done)
-}
-
-fn balance(spec: &Spec, observed: &Observed) -> Option<Next> {
-    if spec.balance != Some(Balance::Manual) {
-        return slots::next(spec, observed);
-    }
-    let leaving = observed.primaries().find(|primary| final_size(spec, primary.group) == 0 && primary.slots() > 0)?;
-    Some(Next::Blocked(Cause::DataWouldBeLost.with(format!(
-        "{} still has {} slots. Move them to other shards, or remove balance: manual",
-        leaving.pod.name,
-        leaving.slots()
-    ))))
 }

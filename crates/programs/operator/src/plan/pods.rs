@@ -39,7 +39,7 @@ pub fn hand_over(observed: &Observed, from: &Member, to: &Member) -> Option<Next
         Some(sentinel) => (sentinel, Failover::Coordinated { group: observed.names.resource.clone(), replica: None }),
         None => (to, Failover::Cluster),
     };
-    let action = Action::Send { pod: recipient.pod.name.clone(), command: failover.command() };
+    let action = send(recipient, &Vec::from_iter(failover.command().iter().map(String::as_str)));
     step("FailingOver", format!("moving the primary role away from {}", from.pod.name), [action])
 }
 

@@ -3,10 +3,10 @@
 //! A server is *gone for good* when its pod has been replaced and has no volume with data. One that only does not answer may return,
 //! so nothing is promoted in its place. Each wait that only a person can end is reported with its remedy.
 
-use cluster_admin::Node;
+use cluster_admin::{Node, planner};
 use roster::{CopyInfo, best_copy};
 
-use super::membership::{self, is_gone, is_unclaimed};
+use super::cluster;
 use super::step::{Action, Next, send, step};
 use crate::names::{self, Group, pod_of};
 use crate::observed::{Member, Observed};
@@ -75,14 +75,14 @@ fn is_durable(member: &Member) -> bool {
 }
 
 /// Promotes the best replica of each primary that is gone for good. That cannot leave two primaries.
-pub fn promote(observed: &Observed) -> Option<Next> {
+pub fn promote(spec: &Spec, observed: &Observed) -> Option<Next> {
     let action = |group| {
         let replica = best(copies(observed, group)).filter(|it| is_electable(it))?;
         // With volumes, continuing without the data is a person's decision.
         let is_copy = observed.claim(replica).is_none_or(|claim| claim.origin.is_some());
         let is_overdue = orphaned_seconds(replica).filter(|_| is_copy)? >= ELECTION_SECONDS;
         let action = match replica.node() {
-            Some(own) => take_over(observed, replica, own, is_overdue),
+            Some(own) => take_over(spec, observed, replica, own, is_overdue),
             None => detach(observed, replica).filter(|_| is_overdue),
         };
         Some((replica.pod.name.as_str(), action?))
@@ -92,17 +92,12 @@ pub fn promote(observed: &Observed) -> Option<Next> {
 }
 
 /// In a durable shard the witnesses still decide.
-fn take_over(observed: &Observed, replica: &Member, own: &Node, is_overdue: bool) -> Option<Action> {
+fn take_over(spec: &Spec, observed: &Observed, replica: &Member, own: &Node, is_overdue: bool) -> Option<Action> {
     let primary = replica.report.nodes.iter().find(|node| own.primary.as_ref() == Some(&node.id))?;
-    let is_lost = is_gone(observed, primary) || is_blank(observed, replica.group, pod_of(&primary.hostname));
-    if !is_lost || !is_unclaimed(observed, primary) {
-        return None;
-    }
-    let voters = replica.report.nodes.iter().filter(|node| !node.slots.is_empty()).count();
-    match observed.servers().filter(|member| member.slots() > 0).count() * 2 > voters {
-        true => is_overdue.then(|| send(replica, &["CLUSTER", "FAILOVER", "FORCE"])),
-        false => Some(send(replica, &["CLUSTER", "FAILOVER", "TAKEOVER"])),
-    }
+    let mut nodes = cluster::describe(spec, observed);
+    nodes.gone.extend(is_blank(observed, replica.group, pod_of(&primary.hostname)).then(|| primary.id.clone()));
+    let command = planner::take_over(&nodes, nodes.holder(&own.id)?, is_overdue)?;
+    Some(Action::Send { pod: replica.pod.name.clone(), command })
 }
 
 /// New Sentinels do not elect a replica whose link has been down for much longer than they have run. They do elect a primary.
@@ -172,11 +167,11 @@ fn lost_node(observed: &Observed) -> Option<Problem> {
 }
 
 fn foreign_volume(observed: &Observed) -> Option<Problem> {
-    let anchor = observed.servers().find(|member| member.slots() > 0)?;
-    let other = observed.servers().find(|member| membership::is_foreign(member, anchor))?;
+    let anchor = cluster::member(observed.servers().find(|member| member.slots() > 0)?);
+    let other = observed.servers().find(|member| planner::is_foreign(&cluster::member(member), &anchor))?;
     Some(Cause::RecoveryNeeded.with(format!(
         "the volumes of {} and {} are from different clusters. Delete the claim and the pod of the wrong one",
-        anchor.pod.name, other.pod.name
+        anchor.name, other.pod.name
     )))
 }
 

@@ -1,5 +1,7 @@
 //! What the planner can decide.
 
+use cluster_admin::planner::Command;
+
 use crate::names::Group;
 use crate::observed::Member;
 use crate::problem::Problem;
@@ -27,7 +29,7 @@ pub struct Step {
 pub enum Action {
     Send {
         pod: String,
-        command: Vec<String>,
+        command: Command,
     },
     DeletePod {
         name: String,
@@ -58,7 +60,10 @@ pub enum Action {
 }
 
 pub fn send(member: &Member, command: &[&str]) -> Action {
-    Action::Send { pod: member.pod.name.clone(), command: command.iter().map(|word| (*word).to_owned()).collect() }
+    Action::Send {
+        pod: member.pod.name.clone(),
+        command: command.iter().map(|word| word.as_bytes().to_vec()).collect(),
+    }
 }
 
 /// `None` if there are no actions.

@@ -147,6 +147,22 @@ fn shards_and_replicas_scale_in_both_directions() {
 }
 
 #[test]
+fn a_shard_gets_the_functions_before_its_slots() {
+    let mut model = Model::settled(json!({"topology": "cluster"}));
+    let functions = Some([("library".into(), "code".into())].into());
+    model.member("db-shard-0-0").report.functions = functions.clone();
+    ["db-shard-2-0", "db-shard-2-1"].into_iter().for_each(|pod| model.lose_volume(pod));
+    completes(&mut model);
+    assert_eq!(model.member("db-shard-2-0").report.functions, functions);
+
+    (model.spec["shards"], model.member("db-shard-1-0").report.functions) = (json!(4), None);
+    assert_eq!(model.run().1, Next::Wait("db-shard-1-0 has not listed its functions".into()));
+    model.member("db-shard-1-0").report.functions = functions.clone();
+    completes(&mut model);
+    assert_eq!(model.member("db-shard-3-0").report.functions, functions);
+}
+
+#[test]
 fn data_must_fit_into_fewer_shards_or_less_memory() {
     let mut model = Model::settled(json!({"topology": "cluster", "shards": 4, "config": {"maxmemory": "5m"}}));
     model.spec["shards"] = json!(3);
