@@ -10,6 +10,7 @@ const STEPS: &str =
 const FAULTS: &str = "ToolCrash Crash Power";
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn every_kind_of_change_and_step_happens() {
     let scenario = Scenario::parse("layouts", include_str!("../scenarios/cluster-layouts.txt")).expect("it is valid");
     let scenario = Scenario { layouts: CHANGES.split(' ').count(), ..scenario };
