@@ -311,6 +311,13 @@ impl Model {
             Action::Shrink { group, size } => {
                 self.observed.sets.insert(*group, *size);
                 self.observed.sets.retain(|_, size| *size > 0);
+                // A pod with a volume stays until its claim is deleted.
+                let removed =
+                    self.observed.of(*group).filter(|it| it.ordinal >= *size && self.observed.claim(it).is_none());
+                for pod in Vec::from_iter(removed.map(|it| it.pod.name.clone())) {
+                    assert!(self.node(&pod).slots.is_empty(), "{pod} is a primary");
+                    self.lose_volume(&pod);
+                }
             }
         }
     }

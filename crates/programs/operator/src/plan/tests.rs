@@ -195,6 +195,15 @@ fn only_a_cache_continues_without_a_lost_shard() {
 }
 
 #[test]
+fn a_cache_keeps_the_slots_of_a_shard_that_is_lost_while_it_leaves() {
+    let mut model = Model::settled(json!({"topology": "cluster", "shards": 4}));
+    model.spec["shards"] = json!(3);
+    ["db-shard-3-0", "db-shard-3-1"].into_iter().for_each(|pod| model.lose_volume(pod));
+    completes(&mut model);
+    assert_eq!((model.observed.sets.len(), health::outage(&model.observed)), (3, None));
+}
+
+#[test]
 fn a_resource_recreated_with_fewer_shards_drains_the_other_volumes() {
     let mut model = Model::settled(json!({"topology": "cluster", "shards": 4, "storage": {"size": "1Gi"}}));
     (model.observed.sets, model.observed.members, model.secrets) = Default::default();
