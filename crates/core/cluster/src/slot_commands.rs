@@ -35,6 +35,10 @@ impl Cluster {
                 self.slots.release(&mut self.nodes, *slot);
             }
         }
+        // If a power failure undid a claim that peers have received, they would keep redirecting to a node without the slot.
+        if add {
+            self.todo.save_surely();
+        }
         self.todo.save_and_judge();
         Ok(())
     }
@@ -268,6 +272,14 @@ mod tests {
             let written = out.actions().iter().any(|action| matches!(action, Action::ConfigChanged { .. }));
             assert_eq!(written, writes);
         }
+    }
+
+    #[test]
+    fn added_slots_are_on_the_disk_before_peers_learn_of_them() {
+        let (mut cluster, _) = with_another_primary();
+        assert!(!cluster.todo.fsync);
+        cluster.assign(&[Slot::new(7).unwrap()], true).unwrap();
+        assert!(cluster.todo.fsync);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! | Change | The file is | What waits |
 //! |---|---|---|
-//! | A vote, a new epoch, a slot that was taken | fsynced at once | The command's reply, and packets (`cluster-driver/src/outgoing.rs`) |
+//! | A vote, a new epoch, a slot that was added or taken | fsynced at once | The command's reply, and packets (`cluster-driver/src/outgoing.rs`) |
 //! | The same, if it changes this node's role or data | fsynced at once | Also the AOF and replicas |
 //! | Any other command | written at once, fsynced within a second | Its reply |
 //! | A slot that is new, or open for migration | fsynced at the latest when the slot is used | Replies on that slot, and then the AOF and replicas |
