@@ -109,6 +109,12 @@ impl Fields {
         self.text("availability_zone")
     }
 
+    /// Why a primary takes no writes: its `serving_reason`, or else the code of the error that they get.
+    pub fn write_obstacle(&self) -> Option<&str> {
+        let mut values = ["serving_reason", "serving_write_error"].into_iter().filter_map(|field| self.get(field));
+        values.find(|value| *value != "none").filter(|_| self.kind() == Some(Kind::Primary))
+    }
+
     /// The server's own verdict, as in `/readyz`. For a server that reports none, it is derived from the other fields.
     pub fn readiness(&self) -> Result<(), Unready> {
         let expect = |field: &str, good: &str, reason: String| match self.get(field) {

@@ -30,6 +30,14 @@ pub(crate) enum Health {
     Replaced,
 }
 
+/// Why a cluster's primary takes no writes, although it answers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stall {
+    pub reason: String,
+    /// It refuses reads too, and perhaps logins, for a reason that the other shards do not share.
+    pub is_total: bool,
+}
+
 /// Where a node is reached. It differs for another node at the same address, and after a host name has moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Endpoint(pub u64);
@@ -50,17 +58,32 @@ pub(crate) struct Node {
     /// The cluster or a Sentinel reports it as down.
     pub is_failed: bool,
     pub health: Health,
+    pub stall: Option<Stall>,
 }
 
 impl Node {
     pub fn new(address: Address, id: Option<NodeId>, is_replica: bool, is_failed: bool) -> Node {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((&address, &id));
         let (endpoint, instance) = (Endpoint(hash), Instance(hash));
-        Node { address, alias: None, id, endpoint, instance, is_replica, is_failed, health: Health::Answering }
+        Node {
+            address,
+            alias: None,
+            id,
+            endpoint,
+            instance,
+            is_replica,
+            is_failed,
+            health: Health::Answering,
+            stall: None,
+        }
     }
 
     /// Whether nothing speaks against it, so that it is preferred where there is a choice.
     pub fn is_healthy(&self) -> bool {
+        self.is_reachable() && !self.stall.as_ref().is_some_and(|stall| stall.is_total)
+    }
+
+    fn is_reachable(&self) -> bool {
         !self.is_failed && self.health == Health::Answering
     }
 
@@ -216,7 +239,7 @@ impl Topology {
     pub(crate) fn gap(&self) -> Option<String> {
         if self.kind == Kind::Unknown {
             Some("no upstream has answered yet".to_owned())
-        } else if let Some(node) = self.primaries().find(|node| !node.is_healthy()) {
+        } else if let Some(node) = self.primaries().find(|node| !node.is_reachable()) {
             Some(match node.health {
                 Health::Replaced => format!("the primary {} is down, and another server has its address", node.address),
                 _ if node.is_failed => format!("the primary {} is down", node.address),
@@ -224,7 +247,10 @@ impl Topology {
             })
         } else {
             let unassigned = self.owners.iter().filter(|&&owner| owner == UNASSIGNED).count();
-            (unassigned > 0).then(|| format!("{unassigned} hash slots are not assigned"))
+            (unassigned > 0).then(|| format!("{unassigned} hash slots are not assigned")).or_else(|| {
+                let (node, stall) = self.primaries().find_map(|node| Some((node, node.stall.as_ref()?)))?;
+                Some(format!("the primary {} takes no writes ({})", node.address, stall.reason))
+            })
         }
     }
 }

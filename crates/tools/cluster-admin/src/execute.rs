@@ -133,7 +133,7 @@ impl<T: Transport> Executor<'_, T> {
                     return Err(error.into());
                 }
             }
-            Step::Claim { slot, at, close } => self.claim(*slot, at, *close).await?,
+            Step::Claim { slot, at, close } => self.claim(&[*slot], at, *close).await?,
             Step::Take { first, last, at } => {
                 self.take(at, &(first.index()..=last.index()).filter_map(Slot::at).collect()).await?;
             }
@@ -172,6 +172,8 @@ impl<T: Transport> Executor<'_, T> {
         for (id, _) in views.iter().filter(|_| picture.covered().len() == Slot::COUNT) {
             match self.call(id, cluster(&["INFO"])).await {
                 Ok(info) if Fields::of_info(&info).is("cluster_state", "ok") => (),
+                // Gossip does not end that, and the next step may be what does: adding a replica.
+                Ok(info) if Fields::of_info(&info).get("cluster_shard_stalled").is_some() => (),
                 Ok(_) => return Some(Unready::Down(picture.address(id))),
                 Err(error) => silent = Some(Unready::Unreachable(error)),
             }

@@ -330,20 +330,13 @@ fn choose(picture: &Picture, slot: Slot, among: &[NodeId], repair: &mut Repair) 
 /// What to do about slots that nobody claims. `None` when there is no primary to give them to.
 pub fn coverage(picture: &Picture) -> Option<Coverage> {
     let mut coverage = Coverage::default();
-    let mut load: Vec<(NodeId, usize)> =
-        picture.reachable_primaries().map(|node| (node.id.clone(), node.slots.len())).collect();
+    let mut empty = Vec::new();
     for slot in crate::check::uncovered(picture).iter() {
         let holders: Vec<NodeId> =
             picture.primaries().filter(|node| picture.keys(slot, &node.id) > 0).map(|node| node.id.clone()).collect();
         let mut repair = Repair::new(slot);
         match holders.as_slice() {
-            [] => {
-                let (owner, slots) = load.iter_mut().min_by_key(|(_, slots)| *slots)?;
-                *slots += 1;
-                repair.note(Note::Cover { slot, owner: owner.clone() });
-                repair.step(Step::Claim { slot, at: owner.clone(), close: false });
-                coverage.nowhere.push(repair);
-            }
+            [] => empty.push(slot),
             [owner] => {
                 repair.note(Note::Cover { slot, owner: owner.clone() });
                 repair.step(Step::Claim { slot, at: owner.clone(), close: false });
@@ -359,6 +352,19 @@ pub fn coverage(picture: &Picture) -> Option<Coverage> {
                 coverage.several.push(repair);
             }
         }
+    }
+    // The shares even out the primaries. Each is one run of slots, so that the slot map stays short.
+    let mut shares: Vec<(&Node, usize, usize)> =
+        picture.reachable_primaries().map(|node| (node, node.slots.len(), 0)).collect();
+    for _ in &empty {
+        shares.iter_mut().min_by_key(|(_, owned, share)| *owned + *share)?.2 += 1;
+    }
+    let owners = shares.into_iter().flat_map(|(node, _, share)| std::iter::repeat_n(&node.id, share));
+    for (slot, owner) in empty.into_iter().zip(owners) {
+        let mut repair = Repair::new(slot);
+        repair.note(Note::Cover { slot, owner: owner.clone() });
+        repair.step(Step::Claim { slot, at: owner.clone(), close: false });
+        coverage.nowhere.push(repair);
     }
     Some(coverage)
 }

@@ -44,9 +44,9 @@ impl Picture {
         Layout { shards: self.owners().map(shard).collect(), voters: Voters::Primaries }
     }
 
-    /// The primary that gains most from this node as its replica. Without zones, the one with the fewest replicas.
+    /// The primary that gains most from this node as its replica. On one host, the one with the fewest replicas.
     pub fn primary_for(&self, new: &NodeId) -> Option<&Node> {
-        let Some(place) = self.node(new).filter(|_| self.spans_zones()).map(|node| self.place(node)) else {
+        let Some(place) = self.node(new).map(|node| self.place(node)) else {
             return self.least_replicated(Some(new));
         };
         self.reachable_primaries().filter(|primary| primary.id != *new).min_by_key(|primary| {
@@ -223,5 +223,14 @@ mod tests {
     fn one_zone_is_the_same_as_none() {
         let zoned = empty(&[(0, 0), (0, 0), (0, 1), (0, 1), (0, 2), (0, 2)]);
         assert_eq!(create::Layout::of(&zoned, 1), create::Layout::of(&Picture::new(zoned.nodes.clone()), 1));
+    }
+
+    #[test]
+    fn without_zones_a_new_replica_follows_a_primary_on_another_host() {
+        for host in ["host-0-0", "host-0-1", "host-0-2"] {
+            let mut picture = Picture::new(created(&[(0, 0), (0, 1), (0, 2)], 0).nodes);
+            picture.nodes.push(Node::new(id(3), host, 7000));
+            assert_ne!(picture.primary_for(&id(3)).unwrap().host, host);
+        }
     }
 }

@@ -4,19 +4,20 @@
 //! |---|---|---|
 //! | `CLUSTER NODES` | once per connection | whether the address still leads to this node |
 //! | `ROLE` | every second | whether it answers, and whether a replica has synced |
+//! | `INFO replication` | every second, of a cluster's primary | whether it serves |
 //! | those of [`Subject`] | every five seconds | whether it differs from the other nodes |
 //!
 //! While the connection lasts, the server has not restarted.
 
 use std::collections::VecDeque;
 
-use discovery::{Address, Refusal, Role};
+use discovery::{Address, Fields, Refusal, Role};
 use resp::Value;
 use resp::error::{cluster, proxy as errors};
 
 use super::compare::{Digests, Subject};
 use super::connections::{ConnId, Connections};
-use crate::topology::{Health, Node};
+use crate::topology::{Health, Node, Stall};
 
 const HEARTBEAT_MS: u64 = 1000;
 const COMPARE_MS: u64 = 5000;
@@ -30,6 +31,7 @@ const GIVE_UP_MS: u64 = 10_000;
 enum Query {
     Id,
     Role,
+    Serving,
     Compare(Subject),
 }
 
@@ -53,6 +55,8 @@ struct Session {
     /// The primary with which the node has completed a sync.
     synced_with: Option<Address>,
     readings: [Reading; 3],
+    stall: Option<Stall>,
+    is_info_forbidden: bool,
 }
 
 pub struct Probe {
@@ -93,6 +97,10 @@ impl Probe {
         self.session.as_ref().is_some_and(|session| session.synced_with.is_some())
     }
 
+    pub fn is_info_forbidden(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_info_forbidden)
+    }
+
     pub fn reading(&self, subject: Subject) -> Option<&Reading> {
         let is_current = self.health == Health::Answering && self.subjects.contains(&subject);
         self.session.as_ref().filter(|_| is_current).map(|session| &session.readings[subject as usize])
@@ -107,7 +115,8 @@ impl Probe {
 
     /// The node, with what the probe has found.
     pub fn observed(&self) -> Node {
-        let mut node = Node { health: self.health, ..self.node.clone() };
+        let stall = self.session.as_ref().and_then(|session| session.stall.clone()).filter(|_| !self.node.is_replica);
+        let mut node = Node { health: self.health, stall, ..self.node.clone() };
         if let Some(alias) = node.alias.as_mut().filter(|_| self.uses_alias) {
             std::mem::swap(alias, &mut node.address);
         }
@@ -140,6 +149,11 @@ impl Probe {
             session.queries.push_back(Query::Id);
         }
         session.queries.push_back(Query::Role);
+        if self.node.id.is_some() && !self.node.is_replica && !session.is_info_forbidden {
+            session.queries.push_back(Query::Serving);
+        } else {
+            session.stall = None;
+        }
         if now >= session.compare_at {
             session.compare_at = now + COMPARE_MS;
             let allowed =
@@ -150,6 +164,7 @@ impl Probe {
             let words = match query {
                 Query::Id => &["CLUSTER", "NODES"][..],
                 Query::Role => &["ROLE"],
+                Query::Serving => &["INFO", "replication"],
                 Query::Compare(subject) => subject.command(),
             };
             connections.send(session.id, words);
@@ -201,6 +216,12 @@ impl Probe {
                 };
                 has_changed |= session.synced_with != before;
             }
+            Some(Query::Serving) => {
+                let stall = stall(&Fields::of_info(reply));
+                session.is_info_forbidden = error.starts_with(b"NOPERM");
+                has_changed |= session.stall != stall || session.is_info_forbidden;
+                session.stall = stall;
+            }
             Some(Query::Compare(subject)) => {
                 let is_temporary = Refusal::parse(error).is_some() || error.starts_with(b"BUSY");
                 let unread = if is_temporary { Reading::Unknown } else { Reading::Forbidden };
@@ -214,4 +235,10 @@ impl Probe {
         self.due_at = now + if session.queries.is_empty() { HEARTBEAT_MS } else { SILENT_MS };
         has_changed
     }
+}
+
+fn stall(info: &Fields) -> Option<Stall> {
+    let reason = info.write_obstacle()?;
+    let is_total = info.is("serving_state", "refuse") && info.is("ready", "no") && reason != "cluster-down";
+    Some(Stall { reason: reason.to_owned(), is_total })
 }

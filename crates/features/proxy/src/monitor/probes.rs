@@ -70,6 +70,7 @@ impl Probes {
         let is_forbidden =
             |subject: &Subject| self.all.iter().any(|probe| probe.reading(*subject) == Some(&Reading::Forbidden));
         topology.uncompared = Subject::ALL.into_iter().filter(is_forbidden).map(Subject::name).collect();
+        topology.uncompared.extend(self.all.iter().any(Probe::is_info_forbidden).then_some("states"));
         self.compare(now);
         topology.difference = self.reported.clone();
         topology

@@ -42,6 +42,9 @@ impl Router {
             Some(Refusal::Moved(redirect)) => (find(redirect), false),
             Some(Refusal::Ask(redirect)) => (find(redirect), true),
             _ if errors::is_noscript(error) => (refused_by.and_then(|link| link.node), part.is_asking),
+            Some(_) if part.target == Target::Any && self.topology.is_cluster() => {
+                (self.primary_in_turn(part.retries), false)
+            }
             _ => (None, false),
         };
         // A node that has just been promoted gets requests once the topology says so.
@@ -55,6 +58,12 @@ impl Router {
             }
         }
         self.send(client, index, node);
+    }
+
+    /// Another primary for each retry, because one may refuse what the others would serve.
+    fn primary_in_turn(&self, retries: u32) -> Option<NodeIndex> {
+        let up = || self.topology.shards.iter().map(|shard| shard.primary).filter(|&node| self.is_up(node));
+        up().nth((retries as usize).checked_rem(up().count())?)
     }
 
     #[inline]

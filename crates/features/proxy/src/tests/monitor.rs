@@ -277,3 +277,22 @@ fn slots_are_followed_to_unseen_nodes_but_a_reused_replica_is_not() {
         assert_eq!(scene.primaries(), primary, "{replicas:?} after {ms} ms");
     }
 }
+
+#[test]
+fn a_primary_that_answers_and_takes_no_writes_is_a_fault() {
+    let mut scene = Scene::new("host:1");
+    for (info, reason, home) in [
+        ("serving_state:refuse serving_reason:awaiting-members ready:no", Some("awaiting-members"), 1),
+        ("serving_state:refuse serving_reason:too-few-copies ready:yes", Some("too-few-copies"), 0),
+        ("serving_state:open serving_reason:none serving_write_error:MISCONF", Some("MISCONF"), 0),
+        ("serving_state:open serving_reason:none serving_write_error:none", None, 0),
+    ] {
+        scene.run(1100, |port, command| match (port, command) {
+            (1, "INFO replication") => bulk(&format!("role:master {info}").replace(' ', "\r\n")),
+            _ => bulk(&nodes([1, 2, 3], 1)),
+        });
+        let topology = scene.shared.topology();
+        assert_eq!(topology.fault(), reason.map(|reason| format!("the primary host:1 takes no writes ({reason})")));
+        assert_eq!((topology.home(), topology.unready()), (topology.shards.get(home), None));
+    }
+}

@@ -177,3 +177,14 @@ fn every_scan_that_is_at_the_same_cursor_starts_again() {
         assert_eq!(rig.replies(client), "*2|$1|9|*0");
     }
 }
+
+#[test]
+fn a_login_that_one_shard_cannot_judge_goes_to_the_next() {
+    let mut rig = Rig::cluster(&[]);
+    let client = rig.client();
+    rig.send(client, &["AUTH app two"]);
+    rig.serve(1, &["AUTH app two"], "-LOADING not yet");
+    rig.serve(2, &["AUTH app two"], "-LOADING not yet");
+    rig.serve(3, &["AUTH app two"], "+OK");
+    assert_eq!(rig.replies(client), "+OK");
+}

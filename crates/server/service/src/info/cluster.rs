@@ -1,6 +1,10 @@
 //! `# Cluster`: whether this is a node of one, and nothing else, since clients compare the whole section. What a node has set aside
 //! stands in a section of its own, and in `CLUSTER INFO`.
 
+use ::cluster::View;
+use authority::{Authority, Reason, Verdict};
+use node::cluster::ClusterNode;
+
 use super::Page;
 
 pub(super) fn write(page: &mut Page<'_>) {
@@ -13,4 +17,24 @@ pub(super) fn write_aside(page: &mut Page<'_>) {
         page.field("cluster_slots_set_aside", node.aside.slots());
         page.field("cluster_keys_set_aside", node.aside.keys());
     }
+}
+
+/// The fields that `CLUSTER INFO` and the metrics share.
+pub(crate) fn state(node: &ClusterNode, view: &View, authority: &Authority) -> Vec<u8> {
+    let mut text = node.ask(|machine| machine.info_text(view));
+    // The cluster bus knows nothing of the roster or the disk.
+    let stall = match authority.verdict(false) {
+        Verdict::Refuse(reason @ (Reason::CannotCommit(_) | Reason::CannotLead(_) | Reason::DiskStalled)) => {
+            Some(reason)
+        }
+        _ => None,
+    };
+    let has_slots = || !view.slots_of(view.my_index()).is_empty();
+    if let Some(reason) = stall.filter(|_| has_slots())
+        && let Some(rest) = text.strip_prefix(b"cluster_state:ok")
+    {
+        text = [&b"cluster_state:fail"[..], rest].concat();
+        text.extend(format!("cluster_shard_stalled:{}\r\n", reason.name()).bytes());
+    }
+    text
 }

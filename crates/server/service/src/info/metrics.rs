@@ -359,7 +359,7 @@ pub fn page(server: &Server, open: bool) -> String {
     let mut info = super::everything(server);
     if let Some(node) = &server.cluster {
         let view = node.view();
-        info.push_str(&String::from_utf8_lossy(&node.ask(|machine| machine.info_text(&view))));
+        info.push_str(&String::from_utf8_lossy(&super::cluster::state(node, &view, &server.control.load().authority)));
         let _ = write!(info, "cluster_slots_owned:{}\r\n", view.slots_of(view.my_index()).len());
     }
     render(&info, open)

@@ -16,7 +16,7 @@ pub mod absent;
 mod archive;
 mod arguments;
 mod clients;
-mod cluster;
+pub(crate) mod cluster;
 mod commandstats;
 mod cpu;
 mod debug;

@@ -1,5 +1,6 @@
 //! The servers of an upgrade: a connection to each, and how each is restarted.
 
+use std::net::ToSocketAddrs;
 use std::time::Duration;
 
 use client::{Address, Value};
@@ -64,14 +65,16 @@ impl Fleet {
             Target::Servers(access, restart) => {
                 let picture = survey(access).with_sentinels()?.allow_unreachable()?;
                 for server in &picture.servers {
-                    let name = shown(&server.address.to_string());
+                    let address = named_address(server).unwrap_or_else(|| server.address.clone());
+                    let name = shown(&address.to_string());
                     if picture.has_vanished(server) {
                         vanished.push(name);
                         continue;
                     }
                     let access = if server.is_unverified { access.anonymous() } else { (**access).clone() };
                     names.push(name);
-                    seats.push(seat(access, server.address.clone(), server.aliases.clone()));
+                    let aliases = server.addresses().filter(|it| **it != address).cloned().collect();
+                    seats.push(seat(access, address, aliases));
                 }
                 Starter::Command(restart.clone().map(|text| Hook { option: "--restart", text }))
             }
@@ -153,6 +156,16 @@ impl Fleet {
             self.progress.take()
         })
     }
+}
+
+/// A cluster node under the host name that it announces, which is what `ssh` knows. A name that leads elsewhere, as that
+/// of a load balancer does, would restart the wrong server.
+fn named_address(server: &Server) -> Option<Address> {
+    let Address::Tcp { port, .. } = server.address else { return None };
+    let (name, ip) = (&server.myself().filter(|node| !node.hostname.is_empty())?.hostname, server.ips.first()?);
+    let found = (name.as_str(), port).to_socket_addrs().ok()?.map(|address| address.ip());
+    let found = Vec::from_iter(found.filter(|other| other.is_ipv4() == ip.is_ipv4()));
+    (!found.is_empty() && found.iter().all(|other| other == ip)).then(|| Address::tcp(name, port))
 }
 
 fn access(node: &Node, files: &Files) -> Result<Access> {

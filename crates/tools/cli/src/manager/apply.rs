@@ -43,9 +43,7 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
     if !manager.confirm("Apply the remaining steps?", false)? {
         return Err(super::FAILED);
     }
-    for step in others.iter().filter(|step| step.slot().is_some()) {
-        cluster.must_execute(step)?;
-    }
+    cluster.must_execute_batched(&Vec::from_iter(others.iter().filter(|step| step.slot().is_some())))?;
     let rest = others.into_iter().filter(|step| step.slot().is_none()).collect();
     cluster.execute_all(&Plan { steps: rest, ..plan })?;
     cluster.transfer_and_show(&transfers, &sizes, style)?;

@@ -18,6 +18,8 @@ pub enum BalanceError {
     Unhealthy,
     /// The node does not count CPU time for each slot. Nothing has moved.
     NoSlotStats { node: String },
+    /// A source or target has fewer running copies than `durability-min-copies`. Nothing has moved.
+    TooFewCopies { node: String, copies: u64, needed: u64 },
     /// The plan would fill a target. Nothing has moved.
     WouldFill { node: String, needed: u64, limit: u64 },
     /// A target has no room for the next slots, which stay with their source.
@@ -44,6 +46,11 @@ impl fmt::Display for BalanceError {
                 f,
                 "Node {node} does not count CPU time per slot. Enable it on all nodes with: --cluster call {node} \
                  CONFIG SET cluster-slot-stats-enabled yes"
+            ),
+            Self::TooFewCopies { node, copies, needed } => write!(
+                f,
+                "The shard of {node} has {copies} of the {needed} copies that durability-min-copies requires, so it \
+                 cannot commit writes. No slots were moved. Add or start its replicas first."
             ),
             Self::WouldFill { node, needed, limit } => write!(
                 f,

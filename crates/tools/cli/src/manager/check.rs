@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster_admin::execute::{Unready, block_on};
 use cluster_admin::{Slot, check};
+use discovery::Fields;
 
 use super::cluster::Cluster;
 use super::execute::Voice;
@@ -29,7 +30,7 @@ pub fn run(manager: &Manager, fixes: bool) -> Result<(), Failure> {
     let (host, port) = manager.place(&manager.request.words)?;
     let mut cluster = Cluster::load(manager, &host, port, false)?;
     cluster.show_info()?;
-    let is_good = if fixes { cluster.fix()? } else { cluster.check(false)? };
+    let is_good = if fixes { cluster.fix()? } else { cluster.check(false)? & cluster.check_serving()? };
     if is_good { Ok(()) } else { Err(FAILED) }
 }
 
@@ -43,6 +44,22 @@ impl Cluster<'_> {
             is_good &= self.check_owners()?;
         }
         Ok(is_good)
+    }
+
+    /// Whether every primary with slots takes writes. Other subcommands do not require it, since they may be the remedy.
+    fn check_serving(&mut self) -> Result<bool, Failure> {
+        let errors = self.errors;
+        for id in Vec::from_iter(self.picture.owners().map(|node| node.id.clone())) {
+            let obstacle = match self.ask(&id, &["INFO", "replication"]) {
+                Ok(info) => Fields::of_info(&info).write_obstacle().map(str::to_owned),
+                Err(refusal) => Some(refusal.text().to_owned()),
+            };
+            if let Some(obstacle) = obstacle {
+                let node = self.address(&id);
+                self.wrong(&format!("[ERR] Node {node} takes no writes ({obstacle}). Run `rubellite doctor {node}`."))?;
+            }
+        }
+        Ok(self.errors == errors)
     }
 
     pub fn check_agreement(&mut self, quiet: bool) -> Result<bool, Failure> {

@@ -193,11 +193,35 @@ impl Cluster<'_> {
 
     /// The same, where an error is printed and ends the subcommand.
     pub fn must_execute(&mut self, step: &Step) -> Result<(), Failure> {
-        self.execute(step, Voice::Loud).or_else(|halt| match halt {
+        self.execute(step, Voice::Loud).or_else(|halt| self.stop(halt))
+    }
+
+    /// The same for several steps. Consecutive claims of one node are sent together, since it saves `nodes.conf` for each command.
+    pub fn must_execute_batched(&mut self, steps: &[&Step]) -> Result<(), Failure> {
+        let claimant = |step: &Step| match step {
+            Step::Claim { at, close: false, .. } => Some(at.clone()),
+            _ => None,
+        };
+        for batch in steps.chunk_by(|a, b| claimant(a) == claimant(b)) {
+            if let Some(at) = claimant(batch[0]) {
+                let slots: Vec<Slot> = batch.iter().filter_map(|step| step.slot()).collect();
+                let result = self
+                    .run(Voice::Loud, async |executor| executor.claim(&slots, &at, false).await.map_err(Error::from));
+                result.or_else(|halt| self.stop(halt))?;
+                batch.iter().for_each(|step| self.picture.apply(step));
+            } else {
+                batch.iter().try_for_each(|step| self.must_execute(step))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn stop(&self, halt: Halt) -> Result<(), Failure> {
+        match halt {
             Halt::Failure(failure) => Err(failure),
             Halt::Refused { place, text } => self.manager.fail(&refused(&place, &text)),
             Halt::Told(_) => Err(FAILED),
-        })
+        }
     }
 
     /// Moves slots key by key.

@@ -155,12 +155,16 @@ impl Cluster<'_> {
             let slots: SlotSet = repairs.iter().map(|repair| repair.slot).collect();
             self.manager.print(&format!("{title}\n{slots}\n"))?;
             if self.manager.confirm(question, true)? {
-                for repair in repairs {
-                    if !self.mend(&repair)? {
-                        return Ok(false);
+                // Repairs that only claim their slot run together.
+                for batch in repairs.chunk_by(|a, b| a.steps().count() == 1 && b.steps().count() == 1) {
+                    for act in batch.iter().flat_map(|repair| &repair.acts) {
+                        if let Act::Note(note) = act {
+                            self.explain(note)?;
+                        }
                     }
-                    has_covered = true;
+                    self.must_execute_batched(&Vec::from_iter(batch.iter().flat_map(|repair| repair.steps())))?;
                 }
+                has_covered = true;
             }
         }
         Ok(has_covered)

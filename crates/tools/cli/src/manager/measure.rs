@@ -166,6 +166,7 @@ impl Cluster<'_> {
         let mut memory = BTreeMap::new();
         for id in transfers.iter().flat_map(|transfer| [&transfer.from, &transfer.to]) {
             if !memory.contains_key(id) {
+                self.check_copies(id)?;
                 memory.insert(id, self.memory(id)?);
             }
         }
@@ -185,6 +186,18 @@ impl Cluster<'_> {
             needed,
             limit,
         })
+    }
+
+    /// Both ends of a transfer have to commit it. A replica that is still syncing counts, because the transfer waits for it.
+    fn check_copies(&mut self, id: &NodeId) -> Result<(), BalanceError> {
+        let needed = Fields::of_info(&self.query(id, &["INFO", "durability"])?).number("durability_min_copies");
+        let replicas = self.picture.nodes.iter().filter(|node| node.reachable && node.primary.as_ref() == Some(id));
+        let copies = 1 + replicas.count() as u64;
+        if copies < needed {
+            Err(BalanceError::TooFewCopies { node: self.address(id), copies, needed })
+        } else {
+            Ok(())
+        }
     }
 
     pub fn memory(&mut self, id: &NodeId) -> Result<Memory, BalanceError> {

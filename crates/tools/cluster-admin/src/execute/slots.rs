@@ -105,10 +105,20 @@ impl<T: Transport> Executor<'_, T> {
         Ok(())
     }
 
-    pub(super) async fn claim(&mut self, slot: Slot, at: &NodeId, close: bool) -> Result<(), NodeError> {
-        let number = slot.to_string();
-        let mut commands = vec![cluster(&["DELSLOTS", &number]), cluster(&["ADDSLOTS", &number])];
-        commands.extend(close.then(|| set_slot(slot, &["STABLE"])));
+    /// Makes a node the owner of these slots, in one transaction.
+    pub async fn claim(&mut self, slots: &[Slot], at: &NodeId, close: bool) -> Result<(), NodeError> {
+        // `DELSLOTS` removes nothing if one of its slots has no owner.
+        let mut owned = slots.to_vec();
+        if slots.len() > 1 {
+            let nodes = self.nodes(at).await?;
+            owned.retain(|slot| nodes.iter().any(|node| node.slots.contains(*slot)));
+        }
+        let command = |name: &str, slots: &[Slot]| -> Vec<String> {
+            cluster(&[name]).into_iter().chain(slots.iter().map(Slot::to_string)).collect()
+        };
+        let mut commands =
+            vec![command("DELSLOTS", if owned.is_empty() { slots } else { &owned[..] }), command("ADDSLOTS", slots)];
+        commands.extend(slots.iter().filter(|_| close).map(|slot| set_slot(*slot, &["STABLE"])));
         commands.extend([cluster(&["BUMPEPOCH"]), vec!["EXEC".to_owned()]]);
         // Not in the pipeline: if `MULTI` were refused, the commands would run one by one.
         self.call(at, vec!["MULTI"]).await?;

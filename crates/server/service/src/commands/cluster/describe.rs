@@ -23,7 +23,7 @@ pub(super) fn info(call: &mut Call<'_, '_>) -> Done {
     let node = node(call)?;
     let control = call.executor.control();
     let view = control.cluster.as_ref().ok_or(error::cluster::DISABLED)?;
-    let mut text = node.ask(|machine| machine.info_text(view));
+    let mut text = crate::info::cluster::state(node, view, &control.authority);
     // Ours alone.
     for (name, count) in [("slots", node.aside.slots()), ("keys", node.aside.keys())] {
         text.extend(format!("cluster_{name}_set_aside:{count}\r\n").bytes());

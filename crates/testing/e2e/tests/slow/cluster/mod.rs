@@ -4,6 +4,7 @@
 //!   tutorial ── the published pages, typed; three kinds of clients from the creation to the last removal
 //!   mixed ───── real peers' nodes give way to ours
 //!   failover ── a primary dies, a replica moves, slots are lost
+//!   outages ─── what the tools report and do while a shard does not serve
 //!   restart ─── a node returns with less data
 //!   slots ───── slots move under load
 //!   atomic ──── whole slots move at once, also to and from Valkey
@@ -17,6 +18,7 @@ mod load;
 mod manager;
 mod mixed;
 mod moves;
+mod outages;
 mod restart;
 mod slots;
 mod tutorial;

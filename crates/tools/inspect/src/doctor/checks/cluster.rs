@@ -3,6 +3,7 @@
 use cluster_admin::{Node, Slot};
 
 use super::Gravity::{Danger, Warning};
+use super::group::covers;
 use super::{Case, Check, Look};
 use crate::picture::{Picture, Server};
 use crate::text::{several, shell_word, shown};
@@ -46,6 +47,20 @@ pub const CHECKS: &[Check] = &[
         }),
     },
     Check {
+        name: "majority-lost",
+        gravity: Danger,
+        title: "Too few primaries are left to elect new ones",
+        why: "A failover needs the votes of most primaries, so the cluster stays down until they return or you replace them.",
+        look: Look::All(lost_majority),
+    },
+    Check {
+        name: "cluster-certificate-names",
+        gravity: Warning,
+        title: "Clients are redirected to an address that the node's certificate lacks",
+        why: "Cluster clients that verify host names cannot connect to it.",
+        look: Look::Data(uncertified_endpoint),
+    },
+    Check {
         name: "moves-interrupted",
         gravity: Warning,
         title: "Slots are migrating or importing",
@@ -70,6 +85,42 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+fn lost_majority(picture: &Picture) -> Option<Case> {
+    let cluster = picture.cluster()?;
+    // A primary that answers here is only cut off from the node that reports it.
+    let answers = |node: &Node| picture.data().any(|server| server.myself().is_some_and(|own| own.id == node.id));
+    let is_lost = |node: &&Node| (node.has_flag("fail") || node.has_flag("fail?")) && !answers(node);
+    let (lost, all) = (Vec::from_iter(cluster.owners().filter(is_lost)), cluster.owners().count());
+    if lost.is_empty() || lost.len() * 2 < all {
+        return None;
+    }
+    let case = Case::new(format!("{} of {all} primaries are unreachable", lost.len()))
+        .say("Restart them if you can. Otherwise make sure that they are down, and promote a replica of each:");
+    Some(lost.into_iter().fold(case, |case, primary| {
+        let follows = |server: &&Server| server.myself().is_some_and(|own| own.primary.as_ref() == Some(&primary.id));
+        let candidates = picture.data().filter(follows).filter(|server| !server.info.is("durability_member", "0"));
+        match candidates.max_by_key(|server| server.info.offset()) {
+            Some(replica) => case.tell(replica, "CLUSTER FAILOVER TAKEOVER"),
+            None => case.say(format!("No replica of {} can take over.", address(primary))),
+        }
+    }))
+}
+
+fn uncertified_endpoint(server: &Server) -> Option<Case> {
+    let (own, names) = (server.myself()?, server.certified.as_ref().filter(|names| !names.is_empty())?);
+    let endpoint = match server.config.get("cluster-preferred-endpoint-type")? {
+        "unknown-endpoint" => return None,
+        "hostname" if !own.hostname.is_empty() => &own.hostname,
+        _ => &own.host,
+    };
+    (!endpoint.is_empty() && !covers(names, endpoint)).then(|| {
+        Case::new(format!("it is not valid for {}", shown(endpoint))).say(
+            "Add that to the certificate. Or set cluster-announce-hostname to a name that it has, and \
+             cluster-preferred-endpoint-type to hostname, on every node.",
+        )
+    })
+}
+
 fn address(node: &Node) -> String {
     shown(&node.address())
 }
@@ -93,6 +144,14 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     (
         "nodes-failed",
         "node a h:1@2 myself,master - 0 0 1 connected 0-16383; node b h:2@3 master,fail - 0 0 1 connected",
+    ),
+    (
+        "majority-lost",
+        "node a h:1@2 myself,slave b 0 0 1 connected; node b h:2@3 master,fail? - 0 0 1 connected 0-16383",
+    ),
+    (
+        "cluster-certificate-names",
+        "node a h:1@2,db1 myself,master - 0 0 1 connected 0-16383; certified db1; cluster-preferred-endpoint-type=ip",
     ),
     ("moves-interrupted", "node a h:1@2 myself,master - 0 0 1 connected 0-16383 [5->-b]"),
     ("keys-aside", "cluster_keys_set_aside:4"),

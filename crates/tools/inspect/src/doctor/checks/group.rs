@@ -292,7 +292,7 @@ fn missing_names(picture: &Picture, server: &Server) -> Option<Case> {
 }
 
 /// Whether a client that dials `host` accepts a certificate with these names.
-fn covers(names: &[String], host: &str) -> bool {
+pub(super) fn covers(names: &[String], host: &str) -> bool {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     match host.parse::<IpAddr>() {
         Ok(address) => names.contains(&address.to_string()),

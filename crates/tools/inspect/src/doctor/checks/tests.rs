@@ -8,7 +8,7 @@
 //! | `appendonly=no` | CONFIG |
 //! | `client id=7 omem=5`, `user default on nopass`, `node <line of CLUSTER NODES>` | lines of lists |
 //! | `slow 90000 HGETALL users`, `event fork 900` | slow log, latency events |
-//! | `watched quorum=2 …`, `process swapped=5`, `machine overcommit=0`, `clock 9000` | the same names as in the picture |
+//! | `watched quorum=2 …`, `process swapped=5`, `machine overcommit=0`, `clock 9000`, `certified db1` | the same names as in the picture |
 //! | `another`, `another 10.0.0.1` | the facts behind it are of another server |
 //! | `sentinel`, `away refused` | what the server is |
 
@@ -94,6 +94,7 @@ fn picture(example: &str) -> Picture {
             ("watched", rest) => server.watched.push(Fields::of_words(rest, ' ')),
             ("process", rest) => merge(&mut server.process, rest),
             ("machine", rest) => merge(picture.machine.as_mut().expect("it is there"), rest),
+            ("certified", name) => server.certified = Some(vec![name.to_owned()]),
             ("clock", ms) => server.clock = ms.parse().ok(),
             ("sentinel", _) => server.info = Fields::of_lines("redis_mode:sentinel\nrun_id:s"),
             ("away", why) => {
