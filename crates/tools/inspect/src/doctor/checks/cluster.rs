@@ -3,7 +3,7 @@
 use cluster_admin::{Node, Slot};
 
 use super::Gravity::{Danger, Warning};
-use super::group::covers;
+use super::group::{covers, weaker_settings};
 use super::{Case, Check, Look};
 use crate::picture::{Picture, Server};
 use crate::text::{several, shell_word, shown};
@@ -59,6 +59,13 @@ pub const CHECKS: &[Check] = &[
         title: "Clients are redirected to an address that the node's certificate lacks",
         why: "Cluster clients that verify host names cannot connect to it.",
         look: Look::Data(uncertified_endpoint),
+    },
+    Check {
+        name: "cluster-weakened",
+        gravity: Warning,
+        title: "A node's settings are weaker than the defaults of a named cluster",
+        why: "A failure can lose acknowledged writes, or interrupt the service for longer.",
+        look: Look::Data(|server| weaker_settings(server, "cluster_weakened")),
     },
     Check {
         name: "moves-interrupted",
@@ -154,5 +161,6 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "node a h:1@2,db1 myself,master - 0 0 1 connected 0-16383; certified db1; cluster-preferred-endpoint-type=ip",
     ),
     ("moves-interrupted", "node a h:1@2 myself,master - 0 0 1 connected 0-16383 [5->-b]"),
+    ("cluster-weakened", "cluster_weakened:appendfsync"),
     ("keys-aside", "cluster_keys_set_aside:4"),
 ];

@@ -303,7 +303,12 @@ pub(super) fn covers(names: &[String], host: &str) -> bool {
 }
 
 fn weakened(server: &Server) -> Option<Case> {
-    let names = server.info.get("group_weakened").filter(|names| !names.is_empty() && server.is_member())?;
+    weaker_settings(server, "group_weakened").filter(|_| server.is_member())
+}
+
+/// The directives that this field of `INFO` lists, with the commands that restore their defaults.
+pub(super) fn weaker_settings(server: &Server, field: &str) -> Option<Case> {
+    let names = server.info.get(field).filter(|names| !names.is_empty())?;
     let weak = GROUP_DEFAULTS.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
     let case = Case::new(shown(&names.replace(',', ", ")));
     Some(weak.fold(case, |case, (name, value)| case.tell(server, &format!("CONFIG SET {name} {value}"))))
