@@ -172,7 +172,7 @@ impl Shared {
         metric(
             "ready",
             "gauge",
-            "1 if every slot has a primary that is not known to be down.",
+            "1 if every slot has a primary that is not known to be down or to refuse writes.",
             (topology.gap().is_none() && topology.unready().is_none()).into(),
         );
         metric("ok", "gauge", "1 if proxy_status is ok.", topology.fault().is_none().into());
