@@ -162,7 +162,7 @@ pub enum Error {
     SlotsMigrating(String),
 
     // Growing.
-    #[error("this is a cluster or a proxy already. To add shards, see docs/guide/growing.md")]
+    #[error("this is a cluster or a proxy already. To add shards, see docs/guide/cluster.md")]
     AlreadySharded,
     #[error(
         "the Sentinels would take the proxy for a failed primary. Point the clients at the primary, and run SENTINEL REMOVE on each Sentinel"

@@ -145,7 +145,7 @@ impl Sample {
                     _ => failure(
                         format!("would fail: {seen}"),
                         detail.clone(),
-                        "change the application first (docs/guide/growing.md), or accept the errors with --allow-failures",
+                        "change the application first (docs/guide/cluster.md), or accept the errors with --allow-failures",
                     ),
                 });
             }

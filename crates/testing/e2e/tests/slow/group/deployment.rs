@@ -1,4 +1,4 @@
-//! The guide's machines, and a shell on its workstation into which the page is typed.
+//! A guide's machines, and a shell on its workstation into which the page is typed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,10 @@ use tempfile::TempDir;
 
 use super::machine::{Machine, WORKSTATION};
 
-const PAGE: &str = include_str!("../../../../../../docs/guide/production.md");
-/// `shop.example.com` is the load balancer on `balanced`, and the first three hosts everywhere else.
-const MACHINES: [&str; 9] = ["db1", "db2", "db3", "db4", "dr1", "store", "direct", "balanced", WORKSTATION];
+const GUIDES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/guide");
+/// Besides the servers' hosts. `shop.example.com` is the load balancer on `balanced`, and the first three hosts
+/// everywhere else.
+const MACHINES: [&str; 4] = ["store", "direct", "balanced", WORKSTATION];
 
 /// The parts of SeaweedFS talk through sockets in `/tmp` that are named after their ports, so the stores of two tests
 /// would mix. The program is opened first, because it may be under `/tmp` too.
@@ -29,29 +30,48 @@ until s3 -XPUT $AWS_ENDPOINT_URL/backups; s3 -XPUT -H Content-Type:text/plain -d
   test "$(s3 $probe)" = ready; do sleep 1; done
 "#;
 
-/// A fenced block of the page.
+/// A fenced block of a page.
 struct Block {
-    heading: &'static str,
-    language: &'static str,
+    heading: String,
+    is_command: bool,
     text: String,
+    /// The block that follows a command with no prose in between.
+    output: String,
 }
 
-fn blocks() -> Vec<Block> {
-    let (mut blocks, mut heading, mut lines) = (Vec::new(), "", PAGE.lines());
+fn blocks(page: &str) -> Vec<Block> {
+    let page = fs::read_to_string(Path::new(GUIDES).join(page)).unwrap();
+    let (mut blocks, mut heading, mut lines) = (Vec::<Block>::new(), "", page.lines());
+    let mut follows_command = false;
     while let Some(line) = lines.next() {
         if let Some(language) = line.strip_prefix("```") {
-            let text = lines.by_ref().take_while(|line| *line != "```").flat_map(|line| [line, "\n"]).collect();
-            blocks.push(Block { heading, language, text });
+            let text: String = lines.by_ref().take_while(|line| *line != "```").flat_map(|line| [line, "\n"]).collect();
+            if follows_command && language == "text" {
+                blocks.last_mut().unwrap().output = text;
+            } else {
+                blocks.push(Block {
+                    heading: heading.to_owned(),
+                    is_command: language == "sh",
+                    text,
+                    output: String::new(),
+                });
+            }
         } else if line.starts_with('#') {
             heading = line.trim_start_matches(['#', ' ']);
         }
+        follows_command = line == "```sh" || (follows_command && line.is_empty());
     }
     blocks
 }
 
-/// The block under this heading that is no shell command.
+/// The block under this heading that is neither a shell command nor its output.
+pub fn file_in(page: &str, heading: &str) -> String {
+    blocks(page).into_iter().find(|block| block.heading == heading && !block.is_command).expect(heading).text
+}
+
+/// The same in the group's guide.
 pub fn file_under(heading: &str) -> String {
-    blocks().into_iter().find(|block| block.heading == heading && block.language != "sh").expect(heading).text
+    file_in("production.md", heading)
 }
 
 /// How a host goes away. Afterwards its processes are dead and its link is down.
@@ -72,44 +92,76 @@ pub struct Deployment {
     directory: TempDir,
     /// The page's commands that have not run yet.
     unread: Vec<Block>,
+    /// Lines that the page shows and its commands did not print.
+    pub unprinted: Vec<String>,
     scripts: usize,
 }
 
 impl Deployment {
     /// Installs this binary on the hosts, and follows the page until the group runs and has its user.
     pub fn start(binary: &Path) -> Deployment {
+        let mut deployment = Deployment::prepare("production.md", &["db1", "db2", "db3", "db4", "dr1"], binary);
+        deployment.follow("Start the group");
+        deployment
+    }
+
+    /// Installs this binary on these hosts, and creates the page's bucket, certificates and configuration file.
+    pub fn prepare(page: &str, servers: &[&'static str], binary: &Path) -> Deployment {
+        let all = [servers, &MACHINES[..]].concat();
         ["weed", "curl", "openssl"].into_iter().for_each(|tool| drop(require::tool(tool)));
-        let (hosts, directory) = (Hosts::new(MACHINES.len() as u8), tempfile::tempdir().unwrap());
+        let (hosts, directory) = (Hosts::new(all.len() as u8), tempfile::tempdir().unwrap());
         let line = |at: usize, name: &str| format!("{} {name}\n", hosts.host(at).ip);
-        let names: String = MACHINES.iter().enumerate().map(|(at, name)| line(at, name)).collect();
+        let names: String = all.iter().enumerate().map(|(at, name)| line(at, name)).collect();
         let boot = |(at, name): (usize, &'static str)| {
             let shop = if name == "balanced" { at..at + 1 } else { 0..3 };
             let shop: String = shop.map(|at| line(at, "shop.example.com")).collect();
             Machine::new(name, hosts.host(at), directory.path(), &format!("127.0.0.1 localhost\n{names}{shop}"), binary)
         };
-        let machines: Vec<Machine> = MACHINES.into_iter().enumerate().map(boot).collect();
-        let open = |name: &str, line: &str| Shell::open(machines[index(name)].command(line));
+        let machines: Vec<Machine> = all.into_iter().enumerate().map(boot).collect();
+        let open = |name: &str, line: &str| Shell::open(machines[index(&machines, name)].command(line));
         let (shell, store) = (open(WORKSTATION, "exec bash -e"), open("store", START_STORE));
-        let unread = blocks().into_iter().filter(|block| block.language == "sh").collect();
-        let mut deployment = Deployment { shell, _store: store, machines, hosts, directory, unread, scripts: 0 };
+        let unread = blocks(page).into_iter().filter(|block| block.is_command).collect();
+        let mut deployment =
+            Deployment { shell, _store: store, machines, hosts, directory, unread, unprinted: Vec::new(), scripts: 0 };
 
         deployment.run(&format!("cd; {CREATE_BUCKET}"));
         deployment.follow("Create certificates");
-        fs::write(deployment.on_workstation("rubellite.conf"), file_under("Write the configuration")).unwrap();
-        deployment.follow("Start the group");
+        fs::write(deployment.on_workstation("rubellite.conf"), file_in(page, "Write the configuration")).unwrap();
         deployment
     }
 
     /// Runs the commands under this heading.
     pub fn follow(&mut self, heading: &str) {
+        self.take(heading).iter().for_each(|block| self.run(&block.text));
+    }
+
+    /// Also checks that they print the lines that the page shows, in order. Digits may differ, as sizes and roles do.
+    pub fn follow_and_compare(&mut self, heading: &str) {
+        let shape = |line: &str| line.replace(|c: char| c.is_ascii_digit() || c == ' ', "");
+        for block in self.take(heading) {
+            let before = self.shell.output().len();
+            self.run(&block.text);
+            let printed = self.shell.output().split_off(before);
+            println!("{printed}");
+            let mut lines = printed.lines();
+            let missing = block
+                .output
+                .lines()
+                .filter(|line| !["", "..."].contains(&line.trim()))
+                .find(|shown| !lines.any(|line| shape(line) == shape(shown)));
+            self.unprinted.extend(missing.map(|line| format!("{heading}: {line}")));
+        }
+    }
+
+    fn take(&mut self, heading: &str) -> Vec<Block> {
         let blocks: Vec<Block> = self.unread.extract_if(.., |block| block.heading == heading).collect();
         assert!(!blocks.is_empty(), "the page has no commands under {heading:?}");
-        blocks.iter().for_each(|block| self.run(&block.text));
+        blocks
     }
 
     /// The headings whose commands have not run.
     pub fn unread(&self) -> Vec<&str> {
-        self.unread.iter().map(|block| block.heading).collect()
+        self.unread.iter().map(|block| block.heading.as_str()).collect()
     }
 
     /// Runs commands in the workstation's shell. One that fails ends the shell, and so the test.
@@ -126,29 +178,36 @@ impl Deployment {
     }
 
     pub fn machine(&self, name: &str) -> &Machine {
-        &self.machines[index(name)]
+        &self.machines[index(&self.machines, name)]
     }
 
     pub fn lose(&mut self, name: &str, loss: Loss) {
+        let at = index(&self.machines, name);
         if loss == Loss::Silent {
-            self.hosts.cut(index(name));
+            self.hosts.cut(at);
         }
-        self.machines[index(name)].power_off();
+        self.machines[at].power_off();
         if loss == Loss::Crash {
-            self.hosts.cut(index(name));
+            self.hosts.cut(at);
         }
+    }
+
+    /// Boots a lost host, without its services.
+    pub fn power_on(&mut self, name: &str) {
+        let at = index(&self.machines, name);
+        self.hosts.mend(at);
+        self.machines[at].power_on();
     }
 
     /// Boots a lost host, and waits until it is a member again.
     pub fn bring_back(&mut self, name: &str) {
-        self.hosts.mend(index(name));
-        self.machines[index(name)].power_on();
+        self.power_on(name);
         self.run(&format!("ssh {name} systemctl start rubellite; group wait {name}:6379"));
     }
 }
 
-fn index(name: &str) -> usize {
-    MACHINES.iter().position(|known| *known == name).expect(name)
+fn index(machines: &[Machine], name: &str) -> usize {
+    machines.iter().position(|machine| machine.name == name).expect(name)
 }
 
 impl Drop for Deployment {

@@ -21,7 +21,7 @@ primary() { field $1 group_primary | cut -d: -f1; }
 "#;
 
 /// Writes a copy of the binary that reports other source code, as an earlier release does. Returns the real ID.
-fn write_earlier_release(path: &Path) -> String {
+pub fn write_earlier_release(path: &Path) -> String {
     let id = Server::start(&[]).info("rubellite_source_id");
     let mut bytes = fs::read(Program::ours().by_own_name().get_program()).unwrap();
     let places: Vec<usize> = memchr::memmem::find_iter(&bytes, &id).collect();

@@ -1,4 +1,4 @@
-//! A group as `docs/guide/production.md` deploys it, on machines with names and with default timers.
+//! A group and a cluster as `production.md` and `cluster.md` in `docs/guide` deploy them, on machines with names and with default timers.
 
 mod clients;
 mod deployment;
@@ -9,4 +9,5 @@ mod machine;
 mod operator;
 mod planned;
 mod relay;
+mod shards;
 mod tasks;

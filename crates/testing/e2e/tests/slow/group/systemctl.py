@@ -9,13 +9,14 @@ import sys
 from pathlib import Path
 
 verb, *_, name = sys.argv[1:]
-lines = Path(os.environ["UNITS"], f"{name}.service").read_text().splitlines()
+template, at, instance = name.partition("@")
+lines = Path(os.environ["UNITS"], f"{template}{at}.service").read_text().replace("%i", instance).splitlines()
 unit = dict(line.split("=", 1) for line in lines if "=" in line)
 pid_file = Path(f"/run/{name}.pid")
 
 
 def start():
-    Path("/var/lib", unit["StateDirectory"]).mkdir(exist_ok=True)
+    Path("/var/lib", unit.get("StateDirectory", "")).mkdir(parents=True, exist_ok=True)
     log = Path(os.environ["MACHINES"], socket.gethostname(), "server.log").open("ab")
     notifications = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
     notifications.bind(f"\0{name}")

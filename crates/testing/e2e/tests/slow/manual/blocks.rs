@@ -78,7 +78,7 @@ fn every_block_of_the_manual_runs_as_it_is_printed() {
     let mut pages: Vec<PathBuf> = guide.map(|page| page.expect("a page").path()).collect();
     pages.push(root.join("README.md"));
     // The areas `kubernetes` and `group` run these pages.
-    pages.retain(|page| !page.ends_with("kubernetes.md") && !page.ends_with("production.md"));
+    pages.retain(|page| !["kubernetes.md", "production.md", "cluster.md"].iter().any(|name| page.ends_with(name)));
     pages.sort();
     let mut faults = Vec::new();
     let mut ran = 0;

@@ -1,4 +1,4 @@
-//! Moving slots, as in `guide/cluster.md`.
+//! Moving slots, as in `guide/cluster-tutorial.md`.
 
 use super::membership;
 use crate::operations::checks::health;
