@@ -10,6 +10,7 @@ mod cli_formats;
 mod cli_modes;
 mod cluster;
 mod doctor;
+mod from_group;
 mod group;
 mod topology;
 mod upgrade;
