@@ -292,7 +292,7 @@ fn missing_names(picture: &Picture, server: &Server) -> Option<Case> {
 }
 
 /// Whether a client that dials `host` accepts a certificate with these names.
-fn covers(names: &[String], host: &str) -> bool {
+pub(super) fn covers(names: &[String], host: &str) -> bool {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     match host.parse::<IpAddr>() {
         Ok(address) => names.contains(&address.to_string()),
@@ -303,7 +303,12 @@ fn covers(names: &[String], host: &str) -> bool {
 }
 
 fn weakened(server: &Server) -> Option<Case> {
-    let names = server.info.get("group_weakened").filter(|names| !names.is_empty() && server.is_member())?;
+    weaker_settings(server, "group_weakened").filter(|_| server.is_member())
+}
+
+/// The directives that this field of `INFO` lists, with the commands that restore their defaults.
+pub(super) fn weaker_settings(server: &Server, field: &str) -> Option<Case> {
+    let names = server.info.get(field).filter(|names| !names.is_empty())?;
     let weak = GROUP_DEFAULTS.into_iter().filter(|(name, _)| names.split(',').any(|it| it == *name));
     let case = Case::new(shown(&names.replace(',', ", ")));
     Some(weak.fold(case, |case, (name, value)| case.tell(server, &format!("CONFIG SET {name} {value}"))))
