@@ -29,6 +29,11 @@ impl History {
         self.reigns.last().map(|(epoch, _)| *epoch)
     }
 
+    /// The first reign of which nothing precedes this offset.
+    pub(crate) fn first_after(&self, offset: u64) -> Option<LeaderEpoch> {
+        self.reigns.iter().find(|(_, from)| *from >= offset).map(|(epoch, _)| *epoch)
+    }
+
     pub(crate) fn ends_in(&self, roster: &Roster) -> bool {
         self.epoch().is_some_and(|epoch| epoch.reign == roster.reign)
     }

@@ -105,6 +105,8 @@ pub(crate) struct Leader {
     pub health: HealthTable,
     /// This leader is shutting down.
     pub is_stopping: bool,
+    /// The copies without whose answer this reign has begun (rule 22), until they acknowledge.
+    pub uncompared: BTreeSet<CopyId>,
     /// `None` once they have all ended. Until then nothing is committed.
     leases: Option<Leases>,
     copies: BTreeMap<CopyId, Progress>,
@@ -148,6 +150,7 @@ impl Leader {
             asked_to_resign: BTreeSet::new(),
             health: HealthTable::default(),
             is_stopping: false,
+            uncompared: BTreeSet::new(),
             leases,
             copies: failed.map(late).into_iter().collect(),
             end: at.end,
@@ -232,6 +235,7 @@ impl Leader {
         if let Some(leases) = &mut self.leases {
             leases.last.take_if(|(primary, _)| *primary == ack.copy);
         }
+        self.uncompared.remove(&ack.copy);
         let progress = self.copies.entry(ack.copy).or_default();
         (progress.offset, progress.heard) = (progress.offset.max(ack.offset), Some(at.now));
         (progress.leaves_at, progress.can_resign) = (None, has_claim);

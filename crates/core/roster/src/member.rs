@@ -178,6 +178,8 @@ pub struct Member {
     fault: Option<Impairment>,
     /// The time of the first tick.
     loaded_at: Option<u64>,
+    /// See [`Member::set_wall_clock`].
+    unix_ms: u64,
     log: Vec<(LogLevel, String)>,
 }
 
@@ -228,6 +230,7 @@ impl Member {
             drops: 0,
             fault: None,
             loaded_at: None,
+            unix_ms: 0,
             log: Vec::new(),
         };
         member.load_history(found);
@@ -404,6 +407,11 @@ impl Member {
     }
 
     // --- events
+
+    /// The wall clock only orders resumptions that do not know of each other (rule 22).
+    pub fn set_wall_clock(&mut self, unix_ms: u64) {
+        self.unix_ms = unix_ms;
+    }
 
     /// The periodic work, about ten times a second.
     pub fn tick(&mut self, at: Moment) {

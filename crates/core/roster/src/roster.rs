@@ -17,6 +17,8 @@ pub(crate) const MOST_MEMBERS: usize = 32;
 pub(crate) const MOST_WITNESSES: usize = 15;
 /// Larger numbers are refused, so that counting on from one never overflows.
 pub(crate) const LARGEST: u64 = 1 << 62;
+/// See [`Roster::dated`].
+pub(crate) const VERSION_STEP: u64 = 1000;
 
 /// A witness of a roster. Both parts must match for its vote to count: a name can outlive a disk, and a file can be copied.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -71,6 +73,19 @@ impl Roster {
     /// The next version, without changes.
     pub(crate) fn next(&self) -> Roster {
         Roster { version: self.version + 1, ..self.clone() }
+    }
+
+    /// This proposal with its version raised to about the wall clock, so that it outranks earlier decisions that a
+    /// rolled-back witness has forgotten (rule 22). It rises by whole steps, so its last digits still count decisions.
+    pub(crate) fn dated(self, unix_ms: u64) -> Roster {
+        let steps = unix_ms.min(LARGEST / 2).saturating_sub(self.version) / VERSION_STEP;
+        Roster { version: self.version + steps.max(1) * VERSION_STEP, ..self }
+    }
+
+    /// Whether this is the version after `before`, dated or not.
+    pub(crate) fn follows(&self, before: &Roster) -> bool {
+        let distance = self.version.saturating_sub(before.version);
+        self.position().0 == before.position().0 && distance % VERSION_STEP == 1
     }
 }
 
@@ -142,4 +157,20 @@ fn seat(text: &str) -> Result<Seat, Malformed> {
 fn list<T: Ord>(text: &str, most: usize, item: fn(&str) -> Result<T, Malformed>) -> Result<BTreeSet<T>, Malformed> {
     let items = text.split_terminator(',');
     if items.clone().count() > most { Err(Malformed) } else { items.map(item).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dated_version_is_recognized_as_the_next_one() {
+        let id = "0123456789abcdef";
+        let roster: Roster = format!("{id}/1/7/{id}/{id}/1000/{id}//on").parse().unwrap();
+        for unix_ms in [0, 1_800_000_000_123, u64::MAX] {
+            let dated = roster.next().dated(unix_ms);
+            assert!(dated.follows(&roster) && !dated.next().follows(&roster) && !roster.follows(&dated));
+            assert_eq!(dated.to_string().parse().ok(), Some(dated));
+        }
+    }
 }

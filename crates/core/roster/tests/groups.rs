@@ -336,6 +336,37 @@ fn a_restored_member_and_an_outdated_one_do_not_resume_without_a_write() {
 }
 
 #[test]
+fn a_member_that_returns_after_an_undetected_rollback_follows_the_majority_and_cuts_nothing() -> Verdict {
+    let resume = |model: &mut Model, back: [usize; 2], times: usize| {
+        (0..times).try_for_each(|_| -> Verdict {
+            power_failure(model, &back)?;
+            fail_over(model, back[0])?;
+            model.run(14 * TIMEOUT)?;
+            assert!(commits(model, back[0], TIMEOUT)?);
+            Ok(())
+        })
+    };
+    for (first, second) in [(2, 1), (1, 1), (1, 2)] {
+        let mut model = Model::group(1, 3)?;
+        let (directory, decided) = (model.directory(1), model.decided.clone());
+        resume(&mut model, [0, 1], first)?;
+        model.crash(0);
+        (model.decided, model.acknowledged) = (decided, Vec::new());
+        model.restore(1, directory)?;
+        resume(&mut model, [2, 1], second)?;
+        let cuts = model.cuts;
+        // Its file has a version that was decided twice.
+        model.decided = model.decided.pop_last().into_iter().collect();
+        model.restart(0)?;
+        model.follow(0, 2)?;
+        model.run(10 * TIMEOUT)?;
+        assert!(commits(&mut model, 2, TIMEOUT)? && model.has_all(0), "{first} and {second} restarts");
+        assert_eq!(model.cuts, cuts);
+    }
+    Ok(())
+}
+
+#[test]
 fn a_copy_with_a_rival_roster_follows_the_leader_and_cuts_nothing() -> Verdict {
     let mut model = Model::group(1, 3)?;
     let mut stored = model.servers[2].member.stored().clone();

@@ -89,7 +89,7 @@ pub struct Model {
     /// Writes whose reply has left, in the order of the stream.
     pub acknowledged: Vec<u64>,
     numbers: u64,
-    decided: BTreeMap<(u64, u64), Roster>,
+    pub decided: BTreeMap<(u64, u64), Roster>,
 }
 
 pub type Verdict = Result<(), String>;
@@ -626,6 +626,7 @@ impl Model {
     }
 
     pub fn tick(&mut self, n: usize) -> Verdict {
+        self.servers[n].member.set_wall_clock(self.now);
         if self.servers[n].is_up { self.call(n, Member::tick) } else { Ok(()) }
     }
 

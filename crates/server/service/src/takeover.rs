@@ -56,7 +56,11 @@ pub fn tick(executor: &mut Executor<'_>, attempt: &mut Attempt) {
     if is_on {
         server.describe_data();
         let (health, is_stopping) = (crate::health::sample(server, &control), server.life.shutdown.is_under_way());
-        server.durability.with(|state, at| state.member.set_health(at.now, health, is_stopping));
+        let unix_ms = u64::try_from(server.engine.now().0).unwrap_or(0);
+        server.durability.with(|state, at| {
+            state.member.set_wall_clock(unix_ms);
+            state.member.set_health(at.now, health, is_stopping);
+        });
     }
     server.durability.tick(may_found, is_sound, || aof.is_on() && !aof.is_incomplete());
     if is_on {

@@ -19,7 +19,7 @@ impl Member {
             let is_recovery = matches!(self.state, State::Candidate(it) if it.is_recovery);
             let mut added = next.members.difference(&roster.members);
             let mut dropped = roster.members.difference(&next.members);
-            debug_assert!(next.position() == roster.next().position(), "rule 1: a proposal is for the next version");
+            debug_assert!(next.follows(roster), "rule 1: a proposal is for the next version");
             debug_assert!(self.leads() || is_recovery || added.next().is_none(), "rule 4: only a leader adds members");
             debug_assert!(
                 self.leads() || is_recovery || roster.members.contains(&next.primary),
@@ -68,9 +68,12 @@ impl Member {
             && terms.proposal.is_none()
             && let Some(members) = leader.wanted_members(at.now, terms)
         {
-            let next = self.founded(Roster { members, ..terms.roster.next() });
+            let mut next = self.founded(Roster { members, ..terms.roster.next() });
             self.stored.marks.dropping = &terms.roster.members - &next.members;
             self.is_unsaved |= !self.stored.marks.dropping.is_empty();
+            if !leader.uncompared.is_disjoint(&self.stored.marks.dropping) && !next.is_founding() {
+                next = next.dated(self.unix_ms);
+            }
             self.propose(at, next);
         }
         if let (State::Leading(leader), Some(terms)) =
@@ -107,7 +110,10 @@ impl Member {
             || is_weak(Rule::Await) && at.now > self.state_since + 3 * self.timeout()
         {
             let has_predecessor = !it.is_forced && self.roster().is_some_and(|roster| roster.version > 1);
-            let leader = Leader::new(it.reign, at, has_predecessor.then_some(self.leases), it.failed);
+            let mut leader = Leader::new(it.reign, at, has_predecessor.then_some(self.leases), it.failed);
+            if self.has_compared_majority(at.now, it) {
+                leader.uncompared.clone_from(&it.awaited);
+            }
             self.enter(at.now, State::Leading(Box::new(leader)));
             (self.unverified, self.wants_announcement) = (None, true);
             let marks = Marks { floor: self.stored.marks.floor, ..Marks::default() };

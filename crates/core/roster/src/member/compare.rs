@@ -326,7 +326,7 @@ impl Member {
     pub(super) fn is_outdated_by(&self, roster: &Roster) -> bool {
         let Some(own) = self.roster() else { return false };
         let is_own_reign = matches!(&self.state, State::Leading(leader) if leader.reign == roster.reign);
-        let skips = roster.position() > own.next().position();
+        let skips = roster.position() > own.position() && !roster.follows(own);
         let drops = own.members.difference(&roster.members).any(|copy| !self.stored.marks.dropping.contains(copy));
         let names_this_copy = roster.primary == self.stored.copy && !roster.witnesses.is_empty();
         names_this_copy && (skips || drops && !is_weak(Rule::Intent)) && !is_own_reign && !is_weak(Rule::Compare)

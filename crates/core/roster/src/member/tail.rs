@@ -16,7 +16,7 @@ use journal::{History, Relation, ReplId, ReplOffset};
 
 use super::{Member, Moment, State};
 use crate::greeting::{Greeting, Role};
-use crate::roster::Roster;
+use crate::roster::{Roster, VERSION_STEP};
 use crate::text::{Fields, Malformed};
 use crate::weaken::{Rule, is_weak};
 
@@ -92,7 +92,11 @@ impl Member {
         // Founding and reseating add one to the generation, and a forced one is a time.
         let epoch = self.stored.history.epoch().zip(self.roster());
         let is_forced = epoch.is_some_and(|(epoch, roster)| roster.generation.saturating_sub(epoch.rank.0.max(1)) > 1);
-        is_forced || fork < self.known_committed
+        // A majority has resumed without a whole reign, which may have ended before a heartbeat reported its commits.
+        let missed = self.stored.history.first_after(fork).zip(self.roster());
+        let is_forgotten =
+            missed.is_some_and(|(epoch, roster)| roster.version >= epoch.rank.1.saturating_add(VERSION_STEP));
+        is_forced || is_forgotten || fork < self.known_committed
     }
 
     /// From [`Member::fork`] until the data match the log again, this copy is no candidate and no donor.
