@@ -33,7 +33,7 @@ pub fn begin_sync(executor: &mut Executor<'_>) {
     let is_new = running.is_none();
     let transfer = match running {
         Some((transfer, true)) => transfer,
-        None if is_time(&control, &waiting, server.engine.now().0) => {
+        None if is_time(server, &control, &waiting, server.engine.now().0) => {
             let format = ReplicaFormat::new(&control.config, reads(&waiting[0]), features);
             if format.lacks_field_times() {
                 server.host.log(LogLevel::Notice, &log_text::primary::without_field_times(&waiting[0].name()));
@@ -117,21 +117,30 @@ fn is_streamed(control: &Control, waiting: &[Replica]) -> bool {
     control.config.replication.repl_diskless_sync && waiting.iter().all(|replica| replica.announced().eof)
 }
 
-/// Whether it is begun now, or more replicas are waited for.
-fn is_time(control: &Control, waiting: &[Replica], now: i64) -> bool {
+/// Whether it is begun now, or more replicas are waited for. A leader that cannot commit does not wait.
+fn is_time(server: &Server, control: &Control, waiting: &[Replica], now: i64) -> bool {
     let config = &control.config.replication;
     let most = config.repl_diskless_sync_max_replicas as usize;
     let delay = i64::from(config.repl_diskless_sync_delay) * 1000;
     let first = waiting.iter().map(Replica::since).min().unwrap_or(now);
-    !is_streamed(control, waiting) || now - first >= delay || most > 0 && waiting.len() >= most
+    let is_urgent = || {
+        control.authority.on_data().reason().is_some()
+            && server.durability.with(|it, _| it.member.leads()) == Some(true)
+            && has_newcomer(server, control, waiting)
+    };
+    !is_streamed(control, waiting) || now - first >= delay || most > 0 && waiting.len() >= most || is_urgent()
+}
+
+/// Whether one of these replicas could join the roster after its sync.
+fn has_newcomer(server: &Server, control: &Control, waiting: &[Replica]) -> bool {
+    let may_join = |it: &Replica| server.durability.with(|state, _| state.may_join(it.id())) == Some(true);
+    control.authority.awaits_commits() && waiting.iter().any(may_join)
 }
 
 /// How much the roster needs the snapshot that these replicas wait for.
 fn sync_need(server: &Server, control: &Control, waiting: &[Replica], now: i64) -> SyncNeed {
-    let may_join = |replica: &Replica| server.durability.with(|state, _| state.may_join(replica.id())) == Some(true);
     match control.authority.on_data().reason() {
-        _ if !control.authority.awaits_commits() || !waiting.iter().any(may_join) => SyncNeed::None,
-        _ if !is_time(control, waiting, now) => SyncNeed::None,
+        _ if !has_newcomer(server, control, waiting) || !is_time(server, control, waiting, now) => SyncNeed::None,
         Some(_) => SyncNeed::Writes,
         None => SyncNeed::Copy,
     }
@@ -247,10 +256,15 @@ fn can_be_replaced(server: &Server) -> bool {
     view.nodes().iter().any(|other| other.shard == view.me().shard && other.id != view.me().id)
 }
 
+/// How long a dropped copy that no configuration lists is expected to return.
+const ABSENCE_MS: u64 = 3_600_000;
+
 /// What the control thread remembers from tick to tick.
 #[derive(Default)]
 pub struct ReplicationCron {
     attempt: Option<Attempt>,
+    /// The size of the largest recent roster, and when the roster last had it.
+    most_copies: (usize, u64),
 }
 
 impl ReplicationCron {
@@ -261,12 +275,7 @@ impl ReplicationCron {
         let now = server.engine.now().0;
         self.global_work(executor, &control, now);
         let (monotonic_ms, end) = (server.engine.clock().nanos() / 1_000_000, server.journal.end().0);
-        let shard_size = control.cluster.as_ref().map(|view| view.my_shard().count());
-        let copies = shard_size.or(control.config.group.list.as_ref().map(|list| list.members.len()));
-        if copies.is_some() && control.config.has_group_guarantees() {
-            let in_sync = server.durability.with(|state, _| state.member.roster().map(|roster| roster.members.len()));
-            server.persistence.aof.set_group_in_sync(in_sync.flatten() >= copies);
-        }
+        server.persistence.aof.set_group_in_sync(self.is_group_in_sync(server, &control, monotonic_ms));
         let spill = server.persistence.spill.tick(control.config.replication.repl_backlog_disk_size);
         for action in server.replication.tick(&Tick { config: &control.config, now, monotonic_ms, end, spill }) {
             match action {
@@ -284,6 +293,22 @@ impl ReplicationCron {
         }
     }
 
+    /// Whether the roster has all the copies that are listed, or without a list all that it has had lately.
+    fn is_group_in_sync(&mut self, server: &Server, control: &Control, now_ms: u64) -> bool {
+        let in_sync = server.durability.with(|state, _| state.member.roster().map(|roster| roster.members.len()));
+        let (in_sync, (most, seen_ms)) = (in_sync.flatten().unwrap_or(0), self.most_copies);
+        if control.config.has_group_guarantees() {
+            let shard_size = control.cluster.as_ref().map(|view| view.my_shard().count());
+            let listed = shard_size.or(control.config.group.list.as_ref().map(|list| list.members.len()));
+            return listed.is_some_and(|listed| in_sync >= listed);
+        }
+        let is_complete = in_sync >= most || now_ms.saturating_sub(seen_ms) >= ABSENCE_MS;
+        if is_complete {
+            self.most_copies = (in_sync, now_ms);
+        }
+        is_complete
+    }
+
     /// A cut for whoever waits; the end of a backlog that nobody has come back for.
     fn global_work(&mut self, executor: &mut Executor<'_>, control: &Control, now: i64) {
         let server = executor.server;
@@ -291,7 +316,8 @@ impl ReplicationCron {
         let forget = is_unused && !can_be_replaced(server) && !server.durability.is_on();
         let waiting = waiting(server);
         server.persistence.make_way_for_sync(sync_need(server, control, &waiting, now));
-        let cut = !waiting.is_empty() && server.persistence.running().is_none() && is_time(control, &waiting, now);
+        let cut =
+            !waiting.is_empty() && server.persistence.running().is_none() && is_time(server, control, &waiting, now);
         if !forget && !cut && self.attempt.is_none() {
             return;
         }

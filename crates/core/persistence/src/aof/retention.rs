@@ -8,12 +8,13 @@ use std::sync::atomic::Ordering;
 
 use ::aof::{File, Manifest, Names};
 use config::Config;
+use config::directives::replication::Durability;
 use platform::disk;
 
 use super::{Aof, AofError, State, write_manifest};
 
 impl Aof {
-    /// Whether every listed member of the group or shard is in sync. Until the first call, one is assumed to be behind.
+    /// Whether every expected member of the group or shard is in sync. Until the first call, one is assumed to be behind.
     pub fn set_group_in_sync(&self, is_in_sync: bool) {
         self.is_group_in_sync.store(is_in_sync, Ordering::Relaxed);
     }
@@ -60,7 +61,8 @@ impl Aof {
 
     /// The names of the history files to keep.
     fn kept(&self, dir: &Path, manifest: &Manifest, config: &Config) -> Vec<PathBuf> {
-        if !config.has_group_guarantees() || self.is_group_in_sync.load(Ordering::Relaxed) {
+        let is_durable = config.has_group_guarantees() || config.replication.durability == Durability::Replicated;
+        if !is_durable || self.is_group_in_sync.load(Ordering::Relaxed) {
             return Vec::new();
         }
         let mut names =

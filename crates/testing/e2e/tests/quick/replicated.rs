@@ -593,3 +593,25 @@ fn bad_input() {
     assert_eq!(server.info("durability_state"), "off");
     assert!(!state_file(&server).exists());
 }
+
+#[test]
+fn a_replica_that_commits_wait_for_is_synced_without_the_delay() {
+    let primary = leader(&["--repl-diskless-sync-delay", "600"]);
+    primary.connect().expect("CONFIG SET durability-min-copies 2", "OK");
+    follower(&primary, MODE).wait_for_info("durability_member", "1");
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_rewrite_keeps_its_increments_until_a_dropped_replica_is_back() {
+    let (primary, replica) = pair(&["--appendonly", "yes"]);
+    let has_history =
+        || std::fs::read_to_string(primary.file("appendonlydir/appendonly.aof.manifest")).unwrap().contains("type h");
+    replica.signal("STOP");
+    primary.connect().expect("SET key value", "OK");
+    assert!(!primary.run("BGREWRITEAOF").is_error());
+    primary.wait_for_log("Background AOF rewrite finished successfully");
+    assert!(has_history());
+    replica.signal("CONT");
+    wait::until("the increments to be removed", || !has_history());
+}
