@@ -738,6 +738,18 @@ mod tests {
     }
 
     #[test]
+    fn a_durable_replica_that_has_given_up_its_data_answers_no_reads() {
+        let mut node = Node::start("durability replicated");
+        let a = node.connect();
+        node.say(a, "REPLICAOF h 7");
+        node.server.durability.start(&node.server.control.load().config, false, false, None);
+        assert_eq!(node.say(a, "GET k"), "$-1\r\n");
+        node.server.replication.with(|state| state.set_hollow(true));
+        assert!(node.say(a, "GET k").starts_with("-LOADING "));
+        assert_eq!(node.say(a, "PING"), "+PONG\r\n");
+    }
+
+    #[test]
     fn local_writes_of_a_writable_replica_are_in_no_journal() {
         let mut node = awake();
         let a = node.connect();

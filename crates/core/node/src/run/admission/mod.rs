@@ -230,6 +230,15 @@ pub fn judge(
             Err(error) => return Admission::Redirect(error),
         }
     }
+    // After a failed cut or full sync, a durable replica would report every key as missing.
+    if let Role::Replica { online: false, .. } = control.role
+        && server.durability.is_on()
+        && !control.is_damaged
+        && is_on_data(server, client, row)
+        && server.replication.with(|state| state.is_hollow())
+    {
+        return Refuse(error::common::loading(PRODUCT));
+    }
     if control.is_damaged && control.cluster.is_some() && (needs_own_data(row) || is_on_data(server, client, row)) {
         return Refuse(error::cluster::DAMAGED);
     }
