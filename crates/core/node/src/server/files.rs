@@ -2,6 +2,7 @@
 //!
 //! They are separate so that a long fsync of the AOF delays no vote.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -33,6 +34,8 @@ pub struct Files {
     pub stored: Mutex<Stored>,
     /// That of the working directory, as of the last second.
     pub space: Mutex<Option<Space>>,
+    /// Whether [`Files::LOST_WRITES`] exists, as of the last second.
+    pub has_lost_writes: AtomicBool,
     jobs: Mutex<Vec<Job>>,
 }
 
@@ -46,6 +49,9 @@ pub struct Stored {
 }
 
 impl Files {
+    /// The note beside kept data files whose writes may have been acknowledged.
+    pub const LOST_WRITES: &str = "diverged-files/lost-writes.txt";
+
     /// Has the thread run `job`, after the earlier ones. Returns the pass by which it has. A job must not lock the keyspace.
     pub fn submit(&self, job: impl FnOnce(&Server) + Send + 'static) -> u64 {
         self.jobs.lock().push(Box::new(job));
@@ -118,6 +124,10 @@ impl Server {
             self.disk.keep_reserve(config.aof.appendonly && outlasts);
             if let Some(space) = self.disk.space() {
                 *self.files.space.lock() = Some(space);
+            }
+            if self.durability.is_on() {
+                let exists = self.disk.len(Path::new(Files::LOST_WRITES)).is_some();
+                self.files.has_lost_writes.store(exists, Ordering::Relaxed);
             }
             if !aof.is_on() && !is_forced {
                 return;

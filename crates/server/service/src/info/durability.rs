@@ -1,5 +1,7 @@
 //! `# Durability`: this server's part in `durability replicated`. Sentinels read it.
 
+use std::sync::atomic::Ordering;
+
 use config::directives::replication::Durability;
 use roster::{Impairment, Standing};
 
@@ -49,6 +51,7 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("durability_held_clients", server.clients.held());
     page.field("durability_drops", status.drops);
     page.field("durability_closed_clients", server.durability.closed_clients());
+    page.flag("durability_diverged_files", server.files.has_lost_writes.load(Ordering::Relaxed));
     for (n, (replica, ack, fsync_ms)) in acks.into_iter().enumerate() {
         let (ip, port) = (replica.ip(), replica.announced().port);
         let member = u8::from(status.members.iter().any(|(copy, _)| *copy == ack.copy));

@@ -292,6 +292,7 @@ pub const SECTIONS: &[(&str, &[Described])] = &[
             "The replication offset, without what a primary appends while it cannot lead. Offsets of different histories cannot be compared; `rubellite doctor` names the best copy."),
         ("durability_held_clients", "Clients whose replies are being held."),
         ("durability_drops", "Members that this process has removed from the roster."),
+        ("durability_diverged_files", "1 while [`diverged-files`](replicated.md#uncommitted-writes) has discarded writes that may have been acknowledged."),
         ("durability_closed_clients", "Connections closed because their replies could not be committed."),
         ("durability_replica<n>", "Primary: address, copy ID, membership, acknowledged offset and last fsync time of a replica that takes part."),
         ("durability_fsync_ms", "Duration of the last fsync under `appendfsync always`; otherwise 0."),

@@ -142,6 +142,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
         "Duration of the last fsync that commits wait for.",
     ),
     ("durability_drops", "durability_drops_total", Counter, Same, "Members removed from the roster."),
+    ("durability_diverged_files", "durability_diverged_files", Gauge, Same, "Whether files with lost writes are kept."),
     ("durability_closed_clients", "durability_closed_clients_total", Counter, Same, "Connections closed uncommitted."),
     ("archive_last_status", "archive_last_status", Gauge, Ok, "Whether archiving works."),
     ("archive_lag_seconds", "archive_lag_seconds", Gauge, Same, "Age of the oldest write that is not archived."),

@@ -6,6 +6,8 @@
 //!                      └─ in doubt ────────────► keep the files ─► full sync
 //! ```
 
+use std::path::Path;
+
 use config::Config;
 use journal::{Boundary, History, ReplOffset};
 use node::import::{self, Files, Loading, Staged};
@@ -208,6 +210,12 @@ fn keep_files(server: &Server, config: &Config, reason: FullSyncReason, fork: u6
     for kept in cut.map(|cut| cut.keep(&*server.disk, config, directory)).into_iter().chain(files) {
         text += ". ";
         text += &kept.unwrap_or_else(|error| format!("Cannot write {}: {error}", error.path.display()));
+    }
+    if reason == FullSyncReason::BelowCommit
+        && let Err(error) =
+            server.disk.replace(Path::new(node::server::files::Files::LOST_WRITES), format!("{text}\n").as_bytes())
+    {
+        text += &format!(". Cannot write {}: {error}", error.path.display());
     }
     server.host.log(LogLevel::Warning, &text);
 }

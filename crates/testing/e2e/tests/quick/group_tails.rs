@@ -97,7 +97,10 @@ fn a_copy_keeps_its_files_when_force_has_given_up_its_writes() {
         member.wait_for_log("discards writes that may have been acknowledged");
         assert_eq!(member.info("full_sync_reasons"), "below-commit=1");
         assert!(fs::read_to_string(member.file("diverged-files/aof-tail.cut")).unwrap().contains("acknowledged"));
-        assert!(aof(member, "diverged-files").matches("acknowledged").count() > 1);
+        assert!(aof(member, "diverged-files").matches("acknowledged\r\n").count() > 1);
+        member.wait_for_info("durability_diverged_files", "1");
+        fs::remove_dir_all(member.file("diverged-files")).unwrap();
+        member.wait_for_info("durability_diverged_files", "0");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Whether a group with `durability replicated` waits for `DURABILITY FORCE`, or would after a power failure.
+//! Whether a group with `durability replicated` waits for `DURABILITY FORCE`, would after a power failure, or has lost writes.
 
 use client::Address;
 use roster::{CopyInfo, best_copy};
@@ -24,6 +24,13 @@ pub const CHECKS: &[Check] = &[
         title: "After a power failure of all its servers, a durable group would wait for DURABILITY FORCE",
         why: "Without appendfsync always, no copy could prove that it is complete.",
         look: Look::Member(would_wait),
+    },
+    Check {
+        name: "diverged-files",
+        gravity: Warning,
+        title: "A server has discarded writes that may have been acknowledged",
+        why: "Its group went on without them, after DURABILITY FORCE, a recovery or a restored directory.",
+        look: Look::Member(diverged_files),
     },
 ];
 
@@ -116,6 +123,13 @@ fn recovery_needed(picture: &Picture, server: &Server) -> Option<Case> {
     })
 }
 
+fn diverged_files(_: &Picture, server: &Server) -> Option<Case> {
+    server.info.is("durability_diverged_files", "1").then(|| {
+        Case::new("Its former data are in diverged-files in its dir.".to_owned())
+            .say("Read lost-writes.txt there, recover what you need, and delete that directory.")
+    })
+}
+
 fn would_wait(picture: &Picture, primary: &Server) -> Option<Case> {
     // `group-weakened` covers a member.
     if !durability::is_primary(&primary.info) || primary.config.is_empty() || primary.is_member() {
@@ -148,6 +162,7 @@ fn would_wait(picture: &Picture, primary: &Server) -> Option<Case> {
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("recovery-needed", "durability_state:outside; durability_reason:not-a-member; durability_version:3"),
     ("recovery-needed", "role:slave; durability_reason:none; durability_version:3; durability_member:1"),
+    ("diverged-files", "durability_diverged_files:1"),
     ("power-failure-needs-operator", "durability_reason:none; durability-recovery=manual"),
     (
         "power-failure-needs-operator",
@@ -156,7 +171,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Pictures in which neither check finds anything.
+/// Pictures in which no check finds anything.
 #[cfg(test)]
 pub const HEALTHY: &[&str] = &[
     "durability_state:leading; durability_reason:none; durability_version:3; appendfsync=always",
