@@ -29,9 +29,10 @@ impl History {
         self.reigns.last().map(|(epoch, _)| *epoch)
     }
 
-    /// The first reign of which nothing precedes this offset.
+    /// The first reign of which nothing precedes this offset. The oldest entry does not count, because a snapshot or a clean
+    /// restart enters a reign in its middle.
     pub(crate) fn first_after(&self, offset: u64) -> Option<LeaderEpoch> {
-        self.reigns.iter().find(|(_, from)| *from >= offset).map(|(epoch, _)| *epoch)
+        self.reigns.iter().skip(1).find(|(_, from)| *from >= offset).map(|(epoch, _)| *epoch)
     }
 
     pub(crate) fn ends_in(&self, roster: &Roster) -> bool {
@@ -85,5 +86,21 @@ impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.reigns.iter().try_for_each(|(epoch, from)| write!(f, " reign {epoch} {from}"))?;
         self.ids.iter().try_for_each(|id| write!(f, " replid {id}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_entry_is_not_taken_for_the_start_of_its_reign() {
+        let epoch = |id: &str| LeaderEpoch::of(&format!("{id}/1/7/{id}/{id}/1000/{id}//on").parse().unwrap());
+        let (first, second) = (epoch("0123456789abcdef"), epoch("fedcba9876543210"));
+        let mut history = History::default();
+        history.enter(first, 100);
+        assert_eq!(history.first_after(90), None);
+        history.enter(second, 100);
+        assert_eq!(history.first_after(90), Some(second));
     }
 }
