@@ -1,9 +1,8 @@
 //! Reads an increment from one of its headers on, as the replication stream that it holds.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ::aof::frame::{Line, RunningDigest};
-use ::aof::position::Stream;
 use ::aof::{Item, Scanner};
 use journal::History;
 use platform::disk::{Disk, DiskError, ReadFile};
@@ -22,9 +21,7 @@ pub(super) enum Step {
     Gap,
     /// A trailer that matches.
     Verified,
-    /// A header, at which another cursor can start.
-    Header(Box<Entry>),
-    /// Other bytes that are not part of the stream.
+    /// Bytes that are not part of the stream.
     Other,
     /// The end of the file.
     End,
@@ -34,7 +31,6 @@ pub(super) enum Step {
 
 /// A position in an increment.
 pub(super) struct Cursor {
-    name: PathBuf,
     file: Box<dyn ReadFile>,
     buffer: Vec<u8>,
     /// How far the file was read.
@@ -54,7 +50,6 @@ impl Cursor {
     /// Stands before a header; `None` if its file is gone.
     pub(super) fn open(disk: &dyn Disk, dir: &Path, entry: &Entry) -> Result<Option<Self>, DiskError> {
         Ok(disk.open(&dir.join(&entry.name))?.map(|file| Cursor {
-            name: entry.name.clone(),
             file,
             buffer: vec![0; READ],
             read: entry.stream.start,
@@ -102,8 +97,7 @@ impl Cursor {
             }
             Some(Line::Header(it)) if it.offset == self.offset => {
                 (self.added_end, self.history) = (self.scanner.offset() + it.added, History::parse(it.history));
-                let stream = Stream { start: at, offset: it.offset, db: it.db };
-                (Step::Header(Box::new(Entry { name: self.name.clone(), stream, digest: self.digest.clone() })), 0)
+                (Step::Other, 0)
             }
             Some(_) => (Step::Damage, 0),
             None if is_command && at >= self.added_end => (Step::Command, bytes.len() as u64),

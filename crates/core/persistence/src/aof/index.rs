@@ -24,17 +24,6 @@ pub(super) struct Entry {
 pub(super) struct Index(pub(super) Vec<Entry>);
 
 impl Index {
-    /// Adds a header after those of its file, if that is listed. A start lists only the first header of a kept file.
-    pub(super) fn extend_file(&mut self, entry: Entry) {
-        let last = self.0.iter().rposition(|it| it.name == entry.name);
-        // The writer lists the headers of the last file.
-        if let Some(last) =
-            last.filter(|last| last + 1 < self.0.len() && self.0[*last].stream.start < entry.stream.start)
-        {
-            self.0.insert(last + 1, entry);
-        }
-    }
-
     /// The entries from the last one at or before `offset` on.
     pub(super) fn since(&self, offset: u64) -> Option<&[Entry]> {
         Some(&self.0[self.0.partition_point(|entry| entry.stream.offset <= offset).checked_sub(1)?..])

@@ -95,8 +95,6 @@ impl Replay {
                     }
                 }
                 _ if cursor.offset > end => break,
-                // A replica that reconnects need not wait for the same bytes to be skipped again.
-                Step::Header(entry) => self.index.lock().extend_file(*entry),
                 _ if cursor.offset <= start => {}
                 Step::Command => piece.extend_from_slice(cursor.scanner.bytes_since(byte)),
                 Step::Gap => messages::write_filler(&mut piece, (cursor.offset - offset) as usize),

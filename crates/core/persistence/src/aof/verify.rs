@@ -21,7 +21,7 @@ use ::aof::annotation::MAX_LINE;
 use ::aof::frame::{self, Line, Trailer};
 use ::aof::position::{self, Checkpoint, Position, Stream};
 use ::aof::{Manifest, Names};
-use journal::{History, ReplOffset};
+use journal::History;
 use platform::disk::{self, Disk, DiskError};
 
 use super::digest::{self, Digest};
@@ -180,45 +180,15 @@ impl<'d> Verifier<'d> {
 
     /// After [`Verifier::finish`]: the headers of the increments that are kept as history, as far as they lead to the first in force.
     pub(super) fn index_of_history<E: From<DiskError>>(&self, pause: Pause<'_, E>) -> Result<Index, E> {
-        let start_of = |entries: &[Entry]| entries.first().filter(|it| it.stream.start == 0).map(|it| it.stream.offset);
-        let mut next = start_of(&self.index.0).filter(|_| self.number_of(&self.index.0[0].name) == Some(0));
-        let mut index = Index::default();
-        for name in self.kept.iter().rev().filter(|name| self.disk.len(&self.dir.join(name)) != Some(0)) {
-            let Some(end) = next else { break };
-            let entries = match self.first_header(name, end) {
-                Some(entry) => vec![entry],
-                None => self.all_headers(name, end, pause)?,
-            };
-            next = start_of(&entries);
-            index.0.splice(..0, entries);
-        }
-        Ok(index)
-    }
-
-    /// The header of a kept file that begins within this history and ends at the offset `end`. Only its first and last lines
-    /// are read, because a replay verifies what it sends.
-    fn first_header(&self, name: &Path, end: u64) -> Option<Entry> {
-        let (file, key, mut line) = (self.disk.open(&self.dir.join(name)).ok()??, self.key()?, [0; MAX_LINE]);
-        let at = file.size().ok()?.saturating_sub(MAX_LINE as u64);
-        let len = file.read_at(at, &mut line).ok()?;
-        let (place, Line::Trailer(trailer)) = frame::find(&line[..len], at, key).last()? else { return None };
-        let reaches_end = place.end == len && trailer.offset == end;
-        let len = file.read_at(0, &mut line).ok()?;
-        let (place, Line::Header(header)) = frame::find(&line[..len], 0, key).next()? else { return None };
-        let is_covered = self.history?.covers(&History::parse(header.history)?.id, ReplOffset(header.offset));
-        let stream = Stream { start: 0, offset: header.offset, db: header.db };
-        let entry = Entry { name: name.into(), stream, digest: Default::default() };
-        (reaches_end && place.start == 0 && is_covered).then_some(entry)
-    }
-
-    /// Reads a whole kept file, for the headers from which it leads to the offset `end`.
-    fn all_headers<E>(&self, name: &Path, end: u64, pause: Pause<'_, E>) -> Result<Vec<Entry>, E> {
-        let mut kept = Self::after_base(self.disk, self.dir.clone(), vec![name.into()], self.position_file.clone(), 0);
-        // The data do not depend on this file, so a failed read ends no start.
+        let first = self.index.0.first().filter(|it| it.stream.start == 0 && self.number_of(&it.name) == Some(0));
+        let Some(first) = first.filter(|_| !self.kept.is_empty()) else { return Ok(Index::default()) };
+        let mut kept = Self::after_base(self.disk, self.dir.clone(), self.kept.clone(), self.position_file.clone(), 0);
+        // The data do not depend on these files, so a failed read ends no start.
         while kept.step() == Ok(true) {
             pause()?;
         }
-        Ok(if kept.framed == Some(Point { byte: kept.bytes(), offset: end }) { kept.index.0 } else { Vec::new() })
+        let leads_to_first = kept.framed == Some(Point { byte: kept.bytes(), offset: first.stream.offset });
+        Ok(if leads_to_first { kept.index } else { Index::default() })
     }
 
     /// Also indexes the increments that are kept as history (`retention.rs`).

@@ -143,16 +143,6 @@ fn a_promoted_replica_serves_a_partial_resync_from_its_aof_unless_a_bit_has_flip
     }
 }
 
-#[cfg(target_os = "linux")]
-fn assert_has_not_read_kept_files(member: &Server) {
-    member.wait_for_log("Recovered replication ID");
-    let io = std::fs::read_to_string(format!("/proc/{}/io", member.info("process_id"))).unwrap();
-    let read: u64 = io.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap();
-    let files = std::fs::read_dir(member.file("appendonlydir")).unwrap();
-    let stored: u64 = files.map(|file| file.unwrap().metadata().unwrap().len()).sum();
-    assert!(read < stored, "the start has read {read} bytes, and the AOF has {stored}");
-}
-
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn members_keep_their_aof_for_an_absent_one_through_a_rewrite_and_a_restart() {
@@ -176,10 +166,7 @@ fn members_keep_their_aof_for_an_absent_one_through_a_rewrite_and_a_restart() {
             group.servers[0].connect().expect("CONFIG SET repl-backlog-disk-size 1mb", "OK");
         } else {
             group.servers[..2].iter_mut().for_each(Server::kill);
-            group.servers[0].boot();
-            #[cfg(target_os = "linux")]
-            assert_has_not_read_kept_files(&group.servers[0]);
-            group.servers[1..].iter_mut().for_each(Server::boot);
+            group.servers.iter_mut().for_each(Server::boot);
             settle(&group.servers[group.settle()], &group.servers[2]);
             group.servers.iter().for_each(|member| assert_eq!(member.info("sync_full"), "0"));
         }
