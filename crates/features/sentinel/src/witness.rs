@@ -218,6 +218,13 @@ impl Sentinel {
             && others.any(|former| self.follows(replica, former) && (is_gone(former) || is_settled))
     }
 
+    /// Whether the new primary of a `group` still waits for an absent member. Another failover would start that wait again.
+    pub(crate) fn is_taking_over(&self, id: GroupId) -> bool {
+        let primary = self.primary_of(id);
+        let is_waiting = field(primary, b"durability_reason").is_some_and(|reason| reason == b"awaiting-members");
+        self.member.is_some() && !primary.s_down && is_waiting
+    }
+
     /// Whether a primary is known to be unable to lead its group.
     pub(crate) fn cannot_lead(&self, primary: &Instance) -> bool {
         let Calls { part, since, .. } = &primary.calls;

@@ -40,3 +40,21 @@ fn sentinels_elect_a_successor_during_a_fast_crash_loop() {
     assert_eq!(outcome.violation, None);
     assert!(outcome.choices > 0);
 }
+
+fn passes_group_log(seed: u64) {
+    let scenario = Scenario::parse("log", include_str!("../scenarios/group-log.txt")).expect("it is valid");
+    let outcome = run(&scenario, &Template::new(&scenario.server), &Orders { seed, ..Orders::default() });
+    assert_eq!(outcome.violation, None);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_manual_failover_does_not_prolong_the_wait_for_an_absent_member() {
+    passes_group_log(986_577_683);
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_rewrite_on_an_isolated_primary_costs_no_full_sync() {
+    passes_group_log(986_577_970);
+}

@@ -29,8 +29,9 @@ use crate::missing::{self, Missing};
 /// How long the thread works before it rests, while clients are served.
 const WORK: Duration = Duration::from_micros(500);
 
-/// How long a new base waits for its offset to be committed.
-const COMMIT_WAIT: Duration = Duration::from_secs(5);
+/// How long a new base waits for its offset to be committed. It must outlast a failover, which decides that. It is
+/// bounded because no `BGSAVE` can start meanwhile.
+const COMMIT_WAIT: Duration = Duration::from_secs(30);
 
 /// What the snapshot thread needs from its server.
 pub trait Owner {

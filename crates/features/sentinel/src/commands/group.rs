@@ -77,7 +77,7 @@ pub(super) fn failover(sentinel: &mut Sentinel, call: &mut Call<'_>) -> Result<(
     if sentinel.awaits_roster(id) {
         return Err(error::group::NO_ROSTER);
     }
-    if sentinel.group(id).failover.in_progress() {
+    if sentinel.group(id).failover.in_progress() || sentinel.is_taking_over(id) {
         return Err(error::sentinel::FAILOVER_RUNNING);
     }
     if sentinel.candidate_among(id, insists, target).is_none() {
