@@ -6,6 +6,8 @@ use keyspace::UnixMillis;
 use resp::args::ArgRange;
 use resp::request::Parser;
 
+use crate::import_window::ImportWindow;
+
 /// Bytes that were read and not executed yet, and the parser's state in them. It dereferences to the bytes.
 #[derive(Default)]
 pub struct Input {
@@ -22,6 +24,8 @@ pub struct Input {
     pub ranges: Vec<ArgRange>,
     /// The delay of its writes for a lagging replica.
     pub throttled: Option<Throttled>,
+    /// Paces the connection of a slot import.
+    pub import_window: ImportWindow,
     /// The offset that this replica had stored when input last arrived, or 0 if that was applied.
     pub unapplied_offset: u64,
 }

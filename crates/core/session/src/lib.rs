@@ -14,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod import_window;
 mod info;
 mod input;
 mod mailbox;
@@ -25,6 +26,7 @@ mod request;
 mod tracks;
 
 pub use client::{Auth, Backlog, Client, CountedMemory, Fieldsets, ReplyMode};
+pub use import_window::ImportWindow;
 pub use info::{ClientInfo, ClientKind, Flag};
 pub use input::{Input, Throttled};
 pub use mailbox::{Mailbox, Message, Notify};

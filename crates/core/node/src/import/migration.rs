@@ -6,6 +6,7 @@ use ::cluster::{Report, Slot};
 use command::binding::Class;
 use command::row::Flags;
 use engine::lease::Taken;
+use keyspace::UnixMillis;
 use resp::args::Args;
 use resp::error::Error;
 use session::{Client, Flag, Obstacle, Wait};
@@ -21,6 +22,9 @@ use crate::run::effects::denials;
 use crate::run::execution::busy::OtherClients;
 use crate::run::{Executor, Outcome};
 use crate::server::Server;
+
+/// How often an import that is ahead of the replicas looks for their commit.
+const RETRY_MS: i64 = 2;
 
 /// Why a command is not applied now.
 enum Stop {
@@ -48,7 +52,10 @@ pub(crate) fn execute<'a>(
     let result = lock(executor, client, &batch).and_then(|()| apply(executor, client, &batch.resolved, meanwhile));
     executor.lease.end_operation();
     match result {
-        Ok(()) => client.request.attempt.reset(),
+        Ok(()) => {
+            client.request.attempt.reset();
+            client.input.import_window.record(batch.bytes(), server.journal.end().0);
+        }
         Err(Stop::Parked(obstacle)) => {
             client.suspend(Wait::Parked(obstacle, args.to_owned_args()));
             return 1;
@@ -102,6 +109,10 @@ impl<'a> Batch<'a> {
         }
         Batch { resolved, slot }
     }
+
+    fn bytes(&self) -> usize {
+        self.resolved.steps.iter().flat_map(|(_, args)| args.iter()).map(<[u8]>::len).sum()
+    }
 }
 
 fn lock(executor: &mut Executor<'_>, client: &mut Client, batch: &Batch<'_>) -> Result<(), Stop> {
@@ -129,10 +140,12 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
     let Some(job) = jobs.find(|job| job.client == Some(client.id())) else {
         return Err(Stop::Failed("The import has ended".to_owned()));
     };
+    if server.durability.is_on() && client.input.import_window.is_full(server.journal.committed.get().0) {
+        return Err(Stop::Parked(Obstacle::Throttle(UnixMillis(server.engine.now().0 + RETRY_MS))));
+    }
     let is_inside = batch.slot.is_some_and(|slot| job.slots.contains(slot));
     // An import can still fail, so it must not cost the target a key of its own.
-    let incoming: usize = batch.resolved.steps.iter().flat_map(|(_, args)| args.iter()).map(<[u8]>::len).sum();
-    let has_room = executor.has_spare_room(control, incoming as u64);
+    let has_room = executor.has_spare_room(control, batch.bytes() as u64);
     for &(ref step, args) in &batch.resolved.steps {
         let (Step::Run(id) | Step::Shadow(id)) = *step else { continue };
         let row = server.registry.row(id);

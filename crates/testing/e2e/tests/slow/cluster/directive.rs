@@ -3,6 +3,8 @@
 use e2e::cluster::{Cluster, wait_for_agreement};
 use e2e::{Builder, Connection, Program, Server, wait};
 
+use crate::support::slot_migration::outcome;
+
 fn named() -> Builder {
     Builder::ours().durable().config("cluster shop")
 }
@@ -101,4 +103,29 @@ fn a_node_without_slots_or_replicas_is_no_shard_of_the_archive() {
     assert_eq!([spare.info("archive_state"), spare.info("archive_writer_epoch")], ["standby", "0"]);
     e2e::cluster::reshard(&cluster.nodes[0], &spare, "1");
     spare.wait_for_info("archive_state", "archiving");
+}
+
+/// Every reply of the target would wait until its replica had caught up.
+#[test]
+fn an_import_does_not_run_ahead_of_the_targets_replica() {
+    const KEYS: i64 = 256;
+    let cluster = named().cluster(3, 1);
+    let [source, target] = ["a", "b"].map(|key| &cluster.nodes[cluster.owner(key)]);
+    let replica = &cluster.nodes[cluster.replica_of(target)];
+    (0..KEYS).for_each(|n| write(source, &format!("SET {{a}}{n} {}", "v".repeat(64 << 10))));
+    let migrate = || {
+        write(source, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 15495 15495 NODE {}", target.cluster_id()));
+        outcome(source)
+    };
+    write(target, "CONFIG SET repl-timeout 3");
+    replica.signal("STOP");
+    assert!(migrate().is_err());
+    let imported: u64 = target.info("master_repl_offset").parse().unwrap();
+    assert!(imported < 8 << 20, "{imported} bytes");
+
+    replica.signal("CONT");
+    write(target, "CONFIG SET repl-timeout 60");
+    write(target, "SET b 1");
+    assert_eq!(migrate(), Ok(()));
+    assert_eq!(target.read("CLUSTER COUNTKEYSINSLOT 15495").integer(), KEYS);
 }
