@@ -142,6 +142,7 @@ const TABLE: &[(&str, &str, Kind, Is, &str)] = &[
         "Duration of the last fsync that commits wait for.",
     ),
     ("durability_drops", "durability_drops_total", Counter, Same, "Members removed from the roster."),
+    ("durability_diverged_files", "durability_diverged_files", Gauge, Same, "Whether files with lost writes are kept."),
     ("durability_closed_clients", "durability_closed_clients_total", Counter, Same, "Connections closed uncommitted."),
     ("archive_last_status", "archive_last_status", Gauge, Ok, "Whether archiving works."),
     ("archive_lag_seconds", "archive_lag_seconds", Gauge, Same, "Age of the oldest write that is not archived."),
@@ -359,7 +360,7 @@ pub fn page(server: &Server, open: bool) -> String {
     let mut info = super::everything(server);
     if let Some(node) = &server.cluster {
         let view = node.view();
-        info.push_str(&String::from_utf8_lossy(&node.ask(|machine| machine.info_text(&view))));
+        info.push_str(&String::from_utf8_lossy(&super::cluster::state(node, &view, &server.control.load().authority)));
         let _ = write!(info, "cluster_slots_owned:{}\r\n", view.slots_of(view.my_index()).len());
     }
     render(&info, open)
