@@ -16,6 +16,9 @@ HALF, THIRD = MACHINE // 2, MACHINE // 3
 # The areas that keep the CPU busy, or that use the default failure timeouts. The others mostly wait.
 SHARES = {"group": MACHINE, "operations": MACHINE, "stress": MACHINE, "kubernetes": MACHINE - THIRD}
 
+# Each of these tests starts up to a dozen hosts with the default failure timeouts, so it needs the machine for itself.
+SHARDS = "group::shards::"
+
 # The checks whose tests depend on a seed.
 SEEDED = ("quick-crates", "operations", "quick-e2e", "comparisons", "stress", "replication", "cluster", "persistence")
 
@@ -54,13 +57,15 @@ def catalog(root: Path, server: dict[str, str], server_build: tuple[str, ...]) -
     def on_server(check: Check) -> Check:
         return replace(check, needs=check.needs + server_build, environment=server)
 
-    def area(name: str) -> Check:
+    def area(name: str, *filters: str) -> Check:
         needs = ("test-build", "old-builds") if name in ("kubernetes", "upgrade") else ("test-build",)
         limit = 120 if name == "kubernetes" else 30
-        return on_server(Check(name, shell("area", name), SHARES.get(name, HALF), limit, needs, e2e_pages(f"{SLOW}{name}/"), (E2E + "quick/",)))
+        command = shell("area", name, *filters)
+        return on_server(Check(name, command, SHARES.get(name, HALF), limit, needs, e2e_pages(f"{SLOW}{name}/"), (E2E + "quick/",)))
 
     tests, testing = ("test-build",), ("crates/testing/",)
-    areas = [area(directory.name) for directory in sorted((root / SLOW).iterdir()) if directory.is_dir()]
+    areas = [area(directory.name, "--skip", SHARDS) for directory in sorted((root / SLOW).iterdir()) if directory.is_dir()]
+    areas.append(replace(area("group", SHARDS), name="shards", environment=server | {"RUST_TEST_THREADS": "1"}))
     units = [Check(f"valkey/{row[0]}", shell("valkey", *row), THIRD, ignores=testing) for row in rows(root / VALKEY_UNITS) if row[1:] != ["skip"]]
     checks = [
         Check("lint", (".ci/run", "lint"), pages=ALL_PAGES),

@@ -60,14 +60,14 @@ check_quick_crates() {
   run_tests --workspace --config "$(skip_targets quick xtask)" --
 }
 
-# Usage: check_area DIRECTORY
+# Usage: check_area DIRECTORY [TEST-FILTER...]
 check_area() {
   prepare "$1"
   # Its one test runs all scenarios.
   [ "$1" != kubernetes ] || RUBELLITE_TEST_TIMEOUT=7200
   use_test_build
   # A filter matches anywhere in a name (`cluster::` in `tools::adopt_cluster::`), so the tests are named exactly.
-  [ ${#tests[@]} != 0 ] || mapfile -t tests < <(cargo test --workspace --test slow --quiet -- --list | sed -n "s/^\($1::.*\): test$/\1/p")
+  [ ${#tests[@]} != 0 ] || mapfile -t tests < <(cargo test --workspace --test slow --quiet -- --list "${@:2}" | sed -n "s/^\($1::.*\): test$/\1/p")
   [ ${#tests[@]} != 0 ] || fail "area $1 has no tests"
   # Most of these tests wait, so more of them run at once than there are cores.
   export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
