@@ -58,7 +58,9 @@ impl Terminal {
         let slave = ptsname(&master, Vec::new()).unwrap().into_string().unwrap();
         let words = std::iter::once(program.get_program()).chain(program.get_args());
         let words: Vec<&str> = words.map(|word| word.to_str().unwrap()).collect();
-        let mut command = Command::new(std::env::current_exe().unwrap());
+        // Unlike the binary's path, this link still works after a build has replaced the file.
+        let own = if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { std::env::current_exe().unwrap() };
+        let mut command = Command::new(own);
         command
             .args(["--exact", "support::terminal::exec_subprocess", "--ignored", "--nocapture"])
             .env(SLAVE, slave)
