@@ -258,10 +258,22 @@ impl Reading<'_> {
                 Ok(password.map(|password| Login::with_password(Link::Primary, config.text("masteruser"), password)))
             })?;
             self.libraries()?;
+            self.cluster_state()?;
             if durability::is_primary(&self.server.info) {
                 self.server.witnesses = durability::witnesses(&self.ask(&["DURABILITY", "STATUS"])?);
             }
             self.clock()?;
+        }
+        Ok(())
+    }
+
+    /// For Redis and Valkey. Our `INFO` has `serving_reason`, so a monitoring user needs no further permission.
+    fn cluster_state(&mut self) -> Result<(), Failure> {
+        if self.server.is_in_cluster() && self.server.info.get("serving_reason").is_none() {
+            let cluster = Fields::of_info(&self.ask(&["CLUSTER", "INFO"])?);
+            if let Some(state) = cluster.get("cluster_state") {
+                self.server.info.set("cluster_state", state);
+            }
         }
         Ok(())
     }

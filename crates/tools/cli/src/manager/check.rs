@@ -47,16 +47,23 @@ impl Cluster<'_> {
     }
 
     /// Whether every primary with slots takes writes. Other subcommands do not require it, since they may be the remedy.
+    /// Without `durability replicated` it only warns, because scripts expect the exit code of `redis-cli`.
     fn check_serving(&mut self) -> Result<bool, Failure> {
         let errors = self.errors;
         for id in Vec::from_iter(self.picture.owners().map(|node| node.id.clone())) {
-            let obstacle = match self.ask(&id, &["INFO", "replication"]) {
-                Ok(info) => Fields::of_info(&info).write_obstacle().map(str::to_owned),
-                Err(refusal) => Some(refusal.text().to_owned()),
+            let (obstacle, is_refused) = match self.ask(&id, &["INFO", "replication"]) {
+                Ok(info) => (Fields::of_info(&info).write_obstacle().map(str::to_owned), false),
+                Err(refusal) => (Some(refusal.text().to_owned()), true),
             };
-            if let Some(obstacle) = obstacle {
-                let node = self.address(&id);
-                self.wrong(&format!("[ERR] Node {node} takes no writes ({obstacle}). Run `rubellite doctor {node}`."))?;
+            let Some(obstacle) = obstacle else { continue };
+            let durability = self.ask(&id, &["INFO", "durability"]);
+            let is_plain = durability.is_ok_and(|info| !Fields::of_info(&info).is("durability_mode", "replicated"));
+            let node = self.address(&id);
+            let text = format!("Node {node} takes no writes ({obstacle}). Run `rubellite doctor {node}`.");
+            if is_refused || !is_plain {
+                self.wrong(&format!("[ERR] {text}"))?;
+            } else {
+                self.manager.warn(&format!("[WARNING] {text}\n"))?;
             }
         }
         Ok(self.errors == errors)

@@ -32,6 +32,27 @@ fn a_shard_with_too_few_copies_is_not_ok_and_gets_no_slots() {
 }
 
 #[test]
+fn check_only_warns_of_a_plain_cluster_that_refuses_writes() {
+    let cluster = builder(&Program::ours()).cluster(3, 0);
+    let node = &cluster.nodes[0];
+    node.run("CONFIG SET min-replicas-to-write 1");
+    node.wait_for_info("serving_write_error", "NOREPLICAS");
+    let checked = manage(&format!("check {}", node.address()));
+    assert!(checked.status.success() && checked.stdout.contains("takes no writes"), "{}", checked.stdout);
+}
+
+#[test]
+fn doctor_reports_a_cluster_that_is_down() {
+    for program in std::iter::once(Program::ours()).chain(Program::peers()) {
+        let node = builder(&program).node();
+        let report = || doctor::run(&["doctor", &node.address().to_string()]).expect("our binary").1;
+        assert!(report().contains("[cluster-down]"), "{}", report());
+        node.run("CLUSTER ADDSLOTSRANGE 0 16383");
+        wait::until(report, || !report().contains("[cluster-down]"));
+    }
+}
+
+#[test]
 fn fix_covers_a_lost_shard_with_one_range_for_each_primary() {
     let mut cluster = builder(&Program::ours()).cluster(3, 0);
     cluster.nodes.remove(1).kill();

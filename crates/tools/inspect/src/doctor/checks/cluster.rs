@@ -26,9 +26,22 @@ pub const CHECKS: &[Check] = &[
         title: "A node reports that the cluster is down",
         why: "It cannot reach a majority of primaries, or some slots have no working primary. Clients get CLUSTERDOWN.",
         look: Look::Data(|server| {
-            let state = server.info.get("cluster_state")?;
-            (state != "ok")
-                .then(|| Case::new(format!("cluster_state is {}", shown(state))).tell(server, "CLUSTER INFO"))
+            let is_down = server.info.is("cluster_state", "fail") || server.info.is("serving_reason", "cluster-down");
+            let remedy = "Add it to a cluster, or restore the primaries that are missing.";
+            is_down.then(|| Case::new("cluster_state is fail").say(remedy))
+        }),
+    },
+    Check {
+        name: "cluster-damaged",
+        gravity: Danger,
+        title: "A node could not load its files",
+        why: "It has no data and answers LOADING, so its shard has one copy fewer.",
+        look: Look::Data(|server| {
+            let files = server.info.get("cluster_damaged_files").filter(|files| !files.is_empty())?;
+            Some(Case::new(shown(files)).say(
+                "It refills by itself once another node leads its shard, so start those that are down. If none can \
+                 lead, its log says how to repair the file.",
+            ))
         }),
     },
     Check {
@@ -148,6 +161,8 @@ fn with_manager(picture: &Picture, case: Case, words: &str) -> Case {
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("slots-uncovered", "node a h:1@2 myself,master - 0 0 1 connected 0-99"),
     ("cluster-down", "cluster_state:fail"),
+    ("cluster-down", "serving_state:refuse; serving_reason:cluster-down"),
+    ("cluster-damaged", "cluster_damaged_files:dump.rdb; serving_state:refuse; serving_reason:loading"),
     (
         "nodes-failed",
         "node a h:1@2 myself,master - 0 0 1 connected 0-16383; node b h:2@3 master,fail - 0 0 1 connected",

@@ -43,8 +43,9 @@ pub fn write_error(server: &Server) -> Option<&str> {
 
 fn not_serving(server: &Server) -> Option<Case> {
     let reason = server.info.get("serving_reason").filter(|reason| *reason != "none")?;
-    // `writes-stalled` and `site-not-ready` name these reasons.
-    if durability::stall(&server.info).is_some() || reason.starts_with("site-") {
+    // `cluster-down`, `cluster-damaged`, `writes-stalled` and `site-not-ready` name these reasons.
+    let is_cluster_fault = reason == "cluster-down" || !server.info.text("cluster_damaged_files").is_empty();
+    if is_cluster_fault || durability::stall(&server.info).is_some() || reason.starts_with("site-") {
         return None;
     }
     let remedy = match reason {
@@ -56,7 +57,6 @@ fn not_serving(server: &Server) -> Option<Case> {
             "Start its replicas. If one has newer data and is not promoted, run CLUSTER FAILOVER FORCE there, or \
              CLUSTER BUMPEPOCH here to discard them."
         }
-        "cluster-down" => "Add it to a cluster, or restore the primaries that are missing.",
         "disk-stalled" => "Repair its disk. If a replica can take over, it does so after the failure timeout.",
         "lease-expired" => "Restore the network to the other primaries.",
         _ => "Run doctor again in a few seconds.",
