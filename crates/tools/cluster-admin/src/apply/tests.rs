@@ -21,6 +21,7 @@ struct Server {
     /// As its peers see it.
     flag: &'static str,
     is_down: bool,
+    is_forgotten: bool,
     /// Overrides fields of a healthy node.
     info: &'static str,
     function: Option<Value>,
@@ -65,7 +66,8 @@ impl Servers {
 
     fn reply(&self, port: u16, command: &str) -> Value {
         let own = &self.0[&port];
-        let known = || self.0.iter().filter(|(at, it)| **at == port || own.shard > 0 && it.shard > 0);
+        let known =
+            || self.0.iter().filter(|(at, it)| **at == port || own.shard > 0 && it.shard > 0 && !it.is_forgotten);
         match command {
             "INFO" => bulk(format!(
                 "cluster_enabled:1\ncluster_name:shop\nmaster_link_status:up\ndurability_state:leading\n\
@@ -266,6 +268,19 @@ fn a_primary_that_cannot_lead_starts_over_only_without_slots_and_keys() {
         .expect(layout, "[10 RESET HARD]")
         .with(&[11], |it| it.info = "loading:0\ndb0:keys=1")
         .expect(layout, "Wait(1 takes no writes: not-a-member");
+}
+
+#[test]
+fn a_forgotten_replica_rejoins_with_a_new_id_unless_its_copy_or_its_vote_may_be_needed() {
+    let forgotten =
+        |port| Servers::formed().with(&[port], |it| (it.is_forgotten, it.info) = (true, "durability_copy:d"));
+    forgotten(6).expect(NINE, "[6 RESET HARD]");
+    forgotten(5).expect(NINE, "[5 MEET");
+    forgotten(6).failed(&[9]).expect(NINE, "[6 MEET");
+    forgotten(6).with(&[4], |it| it.info = "durability_state:taking-over").expect(NINE, "[6 MEET");
+    for info in ["durability_copy:c", "durability_copy:d\nmaster_link_status:down"] {
+        forgotten(6).with(&[6], |it| it.info = info).expect(NINE, "[6 MEET");
+    }
 }
 
 #[test]

@@ -78,6 +78,12 @@ impl Member {
         !self.is_durable() || info.is("durability_state", "leading") && linked >= info.number("durability_min_copies")
     }
 
+    /// Whether a primary has a connected replica in its roster.
+    pub(crate) fn counts(&self, replica: &Member) -> bool {
+        let copy = replica.report.info.text("durability_copy");
+        self.report.info.numbered("durability_replica").any(|(_, it)| it.is("copy", copy) && it.is("member", "1"))
+    }
+
     pub(crate) fn send(&self, words: &[impl AsRef<[u8]>]) -> (String, Command) {
         (self.name.clone(), command(words))
     }

@@ -24,12 +24,8 @@ pub fn unsynced(cluster: &Cluster) -> Option<String> {
 fn unsynced_replica(line: &[Member], leader: &Member) -> Option<String> {
     let (name, info) = (&leader.name, &leader.report.info);
     // A replica's own claim to be in the roster may be outdated.
-    let is_counted = |it: &Member| {
-        let copy = it.report.info.text("durability_copy");
-        info.numbered("durability_replica").any(|(_, entry)| entry.is("copy", copy) && entry.is("member", "1"))
-    };
     let is_synced = |it: &Member| {
-        let is_member = it.report.info.is("durability_member", "1") && is_counted(it);
+        let is_member = it.report.info.is("durability_member", "1") && leader.counts(it);
         it.primary() == leader.id() && it.report.info.is_linked() && (is_member || !leader.is_durable())
     };
     let replica = line.iter().find(|it| !it.is_leaving && it.name != *name && !is_synced(it))?;

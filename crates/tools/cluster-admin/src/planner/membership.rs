@@ -20,6 +20,23 @@ pub fn form_shards(cluster: &Cluster) -> Option<Next> {
     step(Kind::Joining, "joining the nodes of each shard", meetings.flatten()).or_else(|| replicate(cluster))
 }
 
+/// Gives a new ID to a replica that was forgotten while it was down, and is wanted again. The cluster bans the old ID for
+/// `cluster-blacklist-ttl`, and undoes every `CLUSTER MEET` until then. A reset drops the replica's data, so its primary must have
+/// that data and commit without it.
+pub fn reset_forgotten(cluster: &Cluster) -> Option<Next> {
+    let is_known = |id: &NodeId| cluster.owners().any(|it| it.view(id).is_some() || it.report.witnesses.contains(id));
+    cluster.members().filter(|it| !it.is_leaving).find_map(|replica| {
+        let (id, primary) = (replica.id()?, cluster.holder(replica.primary()?)?);
+        let is_forgotten = primary.view(id).is_none() && !is_known(id) && is_known(primary.id()?);
+        let is_redundant = replica.report.info.is_linked() && primary.can_commit() && !primary.counts(replica);
+        if !(is_forgotten && is_redundant && cluster.all_answer()) {
+            return None;
+        }
+        let message = format!("resetting {}, which the cluster has forgotten", replica.name);
+        step(Kind::Resetting, message, [replica.send(&["CLUSTER", "RESET", "HARD"])])
+    })
+}
+
 pub fn meet(cluster: &Cluster) -> Option<Next> {
     // The choice must not change while nodes are joining.
     let anchor = cluster.owners().next().or_else(|| cluster.members().find(|member| member.knows_slots()));

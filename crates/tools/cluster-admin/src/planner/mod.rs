@@ -8,7 +8,7 @@
 //! 1. It remembers nothing, so its caller can be killed at any point.
 //! 2. The caller decides which nodes are gone for good. Any other node that does not answer may return.
 //! 3. It promotes a replica only if its primary is gone for good, or if witnesses decide.
-//! 4. It hands over, moves slots and resets nodes only in a settled cluster.
+//! 4. It hands over, moves slots and resets leaving nodes only in a settled cluster.
 //! 5. [`next`] never forgets a node with slots, so a lost shard is not replaced by an empty one.
 //!
 //! Each rule is public, for callers that put rules of their own in between.
@@ -35,6 +35,7 @@ pub(crate) use self::step::{command, step};
 /// The order of the rules is their priority.
 pub fn next(cluster: &Cluster) -> Next {
     membership::form_shards(cluster)
+        .or_else(|| membership::reset_forgotten(cluster))
         .or_else(|| meet(cluster))
         .or_else(|| recovery::promote(cluster))
         // Once a replacement is attached, nothing shows that it replaces a node. So that node is forgotten first.
