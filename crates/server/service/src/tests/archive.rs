@@ -42,12 +42,12 @@ impl Store for Uploads {
 }
 
 /// Whether a server with the role of a primary uploads anything while its cluster view gives it these flags and this primary.
-fn uploads_as(myself: &str) -> bool {
+fn uploads_as(myself: &str, slots: &str) -> bool {
     let node = Node::start("archive-url file:///archive");
     let (server, [me, other]) = (node.server, ["a", "b"].map(|digit| digit.repeat(40)));
     let nodes = format!(
-        "{me} 10.0.0.1:7000@17000 myself,{myself} 0 0 0 connected\n\
-         {other} 10.0.0.2:7000@17000 master - 0 0 1 connected 0-16383\n\
+        "{me} 10.0.0.1:7000@17000 myself,{myself} 0 0 0 connected{slots}\n\
+         {other} 10.0.0.2:7000@17000 master - 0 0 1 connected 1-16383\n\
          vars currentEpoch 1 lastVoteEpoch 0\n"
     );
     node.disk.put("nodes.conf", nodes.as_bytes());
@@ -71,6 +71,7 @@ fn uploads_as(myself: &str) -> bool {
 /// `CLUSTER REPLICATE` publishes the view with the primary's shard before the new role.
 #[test]
 fn a_node_that_is_becoming_a_replica_does_not_claim_the_archive_of_its_primary() {
-    assert!(uploads_as("master -"));
-    assert!(!uploads_as(&format!("slave {}", "b".repeat(40))));
+    assert!(uploads_as("master -", " 0"));
+    assert!(!uploads_as("master -", ""), "without slots, it may yet become a replica");
+    assert!(!uploads_as(&format!("slave {}", "b".repeat(40)), ""));
 }
