@@ -126,10 +126,21 @@ impl Survey {
             Some(owner) if owner.id == node.id => self.anchor.is_durable() || owner.has_flag("fail"),
             // It may have the last complete copy.
             Some(owner) if cluster.holder(&owner.id).is_none() => false,
+            // Once forgotten it would not count as a copy, so its shard could neither take writes nor be drained.
+            Some(owner) if self.lacks_copies(owner) => false,
             _ => self.needs_vote(node).is_none(),
         };
         // While a listed node is down, only repairs are made.
         is_expendable && cluster.has_failed(&node.id) && (cluster.all_answer() || self.is_replaced(node))
+    }
+
+    /// Whether a durable primary's line has too few members to commit.
+    fn lacks_copies(&self, primary: &Node) -> bool {
+        let Some((member, line)) = self.cluster.holder(&primary.id).zip(self.line_of(&primary.id)) else {
+            return false;
+        };
+        let copies = self.cluster.lines[line].len() as u64;
+        member.is_durable() && copies < member.report.info.number("durability_min_copies")
     }
 
     /// A member whose shard has slots, and could regain its majority of witnesses if an absent node returned.

@@ -291,6 +291,14 @@ fn a_replaced_node_stays_known_while_its_copy_or_its_vote_may_be_needed() {
 }
 
 #[test]
+fn a_leaving_shard_keeps_the_failed_copies_that_it_needs_to_commit() {
+    let four = || Servers::formed().with(&[1], |it| it.slots = "1-5460").shard(10, "0");
+    let layout = "1 2 3/4 5 6/7 8 9 --remove";
+    four().failed(&[12]).expect(layout, "[1 FORGET 12");
+    four().failed(&[11, 12]).expect(layout, "Wait(");
+}
+
+#[test]
 fn without_witnesses_the_suspicion_of_a_minority_promotes_no_replica() {
     let (layout, info) =
         ("10 2 3/4 5 6/7 8 9", "durability_state:off\ndurability_member:0\nloading:0\nmaster_repl_offset:1");
