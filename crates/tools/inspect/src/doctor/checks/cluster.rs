@@ -39,7 +39,7 @@ pub const CHECKS: &[Check] = &[
         look: Look::Data(|server| {
             let files = server.info.get("cluster_damaged_files").filter(|files| !files.is_empty())?;
             Some(Case::new(shown(files)).say(
-                "It refills by itself once another node leads its shard, so start those that are down. If none can \
+                "It refills once another node leads its shard, so start those that are down. If none can \
                  lead, its log says how to repair the file.",
             ))
         }),
