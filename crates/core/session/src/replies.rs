@@ -50,6 +50,8 @@ pub struct ReplyQueue {
     is_open: bool,
     /// The journal offset from which [`ReplyQueue::lag`] counts.
     base: u64,
+    /// The highest offset of a hold since the queue was empty. A read can wait for less than the write before it.
+    highest: u64,
     /// Levels that this client does not wait for.
     pub exempt: Levels,
     /// The journal epoch that the offsets belong to.
@@ -101,8 +103,9 @@ impl ReplyQueue {
     pub fn hold(&mut self, start: usize, offset: u64, levels: Levels) {
         let mut new = Hold { start: self.sent + start as u64, offset, levels };
         if self.holds.is_empty() {
-            self.base = offset;
+            (self.base, self.highest) = (offset, 0);
         }
+        self.highest = self.highest.max(offset);
         let mut joins = std::mem::replace(&mut self.is_open, true);
         while let Some(last) = self.holds.pop_back_if(|last| std::mem::take(&mut joins) || last.start >= new.start) {
             new.start = new.start.min(last.start);
@@ -148,9 +151,9 @@ impl ReplyQueue {
         self.sent += n as u64;
     }
 
-    /// The journal offset that the newest held reply waits for; 0 if none is held.
+    /// The highest journal offset that a held reply waits for; 0 if none is held.
     pub fn newest(&self) -> u64 {
-        self.holds.back().map_or(0, |hold| hold.offset)
+        if self.holds.is_empty() { 0 } else { self.highest }
     }
 
     /// How many journal bytes the held replies span.
@@ -186,6 +189,17 @@ mod tests {
         assert_eq!((queue.sendable(20), queue.lag()), (10, 90));
         assert_eq!(queue.release(&at(200)), None);
         assert_eq!(queue.sendable(20), 20);
+    }
+
+    #[test]
+    fn a_read_of_an_older_write_does_not_hide_the_clients_own_write() {
+        let mut queue = ReplyQueue::default();
+        queue.hold(0, 200, fsynced());
+        queue.release(&at(0));
+        queue.hold(5, 100, fsynced());
+        assert_eq!(queue.newest(), 200);
+        queue.release(&at(200));
+        assert_eq!(queue.newest(), 0);
     }
 
     #[test]
