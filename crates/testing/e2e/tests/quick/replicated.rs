@@ -35,6 +35,14 @@ fn send(server: &Server, line: &str) -> Connection {
     client
 }
 
+fn has_input(client: &mut Connection) -> bool {
+    let socket = client.reader().get_ref();
+    socket.set_nonblocking(true).unwrap();
+    let has_input = socket.peek(&mut [0]).is_ok();
+    socket.set_nonblocking(false).unwrap();
+    has_input
+}
+
 fn state_file(server: &Server) -> PathBuf {
     server.file(&format!("durability-{}.state", server.port()))
 }
@@ -88,10 +96,7 @@ fn whatever_reveals_a_write_waits_for_the_replica() {
     // The reply to a blocked client waits elsewhere, and is not counted.
     wait::until("the replies to be held", || primary.info("durability_held_clients").parse::<usize>().unwrap() >= 6);
     for (client, expected) in &mut waiting {
-        let socket = client.reader().get_ref();
-        socket.set_nonblocking(true).unwrap();
-        assert!(socket.peek(&mut [0]).is_err(), "{expected} came early");
-        socket.set_nonblocking(false).unwrap();
+        assert!(!has_input(client), "{expected} came early");
     }
     primary.connect().expect("PING", "PONG");
 
@@ -101,6 +106,43 @@ fn whatever_reveals_a_write_waits_for_the_replica() {
         assert!(reply.contains(expected), "{reply}");
     }
     assert_eq!(primary.info("durability_drops"), "0");
+}
+
+#[test]
+fn a_message_waits_for_the_commit_of_its_publishers_writes() {
+    let (primary, replica) = pair(&[PATIENT, &["--appendonly", "yes", "--appendfsync", "always"]].concat());
+    let mut subscriber = primary.connect();
+    subscriber.run("SUBSCRIBE news");
+    replica.signal("STOP");
+    primary.connect().expect("PUBLISH news unrelated", "(integer) 1");
+    assert!(subscriber.receive().unwrap().to_string().contains("unrelated"));
+
+    let mut publisher = send(&primary, "SET job 1");
+    publisher.send(&["PUBLISH", "news", "ready"]).unwrap();
+    wait::until("the message", || primary.run("INFO commandstats").text().contains("cmdstat_publish:calls=2"));
+    // This reply shows that the primary's own fsync is over.
+    let mut hasty = primary.connect();
+    hasty.expect("CLIENT DURABILITY ASYNC", "OK");
+    hasty.expect("SET other 1", "OK");
+    assert!(!has_input(&mut subscriber) && !has_input(&mut publisher));
+
+    replica.signal("CONT");
+    assert!(subscriber.receive().unwrap().to_string().contains("ready"));
+    assert_eq!([(); 2].map(|()| publisher.receive().unwrap().to_string()), ["OK", "(integer) 1"]);
+}
+
+#[test]
+fn publishers_wait_for_the_disk_only_when_they_are_far_ahead_of_it() {
+    let settings = ["--appendonly", "yes", "--appendfsync", "always", "--enable-debug-command", "yes"];
+    let mut primary = leader(&[PATIENT, &settings].concat());
+    let mut publisher = primary.connect();
+    publisher.expect("SET key value", "OK");
+    publisher.expect("DEBUG AOF-FLUSH-SLEEP 1000000000", "OK");
+    publisher.expect("PUBLISH news short", "(integer) 0");
+    publisher.send(&["PUBLISH", "news", &"long".repeat(1 << 19)]).unwrap();
+    primary.wait_for_info("durability_held_clients", "1");
+    assert!(!has_input(&mut publisher));
+    primary.kill();
 }
 
 #[test]

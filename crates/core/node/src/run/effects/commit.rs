@@ -10,6 +10,9 @@ use super::hooks::NodeHooks;
 use crate::control::Control;
 use crate::run::{Executor, Purpose, admission};
 
+/// Under `durability replicated`, how far publishers may run ahead of the AOF.
+const MOST_UNWRITTEN_BYTES: u64 = 1 << 20;
+
 /// Applies the hold also to what no command has prepared, such as serving blocked clients.
 #[inline(always)]
 fn hold_expiry(operation: &mut Operation<'_>, control: &Control) {
@@ -54,10 +57,7 @@ impl<'s> Executor<'s> {
     pub fn commit_control(&mut self, client: &mut Client, row: &Row) {
         if !self.scratch.is_empty() || row.is(Traits::RUNS_SCRIPT) {
             let mut committed = self.commit(client.db);
-            // A hello that waited for a bad disk would block the connection on which its Sentinel orders the failover.
-            if row.has(Flags::PUBSUB)
-                && (!self.seen.latest().authority.awaits_commits() || crate::watched::is_sentinel(&client.info))
-            {
+            if row.has(Flags::PUBSUB) && !self.throttles_publisher(client, committed.hold) {
                 // The AOF does not store a message. Its writer only has to step over it.
                 self.flush_up_to(std::mem::take(&mut committed.hold));
             }
@@ -67,6 +67,15 @@ impl<'s> Executor<'s> {
             let offset = if reads_only_keys { self.last_write() } else { self.server.journal.end().0 };
             self.hold(offset);
         }
+    }
+
+    /// Whether the reply to a message that ends at `offset` waits for the disk. No guarantee covers a message, but replicas
+    /// get only what the AOF has passed, and commits would queue behind an unbounded backlog.
+    fn throttles_publisher(&self, client: &Client, offset: u64) -> bool {
+        self.seen.latest().authority.awaits_commits()
+            && offset.saturating_sub(self.server.journal.written.get().0) > MOST_UNWRITTEN_BYTES
+            // A hello that waited for a bad disk would block the connection on which its Sentinel orders the failover.
+            && !crate::watched::is_sentinel(&client.info)
     }
 
     /// Adds a command to the log of the operation in progress (PUBLISH, FUNCTION LOAD …).
