@@ -152,14 +152,14 @@ impl ReplyQueue {
     }
 
     /// The highest journal offset that a held reply waits for; 0 if none is held.
-    pub fn newest(&self) -> u64 {
+    pub fn highest(&self) -> u64 {
         if self.holds.is_empty() { 0 } else { self.highest }
     }
 
     /// How many journal bytes the held replies span.
     #[inline]
     pub fn lag(&self) -> u64 {
-        self.holds.back().map_or(0, |hold| hold.offset.saturating_sub(self.base))
+        self.highest().saturating_sub(self.base)
     }
 }
 
@@ -197,9 +197,9 @@ mod tests {
         queue.hold(0, 200, fsynced());
         queue.release(&at(0));
         queue.hold(5, 100, fsynced());
-        assert_eq!(queue.newest(), 200);
+        assert_eq!(queue.highest(), 200);
         queue.release(&at(200));
-        assert_eq!(queue.newest(), 0);
+        assert_eq!(queue.highest(), 0);
     }
 
     #[test]

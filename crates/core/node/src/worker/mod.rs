@@ -692,7 +692,8 @@ impl<'s> Worker<'s> {
             }
             self.executor.server.weigh(self.executor.counters, &mut client);
             // A client with only held output is touched when its holds are checked.
-            if !self.held.note(token, &client) || client.sendable_len() > 0 {
+            if !self.held.note(token, &client, &server.persistence.aof.requests.bystanders) || client.sendable_len() > 0
+            {
                 self.touched.push(token);
             }
             self.clients[token] = Some(client);

@@ -9,8 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use journal::{Level, Progress, ReplOffset};
+use persistence::aof::Bystanders;
 use session::pubsub::Subscriber;
-use session::{Client, Message, Wait};
+use session::{Client, Flag, Message, Wait};
 use structures::trim::Trim;
 
 use super::{Turn, Worker};
@@ -23,6 +24,8 @@ use stats::add;
 pub(super) struct Held {
     /// Tokens of clients that have had held output after running in this event loop iteration.
     fresh: Vec<usize>,
+    /// How many of them a flush request has counted. A postponed flush spans several iterations.
+    requested: usize,
     /// Tokens of clients whose output is held from earlier iterations.
     clients: BTreeSet<usize>,
     /// How many of them the server's total includes.
@@ -49,9 +52,12 @@ pub(super) struct Held {
 impl Held {
     /// The client has run, and may have new holds. Returns whether it has any.
     #[inline]
-    pub(super) fn note(&mut self, token: usize, client: &Client) -> bool {
+    pub(super) fn note(&mut self, token: usize, client: &Client, bystanders: &Bystanders) -> bool {
         let is_held = !client.replies.is_empty();
-        if is_held && self.fresh.last() != Some(&token) {
+        if !is_held {
+            bystanders.add(client.id(), || is_bystander(client));
+        } else if self.fresh.last() != Some(&token) {
+            bystanders.remove(client.id());
             self.fresh.push(token);
         }
         is_held
@@ -73,6 +79,12 @@ impl Held {
     }
 }
 
+/// Whether a client without held output has got a reply whose latency matters to an application.
+#[cold]
+fn is_bystander(client: &Client) -> bool {
+    !client.out.is_empty() && !client.info.is(Flag::Replica) && !crate::watched::is_sentinel(&client.info)
+}
+
 impl<'s> Worker<'s> {
     /// Starts the flush that this iteration needs, and releases what is durable. `flushes_next`: this thread serves
     /// deferred requests after the iteration.
@@ -87,7 +99,8 @@ impl<'s> Worker<'s> {
             // This thread flushes by itself then, for the last replies.
             self.executor.flush_up_to(server.journal.end().0);
         }
-        self.executor.start_flush(self.held.fresh.len());
+        let requested = std::mem::replace(&mut self.held.requested, self.held.fresh.len());
+        self.executor.start_flush(self.held.requested - requested);
         self.release(owed, flushes_next && server.persistence.aof.requests.is_deferred() && !server.is_over());
         self.executor.follow_aof_fault();
     }
@@ -157,6 +170,7 @@ impl<'s> Worker<'s> {
                 self.release_client(token);
                 self.touched.push(token);
             }
+            self.held.requested = 0;
             self.held.fresh.clear();
             self.held.fresh.trim();
         }

@@ -40,6 +40,7 @@ use parking_lot::Mutex;
 use platform::disk::{self, Disk, DiskError};
 use platform::{DiskThread, Platform};
 
+mod bystanders;
 mod cursor;
 pub mod cut;
 mod digest;
@@ -59,6 +60,7 @@ pub mod stored;
 pub(crate) mod verify;
 mod writer;
 
+pub use bystanders::Bystanders;
 pub use error::AofError;
 pub use faults::outlasts_failures;
 use index::Index;
@@ -414,7 +416,7 @@ impl Aof {
     /// The same for an I/O thread, which serves the request itself after its iteration if that is quick.
     pub fn defer_flush(&self, to: u64, clients: usize, config: &Config) {
         if !self.is_flushed(to, config) {
-            self.requests.defer(clients);
+            self.requests.defer(clients, config.aof.appendfsync == AppendFsync::Always);
         }
     }
 

@@ -2,24 +2,32 @@
 //!
 //! The request of an I/O thread is *deferred*: the flush thread is not woken, and the next I/O thread that is between
 //! two iterations either flushes the AOF itself ([`FlushRequests::claim`]) or hands the request over. It makes an fsync
-//! only while those are known to be fast, so the first one, and all on a slow disk, run on the flush thread.
+//! only while those are known to be fast and there are no [`Bystanders`]. So the first one, all on a slow disk, and those
+//! beside readers run on the flush thread.
 //!
 //! A thread that fsyncs again at once splits its clients into two groups that take turns: those it has just released are not back
-//! yet. Each client then waits for two fsyncs. So the thread first gives them a moment to return ([`FlushRequests::gather`]).
+//! yet. Each client then waits for two fsyncs. So the flush thread first gives them a moment to return
+//! ([`FlushRequests::gather`]), and an I/O thread first reads what has arrived meanwhile ([`FlushRequests::postpone`]).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
+use super::bystanders::{Bystanders, Forecast};
+
 /// The longest pause between two fsyncs while clients wait.
 const MAX_GATHER: Duration = Duration::from_millis(2);
+/// While clients do not return during that pause, it is tried only once in so many flushes.
+const MOST_SKIPPED_GATHERS: u64 = 127;
 
 /// A write that takes longer than this is worth the round trip to the flush thread.
 const SLOW_WRITE_NANOS: u64 = 200_000;
 /// An fsync that takes longer than this would delay other clients too much.
 const SLOW_FSYNC_NANOS: u64 = 1_000_000;
-/// After an I/O thread has made such a call, the flush thread makes all for this many times its duration, up to the
+/// An fsync up to this long delays bystanders no more than another client's pipeline does.
+const BRIEF_FSYNC_NANOS: u64 = 100_000;
+/// After an I/O thread has made a slow call, the flush thread makes all for this many times its duration, up to the
 /// limit.
 const SLOW_FACTOR: u64 = 20;
 const LONGEST_PENALTY_NANOS: u64 = 10_000_000_000;
@@ -31,6 +39,10 @@ pub struct FlushRequests {
     changed: Condvar,
     /// Written under the lock of `state`.
     is_deferred: AtomicBool,
+    /// Whether the last deferred request includes an fsync.
+    needs_fsync: AtomicBool,
+    /// The event loops report each client that they have served.
+    pub bystanders: Bystanders,
 }
 
 #[derive(Default)]
@@ -46,6 +58,42 @@ struct State {
     fsync_nanos: Option<u64>,
     /// The part of each fsync that the clock does not show.
     hidden_fsync_nanos: u64,
+    forecast: Forecast,
+    /// How many clients the last flush was for.
+    last_clients: usize,
+    postponed: Option<Postponed>,
+    gathers: Backoff,
+}
+
+/// A deferred request that waits for one more poll.
+struct Postponed {
+    since_nanos: u64,
+    /// How many clients waited before that poll.
+    clients: usize,
+}
+
+/// Skips ever more attempts while over a third of them fail.
+#[derive(Default)]
+struct Backoff {
+    skips_left: u64,
+    skips_after_failure: u64,
+}
+
+impl Backoff {
+    fn skips(&mut self) -> bool {
+        let skips = self.skips_left > 0;
+        self.skips_left -= u64::from(skips);
+        skips
+    }
+
+    fn note(&mut self, has_succeeded: bool) {
+        if has_succeeded {
+            self.skips_after_failure /= 2;
+        } else {
+            self.skips_left = self.skips_after_failure;
+            self.skips_after_failure = (4 * self.skips_left + 3).min(MOST_SKIPPED_GATHERS);
+        }
+    }
 }
 
 impl FlushRequests {
@@ -60,9 +108,10 @@ impl FlushRequests {
     }
 
     /// Adds a request without waking the flush thread.
-    pub(super) fn defer(&self, clients: usize) {
+    pub(super) fn defer(&self, clients: usize, needs_fsync: bool) {
         let mut state = self.state.lock();
         *state.clients.get_or_insert(0) += clients;
+        self.needs_fsync.store(needs_fsync, Ordering::Relaxed);
         self.is_deferred.store(true, Ordering::Relaxed);
     }
 
@@ -83,13 +132,39 @@ impl FlushRequests {
         }
     }
 
-    /// Runs `flush` on the calling thread, unless another I/O thread is writing or a recent call was slow. Returns
-    /// whether it has.
+    /// Whether an I/O thread should poll once more, without sleeping, before it makes an fsync. It does while each poll
+    /// brings more writers, for at most the duration of an fsync. A lone client causes no such poll.
+    pub fn postpone(&self, nanos: impl FnOnce() -> u64) -> bool {
+        if !self.needs_fsync.load(Ordering::Relaxed) {
+            return false;
+        }
+        let mut state = self.state.lock();
+        let (clients, longest) = (state.clients.unwrap_or(0), state.fsync_nanos.unwrap_or(0));
+        if clients == 0 || clients + state.last_clients <= 2 {
+            return false;
+        }
+        let now = nanos();
+        if !self.may_claim(&state, true, now) {
+            return false;
+        }
+        let postponed = state.postponed.get_or_insert(Postponed { since_nanos: now, clients: 0 });
+        let has_grown = std::mem::replace(&mut postponed.clients, clients) < clients;
+        has_grown && now.saturating_sub(postponed.since_nanos) < longest
+    }
+
+    fn may_claim(&self, state: &State, needs_fsync: bool, now: u64) -> bool {
+        let may_fsync = |nanos| {
+            let has_bystanders = state.forecast.expects_bystanders() || self.bystanders.exist();
+            nanos <= if has_bystanders { BRIEF_FSYNC_NANOS } else { SLOW_FSYNC_NANOS }
+        };
+        now >= state.no_claim_before && (!needs_fsync || state.fsync_nanos.is_some_and(may_fsync))
+    }
+
+    /// Runs `flush` on the calling thread, unless another I/O thread is writing, a recent call was slow, or it would
+    /// delay bystanders. Returns whether it has.
     pub fn claim(&self, needs_fsync: bool, nanos: impl Fn() -> u64, flush: impl FnOnce()) -> bool {
         let (began, mut state) = (nanos(), self.state.lock());
-        if began < state.no_claim_before
-            || needs_fsync && state.fsync_nanos.is_none_or(|nanos| nanos > SLOW_FSYNC_NANOS)
-        {
+        if !self.may_claim(&state, needs_fsync, began) {
             return false;
         }
         state.no_claim_before = u64::MAX;
@@ -107,6 +182,7 @@ impl FlushRequests {
     pub(super) fn note_fsync(&self, began: u64, ended: u64) {
         let mut state = self.state.lock();
         state.fsync_nanos = Some(ended.saturating_sub(began) + state.hidden_fsync_nanos);
+        state.forecast.note_fsync(self.bystanders.take());
     }
 
     /// Adds so much to the measured duration of each fsync. The simulator's clock stands still during a disk call.
@@ -128,7 +204,8 @@ impl FlushRequests {
     pub fn take(&self) -> Option<usize> {
         let mut state = self.state.lock();
         self.is_deferred.store(false, Ordering::Relaxed);
-        state.clients.take()
+        state.postponed = None;
+        state.clients.take().inspect(|clients| state.last_clients = *clients)
     }
 
     /// Blocks until a flush is requested. Returns false after [`FlushRequests::close`].
@@ -139,12 +216,21 @@ impl FlushRequests {
     }
 
     /// Blocks until the `released` clients of a flush have sent their next writes, but at most half as long as that flush `took`.
+    /// Clients that write at their own pace do not return, so pauses that were in vain make the next ones rare.
     pub fn gather(&self, released: usize, took: Duration) {
         let mut state = self.state.lock();
-        state.expected = released + state.clients.unwrap_or(0);
+        let before = state.clients.unwrap_or(0);
+        if released == 0 || state.gathers.skips() {
+            return;
+        }
+        state.expected = released + before;
         let is_short = |state: &mut State| state.clients.unwrap_or(0) < state.expected;
         self.changed.wait_while_for(&mut state, is_short, (took / 2).min(MAX_GATHER));
         state.expected = 0;
+        // Only a pause that may have delayed a client counts. Random arrivals amount to at most half of `released`.
+        if let Some(clients) = state.clients.filter(|clients| *clients > 0 && released + before > 1) {
+            state.gathers.note(4 * clients.saturating_sub(before) >= 3 * released);
+        }
     }
 
     /// Ends the flush thread's wait for good.
@@ -181,6 +267,50 @@ mod tests {
         let clock = Cell::new(9 * MS);
         assert!(requests.claim(true, || clock.get(), || clock.set(14 * MS)));
         assert_eq!([113 * MS, 114 * MS].map(may_fsync), [false, true], "a slow one on an I/O thread");
+    }
+
+    #[test]
+    fn a_bystander_keeps_fsyncs_off_the_io_threads_for_a_while_unless_they_are_brief() {
+        let requests = FlushRequests::default();
+        let may_fsync_after = |nanos| {
+            requests.note_fsync(0, nanos);
+            requests.claim(true, || 0, || ())
+        };
+        requests.bystanders.add(7, || true);
+        assert!(may_fsync_after(BRIEF_FSYNC_NANOS));
+        assert_eq!((1..1000).find(|_| may_fsync_after(500_000)), Some(64));
+        requests.bystanders.add(7, || true);
+        assert_eq!((0..10_000).find(|_| may_fsync_after(500_000)), Some(2048), "it reads regularly");
+    }
+
+    #[test]
+    fn an_fsync_is_postponed_while_writers_arrive_but_not_for_long() {
+        let requests = FlushRequests::default();
+        requests.note_fsync(0, 500);
+        let polls = |arrivals: &[usize]| {
+            let is_postponed = |(index, clients): &(usize, &usize)| {
+                requests.defer(**clients, true);
+                requests.postpone(|| 100 * *index as u64)
+            };
+            let count = arrivals.iter().enumerate().take_while(is_postponed).count();
+            requests.take();
+            count
+        };
+        assert_eq!([polls(&[1]), polls(&[1])], [0, 0], "a lone client");
+        assert_eq!(polls(&[20, 5, 0, 9]), 2);
+        assert_eq!(polls(&[1; 100]), 5);
+    }
+
+    #[test]
+    fn pauses_for_clients_that_do_not_return_become_rare() {
+        let requests = FlushRequests::default();
+        requests.add(2);
+        let pauses = |_: &u32| {
+            let pauses = requests.state.lock().gathers.skips_left == 0;
+            requests.gather(3, Duration::ZERO);
+            pauses
+        };
+        assert_eq!(Vec::from_iter((0..400).filter(pauses)), [0, 1, 5, 21, 85, 213, 341]);
     }
 
     #[test]

@@ -286,6 +286,10 @@ impl DiskWork for WriteAof<'_> {
         self.0.persistence.aof.requests.is_deferred()
     }
 
+    fn postpone(&self) -> bool {
+        flush::postpone(self.0)
+    }
+
     fn prepare(&self) -> bool {
         flush::write_for_replicas(self.0)
     }

@@ -50,6 +50,8 @@ const IDLE: u64 = u64::MAX;
 /// Disk calls that iterations ask for, and that mostly return at once.
 pub trait DiskWork {
     fn is_due(&self) -> bool;
+    /// Whether work that is due should wait for one more poll, which does not sleep, and its iterations.
+    fn postpone(&self) -> bool;
     /// Does a first part, if there is one whose result the loops should see before the rest. Returns whether it has.
     fn prepare(&self) -> bool;
     /// At most one thread may block in this or in [`DiskWork::prepare`] at a time.
@@ -186,7 +188,9 @@ impl<H: Handler + Send> Pool<H> {
                 }
             }
             self.iterate_woken(&mut thread, &mut mine);
-            if disk.is_due() || mine.iter().any(|it| it.awaits_disk_work) {
+            let is_due = disk.is_due();
+            let is_postponed = is_due && disk.postpone();
+            if !is_postponed && (is_due || mine.iter().any(|it| it.awaits_disk_work)) {
                 self.work_on_disk(&mut thread, &mut mine, disk);
                 self.iterate_woken(&mut thread, &mut mine);
             }
@@ -196,7 +200,7 @@ impl<H: Handler + Send> Pool<H> {
             poller.alarm.reset();
             let has_news = self.assignments.load(SeqCst) != seen || self.is_over.load(SeqCst);
             let due_of = |it: &Assigned| if self.is_woken(me, it) { 0 } else { it.due };
-            let mut due = if has_news { 0 } else { mine.iter().map(due_of).min().unwrap_or(u64::MAX) };
+            let mut due = if has_news || is_postponed { 0 } else { mine.iter().map(due_of).min().unwrap_or(u64::MAX) };
             // A turn within a turn may have found events for other loops.
             poller.ready.retain(|event| {
                 let event_loop = &self.loops[event.socket.event_loop];

@@ -20,6 +20,11 @@ pub fn run(server: &Server) {
     }
 }
 
+/// Whether an I/O thread should make another iteration before [`between_iterations`], so that more writes share the fsync.
+pub fn postpone(server: &Server) -> bool {
+    server.persistence.aof.requests.postpone(|| server.engine.clock().nanos())
+}
+
 /// Serves a deferred request on an I/O thread that runs no event loop now. What may be slow goes to the flush thread.
 pub fn between_iterations(server: &Server) {
     if !claim(server, &server.control.load().config, || _ = step(server)) {

@@ -103,6 +103,55 @@ fn a_loop_that_leaves_a_thread_inside_an_fsync_goes_on_without_acknowledging_its
     assert!(server.persistence.aof.requests.is_pending() && !server.persistence.aof.requests.is_deferred());
 }
 
+/// A server under `appendfsync always` whose last fsync took half a millisecond.
+fn start_with_noticeable_fsyncs() -> Node<'static> {
+    let mut node = start("always");
+    node.server.persistence.aof.requests.set_hidden_fsync_time(500_000);
+    let client = node.connect();
+    assert!(writes_inline(&mut node, client));
+    node
+}
+
+/// Whether the I/O thread makes the fsync of a write. Either way the reply must arrive.
+fn writes_inline(node: &mut Node, writer: Peer) -> bool {
+    let (server, requests) = (node.server, &node.server.persistence.aof.requests);
+    iterate(node, &[writer], "SET k v");
+    flush::between_iterations(server);
+    node.worker(0).after_flush();
+    let is_inline = sendable(node, writer) > 0;
+    assert_eq!((requests.is_pending(), requests.is_deferred()), (!is_inline, false));
+    flush::step(server);
+    node.settle();
+    assert_eq!(node.heard(writer), "+OK\r\n");
+    is_inline
+}
+
+#[test]
+fn an_io_thread_makes_no_fsync_while_another_client_reads() {
+    let mut node = start_with_noticeable_fsyncs();
+    let [writer, sentinel, reader] = [(); 3].map(|()| node.connect());
+    node.say(writer, "GET earlier");
+    node.say(sentinel, "CLIENT SETNAME sentinel-01234567-cmd\r\nPING");
+    assert!(writes_inline(&mut node, writer));
+    node.say(reader, "GET earlier");
+    assert!(!writes_inline(&mut node, writer));
+    assert!((0..100).any(|_| writes_inline(&mut node, writer)), "the reader has left");
+}
+
+#[test]
+fn a_postponed_fsync_answers_the_writers_of_all_its_iterations() {
+    let mut node = start_with_noticeable_fsyncs();
+    let (server, writers) = (node.server, [(); 5].map(|()| node.connect()));
+    for arrivals in [&writers[..3], &writers[3..], &[]] {
+        iterate(&mut node, arrivals, "SET k v");
+        assert_eq!(flush::postpone(server), !arrivals.is_empty());
+    }
+    assert_eq!(writers.map(|writer| sendable(&mut node, writer)), [0; 5]);
+    assert_eq!(flush::step(server), writers.len());
+    node.worker(0).after_flush();
+    assert_eq!(writers.map(|writer| sendable(&mut node, writer)), [5; 5]);
+}
+
 #[test]
 fn replicas_get_a_write_before_its_fsync() {
     let mut node = start("always");

@@ -40,7 +40,7 @@ impl Publication<'_> {
         let server = executor.server;
         if !executor.commits_later() {
             // The message may announce the writes before it in the pipeline.
-            let offset = from.replies.newest();
+            let offset = from.replies.highest();
             let reached = match is_sharded {
                 true => deliver_shard(server, executor.counters, channel, message, offset),
                 false => publish(server, executor.counters, channel, message, offset),

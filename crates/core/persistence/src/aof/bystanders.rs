@@ -1,0 +1,70 @@
+//! The clients that an fsync on their I/O thread would delay for nothing: those whose latest reply has not been held.
+//!
+//! Only none, one and several are told apart. So a lone client that alternates reads and writes is no bystander of its
+//! own fsync, and any number of readers change the shared word only twice per fsync.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+const NONE: u64 = 0;
+const SEVERAL: u64 = u64::MAX;
+
+/// For how many fsyncs more bystanders are expected after a single visit, such as that of a monitoring tool.
+const AFTER_ONE_VISIT: u32 = 64;
+/// The same after a visit that follows another within so many fsyncs: about a second of continuous writes.
+const AFTER_REPEATED_VISITS: u32 = 2048;
+
+/// The bystanders since the last fsync: [`NONE`], a client ID or [`SEVERAL`]. A lost update only misplaces an fsync.
+#[derive(Default)]
+#[repr(align(128))]
+pub struct Bystanders(AtomicU64);
+
+impl Bystanders {
+    /// A client has run, and nothing of its output is held. `counts` is asked only if that would be news.
+    #[inline]
+    pub fn add(&self, client: u64, counts: impl FnOnce() -> bool) {
+        let known = self.0.load(Relaxed);
+        if known != SEVERAL && known != client && counts() {
+            self.0.store(if known == NONE { client } else { SEVERAL }, Relaxed);
+        }
+    }
+
+    /// A client's reply is held.
+    #[inline]
+    pub fn remove(&self, client: u64) {
+        if self.0.load(Relaxed) == client {
+            self.0.store(NONE, Relaxed);
+        }
+    }
+
+    pub(super) fn exist(&self) -> bool {
+        self.0.load(Relaxed) != NONE
+    }
+
+    /// Forgets them, and returns whether there were any.
+    pub(super) fn take(&self) -> bool {
+        self.exist() && self.0.swap(NONE, Relaxed) != NONE
+    }
+}
+
+/// Whether a bystander is likely to arrive during the next fsync. Both fields count fsyncs down.
+#[derive(Default)]
+pub(super) struct Forecast {
+    expected_for: u32,
+    remembered_for: u32,
+}
+
+impl Forecast {
+    pub(super) fn expects_bystanders(&self) -> bool {
+        self.expected_for > 0
+    }
+
+    pub(super) fn note_fsync(&mut self, had_bystanders: bool) {
+        if had_bystanders {
+            self.expected_for = if self.remembered_for > 0 { AFTER_REPEATED_VISITS } else { AFTER_ONE_VISIT };
+            self.remembered_for = AFTER_REPEATED_VISITS;
+        } else {
+            self.expected_for = self.expected_for.saturating_sub(1);
+            self.remembered_for = self.remembered_for.saturating_sub(1);
+        }
+    }
+}
