@@ -219,7 +219,9 @@ impl Model {
         let mut report = Report {
             functions: Some(Default::default()),
             users: vec![desired.access.acl_marker.clone()],
-            config: Fields::of_lines("availability-zone:\ndatabases:16\nhz:10\ndurability:async\nmaxmemory:0"),
+            config: Fields::of_lines(
+                "availability-zone:\ndatabases:16\nhz:10\ndurability:async\nmaxmemory:0\nvalue-compression:no",
+            ),
             ..Report::default()
         };
         desired.directives.iter().for_each(|(name, value)| report.config.set(name, value));
@@ -249,6 +251,10 @@ impl Model {
                  db0:keys={keys}\nmem_keyspace:{keys}000\nmem_counted_for_evict:{keys}000\nmaxmemory:{limit}\n\
                  uptime_in_seconds:{age}\nserver_time_usec:1000000000\navailability_zone:{zone}"
             ));
+            if report.config.is("value-compression", "yes") {
+                report.info.set("value_compression", "yes");
+                report.info.set("compression_saved_bytes", keys * 2000);
+            }
             report.info.set("number_of_libraries", report.functions.iter().flatten().count());
             if self.is_cut_over {
                 report.info.set("master_replid2", 1);

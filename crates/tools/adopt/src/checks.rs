@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use cluster_admin::capacity::Memory;
 use command::row::Row;
 use config::directives::snapshot::RedisVersion;
 use discovery::Fields;
@@ -61,9 +62,13 @@ pub fn findings(deployment: &Deployment, request: &Request) -> Vec<Finding> {
     findings.extend(deployment.picture.data().filter_map(|server| adopted(server, folder)));
     let growth = &request.growth;
     let local = old.iter().filter(|server| if deployment.grows { growth.nodes.is_empty() } else { is_here(server) });
-    let needed = local.filter_map(|server| server.info.int("used_memory")).sum::<i64>() * (growth.replicas as i64 + 1);
-    findings.extend(memory(deployment, needed));
-    findings.extend(disk(needed, folder));
+    let needed = |extra: fn(Memory) -> u64| {
+        let sizes = local.clone().map(|server| server.info.number("used_memory") + extra(Memory::of(&server.info)));
+        sizes.sum::<u64>() as i64 * (growth.replicas as i64 + 1)
+    };
+    // A new server gets the settings of the old one. Its files hold plain values.
+    findings.extend(memory(deployment, needed(|old| old.growth_on(old))));
+    findings.extend(disk(needed(|old| old.saved), folder));
     findings.extend(permanence(folder));
     // What holds for several servers is told once.
     let mut told = BTreeSet::new();

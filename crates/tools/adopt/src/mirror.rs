@@ -115,12 +115,16 @@ pub fn to_old(work: &mut Work, pair: &Pair, ours: &Address, old: &Address) -> Re
 
 /// The same data can need more memory on another server, and a replica ignores its `maxmemory`. The next primary must
 /// not begin to evict keys or refuse writes, unless a primary of this pair has been full before, as that of a cache is.
+/// Even a cache must have room for values that are compressed now and plain there.
 pub fn check_room(work: &mut Work, pair: &Pair, current: &Address, next: &Address) -> Result<()> {
-    let is_full = |info| Memory::of(&info).admit(&NodeId::new(""), 1, BRIM).is_err();
+    let is_full = |memory: Memory| memory.admit(&NodeId::new(""), 1, BRIM).is_err();
+    let (source, target) = (Memory::of(&work.info(current)?), Memory::of(&work.info(next)?));
     let was_full = format!("was-full-{}", pair.number);
-    if is_full(work.info(current)?) {
+    if is_full(target) && source.outgrows(target, target.limit).is_some() {
+        Err(Error::NodeFull(next.clone()))
+    } else if is_full(source) {
         work.record.set_note(&was_full, "yes")
-    } else if work.record.note(&was_full).is_none() && is_full(work.info(next)?) {
+    } else if work.record.note(&was_full).is_none() && is_full(target) {
         Err(Error::NodeFull(next.clone()))
     } else {
         Ok(())

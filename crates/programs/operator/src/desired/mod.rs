@@ -13,6 +13,7 @@ mod users;
 
 use std::collections::BTreeMap;
 
+use cluster_admin::capacity::Memory;
 use serde_json::{Value, json};
 
 use self::access::Access;
@@ -334,16 +335,31 @@ fn check_databases(server: &Directives, observed: &Observed) -> Result<(), Probl
 fn check_memory(directives: &BTreeMap<String, String>, observed: &Observed) -> Result<(), Problem> {
     let evicts = directives.get("maxmemory-policy").is_some_and(|policy| policy.starts_with("allkeys-"));
     let limit = directives.get("maxmemory").and_then(|limit| limit.parse::<u64>().ok());
-    let Some(limit) = limit.filter(|limit| *limit > 0 && !evicts) else { return Ok(()) };
+    let limit = limit.filter(|limit| *limit > 0 && !evicts);
+    if directives.get("value-compression").is_some_and(|value| value == "no") {
+        observed.servers().try_for_each(|server| check_plain_size(server, limit))?;
+    }
+    let Some(limit) = limit else { return Ok(()) };
     observed.servers().try_for_each(|server| {
         let name = &server.pod.name;
         DataWouldNotFit.unless(fits(server, limit), format!("{name} uses more than the new maxmemory of {limit} bytes"))
     })
 }
 
+/// Before compression is turned off. Even a cache must fit its pod then, because it evicts nothing while it loads.
+fn check_plain_size(server: &Member, maxmemory: Option<u64>) -> Result<(), Problem> {
+    let now = Memory::of(&server.report.info);
+    let room = maxmemory.or_else(|| quantity::bytes(&server.pod.memory_limit).map(programs::default_maxmemory));
+    let needed =
+        room.filter(|_| now.compresses).and_then(|room| now.outgrows(Memory { compresses: false, ..now }, room));
+    needed.map_or(Ok(()), |bytes| {
+        Err(DataWouldNotFit.with(format!("without value-compression, {} would need {bytes} bytes", server.pod.name)))
+    })
+}
+
 fn fits(server: &Member, maxmemory: u64) -> bool {
-    let info = &server.report.info;
-    info.number("mem_counted_for_evict") <= maxmemory || (1..=maxmemory).contains(&info.number("maxmemory"))
+    let now = Memory::of(&server.report.info);
+    now.used.saturating_add(now.growth_on(now)) <= maxmemory || (1..=maxmemory).contains(&now.limit)
 }
 
 /// The lowest memory limit of the servers' pods. No change of the spec asks for it, so it counts only once all data are seen to fit.

@@ -173,6 +173,17 @@ fn data_must_fit_into_fewer_shards_or_less_memory() {
 }
 
 #[test]
+fn compression_stays_on_unless_the_plain_data_fit() {
+    let config = json!({"maxmemory": "7m", "value-compression": "yes"});
+    let mut model = Model::settled(json!({"topology": "cluster", "config": config}));
+    model.spec["config"] = json!({"maxmemory": "7m"});
+    assert_eq!(blocked(&mut model), Cause::DataWouldNotFit);
+    model.spec["config"] = json!({"maxmemory": "20m"});
+    completes(&mut model);
+    assert!(model.member("db-shard-0-0").report.config.is("value-compression", "no"));
+}
+
+#[test]
 fn a_primary_that_lost_its_volume_waits_for_the_failover() {
     let mut model = stored("cluster");
     model.lose_volume("db-shard-0-0");

@@ -294,7 +294,10 @@ fn external(access: &Access, growth: &Growth, needs: &Needs<'_>, findings: &mut 
         }
         // The first shard holds everything until `finish`.
         let size = if at % growth.shards == 0 { needs.sizes.iter().sum() } else { needs.sizes[at % growth.shards] };
-        if let Err(full) = Memory::of(&link.info()?).admit(&NodeId::new(""), size, FULL) {
+        let (source, mut target) = (Memory::of(&needs.server.info), Memory::of(&link.info()?));
+        // The node will get the old server's settings.
+        target.compresses = source.compresses && link.setting("value-compression")?.is_some();
+        if let Err(full) = target.admit(&NodeId::new(""), source.size_on(target, size), FULL) {
             let (needed, limit) = (bytes(full.needed as i64), bytes(full.limit as i64));
             block(format!("would hold {needed}, more than {FULL}% of its maxmemory of {limit}"), "raise its maxmemory");
         }

@@ -6,11 +6,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use acl::{Declared, Users, Vocabulary};
+use cluster_admin::capacity::Memory;
 use cluster_admin::order::{Members, Part, Step, Way};
 use command::registry::{Mode as CommandMode, Registry};
 use config::{Config, Effect, Included, Mode, Reason, Surroundings, directives};
 use inspect::picture::Server;
-use inspect::text::{shown, shown_bytes};
+use inspect::text::{bytes, shown, shown_bytes};
 
 use super::error::{Error, Result};
 use super::fleet::Fleet;
@@ -59,6 +60,16 @@ pub fn describe(fleet: &Fleet, servers: &[Server], members: &Members, steps: &[S
             _ => servers[at].shares(item) || !can_read && !may_have_changed(&servers[at], item),
         };
         let unsaved = unsaved(&told, is_kept).join(", ");
+        let now = Memory::of(&servers[at].info);
+        let compresses = now.compresses && !(can_read && unsaved.contains("value-compression"));
+        if let Some(needed) = now.outgrows(Memory { compresses, ..now }, now.limit) {
+            text.push_str(&format!(
+                "\nWarning: {} holds compressed values. After a restart without value-compression it needs {} instead of {}.\n",
+                members.0[at].name,
+                bytes(needed as i64),
+                bytes(now.used as i64)
+            ));
+        }
         if unsaved.is_empty() {
             continue;
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Address, Client, Value};
-use cluster_admin::capacity::BRIM;
+use cluster_admin::capacity::{BRIM, Memory};
 use cluster_admin::{Node, Slot};
 use discovery::Fields;
 
@@ -35,8 +35,8 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
         let _ = manager.error(&format!("Source {place} replied with error:\n{}\n", refusal.text()));
         FAILED
     };
-    let info = call(&mut source, &["INFO"]).map_err(told)?;
-    if Fields::of_info(&info).is_cluster() {
+    let info = Fields::of_info(&call(&mut source, &["INFO"]).map_err(told)?);
+    if info.is_cluster() {
         return manager.fail("[ERR] The source node should not be a cluster node.\n");
     }
     let size = call(&mut source, &["DBSIZE"]).map_err(told)?.as_int().unwrap_or(0);
@@ -59,7 +59,8 @@ pub fn run(manager: &Manager) -> Result<(), Failure> {
             if !unlimited.contains(&target.id) {
                 let memory = cluster.memory(&target.id).unwrap_or_default();
                 let size = call(&mut source, &[b"MEMORY".as_slice(), b"USAGE", key]).ok().and_then(|it| it.as_int());
-                if memory.admit(&target.id, size.unwrap_or(1).unsigned_abs(), BRIM).is_err() {
+                let size = Memory::of(&info).size_on(memory, size.unwrap_or(1).unsigned_abs());
+                if memory.admit(&target.id, size, BRIM).is_err() {
                     return manager.fail(&format!(
                         "[ERR] Node {} has no room for more keys. The others are still on the source. Raise the node's \
                          maxmemory, and run the command again.\n",

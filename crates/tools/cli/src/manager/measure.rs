@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_full_node_is_not_asked_for_long_lists_of_keys() {
-        let depth = |used, limit| max_depth(Memory { data: 0, used, limit });
+        let depth = |used, limit| max_depth(Memory { used, limit, ..Memory::default() });
         assert_eq!([depth(1 << 30, 1 << 30), depth(0, 1 << 30), depth(1 << 30, 0)], [SAFE_DEPTH, 1 << 20, u64::MAX]);
     }
 }

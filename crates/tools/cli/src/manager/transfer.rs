@@ -204,6 +204,7 @@ impl Cluster<'_> {
             0 if memory.limit > 0 => self.mean_slot_memory(from, slots)?.iter().map(|(_, bytes)| bytes).sum(),
             bytes => bytes,
         };
+        let bytes = self.memory(from)?.size_on(memory, bytes);
         let full = |Overflow { needed, limit, .. }, node| BalanceError::Full { node, needed, limit };
         memory.admit(to, bytes, BRIM).map_err(|overflow| full(overflow, self.address(to)))
     }

@@ -69,11 +69,13 @@ impl<T: Transport> Executor<'_, T> {
         Ok(Some(Memory::of(&Fields::of_info(&reply[0]))).filter(|memory| memory.limit > 0))
     }
 
-    /// The bytes that the keys take on the source; 0 if it does not say.
-    async fn size(&mut self, batch: &Batch<'_>) -> u64 {
-        let usage: Vec<_> = batch.keys.iter().map(|key| vec![&b"MEMORY"[..], b"USAGE", key]).collect();
-        let replies = self.send_in(batch.from, batch.db, &usage).await.unwrap_or_default();
-        replies.iter().filter_map(Value::as_int).fold(0, |sum, bytes| sum.saturating_add(bytes.unsigned_abs()))
+    /// The bytes that the keys will take on the target; 0 if the source does not say.
+    async fn size(&mut self, batch: &Batch<'_>, target: Memory) -> u64 {
+        let mut commands: Vec<_> = batch.keys.iter().map(|key| vec![&b"MEMORY"[..], b"USAGE", key]).collect();
+        commands.push(vec![&b"INFO"[..], b"memory"]);
+        let replies = self.send_in(batch.from, batch.db, &commands).await.unwrap_or_default();
+        let bytes = replies.iter().filter_map(Value::as_int).map(i64::unsigned_abs).fold(0, u64::saturating_add);
+        Memory::of(&replies.last().map(Fields::of_info).unwrap_or_default()).size_on(target, bytes)
     }
 
     /// A key is expected to take at least as much of `room` as those of the previous batch did. That includes search
@@ -100,7 +102,7 @@ impl<T: Transport> Executor<'_, T> {
                 if let Some(memory) = room {
                     batch.keys.truncate(bytes_per_key.map_or(FIRST_BATCH, |_| usize::MAX));
                     let bytes = bytes_per_key.unwrap_or(0_u64).max(1).saturating_mul(batch.keys.len() as u64);
-                    let bytes = bytes.max(self.size(&batch).await);
+                    let bytes = bytes.max(self.size(&batch, *memory).await);
                     memory.admit(to, bytes, BRIM).map_err(|_| Error::Full { node: self.picture.address(to), slot })?;
                 }
                 self.move_batch(slot, &batch).await?;

@@ -114,13 +114,18 @@ fn a_different_value_on_the_target_is_not_overwritten() {
 
 #[test]
 fn keys_for_which_the_target_would_evict_stay_on_the_source() {
-    let script = "#0: CONFIG GET cluster-databases -> *
-        #1: INFO memory -> maxmemory:1000
-        #0: CLUSTER GETKEYSINSLOT 7 10 -> *a b
-        #0: MEMORY USAGE a -> :500
-        #0: MEMORY USAGE b -> :500";
-    let result = step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, script);
-    assert!(matches!(result, Err(Error::Full { .. })), "{result:?}");
+    for (size, saved) in [(500, 0), (100, 800)] {
+        let script = format!(
+            "#0: CONFIG GET cluster-databases -> *
+            #1: INFO memory -> maxmemory:1000
+            #0: CLUSTER GETKEYSINSLOT 7 10 -> *a b
+            #0: MEMORY USAGE a -> :{size}
+            #0: MEMORY USAGE b -> :{size}
+            #0: INFO memory -> compression_saved_bytes:{saved}"
+        );
+        let result = step(Step::MoveKeys { slot: slot(7), from: id(0), to: id(1) }, &script);
+        assert!(matches!(result, Err(Error::Full { .. })), "{result:?}");
+    }
 }
 
 #[test]

@@ -58,12 +58,14 @@ pub fn overflow(cluster: &Cluster, transfers: &[Transfer]) -> Option<Next> {
         let message = format!("{} still has {} slots. {remedy}", member.name, member.slots());
         return Some(Next::Blocked(Cause::DataWouldBeLost, message));
     }
-    // A node that has yet to join will get the shared limit.
-    let mut infos = cluster.owners().map(|owner| &owner.report.info);
-    let shared = infos.find(|info| info.text("shared_config_items").split(',').any(|item| item == "maxmemory"));
-    let memory = |member: &Member| match (Memory::of(&member.report.info), shared) {
-        (own, Some(info)) if !member.knows_slots() => Memory { limit: info.number("maxmemory"), ..own },
-        (own, _) => own,
+    // A node that has yet to join will get the shared settings.
+    let [limit, compression] = ["maxmemory", "value-compression"].map(|name| {
+        let mut infos = cluster.owners().map(|owner| &owner.report.info);
+        infos.find(|info| info.text("shared_config_items").split(',').any(|item| item == name)).map(Memory::of)
+    });
+    let memory = |member: &Member| match Memory::of(&member.report.info) {
+        own if member.knows_slots() => own,
+        own => Memory { limit: limit.unwrap_or(own).limit, compresses: compression.unwrap_or(own).compresses, ..own },
     };
     let memory = |id: &NodeId| cluster.holder(id).map(memory).unwrap_or_default();
     let full =

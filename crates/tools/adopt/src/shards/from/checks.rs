@@ -86,9 +86,12 @@ fn of_node(group: &Server, node: &Server, size: u64, last_database: u64) -> Vec<
         let remedy = format!("restart the nodes with cluster-databases {}", last_database + 1);
         block("too few databases", &format!("the group uses database {last_database}"), &remedy);
     }
+    let (source, own) = (Memory::of(&group.info), Memory::of(&node.info));
+    let origin = |directive| if group.shares(directive) { source } else { own };
+    let memory = Memory { limit: origin("maxmemory").limit, compresses: origin("value-compression").compresses, ..own };
+    let size = source.size_on(memory, size);
     // A cache is always full, and fits into the limit that it has now.
-    let (memory, limit) = (Memory::of(&node.info), group.info.number("maxmemory"));
-    let has_same_room = group.shares("maxmemory") || (1..=memory.limit).contains(&limit);
+    let has_same_room = (1..=memory.limit).contains(&source.limit) && source.growth_on(memory) == 0;
     if !has_same_room && memory.admit(&NodeId::new(""), size, FULL).is_err() {
         let why = format!("{} exceed {FULL}% of a maxmemory of {}", bytes(size as i64), bytes(memory.limit as i64));
         block("the data would not fit", &why, "raise maxmemory; the first shard holds all data at first");
@@ -113,4 +116,25 @@ fn of_node(group: &Server, node: &Server, size: u64, last_database: u64) -> Vec<
         _ => None,
     }));
     findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_compressed_cache_fits_the_same_limit_only_if_the_node_will_compress() {
+        let server = |info: &str| Server {
+            info: discovery::Fields::of_lines(&format!("maxmemory:1000 {info}").replace(' ', "\n")),
+            ..Server::new(Address::tcp("h", 1), String::new())
+        };
+        for (shared, own, fits) in
+            [("", "yes", true), ("", "no", false), ("maxmemory", "no", false), ("value-compression", "no", true)]
+        {
+            let data = "value_compression:yes mem_keyspace:990 compression_saved_bytes:2000";
+            let group = server(&format!("{data} shared_config_items:{shared}"));
+            let found = of_node(&group, &server(&format!("value_compression:{own}")), 990, 0);
+            assert_eq!(found.iter().all(|it| it.what != "the data would not fit"), fits, "{shared}, {own}");
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! The machine under the server, where it is this one.
 
+use cluster_admin::capacity::Memory;
+
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look, percent};
 use crate::text::{bytes, shown};
@@ -15,11 +17,12 @@ pub const CHECKS: &[Check] = &[
             // Redis and Valkey do not report it, so they are measured only on this machine.
             let space = |name: &str| server.info.int(&format!("{name}_bytes")).or_else(|| server.process.int(name));
             let (free, whole) = (space("disk_free")?, space("disk_total")?);
-            let needed = server.info.int("used_memory")?;
+            // Files hold plain values.
+            let needed = server.info.int("used_memory")?.saturating_add_unsigned(Memory::of(&server.info).saved);
             let writes = !(server.config.is("save", "") && server.config.is("appendonly", "no"));
             (writes && (free < needed || percent(free, whole) < 3)).then(|| {
                 let folder = server.config.text("dir");
-                Case::new(format!("{} free in {}, {} used in memory", bytes(free), shown(folder), bytes(needed)))
+                Case::new(format!("{} free in {}, {} of data", bytes(free), shown(folder), bytes(needed)))
                     .run(format!("du -xh --max-depth=1 {} | sort -h", crate::text::shell_word(folder)))
                     .say("Free disk space, or move `dir` to a larger disk.")
             })
@@ -127,6 +130,7 @@ pub const CHECKS: &[Check] = &[
 #[cfg(test)]
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("disk-full", "process disk_free=5000"),
+    ("disk-full", "value_compression:yes; compression_saved_bytes:4000000000; process disk_free=4000000000"),
     ("disk-full", "disk_free_bytes:5000; disk_total_bytes:9000000000"),
     ("swapped", "process swapped=99000000"),
     ("machine-short", "machine available=9000"),

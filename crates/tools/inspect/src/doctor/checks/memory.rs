@@ -1,8 +1,10 @@
 //! Whether there is room for the data, and what happens when there is none.
 
+use cluster_admin::capacity::Memory;
+
 use super::Gravity::{Advice, Danger, Warning};
 use super::{Case, Check, Look, percent};
-use crate::picture::Server;
+use crate::picture::{Picture, Server};
 use crate::text::{bytes, several};
 
 const MEGABYTE: i64 = 1 << 20;
@@ -48,6 +50,14 @@ pub const CHECKS: &[Check] = &[
                     .tell(server, &format!("CONFIG SET maxmemory {}mb", whole / MEGABYTE * 4 / 5))
             })
         }),
+    },
+    Check {
+        name: "needs-compression",
+        gravity: Danger,
+        title: "The data fit only compressed, and a server does not compress",
+        why: "Replicas and files get plain values. After a failover or a restart, this server would evict keys, reject \
+              writes or run out of memory.",
+        look: Look::Member(needs_compression),
     },
     Check {
         name: "nothing-to-evict",
@@ -138,6 +148,20 @@ pub const CHECKS: &[Check] = &[
     },
 ];
 
+fn needs_compression(picture: &Picture, server: &Server) -> Option<Case> {
+    let own = Memory::of(&server.info);
+    let limits = [limit(server).filter(|limit| *limit > 0), available(server).map(|(whole, _)| whole / 5 * 4)];
+    let room = limits.into_iter().flatten().min()?;
+    let sources = picture.primary_of(server).into_iter().chain([server]);
+    let needed = sources.filter_map(|source| Memory::of(&source.info).outgrows(own, room as u64)).max()?;
+    let case =
+        Case::new(format!("the plain data take {}, and there is room for {}", bytes(needed as i64), bytes(room)));
+    Some(match server.info.get("value_compression") {
+        Some(_) => case.tell(server, "CONFIG SET value-compression yes"),
+        None => case.say("This server cannot compress values: give it more memory, or run its primary's release."),
+    })
+}
+
 /// Half as much again, if the machine has that.
 fn with_more(server: &Server, limit: i64, case: Case) -> Case {
     let better = limit / MEGABYTE * 3 / 2 + 1;
@@ -170,6 +194,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("machine-memory", "total_system_memory:1100000000"),
     ("machine-memory", "cgroup_memory_limit:1200000000; maxmemory:1050000000"),
     ("container-memory", "cgroup_memory_limit:3000000000"),
+    ("needs-compression", "value_compression:no; compression_saved_bytes:3500000000"),
     ("nothing-to-evict", "maxmemory_policy:volatile-lru; db0:keys=1000,expires=10"),
     ("evicts", "evicted_keys:9; keyspace_misses:9000"),
     ("evicts", "evicted_keys:9; maxmemory_policy:volatile-lru"),

@@ -134,6 +134,20 @@ fn nothing_is_wrong_with_the_healthy() {
 }
 
 #[test]
+fn a_replica_needs_compression_or_room_for_the_plain_data() {
+    let pair = "value_compression:yes; compression_saved_bytes:3500000000; \
+                another; role:slave; master_host:10.0.0.1; master_port:7000";
+    for (replica, is_found) in [
+        ("value_compression:no", true),
+        ("maxmemory:0; cgroup_memory_limit:5000000000", true),
+        ("value_compression:yes", false),
+        ("maxmemory:5000000000", false),
+    ] {
+        assert_eq!(found(&format!("{pair}; {replica}")).contains(&"needs-compression"), is_found, "{replica}");
+    }
+}
+
+#[test]
 fn a_healthy_durable_group_has_no_durability_findings() {
     for example in durability::HEALTHY {
         let found = found(example);
