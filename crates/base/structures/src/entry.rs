@@ -6,7 +6,7 @@
 //!  │  1    │  1   │ 1,2,9   │      │ 0, 6, 8      │ bytes:   len (1,2,9) │ bytes  │
 //!  └───────┴──────┴─────────┴──────┴──────────────┤ value:   pad to 8    │ V      │
 //!                                                 └───────────────────────────────┘
-//!  flags, from the low bit:  kind (2 bits) │ raw │ expiry (2 bits: none, 6 bytes, 8 bytes)
+//!  flags, from the low bit:  kind (2 bits) │ raw │ expiry (2 bits: none, 6 bytes, 8 bytes) │ tags (3 bits)
 //! ```
 //!
 //! 1. The key stands at the same place whatever follows, so a lookup reads one byte more than the key.
@@ -15,6 +15,7 @@
 //! 3. Lengths below 128 take one byte, below 16384 two, others nine.
 //! 4. The expiry is in milliseconds of Unix time; 6 bytes hold ±4400 years, the 8 byte form is for anything further.
 //! 5. `mark` is a byte for the caller; `raw` is the answer to OBJECT ENCODING for a string that was changed in place.
+//! 6. The tags are the caller's notes about the payload. Setting another payload clears them.
 //!
 //! A key of 8 bytes with a string of 16 takes 32 bytes, with one of 100 bytes 112. Redis keeps an object header of 16 bytes
 //! beside the embedded key or value, and since 8.2 and Valkey 9 also embeds both; big strings and all collections are a `V`
@@ -44,6 +45,8 @@ const RAW: u8 = 1 << 2;
 const EXPIRY_SHIFT: u8 = 3;
 const EXPIRY_6: u8 = 1 << EXPIRY_SHIFT;
 const EXPIRY_8: u8 = 2 << EXPIRY_SHIFT;
+const TAGS_SHIFT: u8 = 5;
+const TAGS: u8 = 0b111 << TAGS_SHIFT;
 
 /// Where the length of the key stands.
 const KEY_LEN: usize = 2;
@@ -208,6 +211,18 @@ impl<V> Entry<V> {
         unsafe { self.raw.add(1).write(mark) }
     }
 
+    /// Three bits for the caller's own use; 0 with a new payload.
+    #[inline]
+    pub fn tags(&self) -> u8 {
+        self.flags() >> TAGS_SHIFT
+    }
+
+    #[inline]
+    pub fn set_tags(&mut self, tags: u8) {
+        // SAFETY: the first byte of a living allocation, which is borrowed mutably.
+        unsafe { self.raw.write(self.flags() & !TAGS | tags << TAGS_SHIFT) }
+    }
+
     /// When the entry expires, in milliseconds of Unix time.
     #[inline]
     pub fn expire(&self) -> Option<i64> {
@@ -300,6 +315,7 @@ impl<V> Entry<V> {
     /// Makes the payload a `V`; answers the value that was there before, if it was a `V`, too.
     pub fn set_value(&mut self, value: V) -> Option<V> {
         if self.kind() == KIND_VALUE {
+            self.set_tags(0);
             // SAFETY: a living value stands here, and the entry is borrowed mutably.
             return Some(std::mem::replace(unsafe { self.value_pointer().as_mut() }, value));
         }
@@ -316,7 +332,7 @@ impl<V> Entry<V> {
         }
         // SAFETY: the new end is inside the allocation; the old payload needs no drop, and `bytes` is borrowed from elsewhere.
         unsafe {
-            self.raw.write(self.flags() & !(KIND | RAW) | content.flags());
+            self.raw.write(self.flags() & !(KIND | RAW | TAGS) | content.flags());
             let at = write_length(self.raw, start, bytes.len());
             write_bytes(self.raw, at, bytes);
         }
@@ -361,7 +377,8 @@ impl<V> Entry<V> {
             // SAFETY: the value is moved to the new allocation; the old one is freed without a drop of it.
             Payload::Value(_) => Content::Value(unsafe { self.value_pointer().read() }),
         };
-        let new = Entry::build(key.unwrap_or(self.key()), self.mark(), expire, content);
+        let mut new = Entry::build(key.unwrap_or(self.key()), self.mark(), expire, content);
+        new.set_tags(self.tags());
         let old = ManuallyDrop::new(std::mem::replace(self, new));
         // SAFETY: nothing refers to the old allocation any more.
         unsafe { old.free() };

@@ -1,6 +1,7 @@
 //! What a server consists of.
 
 mod clients;
+mod compression;
 pub mod counted_memory;
 mod data_offset;
 pub mod files;
@@ -155,6 +156,7 @@ impl Server {
         control.is_harmless = commands.is_harmless;
         let engine = Engine::new(map, databases, executors + io_threads, clock);
         control.count_accesses(&engine);
+        engine.compression.set_mode(control.compression_mode());
         let scripting = Arc::new(script::Engine::new(&Product {
             redis_version: COMPATIBLE_VERSION,
             valkey_version: COMPATIBLE_VALKEY,

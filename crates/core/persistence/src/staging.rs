@@ -8,6 +8,9 @@
 //! What a primary sends is loaded here, so that loading takes no lock and half a snapshot is nowhere to be seen: when the
 //! link breaks, it is dropped. The exchange costs a step per shard and database, whatever is in them.
 
+use std::sync::Arc;
+
+use keyspace::compression::Compression;
 use keyspace::{Db, DbIndex, Shard, ShardId, ShardMap, Space, UnixMillis};
 use structures::record::NameTable;
 
@@ -26,6 +29,12 @@ impl Staging {
         let names = NameTable::default();
         shards.iter_mut().for_each(|shard| shard.keep_names_in(&names));
         Staging { map, shards, names }
+    }
+
+    /// Makes it compress what is loaded, like the keyspace that it is to replace.
+    pub fn with_compression(mut self, compression: &Arc<Compression>) -> Self {
+        self.shards.iter_mut().for_each(|shard| shard.compression = compression.clone());
+        self
     }
 
     /// All of it, as an operation's view.

@@ -403,6 +403,7 @@ impl<'a> Context<'a, '_> {
             },
             StringRef::Bytes(bytes) => self.reply.bulk(bytes),
             StringRef::Int(n) => self.reply.bulk_int(n),
+            StringRef::Compressed(string) => answer_compressed(self.reply, string),
         }
         Ok(true)
     }
@@ -414,4 +415,11 @@ impl<'a> Context<'a, '_> {
         self.space.select(former);
         result
     }
+}
+
+/// Out of line, so that reading a plain string does not pay for it.
+#[cold]
+#[inline(never)]
+fn answer_compressed(reply: &mut Reply, string: &value::compression::Compressed) {
+    reply.bulk(&string.bytes());
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicUsize, Ordering};
 
 use command::context::Random;
+use keyspace::compression::Compression;
 use keyspace::{AccessClock, Counts, DbIndex, Ledger, Shard, ShardId, ShardMap, Tally, TrackedTotals, UnixMillis};
 use structures::record::NameTable;
 
@@ -72,6 +73,8 @@ pub struct Engine {
     pub map: ShardMap,
     /// The memory that counts against `maxmemory`.
     pub ledger: Arc<Ledger>,
+    /// The state of `value-compression`.
+    pub compression: Arc<Compression>,
     clock: Arc<dyn Clock>,
     latest: Latest,
     latest_micros: Latest,
@@ -92,6 +95,7 @@ impl Engine {
         let mut watched = Vec::with_capacity(shards);
         let tracked: Arc<TrackedTotals> = Arc::default();
         let ledger: Arc<Ledger> = Arc::default();
+        let compression: Arc<Compression> = Arc::default();
         let names = NameTable::default();
         ledger.count_names(&names);
         let shards_of_keys = Shards::new(shards, |_| {
@@ -99,6 +103,7 @@ impl Engine {
             shard.watched.tracked.count_in(tracked.clone());
             shard.declare_in(&ledger);
             shard.keep_names_in(&names);
+            shard.compression = compression.clone();
             counts.push(shard.counts());
             watched.push(shard.watched.count());
             shard
@@ -113,6 +118,7 @@ impl Engine {
             watched,
             tracked,
             ledger,
+            compression,
             tells_all: AtomicBool::new(false),
             map,
             latest: Latest(AtomicI64::new(clock.unix_millis())),

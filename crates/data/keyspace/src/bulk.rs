@@ -5,6 +5,7 @@ use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::Probe;
 use value::{RawString, Value};
 
+use crate::compression::Mode;
 use crate::mutation::EMBED_MAX;
 use crate::rdb_features::RdbFeatures;
 use crate::timed::first_due;
@@ -133,6 +134,11 @@ impl Space<'_> {
         let selected = self.select(db);
         if let PayloadMut::Value(value) = entry.payload_mut() {
             self.share_names_of(&Key::hashed(&[], hash), value);
+        }
+        if let Some((_, shard)) = self.shards.first()
+            && shard.compression.mode() != Mode::Off
+        {
+            shard.compression.compress_loaded(&mut entry);
         }
         let key = Key::hashed(entry.key(), hash);
         let (expire, mut is_timed) = (entry.expire(), false);

@@ -24,6 +24,8 @@ pub struct Db {
     /// The number that this database had at the cut of each snapshot that it is part of, until that ends. SWAPDB moves it
     /// along with the tables.
     pub(crate) at_cut: [Option<DbIndex>; 2],
+    /// Where the next sweep for strings to compress continues.
+    pub(crate) sweep_position: u64,
 }
 
 impl Db {
@@ -34,6 +36,7 @@ impl Db {
             timed: TimedHashes::default(),
             features: RdbFeatures::default(),
             at_cut: [None; 2],
+            sweep_position: 0,
         }
     }
 

@@ -27,6 +27,7 @@
 
 mod bulk;
 mod by_key;
+pub mod compression;
 mod counts;
 mod databases;
 mod db;

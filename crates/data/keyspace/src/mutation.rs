@@ -12,8 +12,9 @@ use structures::entry::{Entry, Payload, PayloadMut};
 use structures::number;
 use structures::record::NameTable;
 use structures::table::{FoundMut, Probe};
-use value::{RawString, Value};
+use value::{RawString, StringRef, Value};
 
+use crate::compression::{self, note_edit};
 use crate::feed::ChangeKind;
 use crate::rdb_features::RdbFeatures;
 use crate::shadow;
@@ -138,21 +139,33 @@ impl Space<'_> {
     pub fn set_string(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
         let new = match number::parse_i64(bytes) {
             Some(n) => New::Int(n),
-            None if bytes.len() > EMBED_MAX => New::Value(Value::Raw(RawString::from_bytes(bytes))),
+            None if bytes.len() >= compression::MIN_LEN => return self.set_long(key, bytes, expiry),
             None => New::Bytes(bytes, false),
         };
         self.replace(key, new, expiry);
     }
 
+    #[inline(never)]
+    fn set_long(&mut self, key: &Key<'_>, bytes: &[u8], expiry: Expiry) {
+        let new = match bytes.len() {
+            ..=EMBED_MAX => New::Bytes(bytes, false),
+            _ => New::Value(Value::Raw(RawString::from_bytes(bytes))),
+        };
+        self.replace(key, new, expiry);
+        self.compress_written(key, bytes.len());
+    }
+
     /// Stores a long string without copying it; whoever else refers to its bytes goes on seeing them.
     pub fn set_shared(&mut self, key: &Key<'_>, bytes: Bytes, expiry: Expiry) {
+        let len = bytes.len();
         self.replace(key, New::Value(Value::Raw(RawString::from_shared(bytes))), expiry);
+        self.compress_written(key, len);
     }
 
     /// Stores a grown string, reported as `raw` (APPEND, SETRANGE, SETBIT).
     pub fn set_raw(&mut self, key: &Key<'_>, raw: RawString, expiry: Expiry) {
         if raw.len() <= EMBED_MAX {
-            self.replace(key, New::Bytes(raw.as_bytes(), true), expiry);
+            self.replace(key, New::Bytes(&raw.bytes(), true), expiry);
         } else {
             self.replace(key, New::Value(Value::Raw(raw)), expiry);
         }
@@ -179,33 +192,39 @@ impl Space<'_> {
         parts: impl IntoIterator<Item = Range<usize>>,
         f: impl FnOnce(&mut RawString) -> R,
     ) -> Result<R, Error> {
-        if self.drop_expired(key).is_some() {
+        'absent: {
+            if self.drop_expired(key).is_none() {
+                break 'absent;
+            }
             let access = self.access(key);
             let (table, mut observers) = self.change(key);
-            if let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) {
-                access.note(&mut found);
-                let mut grown = match found.get().payload() {
-                    Payload::Int(n) => RawString::from_bytes(&number::int(n)),
-                    Payload::Bytes { bytes, .. } => RawString::from_bytes(bytes),
-                    Payload::Value(_) => {
-                        return match found.into_payload_mut() {
-                            PayloadMut::Value(Value::Raw(raw)) => {
-                                raw.save(parts);
-                                Ok(f(raw))
-                            }
-                            _ => Err(error::common::WRONGTYPE),
-                        };
+            let Some(mut found) = table.find_mut(key.hash, key.bytes, &mut observers) else { break 'absent };
+            access.note(&mut found);
+            let mut grown = match found.get().payload() {
+                Payload::Int(n) => RawString::from_bytes(&number::int(n)),
+                Payload::Bytes { bytes, .. } => RawString::from_bytes(bytes),
+                Payload::Value(_) => {
+                    note_edit(&mut found);
+                    let PayloadMut::Value(Value::Raw(raw)) = found.into_payload_mut() else {
+                        return Err(error::common::WRONGTYPE);
+                    };
+                    let expanded = raw.is_compressed().then(|| raw.len());
+                    raw.save(parts);
+                    let result = f(raw);
+                    if let Some(len) = expanded {
+                        self.note_expanded(key, len);
                     }
-                };
-                let result = f(&mut grown);
-                let entry = found.get_mut();
-                if grown.len() <= EMBED_MAX {
-                    entry.set_bytes(grown.as_bytes(), true);
-                } else {
-                    entry.set_value(Value::Raw(grown));
+                    return Ok(result);
                 }
-                return Ok(result);
+            };
+            let result = f(&mut grown);
+            let entry = found.get_mut();
+            if grown.len() <= EMBED_MAX {
+                entry.set_bytes(&grown.bytes(), true);
+            } else {
+                entry.set_value(Value::Raw(grown));
             }
+            return Ok(result);
         }
         let mut grown = RawString::new();
         let result = f(&mut grown);
@@ -231,7 +250,7 @@ impl Space<'_> {
             return None;
         }
         let Payload::Value(Value::Raw(raw)) = found.get().payload() else { return None };
-        if !fits(raw.as_bytes()) {
+        if !matches!(raw.string(), StringRef::Bytes(bytes) if fits(bytes)) {
             return None;
         }
         access.note(&mut found);
@@ -622,6 +641,7 @@ impl Space<'_> {
         if removed > 0 && self.shards.iter().all(|(_, shard)| shard.present().all(|(_, db)| db.is_empty())) {
             self.replace_names(&NameTable::default());
         }
+        self.forget_values();
         removed
     }
 

@@ -86,7 +86,8 @@ impl<'s> Shadow<'s> {
             Payload::Bytes { bytes, raw: true } => packed::fields(bytes).find(|it| it.0 == name).map(|it| it.1),
             _ if !name.is_empty() => None,
             Payload::Bytes { bytes, .. } => Some(bytes),
-            Payload::Value(Value::Raw(raw)) => Some(raw.as_bytes()),
+            // Hidden databases are never compressed.
+            Payload::Value(Value::Raw(raw)) if let value::StringRef::Bytes(bytes) = raw.string() => Some(bytes),
             Payload::Int(_) | Payload::Value(_) => None,
         }
     }

@@ -7,6 +7,7 @@ use structures::record::NameTable;
 use structures::table::walk_cost;
 use value::{RawString, Value};
 
+use crate::compression::Compression;
 use crate::counts::{Counter, Counts};
 use crate::databases::Databases;
 use crate::feed::Feed;
@@ -36,6 +37,8 @@ pub struct Shard {
     pub(crate) counts: Counter,
     /// The field names of small hashes. A shard that was given no table makes its own.
     pub(crate) names: Option<NameTable>,
+    /// The state of compression, which the shards of a server share.
+    pub compression: Arc<Compression>,
     pub(crate) sinks: Sinks,
     /// Big collections on their way into a snapshot, the one in progress first.
     pub(crate) bigs: VecDeque<Big>,
@@ -59,6 +62,7 @@ impl Shard {
             last_time: 0,
             counts: Counter::default(),
             names: None,
+            compression: Arc::default(),
             sinks: [None, None],
             bigs: VecDeque::new(),
             noted: Vec::new(),

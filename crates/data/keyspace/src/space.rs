@@ -209,6 +209,17 @@ impl<'s> View<'s> {
         }
     }
 
+    /// The encoding's name, as `OBJECT ENCODING` reports it.
+    pub fn encoding(&self) -> &'static str {
+        let of = |string, changed| value::string_encoding(self.key().len(), self.expire().is_some(), string, changed);
+        match self.payload() {
+            Payload::Int(n) => of(StringRef::Int(n), false),
+            Payload::Bytes { bytes, raw } => of(StringRef::Bytes(bytes), raw),
+            Payload::Value(Value::Raw(raw)) => of(raw.string(), !raw.is_compressed()),
+            Payload::Value(value) => value.encoding(),
+        }
+    }
+
     /// The value as a string, or WRONGTYPE.
     #[inline(always)]
     pub fn string(&self) -> Result<StringRef<'s>, Error> {
@@ -261,7 +272,7 @@ fn string_of(payload: Payload<'_, Value>) -> Result<StringRef<'_>, Error> {
     match payload {
         Payload::Int(n) => Ok(StringRef::Int(n)),
         Payload::Bytes { bytes, .. } => Ok(StringRef::Bytes(bytes)),
-        Payload::Value(Value::Raw(raw)) => Ok(StringRef::Bytes(raw.as_bytes())),
+        Payload::Value(Value::Raw(raw)) => Ok(raw.string()),
         Payload::Value(_) => Err(error::common::WRONGTYPE),
     }
 }

@@ -419,7 +419,7 @@ mod tests {
                     members.sort();
                     format!("{members:?}")
                 }
-                Payload::Value(Value::Raw(raw)) => format!("{:?}", raw.as_bytes()),
+                Payload::Value(Value::Raw(raw)) => format!("{:?}", raw.bytes()),
                 Payload::Value(value) => format!("{value:?}"),
                 Payload::Int(n) => n.to_string(),
                 Payload::Bytes { bytes, raw } => format!("{bytes:?} {raw}"),

@@ -39,7 +39,7 @@ fn elements(payload: Payload<'_, Value>) -> Elements {
     let mut all: Elements = match payload {
         Payload::Int(n) => vec![n.to_string()],
         Payload::Bytes { bytes, .. } => vec![text(bytes)],
-        Payload::Value(Value::Raw(raw)) => vec![text(raw.as_bytes())],
+        Payload::Value(Value::Raw(raw)) => vec![text(&raw.bytes())],
         Payload::Value(Value::List(list)) => {
             let mut all = Vec::new();
             list.iter().for_each(usize::MAX, |item| all.push(text(&item.to_vec())));

@@ -90,7 +90,7 @@ impl Digest {
     /// Mixes any value in. Fields whose time came before `now` are left out.
     pub fn value(&mut self, value: &Value, now: i64) {
         match value {
-            Value::Raw(raw) => self.string(Item::Bytes(raw.as_bytes())),
+            Value::Raw(raw) => self.string(Item::Bytes(&raw.bytes())),
             Value::List(list) => {
                 self.type_code(LIST);
                 list.iter().for_each(usize::MAX, |element| self.mix(&element.text()));

@@ -34,6 +34,7 @@ pub mod array;
 mod big;
 mod bounds;
 mod changes;
+pub mod compression;
 pub mod digest;
 pub mod extension;
 pub mod hash;
@@ -44,6 +45,7 @@ mod raw;
 pub mod set;
 mod snapshot;
 pub mod stream;
+mod string;
 mod typed;
 pub mod vectors;
 pub mod zset;
@@ -63,13 +65,11 @@ pub use self::raw::{RawString, SHARED_MIN};
 pub use self::set::Set;
 pub use self::snapshot::Element;
 pub use self::stream::{Stream, StreamId};
+pub use self::string::StringRef;
 pub use self::typed::Typed;
 pub use self::vectors::VectorSet;
 pub use self::zset::{Change, Zset};
 pub use structures::item::{Item, ItemText};
-
-/// A string as it is lent: its bytes, or the integer that it is stored as.
-pub type StringRef<'a> = Item<'a>;
 
 /// A value that does not fit inside its entry: a long or grown string, or a collection.
 #[derive(Clone, Debug)]
@@ -279,13 +279,9 @@ pub fn string_encoding(key_len: usize, expires: bool, string: StringRef<'_>, cha
     };
     let expiry = if expires { 8 } else { 0 };
     match string {
-        Item::Int(_) => "int",
-        Item::Bytes(bytes)
-            if !changed && HEADER + key_overhead + key_len + expiry + VALUE_OVERHEAD + bytes.len() <= 128 =>
-        {
-            "embstr"
-        }
-        Item::Bytes(_) => "raw",
+        StringRef::Int(_) => "int",
+        _ if !changed && HEADER + key_overhead + key_len + expiry + VALUE_OVERHEAD + string.len() <= 128 => "embstr",
+        _ => "raw",
     }
 }
 
@@ -328,7 +324,7 @@ mod tests {
     #[test]
     fn strings_have_the_encodings_of_the_peer() {
         // Observed by OBJECT ENCODING on Valkey 9.1.
-        let of = |key_len, len| string_encoding(key_len, false, Item::Bytes(&vec![b'x'; len]), false);
+        let of = |key_len, len| string_encoding(key_len, false, StringRef::Bytes(&vec![b'x'; len]), false);
         for (key_len, len, wanted) in [
             (1, 100, "embstr"),
             (1, 128, "raw"),
@@ -340,8 +336,8 @@ mod tests {
         ] {
             assert_eq!(of(key_len, len), wanted, "{key_len} {len}");
         }
-        assert_eq!(string_encoding(200, false, Item::Int(7), false), "int");
-        assert_eq!(string_encoding(1, false, Item::Bytes(b"x"), true), "raw");
+        assert_eq!(string_encoding(200, false, StringRef::Int(7), false), "int");
+        assert_eq!(string_encoding(1, false, StringRef::Bytes(b"x"), true), "raw");
     }
 
     #[test]

@@ -9,8 +9,11 @@
 //! Long strings are mostly written whole and read often, so their bytes are reference-counted: a GET sends them from where
 //! they lie. Those that are changed in place belong to one owner, and are copied into replies.
 //!
+//! A string may also be [compressed](crate::compression). [`RawString::string`] hides that, and the first change decompresses it.
+//!
 //! While a string [records](Record), [`RawString::save`] copies the pages that a change is about to overwrite, each one once.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -21,6 +24,9 @@ use structures::hash::Map;
 use structures::packed::size_class;
 use structures::sealed;
 use structures::undo::{Meter, Record};
+
+use crate::StringRef;
+use crate::compression::Compressed;
 
 /// A string from this length on is shared when it is made.
 pub const SHARED_MIN: usize = 16 * 1024;
@@ -45,6 +51,7 @@ enum Storage {
     Lent(Arc<Buffer>),
     Shared(Box<Shared>),
     Recording(Box<Recording>),
+    Compressed(Box<Compressed>),
 }
 
 #[derive(Clone, Debug)]
@@ -66,10 +73,10 @@ struct Recording {
 }
 
 impl Recording {
-    /// Out of line, so that [`RawString::as_bytes`] is not recursive and can be inlined.
+    /// Out of line, so that [`RawString::string`] is not recursive and can be inlined.
     #[inline(never)]
-    fn as_bytes(&self) -> &[u8] {
-        self.string.as_bytes()
+    fn string(&self) -> StringRef<'_> {
+        self.string.string()
     }
 }
 
@@ -80,6 +87,7 @@ impl Clone for RawString {
             Storage::Lent(buffer) => Self(Storage::Lent(buffer.clone())),
             Storage::Shared(bytes) => Self(Storage::Shared(bytes.clone())),
             Storage::Recording(log) => log.string.clone(),
+            Storage::Compressed(string) => Self(Storage::Compressed(string.clone())),
         }
     }
 }
@@ -161,7 +169,7 @@ impl RawString {
     #[inline]
     pub fn shared(&self) -> Option<&Bytes> {
         match &self.0 {
-            Storage::Own(_) | Storage::Lent(_) => None,
+            Storage::Own(_) | Storage::Lent(_) | Storage::Compressed(_) => None,
             Storage::Shared(shared) => Some(&shared.bytes),
             Storage::Recording(log) => log.string.shared(),
         }
@@ -176,7 +184,7 @@ impl RawString {
             for page in part.start / PAGE..part.end.min(*len).div_ceil(PAGE) {
                 pages.entry(page).or_insert_with(|| {
                     meter.add(PAGE + size_of::<(usize, Box<[u8]>)>());
-                    string.as_bytes()[page * PAGE..(page * PAGE + PAGE).min(*len)].into()
+                    string.own().as_bytes()[page * PAGE..(page * PAGE + PAGE).min(*len)].into()
                 });
             }
         }
@@ -198,20 +206,39 @@ impl RawString {
         match &mut self.0 {
             Storage::Own(buffer) => self.0 = Storage::Lent(Arc::new(std::mem::take(buffer))),
             Storage::Recording(log) => log.string.lend(),
-            Storage::Lent(_) | Storage::Shared(_) => {}
+            Storage::Lent(_) | Storage::Shared(_) | Storage::Compressed(_) => {}
         }
     }
 
     /// The bytes, which nobody else refers to.
     fn own(&mut self) -> &mut Buffer {
-        if let Storage::Shared(shared) = &self.0 {
-            self.0 = Storage::Own(Buffer::from_bytes(&shared.bytes));
+        if let Storage::Shared(_) | Storage::Compressed(_) = &self.0 {
+            self.copy_bytes();
         }
         match &mut self.0 {
             Storage::Own(buffer) => buffer,
             Storage::Lent(buffer) => Arc::make_mut(buffer),
-            Storage::Shared(_) => unreachable!("it has just been copied"),
+            Storage::Shared(_) | Storage::Compressed(_) => unreachable!("it has just been copied"),
             Storage::Recording(log) => log.string.own(),
+        }
+    }
+
+    #[cold]
+    fn copy_bytes(&mut self) {
+        let buffer = Buffer::from_bytes(&self.bytes());
+        self.0 = Storage::Own(buffer);
+    }
+
+    /// Whether it is compressed.
+    #[inline]
+    pub fn is_compressed(&self) -> bool {
+        matches!(self.string(), StringRef::Compressed(_))
+    }
+
+    /// Frees the cached plain copy of a compressed string.
+    pub fn drop_cached(&mut self) {
+        if let Storage::Compressed(string) = &mut self.0 {
+            string.drop_cached();
         }
     }
 
@@ -225,7 +252,7 @@ impl RawString {
 
     /// The count of bytes.
     pub fn len(&self) -> usize {
-        self.as_bytes().len()
+        self.string().len()
     }
 
     /// Whether there are none.
@@ -240,18 +267,26 @@ impl RawString {
             Storage::Lent(buffer) => buffer.memory(),
             Storage::Shared(shared) => HANDLE + shared.allocated,
             Storage::Recording(log) => log.string.memory(),
+            Storage::Compressed(string) => string.memory(),
+        }
+    }
+
+    /// The string, for reading.
+    #[inline]
+    pub fn string(&self) -> StringRef<'_> {
+        match &self.0 {
+            Storage::Own(buffer) => StringRef::Bytes(buffer.as_bytes()),
+            Storage::Lent(buffer) => StringRef::Bytes(buffer.as_bytes()),
+            Storage::Shared(shared) => StringRef::Bytes(&shared.bytes),
+            Storage::Recording(log) => log.string(),
+            Storage::Compressed(string) => StringRef::Compressed(string),
         }
     }
 
     /// The bytes.
     #[inline]
-    pub fn as_bytes(&self) -> &[u8] {
-        match &self.0 {
-            Storage::Own(buffer) => buffer.as_bytes(),
-            Storage::Lent(buffer) => buffer.as_bytes(),
-            Storage::Shared(shared) => &shared.bytes,
-            Storage::Recording(log) => log.as_bytes(),
-        }
+    pub fn bytes(&self) -> Cow<'_, [u8]> {
+        self.string().bytes()
     }
 
     /// Makes room for `more` bytes, and for some of those to come.
@@ -280,6 +315,12 @@ impl RawString {
     }
 }
 
+impl From<Compressed> for RawString {
+    fn from(string: Compressed) -> Self {
+        Self(Storage::Compressed(Box::new(string)))
+    }
+}
+
 impl Default for RawString {
     fn default() -> Self {
         Self::new()
@@ -288,7 +329,7 @@ impl Default for RawString {
 
 impl PartialEq for RawString {
     fn eq(&self, other: &Self) -> bool {
-        self.as_bytes() == other.as_bytes()
+        self.string() == other.string()
     }
 }
 
@@ -301,6 +342,10 @@ impl RawString {
             Storage::Own(buffer) => buffer.defrag(defrag),
             // Only the handle: the bytes have pages of their own, which a socket may still be reading.
             Storage::Shared(handle) => defrag.boxed(handle),
+            Storage::Compressed(string) => {
+                defrag.boxed(string);
+                string.defrag(defrag);
+            }
             Storage::Lent(_) | Storage::Recording(_) => {}
         }
     }
@@ -322,10 +367,10 @@ mod tests {
         for change in changes {
             let mut string = RawString::from_bytes(&before);
             let (sent, copy) = (string.shared().expect("it is long").clone(), string.clone());
-            assert_eq!(copy.as_bytes().as_ptr(), sent.as_ptr());
+            assert_eq!(copy.bytes().as_ptr(), sent.as_ptr());
             change(&mut string);
-            assert!(string.shared().is_none() && string.as_bytes() != before);
-            assert!(sent == before && copy.as_bytes() == before);
+            assert!(string.shared().is_none() && string.bytes() != before);
+            assert!(sent == before && copy.bytes() == before);
         }
     }
 

@@ -33,7 +33,7 @@ pub(crate) fn value(view: &View<'_>, kind: Kind, element: &[u8]) -> Option<Vec<u
 #[inline]
 pub(crate) fn borrow<'v>(view: &View<'v>, kind: Kind, element: &[u8]) -> Option<Cow<'v, [u8]>> {
     let item = match (kind, view.payload()) {
-        (Kind::String, _) => view.string().ok()?,
+        (Kind::String, _) => return Some(view.string().ok()?.bytes()),
         (Kind::Hash, Payload::Value(Value::Hash(hash))) => hash.get(element)?,
         _ => return encode(view, kind, element).map(Cow::Owned),
     };

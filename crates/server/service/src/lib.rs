@@ -7,6 +7,7 @@
 //! | [`features`] | What is attached to the core |
 //! | [`sync_guard`] | What `repl-sync-guard` checks at both ends of a replication link |
 //! | [`sync_checks`] | What a cluster node checks there |
+//! | [`compression`] | Background compression of values: when it runs, and for how long |
 //! | [`defrag`] | Active defragmentation: when it runs, and for how long |
 //! | [`health`] | What impairs this server or its replicas |
 //! | [`levelling`] | The winner of a takeover fetches what other members have beyond its log |
@@ -26,6 +27,7 @@
 #![forbid(unsafe_code)]
 
 pub mod commands;
+pub mod compression;
 pub mod defrag;
 pub mod drive;
 pub mod features;

@@ -278,7 +278,7 @@ impl Aside {
         });
         decoder.feed(file);
         decoder.finish();
-        let mut staging = Staging::new(engine.map, usize::from(databases));
+        let mut staging = Staging::new(engine.map, usize::from(databases)).with_compression(&engine.compression);
         // The keys may be put back, and their hashes keep this table.
         engine.ledger.count_names(&staging.names);
         let (mut db, mut told) = (DbIndex(0), BTreeMap::new());

@@ -145,7 +145,9 @@ fn admit(executor: &mut Executor<'_>, client: &mut Client, control: &Control, ba
     }
     let is_inside = batch.slot.is_some_and(|slot| job.slots.contains(slot));
     // An import can still fail, so it must not cost the target a key of its own.
-    let has_room = executor.has_spare_room(control, batch.bytes() as u64);
+    let Some(has_room) = executor.has_spare_room(control, batch.bytes() as u64) else {
+        return Err(Stop::Parked(Obstacle::Throttle(UnixMillis(server.engine.now().0 + RETRY_MS))));
+    };
     for &(ref step, args) in &batch.resolved.steps {
         let (Step::Run(id) | Step::Shadow(id)) = *step else { continue };
         let row = server.registry.row(id);

@@ -6,7 +6,7 @@
 //! | The keyspace | In the ledger, by each operation; a client's transaction or script declares growth at its end |
 //! | Normal and Pub/Sub clients | In the ledger, after each of their turns |
 //! | The texts of cached scripts | When the cache changes |
-//! | The replication backlog up to its size, function libraries, what features declare | By [`sample`], on each tick |
+//! | The replication backlog up to its size, function libraries, compression dictionaries, what features declare | By [`sample`], on each tick |
 
 use command::registry::Mode;
 use journal::Backlog;
@@ -67,7 +67,8 @@ pub fn sample(server: &Server) {
     let backlog = server.journal.backlog().map_or(0, |backlog| of_journal(server, backlog));
     let functions: usize = server.functions.codes().iter().map(|code| code.len()).sum();
     let features: usize = server.features.iter().map(|feature| feature.counted_memory()).sum();
-    server.pressure.set_sampled(backlog + (functions + features) as u64);
+    let dictionaries = server.engine.compression.compressor.totals.dictionary_bytes.get();
+    server.pressure.set_sampled(backlog + dictionaries + (functions + features) as u64);
     server.engine.ledger.void_marks();
     let limit = server.control.load().config.memory.maxmemory;
     server.notify(Event::MemorySampled { counted: counted(server), limit });

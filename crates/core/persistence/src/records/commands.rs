@@ -98,10 +98,10 @@ pub(super) async fn write(
         Payload::Int(n) => encode::command(out, &[&b"SET"[..], key, number::int(n).as_bytes()]),
         Payload::Bytes { bytes, .. } => encode::command(out, &[&b"SET"[..], key, bytes]),
         Payload::Value(Value::Raw(raw)) if raw.len() <= LONGEST_SET => {
-            encode::command(out, &[&b"SET"[..], key, raw.as_bytes()])
+            encode::command(out, &[&b"SET"[..], key, &raw.bytes()])
         }
         Payload::Value(Value::Raw(raw)) => {
-            for part in raw.as_bytes().chunks(PIECE) {
+            for part in raw.bytes().chunks(PIECE) {
                 encode::command(out, &[&b"APPEND"[..], key, part]);
                 pieces.offer(out).await;
             }

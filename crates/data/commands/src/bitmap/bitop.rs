@@ -6,13 +6,15 @@
 //! DIFF, DIFF1, ANDOR and ONE are those of Redis 8.2, which Valkey does not know; so that every replica and every reader of
 //! the AOF understands what is journalled for them, it is the result (SET, DEL), not the command.
 
+use std::borrow::Cow;
+
 use command::context::{Context, Done};
 use command::effects::class;
 use keyspace::Expiry;
 use resp::error::{self, Error};
 use smallvec::SmallVec;
 use structures::bits::{self, Op};
-use value::{ItemText, RawString};
+use value::RawString;
 
 use crate::options::is;
 
@@ -44,13 +46,13 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
         ctx.space.read_string(&ctx.space.key(name))?;
     }
     let result = {
-        let texts: SmallVec<[ItemText<'_>; 8]> = ctx
+        let texts: SmallVec<[Cow<'_, [u8]>; 8]> = ctx
             .args
             .from(3)
             .iter()
             .map(|name| match ctx.space.glance(&ctx.space.key(name)).and_then(|view| view.string().ok()) {
-                Some(value) => value.text(),
-                None => ItemText::Stored(b""),
+                Some(value) => value.bytes(),
+                None => Cow::default(),
             })
             .collect();
         let sources: SmallVec<[&[u8]; 8]> = texts.iter().map(|text| &**text).collect();
@@ -69,7 +71,7 @@ pub(super) fn bitop(ctx: &mut Context<'_, '_>) -> Done {
         ctx.overwrite(&key, |ctx| ctx.space.set_raw(&key, result, Expiry::None));
         ctx.changed(&key, class::STRING, "set", 1);
         if let Some(result) = logged {
-            ctx.effects.rewrite(db, &[b"SET", key.bytes, result.as_bytes()]);
+            ctx.effects.rewrite(db, &[b"SET", key.bytes, &result.bytes()]);
         }
     }
     ctx.reply.length(len);

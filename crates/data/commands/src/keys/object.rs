@@ -4,27 +4,15 @@
 //! accesses under an LFU one; each is refused under the other's. Values are never shared, so REFCOUNT is always 1.
 
 use command::context::{Context, Done};
-use keyspace::View;
 use resp::error;
-use structures::entry::Payload;
-use value::{StringRef, string_encoding};
 
 pub(super) fn encoding(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(2);
     match ctx.space.peek(&key) {
-        Some(view) => ctx.reply.bulk(encoding_of(&view).as_bytes()),
+        Some(view) => ctx.reply.bulk(view.encoding().as_bytes()),
         None => ctx.reply.null(),
     }
     Ok(())
-}
-
-fn encoding_of(view: &View<'_>) -> &'static str {
-    let string = |string, changed| string_encoding(view.key().len(), view.expire().is_some(), string, changed);
-    match view.payload() {
-        Payload::Int(n) => string(StringRef::Int(n), false),
-        Payload::Bytes { bytes, raw } => string(StringRef::Bytes(bytes), raw),
-        Payload::Value(value) => value.encoding(),
-    }
 }
 
 pub(super) fn freq(ctx: &mut Context<'_, '_>) -> Done {

@@ -138,10 +138,11 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, content: Content<'_>, expire:
     match content {
         Content::Int(value) => ctx.space.set_int(key, value, expiry),
         Content::Bytes(bytes) => ctx.space.set_string(key, bytes, expiry),
-        Content::Value(Value::Raw(raw)) => ctx.space.set_string(key, raw.as_bytes(), expiry),
+        Content::Value(Value::Raw(raw)) => ctx.space.set_string(key, &raw.bytes(), expiry),
         Content::Value(value) => ctx.space.insert_value(key, value, expiry),
         Content::Empty | Content::Skipped(_) => {}
     }
+    ctx.space.compress_restored(key);
 }
 
 fn note(ctx: &mut Context<'_, '_>, key: &Key<'_>, accesses: Accesses) {

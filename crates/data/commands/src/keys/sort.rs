@@ -23,7 +23,7 @@ use resp::error::{self, Error};
 use structures::crc16;
 use structures::entry::Payload;
 use structures::number;
-use value::{End, List, StringRef, Value};
+use value::{End, Item, List, Value};
 
 use self::pattern::Pattern;
 use crate::options::{integer, is};
@@ -126,7 +126,7 @@ struct Elements {
 }
 
 impl Elements {
-    fn push(&mut self, element: StringRef<'_>) {
+    fn push(&mut self, element: Item<'_>) {
         element.with_bytes(|text| self.bytes.extend_from_slice(text));
         self.ends.push(self.bytes.len());
     }
@@ -245,7 +245,7 @@ fn sorted(
         }
         (false, by) => {
             let score = |at: usize| match by {
-                None => Some(score(StringRef::Bytes(elements.get(at)))),
+                None => Some(score(Item::Bytes(elements.get(at)))),
                 Some(by) => by.look_up(ctx, elements.get(at), score),
             };
             let scores: Vec<Option<Option<f64>>> = order.iter().copied().map(score).collect();
@@ -259,10 +259,10 @@ fn sorted(
     Ok(order)
 }
 
-fn score(value: StringRef<'_>) -> Option<f64> {
+fn score(value: Item<'_>) -> Option<f64> {
     match value {
-        StringRef::Int(n) => Some(n as f64),
-        StringRef::Bytes(text) => number::parse_f64(text),
+        Item::Int(n) => Some(n as f64),
+        Item::Bytes(text) => number::parse_f64(text),
     }
 }
 
@@ -288,11 +288,11 @@ fn store(ctx: &mut Context<'_, '_>, key: &Key<'_>, elements: &Elements, order: &
     for &at in order {
         let element = elements.get(at);
         if get.is_empty() {
-            result.push(StringRef::Bytes(element));
+            result.push(Item::Bytes(element));
         }
         for pattern in get {
             let value = pattern.look_up(ctx, element, |value| value.to_vec()).unwrap_or_default();
-            result.push(StringRef::Bytes(&value));
+            result.push(Item::Bytes(&value));
         }
     }
     let len = result.len();

@@ -65,7 +65,7 @@ fn contents(value: &Value) -> String {
     }
     match value {
         Value::Raw(raw) => {
-            String::from_utf8_lossy(raw.as_bytes()).into_owned() + &structures::hash::hash(raw.as_bytes()).to_string()
+            String::from_utf8_lossy(&raw.bytes()).into_owned() + &structures::hash::hash(&raw.bytes()).to_string()
         }
         Value::List(list) => format!("{:?}", list.storage()),
         Value::Set(set) => sorted(set.iter()),

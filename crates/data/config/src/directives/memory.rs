@@ -68,6 +68,8 @@ section! {
     /// Release memory from a jemalloc background thread.
     jemalloc_bg_thread: bool = true => "jemalloc-bg-thread", YES_NO,
         accepted "The server's own background thread releases memory.";
+    /// Compress strings of 256 bytes to 64 KB in memory, with dictionaries that are trained on the data.
+    value_compression: bool = false => "value-compression", YES_NO;
     /// Enable active defragmentation.
     activedefrag: bool = false => "activedefrag", YES_NO;
     /// Minimum CPU percentage for defragmentation.

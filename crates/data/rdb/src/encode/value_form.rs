@@ -168,7 +168,7 @@ impl Form {
         pieces: &Pieces,
     ) {
         match value {
-            Value::Raw(raw) => self.long_item(out, Item::Bytes(raw.as_bytes()), pieces).await,
+            Value::Raw(raw) => self.long_item(out, Item::Bytes(&raw.bytes()), pieces).await,
             Value::List(list) => match list.storage() {
                 ListStorage::Quicklist(quick) => self.nodes_in_pieces(out, quick, pieces).await,
                 ListStorage::Listpack(_) => self.list(out, list),
@@ -201,7 +201,7 @@ impl Form {
         match content {
             Payload::Int(value) => Self::integer(out, value),
             Payload::Bytes { bytes, .. } => self.text(out, bytes),
-            Payload::Value(Value::Raw(raw)) => self.text(out, raw.as_bytes()),
+            Payload::Value(Value::Raw(raw)) => self.text(out, &raw.bytes()),
             Payload::Value(Value::List(list)) => self.list(out, list),
             Payload::Value(Value::Set(set)) => self.set(out, set),
             Payload::Value(Value::Zset(zset)) => self.zset(out, zset),

@@ -32,7 +32,7 @@ pub enum Plain {
 pub fn plain_value(value: &Value) -> Plain {
     let text = |item: Item<'_>| item.to_vec();
     match value {
-        Value::Raw(raw) => Plain::String(raw.as_bytes().to_vec()),
+        Value::Raw(raw) => Plain::String(raw.bytes().to_vec()),
         Value::List(list) => {
             let mut out = Vec::new();
             list.iter().for_each(usize::MAX, |item| out.push(item.to_vec()));

@@ -3,7 +3,7 @@
 //! ```text
 //!   every 100 ms   pauses, room, rates ─► expiry ─► snapshots ─► replicas ─► append-only file
 //!   a wake         expiry, eviction ─► failover ─► the end ─► snapshots ─► replicas
-//!   in between     slices of active defragmentation and of index builds
+//!   in between     slices of active defragmentation, compression and index builds
 //!   always after   the cluster's bus, by whoever has its sockets
 //! ```
 //!
@@ -27,6 +27,7 @@ use search_driver::{Builder, Search};
 use super::disk_stall::StallCron;
 use super::impairment::ImpairmentCron;
 use super::{cron, disk};
+use crate::compression::CompressionCron;
 use crate::defrag::Defragmenter;
 use crate::shutdown;
 
@@ -48,6 +49,7 @@ pub struct ServerCron<'s> {
     attempts: cron::Attempts,
     expirer: Expirer<'s>,
     defragmenter: Defragmenter<'s>,
+    compression: CompressionCron<'s>,
     builder: Builder<'s>,
     /// For the shards that the expirer misses because the barrier is closed, with its place in the queue there.
     missed: (Sweep, Attempt),
@@ -71,6 +73,7 @@ impl<'s> ServerCron<'s> {
             executor,
             expirer: Expirer::new(server, first + 1),
             defragmenter: Defragmenter::new(server, first + 1),
+            compression: CompressionCron::new(server, first + 1),
             builder: Builder::new(Search::of(&server.features), server.handle(), first + 1),
             replicas: ReplicationCron::default(),
             offset_reporter: OffsetReporter::new(server),
@@ -124,6 +127,7 @@ impl<'s> ServerCron<'s> {
         self.stall.tick(&mut self.executor);
         self.impairment.tick(&mut self.executor);
         crate::group_port::work(&mut self.executor);
+        self.compression.tick();
         self.defragmenter.tick();
         self.builder.run_slice();
         let expiry = expired - expiring;
@@ -132,18 +136,22 @@ impl<'s> ServerCron<'s> {
 
     /// When [`ServerCron::run_slices`] is due, in ms; `None` while there is no such work.
     pub fn next_slice(&self) -> Option<u64> {
-        self.next_defrag().into_iter().chain(self.builder.next_slice_ms()).min()
+        self.next_defrag().into_iter().chain(self.builder.next_slice_ms()).chain(self.compression.next_slice_ms()).min()
     }
 
     fn next_defrag(&self) -> Option<u64> {
         self.defragmenter.next_slice_nanos().map(|nanos| nanos.div_ceil(1_000_000))
     }
 
-    /// Runs the slices of index builds and of active defragmentation that are due.
+    /// Runs the slices of index builds, compression and active defragmentation that are due.
     pub fn run_slices(&mut self) {
         if self.builder.next_slice_ms().is_some_and(|due| due <= self.millis()) {
             let _working = self.server.life.activity[self.executor.me].begin(0);
             self.builder.run_slice();
+        }
+        if self.compression.next_slice_ms().is_some_and(|due| due <= self.millis()) {
+            let _working = self.server.life.activity[self.executor.me].begin(0);
+            self.compression.run_slice();
         }
         if self.next_defrag().is_some_and(|due| due <= self.millis()) {
             let _working = self.server.life.activity[self.executor.me].begin(0);

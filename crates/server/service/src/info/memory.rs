@@ -76,6 +76,17 @@ pub(super) fn write(page: &mut Page<'_>) {
     page.field("active_defrag_running", server.stats.defrag_effort.get());
     page.field("lazyfree_pending_objects", server.host.pending_garbage());
     page.field("lazyfreed_objects", server.stats.totals().lazy_freed);
+    let compression = &server.engine.compression.compressor.totals;
+    page.field("value_compression", if config.memory.value_compression { "yes" } else { "no" });
+    page.field("compressed_values", compression.values.get());
+    page.field("compression_plain_bytes", compression.plain_bytes.get());
+    page.field("compression_saved_bytes", compression.saved_bytes.get());
+    page.field("compression_dictionaries", compression.dictionaries.get());
+    page.field("mem_compression_dictionaries", compression.dictionary_bytes.get());
+    page.field("mem_compression_cache", compression.cache.bytes());
+    page.field("total_compressions", compression.compressions.get());
+    page.field("total_compressions_rejected", compression.rejections.get());
+    page.field("total_decompressions", compression.decompressions.get());
     // The figures stand: the rest of the page may have its memory at once.
     page.text.reserve(REST);
 }

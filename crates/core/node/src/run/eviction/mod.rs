@@ -11,6 +11,8 @@
 //! them goes, unless it was used since: then it takes its new place among the others. Only shards that nobody has are taken,
 //! one at a time, so nobody is waited for, and each eviction is an operation of its own: other threads run in between.
 //!
+//! With `value-compression`, values are compressed first (`compress.rs`), in slices under the same rules.
+//!
 //! Eviction runs in time slices of `maxmemory-eviction-tenacity`. What happens when a slice ends above the limit depends on where
 //! the excess came from:
 //!
@@ -24,6 +26,7 @@
 //! pause make it wait. Redis runs the command when the slice is over, and so grows without bound under large writes.
 
 pub(crate) mod allowance;
+mod compress;
 
 use command::context::{Context, Done};
 use command::effects::class;
@@ -91,7 +94,7 @@ pub(super) fn needs_room(client: &Client, row: &Row, flags: Option<Flags>) -> bo
 /// The result of trying to evict one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Attempt {
-    /// A key is gone.
+    /// A key is gone, or compression has advanced.
     Gone,
     /// The keys that may go are locked.
     Busy,
@@ -158,13 +161,16 @@ impl Executor<'_> {
         if has_room { Room::Enough } else { self.enforce_limit(control) }
     }
 
-    /// Whether `bytes` of data fit without displacing any key.
-    pub(crate) fn has_spare_room(&self, control: &Control, bytes: u64) -> bool {
+    /// Whether `bytes` of data fit without displacing any key. `None` while compression is making room for them.
+    pub(crate) fn has_spare_room(&mut self, control: &Control, bytes: u64) -> Option<bool> {
         let memory = &control.config.memory;
         let (limit, evicts) = (memory.maxmemory, memory.maxmemory_policy != MaxmemoryPolicy::Noeviction);
         let reserve = if evicts { limit / RESERVE_SHARE } else { 0 };
         let most = limit.saturating_sub(reserve + bytes);
-        limit == 0 || level(self.server, most) <= most
+        if limit == 0 || level(self.server, most) <= most {
+            return Some(true);
+        }
+        self.compress(most, limit).map_or(Some(true), |last| (last == Attempt::Nothing).then_some(false))
     }
 
     fn enforce_limit(&mut self, control: &Control) -> Room {
@@ -194,7 +200,10 @@ impl Executor<'_> {
             note(true);
             return Room::Enough;
         }
-        let stopped = if may_evict { self.evict(control, used - limit, slack) } else { Some(Attempt::Nothing) };
+        let stopped = match self.compress(limit, limit) {
+            Some(Attempt::Nothing) if may_evict => self.evict(control, used - limit, slack),
+            stopped => stopped,
+        };
         // Once the data have fit, what other threads have written since is theirs to make room for.
         let excess = stopped.map(|last| (last, counted(server))).filter(|(_, used)| *used > limit);
         note(excess.is_some());

@@ -10,7 +10,7 @@
 use command::context::Context;
 use structures::crc16::{SLOTS, crc16};
 use structures::entry::Payload;
-use value::{StringRef, Value};
+use value::{Item, Value};
 
 /// A pattern, taken apart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,17 +57,17 @@ impl<'a> Pattern<'a> {
         &self,
         ctx: &mut Context<'_, '_>,
         element: &[u8],
-        f: impl FnOnce(StringRef<'_>) -> R,
+        f: impl FnOnce(Item<'_>) -> R,
     ) -> Option<R> {
         let Pattern::Key { before, after, field } = self else {
-            return (*self == Pattern::Element).then(|| f(StringRef::Bytes(element)));
+            return (*self == Pattern::Element).then(|| f(Item::Bytes(element)));
         };
         let name = [before, element, after].concat();
         let moment = ctx.space.moment();
         let view = ctx.space.find(&ctx.space.key(&name))?;
         match (field, view.payload()) {
             (Some(field), Payload::Value(Value::Hash(hash))) => hash.alive(moment).get(field).map(f),
-            (None, _) => view.string().ok().map(f),
+            (None, _) => view.string().ok().map(|string| string.with_item(f)),
             (Some(_), _) => None,
         }
     }

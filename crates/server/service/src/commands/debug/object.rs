@@ -1,4 +1,4 @@
-//! DEBUG OBJECT, LISTPACK, QUICKLIST, HTSTATS, HTSTATS-KEY: how a value and a table are laid out.
+//! DEBUG OBJECT, LISTPACK, QUICKLIST, HTSTATS, HTSTATS-KEY, COMPRESS-VALUES: how a value and a table are laid out.
 
 use keyspace::{DbIndex, Lookup, OnExpired, View};
 use rdb::Version;
@@ -7,8 +7,8 @@ use resp::error;
 use structures::entry::Payload;
 use structures::number;
 use structures::quicklist::NodeView;
+use value::Value;
 use value::list::ListStorage;
-use value::{StringRef, Value};
 
 use super::{Sub, sub};
 use crate::commands::{Call, Done};
@@ -19,6 +19,14 @@ pub(super) const SUBS: &[Sub] = &[
     sub("quicklist", "<key> [<0|1>]", "Write the nodes of a list to the log.", (3, 4), true, quicklist),
     sub("htstats", "<db> [FULL]", "Show hash table statistics of a database.", (3, 4), true, htstats),
     sub("htstats-key", "<key> [FULL]", "Show hash table statistics of a value.", (3, 4), true, htstats_key),
+    sub(
+        "compress-values",
+        "",
+        "Compress all strings now, even those that gain nothing.",
+        (2, 2),
+        false,
+        compress_values,
+    ),
 ];
 
 /// A type byte before and a seal behind stand around a value that is dumped alone.
@@ -33,13 +41,10 @@ fn with_key<R>(call: &mut Call<'_, '_>, f: impl FnOnce(View<'_>) -> R) -> Result
     space.peek(&key).map(f).ok_or(error::common::NO_SUCH_KEY)
 }
 
-fn encoding(view: &View<'_>) -> &'static str {
-    let (len, expires) = (view.key().len(), view.expire().is_some());
-    match view.payload() {
-        Payload::Int(n) => value::string_encoding(len, expires, StringRef::Int(n), false),
-        Payload::Bytes { bytes, raw } => value::string_encoding(len, expires, StringRef::Bytes(bytes), raw),
-        Payload::Value(value) => value.encoding(),
-    }
+fn compress_values(call: &mut Call<'_, '_>) -> Done {
+    let count = call.executor.lease.all_shards().map(|shard| shard.compress_all()).sum();
+    call.client.out.length(count);
+    Ok(())
 }
 
 fn object(call: &mut Call<'_, '_>) -> Done {
@@ -51,7 +56,7 @@ fn object(call: &mut Call<'_, '_>) -> Done {
     let compress = control.config.snapshot.rdbcompression;
     let text = with_key(call, |view| {
         // Where the entry is: it stays there as long as the value is changed in place.
-        let mut text = format!("Value at:{:p} refcount:1 encoding:{}", view.key().as_ptr(), encoding(&view));
+        let mut text = format!("Value at:{:p} refcount:1 encoding:{}", view.key().as_ptr(), view.encoding());
         if !fast {
             let mut dumped = Vec::new();
             let form = Form { version: Version::NEWEST, compress };

@@ -1,0 +1,1 @@
+//! Tests of compressed strings and their dictionaries.

@@ -1,0 +1,80 @@
+//! A string as commands read it, whatever its representation.
+
+use std::borrow::Cow;
+
+use crate::Item;
+use crate::compression::Compressed;
+
+/// A borrowed string. Only the methods that return or compare its bytes decompress it.
+#[derive(Clone, Copy, Debug)]
+pub enum StringRef<'a> {
+    /// The canonical decimal form of this integer.
+    Int(i64),
+    /// These bytes.
+    Bytes(&'a [u8]),
+    /// Never an integer or a HyperLogLog.
+    Compressed(&'a Compressed),
+}
+
+impl<'a> StringRef<'a> {
+    /// The bytes.
+    #[inline]
+    pub fn bytes(&self) -> Cow<'a, [u8]> {
+        match *self {
+            Self::Int(value) => Cow::Owned(Item::Int(value).to_vec()),
+            Self::Bytes(bytes) => Cow::Borrowed(bytes),
+            Self::Compressed(string) => string.bytes(),
+        }
+    }
+
+    /// Passes the string to `f` in the form that the elements of collections have.
+    #[inline]
+    pub fn with_item<R>(&self, f: impl FnOnce(Item<'_>) -> R) -> R {
+        let plain;
+        f(match *self {
+            Self::Int(value) => Item::Int(value),
+            Self::Bytes(bytes) => Item::Bytes(bytes),
+            Self::Compressed(string) => {
+                plain = string.bytes();
+                Item::Bytes(&plain)
+            }
+        })
+    }
+
+    /// Passes the bytes to `f`.
+    #[inline]
+    pub fn with_bytes<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
+        self.with_item(|item| item.with_bytes(f))
+    }
+
+    /// A copy of the bytes.
+    pub fn to_vec(&self) -> Vec<u8> {
+        self.bytes().into_owned()
+    }
+
+    /// The number of bytes.
+    #[inline]
+    pub fn len(&self) -> usize {
+        match *self {
+            Self::Int(value) => Item::Int(value).len(),
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Compressed(string) => string.len(),
+        }
+    }
+
+    /// Whether it has no bytes.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The integer of which it is the canonical form.
+    pub fn int(&self) -> Option<i64> {
+        self.with_item(|item| item.int())
+    }
+}
+
+impl PartialEq for StringRef<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.len() == other.len() && self.with_item(|this| other.with_item(|other| this == other))
+    }
+}
