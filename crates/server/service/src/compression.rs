@@ -73,7 +73,9 @@ impl<'s> CompressionCron<'s> {
             return;
         }
         server.train_dictionary(false);
-        self.next_slice.get_or_insert(0);
+        if self.next_slice.is_none() || totals.cache.is_overfull() {
+            self.next_slice = Some(0);
+        }
     }
 
     /// Runs one slice of the current pass.

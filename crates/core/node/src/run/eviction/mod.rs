@@ -238,7 +238,9 @@ impl Executor<'_> {
         let mut attempt = self.new_attempt(OwnTask::InPassing);
         if self.lease.enter(&mut attempt) == Taken::Yes {
             let control = self.control();
-            if self.enforce_limit(&control) == Room::Later(0) {
+            // A replica that ignores the limit still compresses to stay within it.
+            let is_compressing = control.is_replica() && self.compress(limit, limit) == Some(Attempt::Gone);
+            if self.enforce_limit(&control) == Room::Later(0) || is_compressing {
                 self.server.host.wake_control();
             }
             self.lease.release();
