@@ -366,6 +366,16 @@ pub fn flush_thread_cache() {
     };
 }
 
+/// Makes the C library return large blocks to the system. zstd allocates from it, and glibc would otherwise keep 7 MB for each
+/// thread that has trained a dictionary.
+pub fn release_large_c_blocks() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: it only sets a parameter of glibc's allocator, under that allocator's lock.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 128 << 10);
+    }
+}
+
 /// `jemalloc-bg-thread`.
 pub fn set_background_thread(on: bool) {
     let mut value = on;

@@ -93,6 +93,7 @@ impl ProcessHost {
             (LazyFree::new(alloc::used), Lane::new("elsewhere"), Migrator::default());
         let (heap, backlog) = (alloc::DefragHeap::new(), Lane::new("backlog"));
         // More threads than cores, so that a few long queries do not keep shorter ones in the queue.
+        alloc::release_large_c_blocks();
         let compute = Pool::new("compute", 4 + std::thread::available_parallelism().map_or(1, usize::from));
         ProcessHost {
             compute,
