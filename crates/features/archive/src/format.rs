@@ -171,6 +171,9 @@ pub struct BaseInfo {
     /// Whether the server is a node of an active-active site, whose metadata a restore must keep.
     #[serde(default)]
     pub is_site: bool,
+    /// Whether the server has `value-compression yes`. A restore then compresses too, since the plain data may not fit in memory.
+    #[serde(default)]
+    pub compresses_values: bool,
 }
 
 /// A shard's place in its cluster.

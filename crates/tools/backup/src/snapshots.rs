@@ -58,8 +58,15 @@ pub fn read<T>(
     file: &Path,
     work: impl FnOnce(&mut Restore<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let info =
-        BaseInfo { size: 0, checksum: String::new(), keys: 0, stream_db: 0, databases: DATABASES, is_site: false };
+    let info = BaseInfo {
+        size: 0,
+        checksum: String::new(),
+        keys: 0,
+        stream_db: 0,
+        databases: DATABASES,
+        is_site: false,
+        compresses_values: false,
+    };
     read_as(offline, &info, file, None, work)
 }
 

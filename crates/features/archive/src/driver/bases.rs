@@ -175,6 +175,7 @@ fn take_snapshot(server: &BackupHandle<'_>, timeline: &Timeline) -> Result<Optio
         stream_db: start.db.map_or(0, |db| db.0),
         databases,
         is_site: server.control.load().config.site.name.is_some(),
+        compresses_values: server.control.load().config.memory.value_compression,
     };
     Ok(Some(Snapshot {
         timeline: timeline.clone(),

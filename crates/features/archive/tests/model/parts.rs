@@ -144,6 +144,7 @@ impl Node {
             stream_db: 0,
             databases: 1,
             is_site: false,
+            compresses_values: false,
         };
         let base = Base { offset: self.journal.end().0, time };
         let _ = self.archiver.store_base(store, &timeline, (base, &info), &mut &bytes[..]);

@@ -97,7 +97,8 @@ fn restore_shard(
     }
     log::notice("Archive: restoring the latest archived data");
     let write = |name: &str, text: String| server.disk.replace(Path::new(name), text.as_bytes()).map_err(local);
-    let info = plan.base_info(store)?;
+    let mut info = plan.base_info(store)?;
+    info.compresses_values |= config.memory.value_compression;
     let scratch = config.cluster.enabled.then(|| tempfile::tempdir_in(".")).transpose().map_err(local)?;
     let target = offline::beside_server(
         server.registry.clone(),

@@ -32,7 +32,7 @@ pub fn offline(registry: Registry, info: &BaseInfo, dump: &Path, scratch: Option
 /// The same in a process that already has its hash seed and its log.
 pub fn beside_server(
     registry: Registry,
-    &BaseInfo { databases, is_site, .. }: &BaseInfo,
+    &BaseInfo { databases, is_site, compresses_values, .. }: &BaseInfo,
     dump: &Path,
     scratch: Option<&Path>,
 ) -> Result<Server, String> {
@@ -41,6 +41,7 @@ pub fn beside_server(
     config.clients.proto_max_bulk_len = i64::MAX as u64;
     // The name is not stored.
     config.site.name = is_site.then(|| b"restored".to_vec());
+    config.memory.value_compression = compresses_values;
     config.snapshot.save.clear();
     config.snapshot.dbfilename = dump.as_os_str().as_bytes().to_vec();
     if let Some(scratch) = scratch {

@@ -51,7 +51,7 @@ pub struct Dumped {
     pub fields_expiry: Option<i64>,
     /// Its value, as from `DUMP`.
     pub payload: Vec<u8>,
-    /// The bytes that it takes in memory. The payload may be compressed.
+    /// The bytes that it takes on a server without `value-compression`. The payload may be compressed.
     pub memory: usize,
 }
 
@@ -107,7 +107,11 @@ impl Restore<'_> {
                 fields_expiry: fields_expiry(&view),
                 payload: dump(&view)?,
                 memory: view.allocation_size()
-                    + if let Payload::Value(value) = view.payload() { value.memory() } else { 0 },
+                    + match view.payload() {
+                        Payload::Value(Value::Raw(string)) => string.memory().max(string.len()),
+                        Payload::Value(value) => value.memory(),
+                        _ => 0,
+                    },
             })
         })
     }
