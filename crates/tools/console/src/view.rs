@@ -99,6 +99,7 @@ fn server(board: &Board, node: &Node, second: u64) -> Json {
         "ops": now.ops,
         "memory": now.memory,
         "maxmemory": info.number("maxmemory"),
+        "saved": info.number("compression_saved_bytes"),
         "clients": now.clients,
         "blocked": info.number("blocked_clients"),
         "keys": now.keys,

@@ -36,6 +36,10 @@ function figures(node) {
   return facts([['ops/s', count(node.ops)], ['memory', memory], ['keys', count(node.keys)], ['clients', count(node.clients)]])
 }
 
+function compression(node) {
+  return node.state === 'up' && node.saved > 0 ? h('p', { class: 'facts' }, `compression saves ${size(node.saved)}`) : null
+}
+
 /** The in-sync set of a primary with `durability replicated`. */
 function roster(node) {
   if (node.role !== 'primary' || node.state !== 'up' || !node.durability) return null
@@ -115,6 +119,7 @@ function server(node, state) {
       link ? h('span', { class: isHealthy ? 'tag' : 'tag warning' }, link) : null,
       node.busy && node.state === 'up' ? h('span', { class: 'tag' }, node.busy) : null, failoverButton(node, state)),
     figures(node),
+    compression(node),
     node.state === 'up' && node.role !== 'sentinel' && node.role !== 'proxy'
       ? h('svg', { class: 'spark', width: 56, height: 32, 'aria-hidden': 'true' }, curve(node.spark, 56, 32, top))
       : null,
