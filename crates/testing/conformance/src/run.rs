@@ -4,7 +4,7 @@ use crate::observer::{Observer, Seen};
 use crate::pattern::{self, Captures};
 use crate::proxied::Proxied;
 use crate::spec::{Action, Chain, Options, Protocols, Spec, Step};
-use e2e::{Connection, Program, Reply, Server, wait, words};
+use e2e::{Connection, Program, Reply, Server, dataset, wait, words};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, BufRead};
@@ -23,6 +23,7 @@ pub struct Runner {
     observer: Option<Observer>,
     /// Steps go through this proxy, and only their replies are compared.
     proxied: Option<Proxied>,
+    compresses: bool,
 }
 
 /// A step that did not do what its page says.
@@ -120,9 +121,25 @@ impl Runner {
     /// Starts a server for specs.
     pub fn start(program: &Program) -> Runner {
         // Nothing is written to disk, no replica times out, and nothing happens by itself.
-        let server = Server::start_program(program, &["--repl-timeout", "86400", "--appendonly", "no"]);
-        let control = server.connect();
-        Runner { program: program.clone(), server, control, observer: None, proxied: None }
+        Runner::of(program, Server::start_program(program, &["--repl-timeout", "86400", "--appendonly", "no"]))
+    }
+
+    fn of(program: &Program, server: Server) -> Runner {
+        Runner {
+            program: program.clone(),
+            control: server.connect(),
+            server,
+            observer: None,
+            proxied: None,
+            compresses: false,
+        }
+    }
+
+    /// Starts a server whose strings are all compressed before each step.
+    pub fn start_compressing(program: &Program) -> Runner {
+        let mut runner = Runner { compresses: true, ..Runner::start(program) };
+        runner.control.expect("CONFIG SET value-compression yes", "OK");
+        runner
     }
 
     /// Starts a node that has all slots of a cluster of its own.
@@ -132,13 +149,13 @@ impl Runner {
         let mut control = server.connect();
         control.run("CLUSTER ADDSLOTSRANGE 0 16383");
         wait::until("the node serves", || control.run("CLUSTER INFO").text().contains("cluster_state:ok"));
-        Runner { program: program.clone(), server, control, observer: None, proxied: None }
+        Runner::of(program, server)
     }
 
     /// Starts a proxy in front of three primaries.
     pub fn start_proxied_cluster(program: &Program) -> Runner {
         let (server, proxied) = Proxied::cluster(program);
-        Runner { program: program.clone(), control: server.connect(), server, observer: None, proxied: Some(proxied) }
+        Runner { proxied: Some(proxied), ..Runner::of(program, server) }
     }
 
     /// Starts a proxy in front of a primary that a Sentinel monitors.
@@ -159,10 +176,17 @@ impl Runner {
         &self.program
     }
 
+    /// Its server.
+    pub fn server(&self) -> &Server {
+        &self.server
+    }
+
     /// Runs one chain of a page in every variant.
     pub fn check_chain(&mut self, spec: &Spec, chain: &Chain) -> Vec<Failure> {
         let mut failures = Vec::new();
-        for variant in chain.variants() {
+        // Neither the protocol nor the limits of other types concern compression.
+        let variants = if self.compresses { 1 } else { usize::MAX };
+        for variant in chain.variants().into_iter().take(variants) {
             let (outcomes, broken) = self.run(chain, variant);
             for (step, outcome) in chain.steps.iter().zip(&outcomes) {
                 failures.extend(judge(spec, step, outcome, variant));
@@ -278,6 +302,9 @@ impl Runner {
         let looks = (step.effects.is_some() || step.events.is_some()) && self.proxied.is_none();
         if looks {
             self.look()?;
+        }
+        if self.compresses {
+            dataset::compress(&mut self.control);
         }
         let mut captures = stage.captures.clone();
         let mut matches = |reply: &str| {

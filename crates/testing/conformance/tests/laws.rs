@@ -6,37 +6,115 @@ use e2e::workload::{Comparison, Form, Workload, foundation};
 use e2e::{Connection, Program, Reply, Server, dataset, wait, words};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// How the server holds its strings.
+#[derive(Clone, Copy, PartialEq)]
+enum Values {
+    Plain,
+    Compressed,
+}
+
+impl Values {
+    /// Called between commands.
+    fn prepare(self, client: &mut Connection) {
+        if self == Values::Compressed {
+            dataset::compress(client);
+        }
+    }
+
+    /// The plain run has already tried the arguments, and the digests take most of the time.
+    fn rounds(self, plain: usize) -> usize {
+        if self == Values::Plain { plain } else { plain / 3 }
+    }
+
+    /// Scales a count that a run must reach. With fewer rounds and forms it has about a tenth of the commands.
+    fn least(self, plain: usize) -> usize {
+        if self == Values::Plain { plain } else { plain / 10 }
+    }
+
+    /// With compressed values, only the forms that mostly meet strings are worth their time.
+    fn concern(self, form: &Form) -> bool {
+        self == Values::Plain
+            || ["<string>", "<number>", "<hll>", "<pattern>", "<key>"].iter().any(|kind| form.text.contains(kind))
+    }
+}
+
+/// Tests each law with plain and with compressed values.
+macro_rules! laws {
+    ($($law:ident,)*) => {$(
+        mod $law {
+            #[test]
+            #[cfg_attr(not(long_tests), ignore = "long")]
+            fn plain() {
+                super::$law(super::Values::Plain);
+            }
+
+            #[test]
+            #[cfg_attr(not(long_tests), ignore = "long")]
+            fn compressed() {
+                if !e2e::Program::ours().is_rubellite() {
+                    return e2e::absent("value-compression");
+                }
+                super::$law(super::Values::Compressed);
+            }
+        }
+    )*};
+}
+
+laws! {
+    commands_that_say_they_read_only_read,
+    on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_changes_nothing,
+    a_command_that_fails_changes_nothing,
+    what_changes_the_data_is_propagated,
+    a_command_touches_only_the_keys_that_it_names,
+    a_script_that_was_killed_has_never_run,
+    encodings_cannot_be_told_from_replies,
+    both_protocols_say_the_same,
+    histories_of_several_connections_replay_to_the_same_data,
+    transactions_on_several_threads_answer_as_if_one_after_another,
+}
+
 /// A server, the workload of the commands that it knows, and what it says about them.
 struct Court {
     server: Server,
     client: Connection,
     workload: Workload,
     flags: BTreeMap<String, BTreeSet<String>>,
+    values: Values,
+}
+
+impl Drop for Court {
+    fn drop(&mut self) {
+        if self.values == Values::Compressed && !std::thread::panicking() {
+            dataset::assert_compressed(&self.server, 30);
+        }
+    }
 }
 
 impl Court {
-    fn convene(seed: u64, settings: &[&str]) -> Court {
+    fn convene(values: Values, seed: u64, settings: &[&str]) -> Court {
         let settings = [&["--repl-timeout", "86400"], settings].concat();
-        Self::before(Server::start_program(&Program::ours(), &settings), seed)
+        Self::before(values, Server::start_program(&Program::ours(), &settings), seed)
     }
 
     /// The same on a node that has all slots of a cluster of its own.
-    fn convene_node(seed: u64) -> Court {
+    fn convene_node(values: Values, seed: u64) -> Court {
         let settings = ["--cluster-enabled", "yes", "--cluster-databases", "16"];
         let server = Server::start_program(&Program::ours(), &settings);
         let mut client = server.connect();
         client.run("CLUSTER ADDSLOTSRANGE 0 16383");
         wait::until("the node serves", || client.run("CLUSTER INFO").text().contains("cluster_state:ok"));
-        Self::before(server, seed)
+        Self::before(values, server, seed)
     }
 
-    fn before(server: Server, seed: u64) -> Court {
+    fn before(values: Values, server: Server, seed: u64) -> Court {
         let mut client = server.connect();
         let flags = flags(&mut client);
-        let forms = if Program::ours().is_rubellite() { Workload::strict } else { Workload::new };
-        let workload = forms(seed, &|name: &str| flags.contains_key(name)).only(|form| !form.blocks());
+        let workload = workload(seed, &flags).only(|form| !form.blocks() && values.concern(form));
+        if values == Values::Compressed {
+            client.expect("CONFIG SET value-compression yes", "OK");
+        }
         client.pipeline(&foundation()).unwrap();
-        Court { server, client, workload, flags }
+        Court { server, client, workload, flags, values }
     }
 
     fn has_flag(&self, form: &Form, flag: &str) -> bool {
@@ -49,9 +127,10 @@ impl Court {
 
     /// Runs an instance of every form that many times.
     fn run_all(&mut self, times: usize, mut verdict: impl FnMut(&mut Court, &Trial)) {
-        for _ in 0..times {
+        for _ in 0..self.values.rounds(times) {
             for form in 0..self.workload.forms().len() {
                 let words = self.workload.of(form).words;
+                self.values.prepare(&mut self.client);
                 let reply = self.client.call(&words).unwrap();
                 verdict(self, &Trial { form, words, reply });
             }
@@ -60,6 +139,12 @@ impl Court {
 
     /// The same, and the verdict is told whether the instance has changed the data. It changes nothing itself.
     fn try_all(&mut self, times: usize, mut verdict: impl FnMut(&Court, &Trial, bool)) {
+        if self.values == Values::Compressed {
+            // The large collections would only slow the digests down.
+            for number in [1, 3, 5] {
+                self.client.run(&"DEL l:# h:# t:# z:# e:#".replace('#', &number.to_string()));
+            }
+        }
         let mut before = self.digest();
         self.run_all(times, |court, trial| {
             let after = court.digest();
@@ -67,6 +152,11 @@ impl Court {
             before = after;
         });
     }
+}
+
+fn workload(seed: u64, flags: &BTreeMap<String, BTreeSet<String>>) -> Workload {
+    let forms = if Program::ours().is_rubellite() { Workload::strict } else { Workload::new };
+    forms(seed, &|name: &str| flags.contains_key(name))
 }
 
 struct Trial {
@@ -98,10 +188,8 @@ fn flags_of(row: &Reply) -> BTreeSet<String> {
     flags
 }
 
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn commands_that_say_they_read_only_read() {
-    let mut court = Court::convene(11, &[]);
+fn commands_that_say_they_read_only_read(values: Values) {
+    let mut court = Court::convene(values, 11, &[]);
     court.try_all(30, |court, trial, changed| {
         let form = &court.workload.forms()[trial.form];
         // What is not a write is held to the same: the containers (OBJECT) and what looks at no key.
@@ -112,10 +200,8 @@ fn commands_that_say_they_read_only_read() {
     });
 }
 
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_changes_nothing() {
-    let mut court = Court::convene_node(15);
+fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_changes_nothing(values: Values) {
+    let mut court = Court::convene_node(values, 15);
     let (mut failed, mut crossed) = (0, 0);
     court.try_all(20, |court, trial, changed| {
         let form = &court.workload.forms()[trial.form];
@@ -128,13 +214,14 @@ fn on_a_node_of_a_cluster_what_says_that_it_only_reads_does_and_what_fails_chang
             assert!(!changed, "{} changed the data", trial.line());
         }
     });
-    assert!(failed > crossed && crossed > 50, "{failed} commands failed, {crossed} of them for their keys' slots");
+    assert!(
+        failed > crossed && crossed > values.least(50),
+        "{failed} commands failed, {crossed} of them for their keys' slots"
+    );
 }
 
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_command_that_fails_changes_nothing() {
-    let mut court = Court::convene(12, &[]);
+fn a_command_that_fails_changes_nothing(values: Values) {
+    let mut court = Court::convene(values, 12, &[]);
     let mut failed = 0;
     court.try_all(30, |_, trial, changed| {
         if trial.reply.is_error() {
@@ -142,15 +229,13 @@ fn a_command_that_fails_changes_nothing() {
             assert!(!changed, "{} failed with {} and changed the data", trial.line(), trial.reply);
         }
     });
-    assert!(failed > 100, "only {failed} commands failed: the law was hardly tried");
+    assert!(failed > values.least(100), "only {failed} commands failed: the law was hardly tried");
 }
 
 /// What changes the data is told to replicas; what does not is not, unless it is a change that the digest cannot
 /// see (an expiry time that moves).
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn what_changes_the_data_is_propagated() {
-    let mut court = Court::convene(13, &[]);
+fn what_changes_the_data_is_propagated(values: Values) {
+    let mut court = Court::convene(values, 13, &[]);
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
     court.try_all(30, |court, trial, changed| {
@@ -166,16 +251,15 @@ fn what_changes_the_data_is_propagated() {
 }
 
 /// Only keys that COMMAND GETKEYS names change.
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_command_touches_only_the_keys_that_it_names() {
-    let mut court = Court::convene(14, &[]);
+fn a_command_touches_only_the_keys_that_it_names(values: Values) {
+    let mut court = Court::convene(values, 14, &[]);
     let universe: Vec<Vec<u8>> =
         "snlhtz".chars().flat_map(|kind| (0..6).map(move |number| format!("{kind}:{number}").into_bytes())).collect();
     let look: Vec<Vec<u8>> = [vec![b"DEBUG".to_vec(), b"DIGEST-VALUE".to_vec()], universe.clone()].concat();
     let mut before = court.client.call(&look).unwrap();
-    for round in 0..20 * court.workload.forms().len() {
+    for round in 0..values.rounds(20) * court.workload.forms().len() {
         let words = court.workload.of(round % court.workload.forms().len()).words;
+        values.prepare(&mut court.client);
         court.client.call(&words).unwrap();
         let after = court.client.call(&look).unwrap();
         let changed: Vec<&Vec<u8>> = universe
@@ -197,9 +281,7 @@ fn a_command_touches_only_the_keys_that_it_names() {
 }
 
 /// Whatever a script has done when it is killed: nobody can find a trace of it.
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn a_script_that_was_killed_has_never_run() {
+fn a_script_that_was_killed_has_never_run(values: Values) {
     if !Program::ours().is_rubellite() {
         return;
     }
@@ -210,8 +292,10 @@ fn a_script_that_was_killed_has_never_run() {
             at = at + n + 1
         end
         while true do end";
-    let mut court = Court::convene(19, &["--busy-reply-threshold", "1", "--threads", "2"]);
-    court.workload = court.workload.only(|form| !["FLUSHALL", "FLUSHDB", "SWAPDB"].contains(&form.name()));
+    let mut court = Court::convene(values, 19, &["--busy-reply-threshold", "1", "--threads", "2"]);
+    court.workload = workload(19, &court.flags).only(|form| {
+        !form.blocks() && values.concern(form) && !["FLUSHALL", "FLUSHDB", "SWAPDB"].contains(&form.name())
+    });
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
     let mut script = court.server.connect();
@@ -222,6 +306,7 @@ fn a_script_that_was_killed_has_never_run() {
         let shown: Vec<String> = commands.iter().map(|words| words::join(words)).collect();
         observer.look(&mut control).unwrap();
         let before = court.digest();
+        values.prepare(&mut court.client);
         script.send(&[eval.to_vec(), commands.iter().flat_map(counted).collect()].concat()).unwrap();
         wait::until("the script can be killed", || court.client.run("SCRIPT KILL").to_string() == "OK");
         let reply = script.receive().unwrap().to_string();
@@ -236,9 +321,7 @@ fn a_script_that_was_killed_has_never_run() {
 
 /// Limits of the small encodings change how values are stored, not what they are: two servers with different limits
 /// answer alike and end alike.
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn encodings_cannot_be_told_from_replies() {
+fn encodings_cannot_be_told_from_replies(values: Values) {
     let zero: &[&str] = &[
         "--hash-max-listpack-entries",
         "0",
@@ -251,19 +334,17 @@ fn encodings_cannot_be_told_from_replies() {
         "--list-max-listpack-size",
         "1",
     ];
-    let mut small = Court::convene(15, &[]);
-    let mut large = Court::convene(15, zero);
-    let exact = |form: &Form| form.comparison != Comparison::Chance;
-    small.workload = small.workload.only(exact);
-    large.workload = large.workload.only(exact);
+    let mut small = Court::convene(Values::Plain, 15, &[]);
+    let mut large = Court::convene(values, 15, zero);
+    let exact = |form: &Form| form.comparison != Comparison::Chance && !form.blocks();
+    let mut workload = workload(15, &small.flags).only(exact);
     for _ in 0..6000 {
-        let instance = small.workload.any();
+        let instance = workload.any();
         let comparison = instance.form.comparison;
         let line = words::join(&instance.words);
-        let other = large.workload.any();
-        assert_eq!(line, words::join(&other.words), "equal seeds give equal commands");
+        values.prepare(&mut large.client);
         let one = small.client.call(&instance.words).unwrap();
-        let other = large.client.call(&other.words).unwrap();
+        let other = large.client.call(&instance.words).unwrap();
         match comparison {
             Comparison::Unordered => assert_eq!(sorted(&one), sorted(&other), "{line}"),
             _ => assert_eq!(one, other, "{line}"),
@@ -283,10 +364,8 @@ fn sorted(reply: &Reply) -> Vec<String> {
 
 /// RESP3 says the same as RESP2 in richer types. Where scores come in pairs in one and flat in the other, the pairs
 /// are made flat first.
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn both_protocols_say_the_same() {
-    let mut court = Court::convene(16, &[]);
+fn both_protocols_say_the_same(values: Values) {
+    let mut court = Court::convene(values, 16, &[]);
     let mut three = court.server.connect();
     three.run("HELLO 3");
     let readonly: BTreeSet<String> =
@@ -317,11 +396,9 @@ fn flat(reply: &Reply) -> Vec<String> {
 
 /// The stream that replicas get, run command by command on an empty server, gives the same data; and so do the
 /// snapshot and every single key's DUMP.
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn histories_of_several_connections_replay_to_the_same_data() {
+fn histories_of_several_connections_replay_to_the_same_data(values: Values) {
     let settings: &[&str] = if Program::ours().is_rubellite() { &["--threads", "3"] } else { &[] };
-    let mut court = Court::convene(17, settings);
+    let mut court = Court::convene(values, 17, settings);
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
     let replay = Server::start_program(&Program::ours(), &[]);
@@ -333,8 +410,7 @@ fn histories_of_several_connections_replay_to_the_same_data() {
             for seed in 0..4 {
                 let server = &court.server;
                 scope.spawn(move || {
-                    let forms = if Program::ours().is_rubellite() { Workload::strict } else { Workload::new };
-                    let mut workload = forms(round * 100 + seed, &|name: &str| flags.contains_key(name));
+                    let mut workload = workload(round * 100 + seed, flags).only(|form| values.concern(form));
                     let mut client = server.connect();
                     for batch in 0..20 {
                         let mut commands: Vec<_> = (0..100).map(|_| workload.any().words).collect();
@@ -343,6 +419,7 @@ fn histories_of_several_connections_replay_to_the_same_data() {
                             commands.push(vec![b"EXEC".to_vec()]);
                         }
                         client.pipeline(&commands).unwrap();
+                        values.prepare(&mut client);
                     }
                 });
             }
@@ -367,6 +444,7 @@ fn histories_of_several_connections_replay_to_the_same_data() {
     let memory = court.digest();
     dataset::reload(&mut court.client, "RELOAD");
     assert_eq!(court.digest(), memory, "a snapshot keeps everything");
+    values.prepare(&mut court.client);
     let keys = court.client.run("KEYS *");
     for key in keys.items() {
         let key = words::quote(key.bytes().unwrap());
@@ -407,26 +485,24 @@ impl Transaction {
     }
 }
 
-#[test]
-#[cfg_attr(not(long_tests), ignore = "long")]
-fn transactions_on_several_threads_answer_as_if_one_after_another() {
-    assert_serializable(&Program::ours());
+fn transactions_on_several_threads_answer_as_if_one_after_another(values: Values) {
+    assert_serializable(values, &Program::ours());
 }
 
 /// Valkey as the model cannot share our bugs.
 #[test]
 #[ignore = "slow tier: needs Valkey"]
 fn transactions_on_several_threads_answer_as_valkey_does_one_after_another() {
-    assert_serializable(&Program::valkey());
+    assert_serializable(Values::Plain, &Program::valkey());
 }
 
 /// Strict serializability. Each transaction ends with a mark, so the stream tells in which order they took effect.
 /// One client that runs the same transactions in that order, on a server of its own, gets the very same replies.
-fn assert_serializable(model: &Program) {
+fn assert_serializable(values: Values, model: &Program) {
     const CLIENTS: usize = 4;
     const TRANSACTIONS: usize = 1500;
     let settings: &[&str] = if Program::ours().is_rubellite() { &["--threads", "3"] } else { &[] };
-    let mut court = Court::convene(18, settings);
+    let mut court = Court::convene(values, 18, settings);
     let mut control = court.server.connect();
     let mut observer = Observer::attach(court.server.port(), &mut control).unwrap();
     let model = Server::start_program(model, &[]);
@@ -446,8 +522,8 @@ fn assert_serializable(model: &Program) {
                         // To a peer's SORT a word ends at a zero byte, and so its order is a matter of chance.
                         let exact =
                             |form: &Form| form.comparison != Comparison::Chance && !form.name().starts_with("SORT");
-                        let workload = workload.only(exact);
-                        transactions(&mut server.connect(), workload, client, TRANSACTIONS)
+                        let workload = workload.only(|form| exact(form) && values.concern(form));
+                        transactions(values, &mut server.connect(), workload, client, TRANSACTIONS)
                     })
                 })
                 .collect();
@@ -471,7 +547,13 @@ fn assert_serializable(model: &Program) {
 }
 
 /// Runs random transactions, each ended by the client's mark, a few at a time so that the clients' overlap.
-fn transactions(connection: &mut Connection, mut workload: Workload, client: usize, count: usize) -> Vec<Transaction> {
+fn transactions(
+    values: Values,
+    connection: &mut Connection,
+    mut workload: Workload,
+    client: usize,
+    count: usize,
+) -> Vec<Transaction> {
     let mut done: Vec<Transaction> = Vec::new();
     for number in 0..count {
         let (mut commands, mut comparisons) = (Vec::new(), Vec::new());
@@ -486,6 +568,7 @@ fn transactions(connection: &mut Connection, mut workload: Workload, client: usi
     }
     for batch in done.chunks_mut(16) {
         let commands: Vec<&[Vec<Vec<u8>>]> = batch.iter().map(|transaction| &transaction.commands[..]).collect();
+        values.prepare(connection);
         let replies = run_transactions(connection, &commands);
         for (transaction, replies) in batch.iter_mut().zip(replies) {
             transaction.replies = replies;

@@ -1,7 +1,7 @@
 //! Every page of the commands, against our server and against a real one.
 
 use conformance::{Failure, Runner, Spec, all_pages, bless, data_pages};
-use e2e::Program;
+use e2e::{Program, dataset};
 use std::path::{Path, PathBuf};
 
 fn own_page() -> PathBuf {
@@ -24,6 +24,19 @@ fn run(program: &Program, specs: &[Spec]) {
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn the_specs_hold_on_our_server() {
     run(&Program::ours(), &all_pages());
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn the_specs_hold_with_compressed_values() {
+    if !Program::ours().is_rubellite() {
+        return e2e::absent("value-compression");
+    }
+    let mut runner = Runner::start_compressing(&Program::ours());
+    // The other pages read no values, and some count or pause the commands of all clients.
+    let scripts = all_pages().into_iter().filter(|spec| spec.path.iter().any(|part| part == "scripting"));
+    assert_none(&Vec::from_iter(data_pages().into_iter().chain(scripts).flat_map(|spec| runner.check(&spec))));
+    dataset::assert_compressed(runner.server(), 100);
 }
 
 #[test]

@@ -43,6 +43,19 @@ pub fn reload(client: &mut Connection, subcommand: &str) {
     client.expect(&format!("DEBUG {subcommand}"), "OK");
 }
 
+/// Compresses every string that can be, whatever its size and age, and returns their number. It needs `value-compression yes`.
+pub fn compress(client: &mut Connection) -> i64 {
+    client.run("DEBUG COMPRESS-VALUES").integer()
+}
+
+/// Panics unless the server has compressed so many values, and has read as many compressed ones.
+pub fn assert_compressed(server: &Server, least: u64) {
+    for field in ["total_compressions", "total_decompressions"] {
+        let count: u64 = server.info(field).parse().expect("a count");
+        assert!(count >= least, "{field} is only {count}");
+    }
+}
+
 /// The digest of all keys and values, equal for equal data whatever its encoding.
 pub fn digest(server: &Server) -> String {
     server.run("DEBUG DIGEST").text()

@@ -103,7 +103,7 @@ fn assert_same(
 }
 
 /// Rolls random batches back on one keyspace, then commits them there and runs them without an undo log on a twin.
-fn rolls_back(limits: Limits, seed: u64) {
+fn rolls_back(limits: Limits, seed: u64, mut between: impl FnMut(&mut Keyspace)) {
     // A script that empties or swaps databases is final first.
     let is_undone = |name: &str| !["FLUSHDB", "FLUSHALL", "SWAPDB"].contains(&name);
     let mut workload = Workload::strict(seed, is_undone);
@@ -127,6 +127,8 @@ fn rolls_back(limits: Limits, seed: u64) {
         batch.retain(|(_, words)| s.knows(words));
         let all: Vec<_> = batch.iter().map(|(_, words)| words.clone()).collect();
         (s.now, twin.now) = (s.now + 10, twin.now + 10);
+        between(&mut s);
+        between(&mut twin);
 
         let before = s.state();
         s.undo = Some(Box::default());
@@ -149,7 +151,15 @@ fn rolls_back(limits: Limits, seed: u64) {
 #[test]
 #[cfg_attr(not(long_tests), ignore = "long")]
 fn a_rollback_restores_values_in_their_default_encodings() {
-    rolls_back(Limits::default(), 1);
+    rolls_back(Limits::default(), 1, |_| ());
+}
+
+#[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
+fn a_rollback_restores_compressed_values() {
+    let mut compressed = 0;
+    rolls_back(Limits::default(), 3, |it| it.0.shards.iter_mut().for_each(|shard| compressed += shard.compress_all()));
+    assert!(compressed > 50, "only {compressed} values were compressed");
 }
 
 #[test]
@@ -165,7 +175,7 @@ fn a_rollback_restores_values_that_span_many_nodes() {
         hll_sparse_bytes: 20,
         ..Limits::default()
     };
-    rolls_back(limits, 2);
+    rolls_back(limits, 2, |_| ());
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod cli_bad_input;
 mod cli_formats;
 mod cli_modes;
 mod cli_terminal;
+mod compression;
 mod console;
 mod dashboard;
 mod defrag;

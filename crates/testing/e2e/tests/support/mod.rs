@@ -7,6 +7,7 @@ pub mod archive;
 pub mod cli_formats;
 pub mod cli_modes;
 pub mod clock;
+pub mod compression;
 pub mod console;
 pub mod doctor;
 pub mod edits;

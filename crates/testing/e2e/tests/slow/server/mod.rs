@@ -1,6 +1,7 @@
 //! A single server: comparisons with Redis and Valkey, and tests that need special privileges.
 
 mod commands;
+mod compression;
 mod descriptors;
 mod migrate;
 mod rewritten_config;
