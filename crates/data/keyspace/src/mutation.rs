@@ -164,10 +164,12 @@ impl Space<'_> {
 
     /// Stores a grown string, reported as `raw` (APPEND, SETRANGE, SETBIT).
     pub fn set_raw(&mut self, key: &Key<'_>, raw: RawString, expiry: Expiry) {
-        if raw.len() <= EMBED_MAX {
+        let len = raw.len();
+        if len <= EMBED_MAX {
             self.replace(key, New::Bytes(&raw.bytes(), true), expiry);
         } else {
             self.replace(key, New::Value(Value::Raw(raw)), expiry);
+            self.compress_written(key, len);
         }
     }
 
@@ -219,10 +221,13 @@ impl Space<'_> {
             };
             let result = f(&mut grown);
             let entry = found.get_mut();
-            if grown.len() <= EMBED_MAX {
+            let len = grown.len();
+            if len <= EMBED_MAX {
                 entry.set_bytes(&grown.bytes(), true);
             } else {
                 entry.set_value(Value::Raw(grown));
+                drop(found);
+                self.compress_written(key, len);
             }
             return Ok(result);
         }
@@ -641,7 +646,6 @@ impl Space<'_> {
         if removed > 0 && self.shards.iter().all(|(_, shard)| shard.present().all(|(_, db)| db.is_empty())) {
             self.replace_names(&NameTable::default());
         }
-        self.forget_values();
         removed
     }
 

@@ -21,6 +21,9 @@ const SEARCH_PERCENT: u64 = 1;
 /// The pause between passes, and the longest one between slices.
 const PAUSE_NANOS: u64 = 3_000_000_000;
 
+/// Reads are counted for at least this long before a value loses its cached copy.
+const READ_PERIOD_NANOS: u64 = 20_000_000_000;
+
 /// How often a slice retries busy shards before it ends.
 const RETRIES: u32 = 4;
 
@@ -31,6 +34,8 @@ pub struct CompressionCron<'s> {
     next_slice: Option<u64>,
     /// The dictionary's generation when the last pass ended.
     generation: u64,
+    /// When the current period of counting reads began.
+    period_start: u64,
     pass: Pass,
 }
 
@@ -42,13 +47,14 @@ struct Pass {
     batch: Batch,
     /// It is the first pass with a new dictionary.
     retries: bool,
+    ends_period: bool,
 }
 
 impl<'s> CompressionCron<'s> {
     /// `me` is an executor of the calling thread.
     pub fn new(server: &'s Server, me: usize) -> Self {
         let background = server.handle().background(me);
-        CompressionCron { server, background, next_slice: None, generation: 0, pass: Pass::default() }
+        CompressionCron { server, background, next_slice: None, generation: 0, period_start: 0, pass: Pass::default() }
     }
 
     /// When [`CompressionCron::run_slice`] is due, in milliseconds of the monotonic clock.
@@ -67,7 +73,7 @@ impl<'s> CompressionCron<'s> {
         }
         let (used, limit) = server.compression_memory();
         compression.set_memory(used, limit);
-        totals.cache.set_limit(cache_limit(totals.plain_bytes.get(), used, limit));
+        totals.cache.set_limit(cache_limit(totals.saved_bytes.get(), used, limit));
         if compression.mode() == Mode::Loading {
             self.next_slice = None;
             return;
@@ -88,7 +94,7 @@ impl<'s> CompressionCron<'s> {
             let before = std::mem::replace(&mut now, engine.clock().nanos());
             period += (now - before) * 100 / percent;
             if self.pass.shard == engine.shards.count() {
-                self.end_pass();
+                self.end_pass(now);
                 period = PAUSE_NANOS;
                 break;
             }
@@ -111,7 +117,7 @@ impl<'s> CompressionCron<'s> {
             shard.apply(&mut pass.batch);
             return Some(WORK_PERCENT);
         }
-        let next = shard.collect(pass.cursor, goal, &mut pass.batch);
+        let next = shard.collect(pass.cursor, goal, pass.ends_period, &mut pass.batch);
         drop(shard);
         (pass.shard, pass.cursor) = (pass.shard + usize::from(next.is_none()), next.unwrap_or_default());
         pass.batch.compress(compressor);
@@ -132,20 +138,24 @@ impl<'s> CompressionCron<'s> {
         Goal::Compress { idle_at: can_wait.then(|| (now, engine.access_clock(now))), retries: self.pass.retries }
     }
 
-    fn end_pass(&mut self) {
+    fn end_pass(&mut self, now: u64) {
         let compression = &self.server.engine.compression;
-        compression.compressor.totals.cache.adapt();
+        let ends_period = now - self.period_start >= READ_PERIOD_NANOS;
+        if ends_period {
+            self.period_start = now;
+            compression.compressor.totals.cache.adapt();
+        }
         compression.forget_writes();
         self.server.train_dictionary(true);
         let former = self.generation;
         if compression.compressor.is_trained() {
             self.generation = compression.compressor.generation();
         }
-        self.pass = Pass { retries: self.generation != former, ..Pass::default() };
+        self.pass = Pass { retries: self.generation != former, ends_period, ..Pass::default() };
     }
 }
 
 /// The memory for plain copies of hot values. It is working memory, so only a little of it may lie beyond the limit.
-fn cache_limit(plain_bytes: u64, used: u64, limit: u64) -> u64 {
-    (plain_bytes / 8).min(limit.saturating_sub(used) / 4 + limit / 100)
+fn cache_limit(saved_bytes: u64, used: u64, limit: u64) -> u64 {
+    (saved_bytes / 10).min(limit.saturating_sub(used) / 4 + limit / 100)
 }

@@ -30,6 +30,10 @@ pub struct Staged {
 impl Snapshot {
     /// Starts a snapshot. A trial keeps no key: it costs the time of a load and the memory of one value.
     pub fn new(executor: &mut Executor<'_>, is_trial: bool) -> Self {
+        if !is_trial {
+            // The new data get a dictionary of their own.
+            executor.server.engine.compression.compressor.reset();
+        }
         let staging = Staging::new(executor.server.engine.map, usize::from(executor.control().env.databases))
             .with_compression(&executor.server.engine.compression);
         let options = Options { keep_expired: true, from_primary: true, is_trial, ..Options::default() };

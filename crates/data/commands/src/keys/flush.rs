@@ -27,7 +27,9 @@ pub(super) fn flushall(ctx: &mut Context<'_, '_>) -> Done {
 fn flush(ctx: &mut Context<'_, '_>, db: DbIndex) -> usize {
     let waited = ctx.space.awaited_keys(db);
     ctx.effects.ready.extend(waited.into_iter().map(|key| (db, key)));
-    ctx.space.flush(db)
+    let removed = ctx.space.flush(db);
+    ctx.space.forget_values();
+    removed
 }
 
 fn wants_sync(ctx: &Context<'_, '_>) -> Result<bool, Error> {

@@ -46,7 +46,8 @@ pub(super) fn replaceable(entry: &Entry<Value>) -> Option<StringRef<'_>> {
 /// The entry's string, if it is plain and worth an attempt.
 pub(super) fn eligible(entry: &Entry<Value>) -> Option<&[u8]> {
     let StringRef::Bytes(bytes) = replaceable(entry)? else { return None };
-    (bytes.len() >= MIN_LEN && entry.tags() & EDITED_AGAIN == 0).then_some(bytes)
+    (bytes.len() >= MIN_LEN && entry.tags() & EDITED_AGAIN == 0 && !structures::hyperloglog::is_one(bytes))
+        .then_some(bytes)
 }
 
 /// Stores the result of compressing the entry's string, and returns the bytes saved.

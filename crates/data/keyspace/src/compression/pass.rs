@@ -74,14 +74,15 @@ impl Batch {
 
 impl Shard {
     /// Does one step, and adds the strings to compress to `batch`. Returns where to continue, or `None` at the end.
-    pub fn collect(&mut self, from: Cursor, goal: Goal, batch: &mut Batch) -> Option<Cursor> {
+    /// With `ends_period`, the counts of reads start again.
+    pub fn collect(&mut self, from: Cursor, goal: Goal, ends_period: bool, batch: &mut Batch) -> Option<Cursor> {
         let (db, content) = self.occupied().find(|(db, _)| db.index() >= from.db)?;
         let mut position = if db.index() == from.db { from.position } else { 0 };
         let (mut bytes, mut names, expands) = (0, Vec::new(), matches!(goal, Goal::Expand));
         for _ in 0..STEP_BUCKETS {
             position = content.scan_all(position, |view| {
                 let Some(string) = replaceable(&view.0) else { return };
-                if matches!(string, StringRef::Compressed(string) if string.age() || expands) {
+                if matches!(string, StringRef::Compressed(string) if string.age(ends_period) || expands) {
                     bytes += string.len();
                     names.push(view.key().to_vec());
                 }

@@ -29,7 +29,7 @@ pub enum Mode {
     Loading,
 }
 
-/// See the module's page.
+/// The dictionaries, and what decides whether a write or a sweep compresses.
 #[derive(Default)]
 pub struct Compression {
     /// The dictionaries and the statistics.

@@ -46,7 +46,7 @@ impl Fixture {
 
     fn collect(&mut self, goal: Goal) -> Batch {
         let (mut cursor, mut batch) = (Cursor::default(), Batch::default());
-        while let Some(next) = self.shard.collect(cursor, goal, &mut batch) {
+        while let Some(next) = self.shard.collect(cursor, goal, true, &mut batch) {
             cursor = next;
         }
         batch.compress(&self.shard.compression.compressor);
@@ -146,11 +146,24 @@ fn near_the_limit_writes_compress_unless_the_key_keeps_changing() {
 }
 
 #[test]
+fn a_load_compresses_strings_that_edits_create() {
+    let mut it = Fixture::new(ShardMap::new(1));
+    it.shard.compression.set_mode(Mode::Loading);
+    it.set("grown", b"a");
+    for name in ["new", "grown"] {
+        let key = it.shard.map.key(name.as_bytes());
+        it.space().edit_string(&key, None, |string| string.extend(&[b'a'; 1000])).unwrap();
+        assert!(it.is_compressed(name), "{name}");
+    }
+}
+
+#[test]
 fn flushing_the_last_key_drops_the_dictionary() {
     let mut it = Fixture::new(ShardMap::new(1));
     it.set("k", &[b'a'; 1000]);
     for (db, is_trained) in [(0, true), (1, false)] {
         it.space().flush(DbIndex(db));
+        it.space().forget_values();
         assert_eq!(it.shard.compression.compressor.is_trained(), is_trained);
     }
 }

@@ -65,7 +65,7 @@ impl Space<'_> {
     }
 
     /// Drops what compression has learned from values, if no key is left. The operation must hold every shard.
-    pub(crate) fn forget_values(&self) {
+    pub fn forget_values(&self) {
         if let Some((_, first)) = self.shards.first()
             && first.compression.mode() != Mode::Off
             && self.shards.iter().all(|(_, shard)| shard.occupied().all(|(_, db)| db.is_empty()))

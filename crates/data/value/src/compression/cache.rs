@@ -1,17 +1,18 @@
 //! Decides which compressed strings keep a plain copy, so that hot keys are not decompressed on each read.
 //!
-//! Each string counts its reads, and a background pass resets the counts. The number of reads that earns a copy doubles after a
-//! pass that ends with a full cache, so the hottest strings get the copies at any request rate.
+//! Each string counts its reads, and a background pass resets the counts after each period. The number of reads that earns a copy rises
+//! after a period that ends with a full cache, so the hottest strings get the copies at any request rate.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
-/// Fewer reads between two passes may be those of snapshots and scans.
-const MIN_READS: u16 = 4;
+/// A single read may be that of a snapshot or a scan.
+const MIN_READS: u16 = 2;
 const MAX_DOUBLINGS: u32 = 12;
 
 /// The size and the admission threshold of the plain copies.
 #[derive(Default, Debug)]
+#[repr(align(64))]
 pub struct Cache {
     bytes: AtomicU64,
     limit: AtomicU64,
@@ -34,12 +35,12 @@ impl Cache {
         self.bytes() / 16 * 15 > self.limit.load(Relaxed)
     }
 
-    /// Adjusts the threshold after a pass.
+    /// Adjusts the threshold after a period.
     pub fn adapt(&self) {
         let doublings = self.doublings.load(Relaxed);
         match self.bytes() * 100 / self.limit.load(Relaxed).max(1) {
             ..50 => self.doublings.store(doublings.saturating_sub(1), Relaxed),
-            95.. => self.doublings.store(MAX_DOUBLINGS.min(doublings + 1), Relaxed),
+            95.. => self.doublings.store(MAX_DOUBLINGS.min(doublings + 2), Relaxed),
             _ => {}
         }
     }

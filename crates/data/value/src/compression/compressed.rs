@@ -21,7 +21,7 @@ pub struct Compressed {
     dictionary: Arc<Dictionary>,
     cached: OnceBox<Blob>,
     len: u32,
-    /// Reads since the last call of [`Compressed::age`].
+    /// Reads in the current period.
     reads: AtomicU16,
 }
 
@@ -49,11 +49,13 @@ impl Compressed {
         Cow::Owned(plain)
     }
 
-    /// Starts a new period of counting reads. Returns whether the string has a cached copy that it should drop.
-    pub fn age(&self) -> bool {
+    /// Returns whether the string has a cached copy that it should drop. Half of the reads that earn one keep it.
+    pub fn age(&self, ends_period: bool) -> bool {
         let (cache, reads) = (&self.dictionary.totals.cache, self.reads.load(Relaxed));
-        self.reads.store(0, Relaxed);
-        self.cached.get().is_some() && (!cache.is_hot(reads) || cache.is_overfull())
+        if ends_period {
+            self.reads.store(0, Relaxed);
+        }
+        self.cached.get().is_some() && (ends_period && !cache.is_hot(reads.saturating_mul(2)) || cache.is_overfull())
     }
 
     /// Frees the cached copy.

@@ -16,9 +16,9 @@ const SAMPLES_PER_BYTE: usize = 14;
 
 pub(super) struct Encoder {
     dictionary: Arc<Dictionary>,
-    tables: Option<CDict<'static>>,
     /// As many as threads have compressed at once.
     contexts: Mutex<Vec<CCtx<'static>>>,
+    tables: Option<CDict<'static>>,
 }
 
 impl Encoder {

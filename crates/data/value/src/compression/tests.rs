@@ -74,12 +74,12 @@ fn hot_strings_are_cached_within_the_limit_until_they_cool() {
         (0..100).for_each(|_| assert_eq!(string.bytes(), plain));
         decompressions.get() - before
     };
-    assert_eq!([&first, &second].map(decompressions_in_100_reads), [4, 100]);
-    assert_eq!([first.age(), first.age()], [false, true]);
+    assert_eq!([&first, &second].map(decompressions_in_100_reads), [2, 100]);
+    assert_eq!([true, false, true].map(|ends_period| first.age(ends_period)), [false, false, true]);
     first.drop_cached();
     assert_eq!(decompressions_in_100_reads(&second), 1);
     cache.set_limit(0);
-    assert!(second.age(), "it is hot, but there is no room");
+    assert!(second.age(false), "it is hot, but there is no room");
     drop(second);
     assert_eq!(cache.bytes(), 0);
 }
