@@ -110,7 +110,7 @@ impl Compressor {
     /// Compresses a string even if it grows.
     pub fn force(&self, plain: &[u8]) -> Option<Compressed> {
         let new = || Arc::new(Encoder::without_dictionary(&self.totals));
-        self.state.lock().encoder.get_or_insert_with(new).compress(plain).inspect(|_| self.totals.compressions.add(1))
+        self.state.lock().encoder.get_or_insert_with(new).compress(plain)
     }
 
     /// Whether strings can be compressed.
