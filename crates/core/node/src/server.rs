@@ -157,6 +157,7 @@ impl Server {
         let engine = Engine::new(map, databases, executors + io_threads, clock);
         control.count_accesses(&engine);
         engine.compression.set_mode(control.compression_mode());
+        engine.compression.set_memory(0, control.config.memory.maxmemory);
         let scripting = Arc::new(script::Engine::new(&Product {
             redis_version: COMPATIBLE_VERSION,
             valkey_version: COMPATIBLE_VALKEY,

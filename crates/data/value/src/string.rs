@@ -47,6 +47,15 @@ impl<'a> StringRef<'a> {
         self.with_item(|item| item.with_bytes(f))
     }
 
+    /// The same for an `f` that reads only a part of them.
+    #[inline]
+    pub fn with_part<R>(&self, f: impl FnOnce(&[u8]) -> R) -> R {
+        if let Self::Compressed(string) = self {
+            string.note_partial_read();
+        }
+        self.with_bytes(f)
+    }
+
     /// A copy of the bytes.
     pub fn to_vec(&self) -> Vec<u8> {
         self.bytes().into_owned()

@@ -73,13 +73,16 @@ impl<'s> CompressionCron<'s> {
         }
         let (used, limit) = server.compression_memory();
         compression.set_memory(used, limit);
-        totals.cache.set_limit(cache_limit(totals.saved_bytes.get(), used, limit));
+        // Plain copies are working memory, so only a little of them may lie beyond the limit.
+        let room = limit.saturating_sub(used) / 4 + limit / 100;
+        totals.cache.set_limit(room.min(totals.saved_bytes.get() / 10));
+        totals.parts_cache.set_limit(room);
         if compression.mode() == Mode::Loading {
             self.next_slice = None;
             return;
         }
         server.train_dictionary(false);
-        if self.next_slice.is_none() || totals.cache.is_overfull() {
+        if self.next_slice.is_none() || totals.is_overfull() {
             self.next_slice = Some(0);
         }
     }
@@ -122,7 +125,7 @@ impl<'s> CompressionCron<'s> {
         (pass.shard, pass.cursor) = (pass.shard + usize::from(next.is_none()), next.unwrap_or_default());
         pass.batch.compress(compressor);
         self.server.train_dictionary(false);
-        let has_work = !pass.batch.is_empty() || matches!(goal, Goal::Expand) || compressor.totals.cache.is_overfull();
+        let has_work = !pass.batch.is_empty() || matches!(goal, Goal::Expand) || compressor.totals.is_overfull();
         Some(if has_work { WORK_PERCENT } else { SEARCH_PERCENT })
     }
 
@@ -144,8 +147,13 @@ impl<'s> CompressionCron<'s> {
         if ends_period {
             self.period_start = now;
             compression.compressor.totals.cache.adapt();
+            compression.compressor.totals.parts_cache.adapt();
         }
         compression.forget_writes();
+        // A site flushes key by key.
+        if compression.compressor.totals.values.get() == 0 && self.server.engine.counts().is_empty() {
+            compression.compressor.reset();
+        }
         self.server.train_dictionary(true);
         let former = self.generation;
         if compression.compressor.is_trained() {
@@ -153,9 +161,4 @@ impl<'s> CompressionCron<'s> {
         }
         self.pass = Pass { retries: self.generation != former, ends_period, ..Pass::default() };
     }
-}
-
-/// The memory for plain copies of hot values. It is working memory, so only a little of it may lie beyond the limit.
-fn cache_limit(saved_bytes: u64, used: u64, limit: u64) -> u64 {
-    (saved_bytes / 10).min(limit.saturating_sub(used) / 4 + limit / 100)
 }

@@ -17,7 +17,9 @@ impl Server {
     /// Trains a dictionary on another thread, if one is due. With `has_seen_all`, any samples suffice for the first one.
     pub fn train_dictionary(&self, has_seen_all: bool) {
         if let Some(training) = self.engine.compression.compressor.start_training(has_seen_all) {
-            self.host.compute(Box::new(|| training.run()));
+            let compression = self.engine.compression.clone();
+            compression.training_start.store(self.engine.clock().nanos(), std::sync::atomic::Ordering::Relaxed);
+            self.host.compute(Box::new(move || training.run(|| compression.renew_credit())));
         }
     }
 }

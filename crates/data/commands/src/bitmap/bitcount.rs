@@ -10,7 +10,7 @@ pub(super) fn bitcount(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
     let value = ctx.space.read_string(&key)?;
     let count = value.map_or(0, |value| {
-        value.with_bytes(|text| match given {
+        value.with_part(|text| match given {
             None => bits::count(text),
             Some(given) if given.is_reversed() => 0,
             Some(given) => given.bits(text.len()).map_or(0, |(first, last)| bits::count_range(text, first, last)),

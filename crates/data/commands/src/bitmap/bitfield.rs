@@ -215,7 +215,7 @@ pub(super) fn bitfield_ro(ctx: &mut Context<'_, '_>) -> Done {
 fn read(ctx: &mut Context<'_, '_>, operations: &Operations) -> Done {
     let key = ctx.key(1);
     let value = ctx.space.read_string(&key)?.unwrap_or(StringRef::Bytes(b""));
-    value.with_bytes(|bytes| {
+    value.with_part(|bytes| {
         ctx.reply.array(operations.len());
         for operation in operations {
             ctx.reply.integer(operation.field.read(bytes, operation.at));

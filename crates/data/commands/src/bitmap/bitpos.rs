@@ -20,7 +20,7 @@ pub(super) fn bitpos(ctx: &mut Context<'_, '_>) -> Done {
     let key = ctx.key(1);
     let position = match ctx.space.read_string(&key)? {
         None => (!on).then_some(0),
-        Some(value) => value.with_bytes(|text| {
+        Some(value) => value.with_part(|text| {
             let range = match given {
                 Some(given) => given.bits(text.len()),
                 None => (text.len() as u64 * 8).checked_sub(1).map(|last| (0, last)),

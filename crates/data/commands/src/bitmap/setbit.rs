@@ -36,7 +36,7 @@ pub(super) fn getbit(ctx: &mut Context<'_, '_>) -> Done {
     let bit = offset(ctx, ctx.args.at(2), 1)?;
     let key = ctx.key(1);
     let value = ctx.space.read_string(&key)?;
-    let on = value.is_some_and(|value| value.with_bytes(|text| bits::get(text, bit)));
+    let on = value.is_some_and(|value| value.with_part(|text| bits::get(text, bit)));
     ctx.reply.integer(i64::from(on));
     Ok(())
 }

@@ -30,6 +30,10 @@ pub(crate) fn note_edit(found: &mut FoundMut<'_, Entry<Value>>) {
     }
 }
 
+pub(super) fn is_edited(entry: &Entry<Value>) -> bool {
+    entry.tags() & EDITED_AGAIN != 0
+}
+
 pub(super) fn was_tried(entry: &Entry<Value>) -> bool {
     entry.tags() & TRIED != 0
 }
@@ -37,7 +41,7 @@ pub(super) fn was_tried(entry: &Entry<Value>) -> bool {
 /// The entry's string, if its representation may be replaced.
 pub(super) fn replaceable(entry: &Entry<Value>) -> Option<StringRef<'_>> {
     match entry.payload() {
-        Payload::Bytes { bytes, raw: false } => Some(StringRef::Bytes(bytes)),
+        Payload::Bytes { bytes, raw } if !raw || bytes.len() >= MIN_LEN => Some(StringRef::Bytes(bytes)),
         Payload::Value(Value::Raw(raw)) if !raw.is_recording() && raw.len() <= MAX_LEN => Some(raw.string()),
         _ => None,
     }
@@ -46,8 +50,7 @@ pub(super) fn replaceable(entry: &Entry<Value>) -> Option<StringRef<'_>> {
 /// The entry's string, if it is plain and worth an attempt.
 pub(super) fn eligible(entry: &Entry<Value>) -> Option<&[u8]> {
     let StringRef::Bytes(bytes) = replaceable(entry)? else { return None };
-    (bytes.len() >= MIN_LEN && entry.tags() & EDITED_AGAIN == 0 && !structures::hyperloglog::is_one(bytes))
-        .then_some(bytes)
+    (bytes.len() >= MIN_LEN && !structures::hyperloglog::is_one(bytes)).then_some(bytes)
 }
 
 /// Stores the result of compressing the entry's string, and returns the bytes saved.

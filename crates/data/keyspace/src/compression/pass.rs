@@ -12,7 +12,7 @@ use structures::entry::PayloadMut;
 use value::compression::{Compressor, Outcome};
 use value::{RawString, StringRef, Value};
 
-use super::entry::{eligible, replaceable, store, was_tried};
+use super::entry::{eligible, is_edited, replaceable, store, was_tried};
 use crate::mutation::EMBED_MAX;
 use crate::{AccessClock, DbIndex, Shard, UnixMillis, View};
 
@@ -127,7 +127,7 @@ impl Shard {
         match (string, idle_at) {
             (StringRef::Compressed(string), _) => retries && string.is_outdated(),
             _ if was_tried(&view.0) => retries,
-            _ if eligible(&view.0).is_none() => false,
+            _ if eligible(&view.0).is_none() || is_edited(&view.0) => false,
             (_, Some((now, clock))) => is_idle(view, now, clock),
             (_, None) => !self.compression.keeps_changing(self.map.hash(view.key()), string.len()),
         }

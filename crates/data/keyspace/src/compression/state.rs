@@ -10,11 +10,14 @@ use value::compression::Compressor;
 const MAX_CREDIT: i64 = 1 << 16;
 
 /// How many recently written keys are remembered.
-const RECENT_KEYS: usize = 1024;
+const RECENT_KEYS: usize = 16 << 10;
 /// Set in a remembered hash once its key has been written again.
 const REWRITTEN: u64 = 1;
 /// The values of keys that keep changing stay plain, within this fraction of the memory limit.
 const CHANGING_SHARE: u64 = 64;
+const CHANGING_SHARE_OF_CACHE: u64 = 4;
+/// Stands for the limit until it is reported.
+const ASSUMED_LIMIT: u64 = 1 << 30;
 
 /// What the server's configuration and state ask of compression.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,7 +39,10 @@ pub struct Compression {
     pub compressor: Compressor,
     /// The bytes that were freed by shrinking stored values, which leaves pages partly empty. Defragmentation lowers it.
     pub freed_bytes: AtomicU64,
+    /// When the latest training began, in nanoseconds of the monotonic clock.
+    pub training_start: AtomicU64,
     mode: AtomicU8,
+    is_evicting: AtomicBool,
     is_near_limit: AtomicBool,
     limit: AtomicU64,
     /// How many more entries sweeps may examine.
@@ -60,6 +66,7 @@ impl Compression {
     pub fn set_mode(&self, mode: Mode) {
         if self.mode.swap(mode as u8, Relaxed) != mode as u8 {
             self.renew_credit();
+            self.forget_writes();
             if mode == Mode::Off {
                 self.compressor.reset();
             }
@@ -91,8 +98,20 @@ impl Compression {
         self.credit.store(MAX_CREDIT, Relaxed);
     }
 
-    /// Forgets which keys keep changing.
+    /// The data do not fit even compressed. In such a cache, values that change are not worth compressing again and again.
+    pub fn note_eviction(&self) {
+        if !self.is_evicting() {
+            self.is_evicting.store(true, Relaxed);
+        }
+    }
+
+    pub(super) fn is_evicting(&self) -> bool {
+        self.is_evicting.load(Relaxed)
+    }
+
+    /// Forgets that, and which keys keep changing.
     pub fn forget_writes(&self) {
+        self.is_evicting.store(false, Relaxed);
         self.recent.get().into_iter().flatten().for_each(|slot| slot.store(0, Relaxed));
     }
 
@@ -127,8 +146,9 @@ impl Compression {
     /// Longer values compete for fewer slots, which bounds their memory.
     fn slot(&self, hash: u64, len: usize) -> &AtomicU64 {
         let slots = self.recent.get_or_init(|| (0..RECENT_KEYS).map(|_| AtomicU64::new(0)).collect());
-        // The limit is 0 until it is first reported.
-        let usable = self.limit.load(Relaxed).wrapping_sub(1) / CHANGING_SHARE / len.next_power_of_two() as u64;
+        let limit = Some(self.limit.load(Relaxed)).filter(|limit| *limit > 0).unwrap_or(ASSUMED_LIMIT);
+        let share = if self.is_evicting() { CHANGING_SHARE_OF_CACHE } else { CHANGING_SHARE };
+        let usable = limit / share / len.next_power_of_two() as u64;
         &slots[((hash >> 32) % usable.clamp(1, RECENT_KEYS as u64)) as usize]
     }
 }

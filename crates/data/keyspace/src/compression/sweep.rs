@@ -7,10 +7,12 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use smallvec::SmallVec;
-use value::StringRef;
+use structures::entry::Entry;
 use value::compression::Outcome;
+use value::{StringRef, Value};
 
-use super::entry::{eligible, replaceable, store, was_tried};
+use super::entry::{eligible, is_edited, replaceable, store, was_tried};
+use super::state::Compression;
 use crate::{DbIndex, Shard};
 
 /// The buckets that one step examines in each database, unless it finds a string sooner.
@@ -28,11 +30,10 @@ impl Shard {
             for _ in 0..STEP {
                 content.sweep_position = content.scan_all(content.sweep_position, |view| {
                     cost += 1;
-                    if !was_tried(&view.0)
-                        && let Some(plain) = eligible(&view.0)
-                        && !compression.keeps_changing(map.hash(view.key()), plain.len())
+                    if let Some(len) = wanted_len(&compression, &view.0)
+                        && !compression.keeps_changing(map.hash(view.key()), len)
                     {
-                        cost += plain.len() / BYTES_PER_ENTRY;
+                        cost += len / BYTES_PER_ENTRY;
                         names.push(view.key().to_vec());
                     }
                 });
@@ -41,7 +42,7 @@ impl Shard {
                 }
             }
             for name in names {
-                saved += self.represent(db, &map.key(&name), |entry| compression.compress(entry)).unwrap_or(0);
+                saved += self.represent(db, &map.key(&name), |entry| shrink(&compression, entry)).unwrap_or(0);
             }
         }
         self.publish_counts();
@@ -69,4 +70,19 @@ impl Shard {
         self.publish_counts();
         count
     }
+}
+
+/// The length of the entry's string, if a sweep should try it.
+fn wanted_len(compression: &Compression, entry: &Entry<Value>) -> Option<usize> {
+    match replaceable(entry).filter(|_| !was_tried(entry))? {
+        StringRef::Compressed(string) => string.is_provisional().then(|| StringRef::Compressed(string).len()),
+        _ if is_edited(entry) && compression.is_evicting() => None,
+        _ => eligible(entry).map(<[u8]>::len),
+    }
+}
+
+fn shrink(compression: &Compression, entry: &mut Entry<Value>) -> usize {
+    let Some(StringRef::Compressed(string)) = replaceable(entry) else { return compression.compress(entry) };
+    let outcome = compression.compressor.compress_again(&string.bytes());
+    store(entry, outcome)
 }

@@ -23,7 +23,8 @@ impl Fixture {
         let (mut shard, ledger) = (Shard::new(2, map), Arc::default());
         shard.declare_in(&ledger);
         shard.compression.set_mode(Mode::On);
-        shard.compression.compressor.force(b"");
+        shard.compression.compressor.compress(b"a");
+        shard.compression.compressor.start_training(true).unwrap().run(|| ());
         Fixture { shard, ledger }
     }
 
@@ -120,7 +121,7 @@ fn an_incompressible_value_is_tried_once_until_it_is_overwritten() {
 }
 
 #[test]
-fn a_string_that_is_edited_again_stays_plain() {
+fn a_string_that_is_edited_again_is_compressed_only_if_that_avoids_eviction() {
     let mut it = Fixture::new(ShardMap::new(1));
     let key = it.shard.map.key(b"k");
     it.set("k", &[b'a'; 1000]);
@@ -129,6 +130,12 @@ fn a_string_that_is_edited_again_stays_plain() {
         assert_eq!(it.is_compressed("k"), is_compressed);
         it.space().edit_string(&key, None, |string| string.extend(b"a")).unwrap();
     }
+    it.shard.compression.note_eviction();
+    it.shard.compress_some();
+    assert!(!it.is_compressed("k"));
+    it.shard.compression.forget_writes();
+    it.sweep();
+    assert!(it.is_compressed("k"));
     assert_eq!(it.get("k").to_vec(), [b'a'; 1003]);
 }
 

@@ -4,7 +4,7 @@ use structures::entry::Entry;
 use value::Value;
 use value::compression::Outcome;
 
-use super::entry::{eligible, store, was_tried};
+use super::entry::{eligible, is_edited, store, was_tried};
 use super::state::{Compression, Mode};
 use crate::{Key, Space};
 
@@ -13,7 +13,9 @@ impl Compression {
     pub(super) fn compress(&self, entry: &mut Entry<Value>) -> usize {
         let Some(plain) = eligible(entry).filter(|_| !was_tried(entry)) else { return 0 };
         let outcome = self.compressor.compress(plain);
-        if let Outcome::Untrained = outcome {
+        if let Outcome::Untrained = outcome
+            && !self.compressor.is_starting()
+        {
             // The samples are bounded, so this ends with the first training.
             self.renew_credit();
         }
@@ -25,7 +27,7 @@ impl Compression {
     pub(crate) fn compress_loaded(&self, entry: &mut Entry<Value>) {
         if eligible(entry).is_some() {
             if let Some(training) = self.compressor.start_training(false) {
-                training.run();
+                training.run_in_load();
             }
             self.compress(entry);
         }
@@ -81,6 +83,7 @@ impl Space<'_> {
         if db.index() < shard.databases() {
             let compression = shard.compression.clone();
             shard.represent(db, key, |entry| match compression.mode() {
+                _ if is_edited(entry) => {}
                 Mode::Loading => compression.compress_loaded(entry),
                 _ => _ = compression.compress(entry),
             });

@@ -2,14 +2,15 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU16};
 
 use once_cell::race::OnceBox;
 use structures::blob::Blob;
 use structures::defrag::Defrag;
 use structures::packed::size_class;
 
+use super::cache::Cache;
 use super::dictionary::Dictionary;
 
 /// About what a plain string needs beside its bytes.
@@ -23,12 +24,20 @@ pub struct Compressed {
     len: u32,
     /// Reads in the current period.
     reads: AtomicU16,
+    /// Selects the cache. It does not change while there is a copy.
+    is_read_in_parts: AtomicBool,
 }
 
 impl Compressed {
     pub(super) fn new(frame: &[u8], len: u32, dictionary: Arc<Dictionary>) -> Self {
-        let string =
-            Compressed { frame: Blob::new(frame), dictionary, cached: OnceBox::new(), len, reads: AtomicU16::new(0) };
+        let string = Compressed {
+            frame: Blob::new(frame),
+            dictionary,
+            cached: OnceBox::new(),
+            len,
+            reads: AtomicU16::new(0),
+            is_read_in_parts: AtomicBool::new(false),
+        };
         string.count(1);
         string
     }
@@ -42,7 +51,7 @@ impl Compressed {
             return Cow::Borrowed(cached.bytes());
         }
         let plain = self.dictionary.decompress(self.frame.bytes(), self.len());
-        let (cache, size) = (&self.dictionary.totals.cache, self.plain_memory());
+        let (cache, size) = (self.cache(), self.plain_memory());
         if cache.is_hot(reads) && cache.has_room(size) && self.cached.set(Box::new(Blob::new(&plain))).is_ok() {
             cache.add(size);
         }
@@ -51,7 +60,7 @@ impl Compressed {
 
     /// Returns whether the string has a cached copy that it should drop. Half of the reads that earn one keep it.
     pub fn age(&self, ends_period: bool) -> bool {
-        let (cache, reads) = (&self.dictionary.totals.cache, self.reads.load(Relaxed));
+        let (cache, reads) = (self.cache(), self.reads.load(Relaxed));
         if ends_period {
             self.reads.store(0, Relaxed);
         }
@@ -61,13 +70,18 @@ impl Compressed {
     /// Frees the cached copy.
     pub fn drop_cached(&mut self) {
         if std::mem::take(&mut self.cached).get().is_some() {
-            self.dictionary.totals.cache.remove(self.plain_memory());
+            self.cache().remove(self.plain_memory());
         }
     }
 
     /// Whether a newer dictionary has replaced the one that it uses.
     pub fn is_outdated(&self) -> bool {
         self.dictionary.is_retired.load(Relaxed)
+    }
+
+    /// Whether it was compressed before a good dictionary was trained, and would now be clearly smaller.
+    pub fn is_provisional(&self) -> bool {
+        self.dictionary.is_provisional.load(Relaxed)
     }
 
     /// Whether it should replace `old`, which also pays its share of an outdated dictionary.
@@ -90,6 +104,17 @@ impl Compressed {
 
     pub(crate) fn defrag(&mut self, defrag: &mut Defrag<'_>) {
         self.frame.defrag(defrag);
+    }
+
+    pub(crate) fn note_partial_read(&self) {
+        if self.cached.get().is_none() {
+            self.is_read_in_parts.store(true, Relaxed);
+        }
+    }
+
+    fn cache(&self) -> &Cache {
+        let totals = &self.dictionary.totals;
+        if self.is_read_in_parts.load(Relaxed) { &totals.parts_cache } else { &totals.cache }
     }
 
     fn count(&self, sign: i64) {

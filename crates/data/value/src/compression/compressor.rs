@@ -6,6 +6,8 @@
 //!
 //! A new dictionary replaces the current one only if it is clearly better on samples that it was not trained on. The intervals
 //! count bytes and double, so training takes a bounded share of the time that compressing takes, whatever the data.
+//!
+//! Until the first training ends, strings are compressed without a dictionary.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,9 +20,15 @@ use super::encoder::Encoder;
 
 /// These samples give a dictionary of 64 KB in about 0.2 seconds.
 const SAMPLE_BYTES: usize = 1 << 20;
+/// A load tries dictionaries that are this many times larger each, this often.
+const GROWTH: usize = 3;
+const MAX_GROWTHS: u32 = 2;
 const MAX_SAMPLE: usize = 8 << 10;
 /// One sample in this many is kept out of training, to compare dictionaries.
 const HELD_OUT: usize = 8;
+/// Their size with a new dictionary, relative to the current one, at which it is used, and at which a load tries a larger one.
+const BETTER_PERCENT: usize = 93;
+const MUCH_BETTER_PERCENT: usize = 88;
 
 /// The ratio is measured over this many plain bytes.
 const WINDOW: usize = 512 << 10;
@@ -39,7 +47,7 @@ pub enum Outcome {
     Compressed(Compressed),
     /// It does not.
     Rejected,
-    /// The first training has not ended.
+    /// It does not yet, but may with the dictionary that is about to be trained.
     Untrained,
 }
 
@@ -54,7 +62,10 @@ pub struct Compressor {
 #[derive(Default)]
 struct State {
     encoder: Option<Arc<Encoder>>,
+    is_trained: bool,
     phase: Phase,
+    /// How often the size of the samples has grown.
+    growths: u32,
     /// Changes whenever an encoder is replaced or dropped.
     generation: u64,
     /// 0 until a training has had enough samples.
@@ -89,14 +100,14 @@ impl Compressor {
     pub fn compress(&self, plain: &[u8]) -> Outcome {
         let mut state = self.state.lock();
         state.sample(plain);
-        let Some(encoder) = state.encoder.clone() else { return Outcome::Untrained };
+        let (encoder, is_early) = (state.encoder(&self.totals), !state.is_trained || state.is_starting());
         let may_skip = state.rejected_in_a_row > STREAK && !state.rejected_in_a_row.is_multiple_of(STREAK);
         drop(state);
-        if may_skip && looks_random(plain) {
-            self.state.lock().rejected_in_a_row += 1;
-            return self.judge(None);
+        let string = if may_skip && looks_random(plain) { None } else { encoder.compress(plain) };
+        if is_early && !string.as_ref().is_some_and(saves_enough) {
+            return Outcome::Untrained;
         }
-        let outcome = self.judge(encoder.compress(plain));
+        let outcome = self.judge(string);
         self.state.lock().watch(plain.len(), &outcome);
         outcome
     }
@@ -109,18 +120,17 @@ impl Compressor {
 
     /// Compresses a string even if it grows.
     pub fn force(&self, plain: &[u8]) -> Option<Compressed> {
-        let new = || Arc::new(Encoder::without_dictionary(&self.totals));
-        self.state.lock().encoder.get_or_insert_with(new).compress(plain)
+        self.state.lock().encoder(&self.totals).compress(plain).inspect(|_| self.totals.compressions.add(1))
     }
 
-    /// Whether strings can be compressed.
+    /// Whether a training has ended.
     pub fn is_trained(&self) -> bool {
-        self.state.lock().encoder.is_some()
+        self.state.lock().is_trained
     }
 
     /// Whether a training is running, and none before it had enough samples.
     pub fn is_starting(&self) -> bool {
-        matches!(*self.state.lock(), State { interval: 0, phase: Phase::Training, .. })
+        self.state.lock().is_starting()
     }
 
     /// Changes when strings that were rejected deserve another attempt.
@@ -132,7 +142,7 @@ impl Compressor {
     pub fn start_training(&self, has_seen_all: bool) -> Option<Training> {
         let state = &mut *self.state.lock();
         let Phase::Sampling { samples, bytes } = &mut state.phase else { return None };
-        if !(*bytes >= SAMPLE_BYTES || has_seen_all && *bytes > 0 && state.encoder.is_none()) {
+        if !(*bytes >= sample_bytes(state.growths) || has_seen_all && *bytes > 0 && !state.is_trained) {
             return None;
         }
         let samples = std::mem::take(samples);
@@ -148,23 +158,30 @@ impl Compressor {
     }
 
     fn judge(&self, string: Option<Compressed>) -> Outcome {
-        // A smaller saving is not worth the time that each read would take.
-        let string = string.filter(|it| it.memory() <= it.plain_memory() / 8 * 7 && it.memory() < it.len());
+        let string = string.filter(saves_enough);
         if string.is_some() { &self.totals.compressions } else { &self.totals.rejections }.add(1);
         string.map_or(Outcome::Rejected, Outcome::Compressed)
     }
 }
 
 impl State {
+    fn encoder(&mut self, totals: &Arc<Totals>) -> Arc<Encoder> {
+        self.encoder.get_or_insert_with(|| Arc::new(Encoder::without_dictionary(totals))).clone()
+    }
+
+    fn is_starting(&self) -> bool {
+        self.interval == 0 && matches!(self.phase, Phase::Training)
+    }
+
     fn sample(&mut self, plain: &[u8]) {
         if let Phase::Sampling { samples, bytes } = &mut self.phase
-            && *bytes < SAMPLE_BYTES
+            && *bytes < sample_bytes(self.growths)
         {
             // Long strings contribute their parts in turn.
             let start = samples.len() % (plain.len() / MAX_SAMPLE).max(1) * MAX_SAMPLE;
             let sample = &plain[start..plain.len().min(start + MAX_SAMPLE)];
             // Duplicates count towards the first training, which must start however few values there are.
-            if samples.insert(sample.to_vec()) || self.encoder.is_none() {
+            if samples.insert(sample.to_vec()) || !self.is_trained {
                 *bytes += sample.len();
             }
         }
@@ -201,8 +218,18 @@ pub struct Training {
 }
 
 impl Training {
-    /// Trains a dictionary, and makes it the current one if it is better.
-    pub fn run(self) {
+    /// Trains a dictionary, and makes it the current one if it is better. `announce` runs before any thread can see the result.
+    pub fn run(self, announce: impl FnOnce()) {
+        self.train(0, announce);
+    }
+
+    /// The same in a load. A snapshot mixes the values of all the dictionaries that its server had, so larger dictionaries
+    /// follow as long as they save much.
+    pub fn run_in_load(self) {
+        self.train(MAX_GROWTHS, || ());
+    }
+
+    fn train(self, max_growths: u32, announce: impl FnOnce()) {
         // zstd also holds out samples, from the end, so their order must not depend on their content.
         let mut samples: Vec<&[u8]> = self.samples.iter().map(Vec::as_slice).collect();
         samples.sort_by_cached_key(|sample| structures::crc16::crc16(sample));
@@ -210,21 +237,44 @@ impl Training {
         let size = |encoder: &Encoder| -> usize {
             held_out.iter().map(|plain| encoder.frame(plain).map_or(plain.len(), |frame| frame.len())).sum()
         };
-        let current = self.state.lock().encoder.clone();
-        let current = current.unwrap_or_else(|| Arc::new(Encoder::without_dictionary(&self.totals)));
-        let better = Encoder::train(rest, &self.totals).filter(|new| size(new) < size(&current) / 16 * 15);
+        let current = self.state.lock().encoder(&self.totals);
+        let new = Encoder::train(rest, &self.totals);
+        let percent = new.as_ref().map_or(100, |new| size(new) * 100 / size(&current).max(1));
 
         let mut state = self.state.lock();
-        if state.generation == self.generation {
-            state.generation += u64::from(better.is_some() && state.encoder.is_some());
-            state.encoder = Some(better.map_or(current, Arc::new));
-            state.phase = Phase::default();
-            if self.samples.iter().map(Vec::len).sum::<usize>() >= SAMPLE_BYTES / 2 {
-                state.interval = (2 * state.interval).clamp(MIN_INTERVAL, MAX_INTERVAL);
-                state.phase = Phase::Watching(Ratio::default());
+        if state.generation != self.generation {
+            return;
+        }
+        announce();
+        let is_ramping_up = state.interval == 0 || state.growths > 0;
+        if percent <= BETTER_PERCENT {
+            if is_ramping_up {
+                current.mark_provisional();
             }
+            (state.encoder, state.generation) = (new.map(Arc::new), state.generation + 1);
+        }
+        (state.is_trained, state.phase) = (true, Phase::default());
+        if self.samples.iter().map(Vec::len).sum::<usize>() < SAMPLE_BYTES / 2 {
+            return;
+        }
+        if state.growths == 0 {
+            state.interval = (2 * state.interval).clamp(MIN_INTERVAL, MAX_INTERVAL);
+        }
+        if is_ramping_up && percent <= MUCH_BETTER_PERCENT && state.growths < max_growths {
+            state.growths += 1;
+        } else {
+            (state.growths, state.phase) = (0, Phase::Watching(Ratio::default()));
         }
     }
+}
+
+fn sample_bytes(growths: u32) -> usize {
+    SAMPLE_BYTES * GROWTH.pow(growths)
+}
+
+/// A smaller saving is not worth the time that each read would take.
+fn saves_enough(string: &Compressed) -> bool {
+    string.memory() <= string.plain_memory() / 8 * 7 && string.memory() < string.len()
 }
 
 /// Whether a string looks compressed or encrypted: 128 random bytes have about 101 different values, and text has under 60.

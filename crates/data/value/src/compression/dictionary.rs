@@ -49,6 +49,15 @@ pub struct Totals {
     pub decompressions: Counter,
     /// The plain copies of hot strings.
     pub cache: Cache,
+    /// Those of strings that are read in small parts, such as bitmaps. A miss multiplies the cost of such a read.
+    pub parts_cache: Cache,
+}
+
+impl Totals {
+    /// Whether cached copies must be dropped.
+    pub fn is_overfull(&self) -> bool {
+        self.cache.is_overfull() || self.parts_cache.is_overfull()
+    }
 }
 
 pub(super) struct Dictionary {
@@ -56,12 +65,15 @@ pub(super) struct Dictionary {
     tables: Option<DDict<'static>>,
     /// New strings are no longer compressed with it.
     pub is_retired: AtomicBool,
+    /// It only served until there were more samples.
+    pub is_provisional: AtomicBool,
     pub totals: Arc<Totals>,
 }
 
 impl Dictionary {
     pub fn new(tables: Option<DDict<'static>>, totals: Arc<Totals>) -> Self {
-        let dictionary = Dictionary { tables, is_retired: AtomicBool::new(false), totals };
+        let dictionary =
+            Dictionary { tables, is_retired: AtomicBool::new(false), is_provisional: AtomicBool::new(false), totals };
         dictionary.count(1);
         dictionary
     }

@@ -53,6 +53,10 @@ impl Encoder {
         Some(frame)
     }
 
+    pub fn mark_provisional(&self) {
+        self.dictionary.is_provisional.store(true, Relaxed);
+    }
+
     fn new_context(&self) -> Option<CCtx<'static>> {
         let mut context = CCtx::try_create()?;
         context.set_parameter(CParameter::CompressionLevel(LEVEL)).ok()?;

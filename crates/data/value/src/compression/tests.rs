@@ -17,7 +17,7 @@ fn text(vocabulary: u64, random: &mut Random) -> Vec<u8> {
 fn feed(compressor: &Compressor, count: usize, mut next: impl FnMut() -> Vec<u8>) -> (Option<Compressed>, usize) {
     let (mut last, mut trainings) = (None, 0);
     for _ in 0..count {
-        trainings += usize::from(compressor.start_training(false).map(Training::run).is_some());
+        trainings += usize::from(compressor.start_training(false).map(|training| training.run(|| ())).is_some());
         let plain = next();
         last = if let Outcome::Compressed(string) = compressor.compress(&plain) { Some(string) } else { None };
         assert!(last.as_ref().is_none_or(|string| string.bytes() == plain));
@@ -53,13 +53,31 @@ fn random_data_get_no_dictionary_and_do_not_hide_compressible_data() {
 }
 
 #[test]
+fn a_load_of_many_kinds_of_data_gets_a_larger_dictionary() {
+    let (compressor, mut random) = (Compressor::default(), Random::new(1));
+    let mut stored = |count| -> usize {
+        let sizes = (0..count).map(|at| {
+            compressor.start_training(false).into_iter().for_each(Training::run_in_load);
+            if let Outcome::Compressed(it) = compressor.compress(&text(at % 8, &mut random)) {
+                it.memory()
+            } else {
+                1024
+            }
+        });
+        sizes.sum()
+    };
+    let [_, small, _, large] = [1100, 100, 3000, 100].map(&mut stored);
+    assert!(large < small * 3 / 4, "{small} {large}");
+}
+
+#[test]
 fn a_reset_discards_the_training_in_progress() {
     let compressor = Compressor::default();
-    assert!(matches!(compressor.compress(&b"secret".repeat(100)), Outcome::Untrained));
+    assert!(matches!(compressor.compress(&b"secret".repeat(100)), Outcome::Compressed(_)));
     assert!(compressor.start_training(false).is_none());
     let training = compressor.start_training(true).expect("there is a sample");
     compressor.reset();
-    training.run();
+    training.run(|| ());
     assert!(!compressor.is_trained() && !compressor.is_starting());
 }
 
@@ -81,5 +99,8 @@ fn hot_strings_are_cached_within_the_limit_until_they_cool() {
     cache.set_limit(0);
     assert!(second.age(false), "it is hot, but there is no room");
     drop(second);
+    compressor.totals.parts_cache.set_limit(1500);
+    crate::StringRef::Compressed(&first).with_part(|_| ());
+    assert_eq!(decompressions_in_100_reads(&first), 1);
     assert_eq!(cache.bytes(), 0);
 }

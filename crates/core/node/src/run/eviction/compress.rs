@@ -1,5 +1,7 @@
 //! Makes room by compressing values, which comes before evicting keys or refusing writes.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use engine::id::ShardId;
 use keyspace::compression::Mode;
 
@@ -11,6 +13,9 @@ use crate::server::counted_memory::level;
 const SLICE_NANOS: u64 = 500_000;
 const SLICE_STEPS: usize = 256;
 
+/// Short values shrink only with a dictionary. Writes wait this long at most for the first one.
+const TRAINING_TIMEOUT_NANOS: u64 = 1_000_000_000;
+
 impl Executor<'_> {
     /// Compresses for one time slice. Returns `None` if at most `target` bytes count, and otherwise why it has stopped.
     pub(super) fn compress(&mut self, target: u64, limit: u64) -> Option<Attempt> {
@@ -21,15 +26,12 @@ impl Executor<'_> {
         }
         compression.set_memory(limit, limit);
         if !compression.has_credit() {
-            return Some(Attempt::Nothing);
+            return Some(self.without_credit());
         }
         let (end, shards) = (engine.clock().nanos() + SLICE_NANOS, engine.map.shards());
         let (mut at, mut stopped) = (self.random.below(shards), Attempt::Busy);
         for _ in 0..SLICE_STEPS {
             server.train_dictionary(false);
-            if compression.compressor.is_starting() {
-                return Some(Attempt::Busy);
-            }
             let id = ShardId(at as u16);
             let shard = if self.lease.try_take(id) { self.lease.shard_mut(id) } else { None };
             if shard.is_some() {
@@ -41,12 +43,22 @@ impl Executor<'_> {
                 return None;
             }
             if !compression.has_credit() {
-                return Some(Attempt::Nothing);
+                return Some(self.without_credit());
             }
             if engine.clock().nanos() >= end {
                 break;
             }
         }
         Some(stopped)
+    }
+
+    fn without_credit(&self) -> Attempt {
+        let (engine, compression) = (&self.server.engine, &self.server.engine.compression);
+        let is_recent = engine.clock().nanos() < compression.training_start.load(Relaxed) + TRAINING_TIMEOUT_NANOS;
+        if is_recent && compression.compressor.is_starting() || compression.has_credit() {
+            Attempt::Busy
+        } else {
+            Attempt::Nothing
+        }
     }
 }

@@ -201,7 +201,10 @@ impl Executor<'_> {
             return Room::Enough;
         }
         let stopped = match self.compress(limit, limit) {
-            Some(Attempt::Nothing) if may_evict => self.evict(control, used - limit, slack),
+            Some(Attempt::Nothing) if may_evict => {
+                server.engine.compression.note_eviction();
+                self.evict(control, used - limit, slack)
+            }
             stopped => stopped,
         };
         // Once the data have fit, what other threads have written since is theirs to make room for.
