@@ -26,6 +26,7 @@ fn feed(compressor: &Compressor, count: usize, mut next: impl FnMut() -> Vec<u8>
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn other_data_get_another_dictionary_and_the_old_one_ends_with_its_last_string() {
     let (compressor, mut random) = (Compressor::default(), Random::new(1));
     let (old, trainings) = feed(&compressor, 6000, || text(1, &mut random));
@@ -45,6 +46,7 @@ fn other_data_get_another_dictionary_and_the_old_one_ends_with_its_last_string()
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn random_data_get_no_dictionary_and_do_not_hide_compressible_data() {
     let (compressor, mut random) = (Compressor::default(), Random::new(1));
     let (_, trainings) = feed(&compressor, 8000, || (0..128).flat_map(|_| random.draw().to_le_bytes()).collect());
@@ -53,6 +55,7 @@ fn random_data_get_no_dictionary_and_do_not_hide_compressible_data() {
 }
 
 #[test]
+#[cfg_attr(not(long_tests), ignore = "long")]
 fn a_load_of_many_kinds_of_data_gets_a_larger_dictionary() {
     let (compressor, mut random) = (Compressor::default(), Random::new(1));
     let mut stored = |count| -> usize {
