@@ -76,14 +76,22 @@ fn the_tools_know_the_saving_of_data_that_exceed_maxmemory() {
     store(&server, 6000);
     assert_whole(&server, 6000);
     dataset::compress(&mut server.connect());
-    let (saved, address) = (number(&server, "compression_saved_bytes"), server.address().to_string());
-    assert!(saved > 6_000_000, "{saved}");
-    assert!(http::get(port, "/metrics").contains(&format!("redis_compression_saved_bytes {saved}\n")));
+    // It still rises while the first values are compressed again, with the dictionary.
+    let (saved, address) = (|| number(&server, "compression_saved_bytes"), server.address().to_string());
+    assert!(saved() > 6_000_000, "{}", saved());
+    wait::until("the saving in the metrics", || {
+        http::get(port, "/metrics").contains(&format!("redis_compression_saved_bytes {}\n", saved()))
+    });
     let console = Console::start(&[&address]);
-    wait::until("the saving on the page", || console.get("api/state").contains(&format!("\"saved\":{saved}")));
+    wait::until("the saving on the page", || console.get("api/state").contains(&format!("\"saved\":{}", saved())));
 
     let replica = Builder::ours().config(limit).online_replica_of(&server);
-    let plain = number(&server, "mem_keyspace") + saved;
+    let mut plain = 0;
+    wait::until("both figures of one moment", || {
+        let before = saved();
+        plain = number(&server, "mem_keyspace") + before;
+        saved() == before
+    });
     assert!(number(&replica, "mem_keyspace").abs_diff(plain) < plain / 50);
     let is_reported = || doctor::run(&["doctor", &address]).unwrap().1.contains("The data fit only compressed");
     assert!(is_reported());
