@@ -83,8 +83,8 @@ def first_bytes(values: Iterable[bytes], total: int) -> Iterator[bytes]:
             return
 
 
-def settle(server: Server) -> None:
-    until("values are compressed", lambda: server.info("compressed_values") != "0", 0.1)
+def settle(server: Server, values: int) -> None:
+    until("most values are compressed", lambda: int(server.info("compressed_values")) > 0.9 * values, 0.1)
     lowest, work, since = server.resident(), [""], time.monotonic()
     while time.monotonic() - since < QUIET_SECONDS:
         time.sleep(0.2)
@@ -117,7 +117,7 @@ def measure(options: Options) -> list[Table]:
             for server in servers + plain:
                 load(server, data)
                 server.check_no_errors()
-            settle(ours)
+            settle(ours, len(values))
             idle = [server.resident() for server in servers]
             row = f"{name}, {sum(map(len, values)) / len(values) / 1000:.1f} kB"
             times[row] = take_turns(options.rounds, [read_rounds(it, turns, options.seconds).__next__ for it in (ours, *plain)])
