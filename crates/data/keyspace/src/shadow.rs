@@ -33,6 +33,9 @@ pub const MAX_DATABASES: usize = 0x4000;
 /// The name of the field that every shadow has.
 pub const ROOT: &[u8] = b"";
 
+/// A hash that shrinks to so many fields is packed again.
+const FEW_FIELDS: usize = 4;
+
 /// What a database holds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Layer {
@@ -245,6 +248,10 @@ impl Space<'_> {
                     drop(found);
                     space.set_string(key, value, Expiry::None);
                 }
+                Payload::Value(Value::Hash(hash)) if hash.len() <= FEW_FIELDS => {
+                    set_field(found, name, value, limits);
+                    space.repack(key);
+                }
                 _ => {
                     if let Some(hash) = set_field(found, name, value, limits) {
                         space.insert_value(key, hash, Expiry::None);
@@ -289,8 +296,22 @@ impl Space<'_> {
                 let root = root.to_vec();
                 self.set_string(key, &root, Expiry::None);
             }
+            (..=FEW_FIELDS, _) => self.repack(key),
             _ => {}
         }
+    }
+
+    /// Turns a hash back into packed fields, if they fit.
+    fn repack(&mut self, key: &Key<'_>) {
+        let (shadow, mut packer) = (self.stored(key).map(|view| Shadow(view.payload())), Packer::new());
+        if shadow.is_some_and(|shadow| shadow.fields().all(|(name, value)| packer.push(name, value).is_some())) {
+            self.set_raw(key, RawString::from_bytes(packer.bytes()), Expiry::None);
+        }
+    }
+
+    /// The entries that a key has in the hidden databases, on a server whose clients have so many.
+    pub fn hidden_entries(&self, key: &Key<'_>, databases: usize) -> impl Iterator<Item = View<'_>> {
+        hidden_of(self.db, databases).filter_map(move |db| self.stored_in(db, key))
     }
 
     /// Removes the shadow of a key.

@@ -18,7 +18,8 @@ const MAX_EXCESS_BYTES: usize = 4 << 20;
 /// A child of an object or an array.
 #[derive(Clone, Debug)]
 pub enum Child {
-    Member(Box<[u8]>),
+    /// With its position.
+    Member(Box<[u8]>, usize),
     Element(usize),
 }
 
@@ -61,7 +62,7 @@ impl Changes {
     }
 
     fn push(&mut self, change: Change) {
-        let names = change.path.iter().map(|child| if let Child::Member(name) = child { name.len() } else { 0 });
+        let names = change.path.iter().map(|child| if let Child::Member(name, _) = child { name.len() } else { 0 });
         let values = if let Action::Remove(children) = &change.action { children.len() } else { 1 };
         self.excess_bytes += values * names.sum::<usize>().saturating_sub(LONG_PATH_BYTES);
         self.list.push(change);
@@ -168,7 +169,9 @@ impl<'p> Place<'p> {
 /// Some children of a container, in an order in which they can be removed.
 fn children(container: Ref<'_>, range: Range<usize>) -> Vec<Child> {
     match container.children().filter(|_| container.kind() == Kind::Object) {
-        Some(all) => all.entries_from(range.start).take(range.len()).map(|it| Child::Member(it.0.into())).collect(),
+        Some(all) => {
+            all.entries_from(range.start).take(range.len()).map(|it| Child::Member(it.0.into(), range.start)).collect()
+        }
         None => range.rev().map(Child::Element).collect(),
     }
 }

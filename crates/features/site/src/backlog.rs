@@ -110,7 +110,9 @@ impl Spared {
             })
         };
         // These need no limit: they take less memory than the data that the node had when the peer fell silent.
-        if !self.may_evict && may_return(|peer| peer.heard) {
+        let is_unlimited = !self.may_evict && may_return(|peer| peer.heard);
+        // The peer may have deleted the JSON value that has beaten another, which would then be shown.
+        if is_unlimited || !crate::crdt::json::beaten(change.name(), cell).is_empty() {
             self.has_unlisted = true;
             return None;
         }

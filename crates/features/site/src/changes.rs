@@ -36,7 +36,7 @@ const SHORT: usize = 22;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Garbage {
     None,
-    /// Cancelled entries beside live ones.
+    /// Cancelled entries beside live ones, or a JSON value that can be stored in less room.
     Entries,
     Tombstone,
 }

@@ -3,10 +3,11 @@
 mod clear;
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 
 use crate::crdt::codec::Codec;
-use crate::crdt::json::is_edit;
-use crate::crdt::{Base, Cell, Dot, Kind, Root, Stamp, Stored, Writer, position};
+use crate::crdt::json::{beaten, is_edit};
+use crate::crdt::{Base, Cell, Dot, FOLDED, Kind, Root, Stamp, Stored, Writer, position};
 use command::context::Context;
 use keyspace::shadow::{NoteWriter, ROOT};
 use keyspace::{DbIndex, Key, Space};
@@ -14,7 +15,9 @@ use value::Limits;
 
 use crate::changes::{Change, Garbage, Name};
 use crate::inherit::InheritedNames;
+use crate::pages::{self, PageName};
 use crate::scratch::Scratch;
+use crate::settings::Folding;
 use crate::{Site, live, shadow, visible};
 
 /// Notes for the journal, each with its database.
@@ -45,6 +48,7 @@ pub(crate) struct Editor<'e> {
     pub inherited: InheritedNames,
     root: Stored<Root>,
     base: Base,
+    folding: Folding,
     root_state: RootState,
     is_root_listed: bool,
     /// False if nothing reads the journal, so that notes are not needed.
@@ -53,6 +57,8 @@ pub(crate) struct Editor<'e> {
     /// The whole shadow was removed before the changes in `note`.
     must_log_removal: bool,
     note: Option<NoteWriter>,
+    /// The changed pages, which are journaled once.
+    pages: Option<BTreeSet<PageName>>,
     buffer: Scratch,
 }
 
@@ -70,12 +76,14 @@ impl<'e> Editor<'e> {
             inherited: InheritedNames::default(),
             root,
             base,
+            folding: site.folding(),
             root_state: RootState::Unchanged,
             is_root_listed: false,
             is_logged: true,
             is_stored: false,
             must_log_removal: false,
             note: None,
+            pages: None,
             buffer: Scratch::take(),
         }
     }
@@ -130,16 +138,64 @@ impl<'e> Editor<'e> {
 
     /// Stores the cell of an element, and lists it in place of its last change.
     pub fn change_cell(&mut self, space: &mut Space<'_>, name: &[u8], mut cell: Stored<Cell>, origin: Writer) {
-        cell.listed = self.list(space, name, cell.listed, origin, garbage_of_cell(&cell.state));
+        // An edit moves to a page when it settles.
+        let least = if is_edit(name) { Garbage::Entries } else { Garbage::None };
+        cell.listed = self.list(space, name, cell.listed, origin, garbage_of_cell(name, &cell.state).max(least));
         self.store_cell(space, name, &cell);
     }
 
     /// Stores the cell of an element without listing it. An empty one is removed.
     pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
+        if is_edit(name) && !self.has_field(space, name) {
+            self.set_in_page(space, name, None);
+        }
         self.buffer.0.clear();
         cell.encode_as(name, &mut self.buffer.0);
         self.store_buffer(space, name, !cell.state.is_empty());
         live::follow(space, &self.key, name, &cell.state, self.limits);
+    }
+
+    /// Stores a live edit in its page, without listing it.
+    pub fn page_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
+        let mut bytes = Vec::new();
+        cell.encode_as(name, &mut bytes);
+        if self.has_field(space, name) {
+            self.store_buffer(space, name, false);
+        }
+        self.set_in_page(space, name, Some(&bytes));
+        live::follow(space, &self.key, name, &cell.state, self.limits);
+    }
+
+    fn has_field(&self, space: &Space<'_>, name: &[u8]) -> bool {
+        space.shadow(&self.key).is_some_and(|shadow| shadow.get(name).is_some())
+    }
+
+    fn set_in_page(&mut self, space: &mut Space<'_>, name: &[u8], value: Option<&[u8]>) {
+        for (page, bytes) in space.shadow(&self.key).map(|shadow| pages::set(shadow, name, value)).unwrap_or_default() {
+            space.set_shadow_field(&self.key, &page, bytes.as_deref(), self.limits);
+            self.pages.get_or_insert_default().insert(page);
+            self.is_stored = true;
+        }
+    }
+
+    /// Whether this operation may fold the key's JSON document.
+    pub fn folds(&self, space: &Space<'_>) -> bool {
+        self.folding == Folding::All || self.folding == Folding::Folded && self.was_folded(space)
+    }
+
+    /// Whether the stored root begins with [`FOLDED`].
+    pub fn was_folded(&self, space: &Space<'_>) -> bool {
+        space.shadow(&self.key).and_then(|shadow| shadow.get(ROOT)).is_some_and(|root| root.starts_with(&[FOLDED]))
+    }
+
+    /// Whether it must from now on. If that changes, the root is stored.
+    fn update_format(&mut self, space: &Space<'_>) -> bool {
+        let was_folded = self.was_folded(space);
+        let is_folded = (was_folded || self.folding == Folding::All) && shadow::needs_format_7(space, &self.key);
+        if was_folded != is_folded {
+            self.store_root();
+        }
+        is_folded
     }
 
     fn store_buffer(&mut self, space: &mut Space<'_>, name: &[u8], exists: bool) {
@@ -306,8 +362,14 @@ impl<'e> Editor<'e> {
             let garbage = garbage_of_root(&self.root.state, space.stored(&self.key).is_some());
             self.root.listed = self.list(space, ROOT, self.root.listed, origin, garbage);
         }
+        for page in self.pages.iter().filter(|_| self.is_logged).flatten() {
+            let bytes = space.shadow(&self.key).and_then(|shadow| shadow.get(page));
+            self.note.get_or_insert_with(|| NoteWriter::new(self.key.bytes)).add(page, bytes);
+        }
+        let is_folded = self.root.state.head.kind() == Some(Kind::Whole) && self.update_format(space);
         if self.root_state != RootState::Unchanged {
             self.buffer.0.clear();
+            self.buffer.0.extend(is_folded.then_some(FOLDED));
             self.base.put(&mut self.buffer.0);
             self.root.encode(&mut self.buffer.0);
             self.store_buffer(space, ROOT, self.root.state.head.kind().is_some());
@@ -322,8 +384,8 @@ impl<'e> Editor<'e> {
     }
 }
 
-pub(crate) fn garbage_of_cell(cell: &Cell) -> Garbage {
-    garbage(cell.is_live(), cell.has_cancelled())
+pub(crate) fn garbage_of_cell(name: &[u8], cell: &Cell) -> Garbage {
+    garbage(cell.is_live(), cell.has_cancelled() || cell.writes.all().len() > 1 && !beaten(name, cell).is_empty())
 }
 
 pub(crate) fn garbage_of_root(root: &Root, key_exists: bool) -> Garbage {

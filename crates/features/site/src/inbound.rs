@@ -185,8 +185,9 @@ impl Site {
         let mut ledger = self.ledger.lock();
         let peer = self.accept(&ledger, args.at(2))?;
         if protocol < PROTOCOL.into() {
-            ledger.set_old(peer, true);
-            self.publish_state(&ledger);
+            let least = ledger.protocol_of(peer).min(protocol as u8);
+            ledger.set_protocol(peer, least);
+            self.publish_state(&mut ledger);
         }
         if protocol < OLDEST_PROTOCOL.into() {
             return Err(crate::error::TOO_OLD);
@@ -204,7 +205,7 @@ impl Site {
         let peer = self.accept(&ledger, from)?;
         self.clock.observe(beat.dot.born);
         ledger.hear(peer, &beat);
-        self.publish_state(&ledger);
+        self.publish_state(&mut ledger);
         let mut status = self.status(&ledger, peer, beat.basis, keys);
         drop(ledger);
         self.note_receipts(&beat);

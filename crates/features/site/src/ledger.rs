@@ -16,7 +16,7 @@
 mod refill;
 mod saved;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::crdt::{Dot, Stamp, Writer};
 
@@ -24,7 +24,7 @@ use self::refill::Refill;
 pub use self::refill::Serving;
 pub use self::saved::is_valid_state;
 use crate::backlog::{Behind, Overflow};
-use crate::message::{Beat, Claim, Standing};
+use crate::message::{Beat, Claim, PROTOCOL, Standing};
 use crate::round::Cut;
 use crate::vector::VersionVector;
 use crate::{Address, BySlot, Layout, Role};
@@ -95,10 +95,10 @@ pub(crate) struct Ledger {
     /// peer's memory of any other writer, or of a later time, is about other data.
     pub terms: Vec<Dot>,
     pub vector: VersionVector,
-    /// The peers of which a node may speak an earlier protocol.
-    old_peers: BTreeSet<String>,
+    /// By peer, the earliest protocol that one of its nodes may speak. The default is ours.
+    protocols: BTreeMap<String, u8>,
     /// The peers that see such a node in this site. It could be promoted, and must then understand its shadows.
-    reporting_old_node: BTreeSet<String>,
+    reporting_old_node: BTreeMap<String, u8>,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
     pub refill: Refill,
@@ -132,17 +132,22 @@ impl Ledger {
         self.configured.iter().any(|peer| peer == name)
     }
 
-    /// Whether a node of any site, this one included, may speak an earlier protocol.
-    pub fn has_old_peer(&self) -> bool {
-        self.configured.iter().any(|name| self.is_old(name) || self.reporting_old_node.contains(name))
+    /// The earliest protocol that a node of any site, this one included, may speak.
+    pub fn least_protocol(&self) -> u8 {
+        let known =
+            self.configured.iter().flat_map(|name| [self.protocols.get(name), self.reporting_old_node.get(name)]);
+        known.flatten().copied().min().unwrap_or(PROTOCOL)
     }
 
-    pub fn is_old(&self, peer: &str) -> bool {
-        self.old_peers.contains(peer)
+    pub fn protocol_of(&self, peer: &str) -> u8 {
+        self.protocols.get(peer).copied().unwrap_or(PROTOCOL)
     }
 
-    pub fn set_old(&mut self, peer: &str, is_old: bool) {
-        self.must_journal |= if is_old { self.old_peers.insert(peer.to_owned()) } else { self.old_peers.remove(peer) };
+    pub fn set_protocol(&mut self, peer: &str, protocol: u8) {
+        if protocol != self.protocol_of(peer) {
+            self.must_journal = true;
+            self.protocols.insert(peer.to_owned(), protocol);
+        }
     }
 
     fn contacts(&self) -> impl Iterator<Item = &BySlot<Contact>> {
@@ -277,8 +282,8 @@ impl Ledger {
 
     /// Accepts the claims of a peer's heartbeat, where they are still valid.
     pub fn hear(&mut self, peer: &str, beat: &Beat) {
-        if beat.has_old_node.0 == Some(true) {
-            self.reporting_old_node.insert(peer.to_owned());
+        if let Some(is_protocol_2) = beat.has_old_node.0 {
+            self.reporting_old_node.insert(peer.to_owned(), if is_protocol_2 { 2 } else { 3 });
         } else {
             self.reporting_old_node.remove(peer);
         }

@@ -202,7 +202,7 @@ impl Links {
             }
         }
         if writer == Writer::NONE {
-            site.publish_state(&site.ledger.lock());
+            site.publish_state(&mut site.ledger.lock());
             return turn.actions;
         }
         if is_tick {
@@ -262,6 +262,6 @@ fn publish(peers: &BTreeMap<String, Peer>, turn: &mut Turn<'_>) {
         let refill = &mut ledger.refill;
         refill.has_asked |= refill.started_ms.is_some_and(|since| peers.values().all(|peer| peer.was_asked(since)));
         refill.is_refused = peers.values().any(|peer| peer.state.down > Some(Down::NoPrimary));
-        site.publish_state(&ledger);
+        site.publish_state(&mut ledger);
     }
 }

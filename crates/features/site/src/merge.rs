@@ -23,7 +23,7 @@ use self::elements::Receive;
 use self::origin::origin;
 use crate::editor::{Editor, Notes};
 use crate::inherit::{self, InheritedNames};
-use crate::{Site, plain, record, shadow, visible, whole};
+use crate::{Site, document, plain, record, shadow, visible, whole};
 
 /// The binding of the command. A site intercepts it, so the handler runs only on other servers.
 pub const MERGE: Binding = binding::keys("site|merge", |_| Err(error::site::NOT_A_SITE.into()));
@@ -106,7 +106,9 @@ fn merge_key(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, delta: &Delta<'
     let is_over = is_late_there || own.expires_before(&root.head, now_ms) || own.is_revived_by(&root.head, now_ms);
     if patch.is_none() && is_over && ctx.space.stored(&key).is_some() {
         editor.inherited = InheritedNames::before_expiry(site, ctx.space, &key);
+        let json = document::copy(ctx.space, &key);
         apply::delete(ctx, &key);
+        document::keep_expired_edits(editor, ctx.space, json);
         editor.expire_key(ctx.space);
     }
     let mut mine = editor.root().state.clone();

@@ -6,6 +6,7 @@
 //!   SITE BEAT from Beat          ─►  Status      sent only when all earlier rounds are acknowledged
 //! ```
 //!
+//! Protocol 3 (release 0.6.0) has the same messages, but its nodes cannot read folded JSON documents.
 //! Protocol 2 (releases 0.4.0 and 0.5.0) lacks expiry marks, and gets expired entries as cancelled ones. Protocol 1
 //! (release 0.3.0) names no protocol in `SITE HELLO`, and is refused.
 
@@ -18,7 +19,7 @@ use crate::vector::VersionVector;
 use crate::{Address, BySlot};
 
 /// The version of the protocol, as `SITE HELLO` names it.
-pub(crate) const PROTOCOL: u8 = 3;
+pub(crate) const PROTOCOL: u8 = 4;
 
 /// The earliest version that a peer may speak.
 pub(crate) const OLDEST_PROTOCOL: u8 = 2;
@@ -160,7 +161,7 @@ pub(crate) struct Beat {
     pub check: Option<(Stamp, Stamp)>,
     /// Keys that the sender's clients have read. Protocol 2 lacks them.
     pub reads: Tail<Batch>,
-    /// A node of the receiver's own site speaks protocol 2. Only present after `reads`.
+    /// Present if a node of the receiver's own site speaks an earlier protocol: true for 2, false for 3. It follows `reads`.
     pub has_old_node: Tail<bool>,
 }
 

@@ -17,10 +17,10 @@ use keyspace::{DbIndex, Key, Space};
 
 use crate::changes::{Change, Garbage, Name};
 use crate::editor::Notes;
+use crate::export::Exporter;
 use crate::merge::apply;
 use crate::patches::LONG;
 use crate::scratch::Scratch;
-use crate::shadow::Exporter;
 use crate::{Site, inherit, visible};
 
 impl Site {

@@ -15,6 +15,7 @@ mod ranges;
 use command::context::{Context, Done, Handler};
 use command::effects::Propagate;
 use command::keyspec::{KeyAt, KeyFlags};
+use json::write::Node;
 use keyspace::{DbIndex, Key, OnExpired};
 use resp::args::{Args, OwnedArgs};
 use resp::error;
@@ -25,10 +26,10 @@ use smallvec::SmallVec;
 use self::edit::{Before, Edit, Existed};
 use self::intent::{Intent, Request};
 use self::ranges::StringEdit;
-use crate::Site;
 use crate::editor::{Editor, Notes};
 use crate::inherit::InheritedNames;
 use crate::merge::apply;
+use crate::{Site, document};
 
 /// A key that the command may write.
 struct Target<'a> {
@@ -102,7 +103,7 @@ pub(crate) fn write(site: &Site, handler: Handler, ctx: &mut Context<'_, '_>) ->
     if hides && ctx.effects.dirty > 0 {
         targets.iter().for_each(|target| ctx.in_db(target.db, |ctx| apply::journal_value(ctx, &target.key)));
     }
-    record_expired(site, ctx, expired, InheritedNames::default(), &mut notes);
+    record_expired(site, ctx, expired, Default::default(), &mut notes);
     if done.is_ok() {
         // Active expiry and eviction run `DEL` and `HDEL` with handlers that do not reply.
         let is_from_client = ctx.reply.mark() != unanswered;
@@ -173,7 +174,8 @@ fn plan<'a>(
         ctx.in_db(db, |ctx| {
             let (mut view, mut expiring) = (ctx.space.stored(&key), None);
             if view.as_ref().is_some_and(|view| view.is_expired(ctx.now())) {
-                expiring = Some(InheritedNames::before_expiry(site, ctx.space, &key));
+                expiring =
+                    Some((InheritedNames::before_expiry(site, ctx.space, &key), document::copy(ctx.space, &key)));
                 view = ctx.space.peek(&key);
             }
             let before = view.as_ref().map(Before::of);
@@ -184,20 +186,20 @@ fn plan<'a>(
             let inherited =
                 if may_drop { InheritedNames::before_delete(site, ctx.space, &key) } else { Default::default() };
             targets.push(Target { db, key, before, string, edit, existed, inherited });
-            if let Some(inherited) = expiring {
-                *expired = record_expired(site, ctx, *expired, inherited, notes);
+            if let Some(last) = expiring {
+                *expired = record_expired(site, ctx, *expired, last, notes);
             }
         });
     }
     targets
 }
 
-/// Records the expiry of the keys from index `from` on, and returns how many there are. `inherited` is of the last.
+/// Records the expiry of the keys from index `from` on, and returns how many there are. `last` is what the last one held.
 fn record_expired(
     site: &Site,
     ctx: &mut Context<'_, '_>,
     from: usize,
-    mut inherited: InheritedNames,
+    mut last: (InheritedNames, Option<Node>),
     notes: &mut Notes,
 ) -> usize {
     let limits = &ctx.env.limits;
@@ -205,9 +207,10 @@ fn record_expired(
         let (db, name) = ctx.space.expired[at].clone();
         ctx.in_db(db, |ctx| {
             let mut editor = Editor::open(site, ctx.space, ctx.space.key(&name), limits);
-            if at + 1 == ctx.space.expired.len() {
-                editor.inherited = std::mem::take(&mut inherited);
-            }
+            let (inherited, json) =
+                if at + 1 == ctx.space.expired.len() { std::mem::take(&mut last) } else { Default::default() };
+            editor.inherited = inherited;
+            document::keep_expired_edits(&mut editor, ctx.space, json);
             editor.expire_key(ctx.space);
             editor.finish(ctx.space, notes);
         });

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use crate::crdt::{Stamp, Writer};
 
 use crate::link::Down;
-use crate::message::OLDEST_PROTOCOL;
+use crate::message::{OLDEST_PROTOCOL, PROTOCOL};
 use crate::{Serving, Site};
 
 /// What the link to one peer publishes.
@@ -121,14 +121,14 @@ impl Site {
         }
         let down = if self.writer() == Writer::NONE { Some(Down::NotPrimary) } else { link.down };
         let lag_ms = self.clock.unix_millis() - oldest.millis();
-        let protocol = OLDEST_PROTOCOL - u8::from(down == Some(Down::TooOld));
+        let protocol = self.ledger.lock().protocol_of(name).max(OLDEST_PROTOCOL - u8::from(down == Some(Down::TooOld)));
         PeerReport {
             name: name.to_owned(),
             down: down.map(|down| down.to_string()),
             lag_ms: lag_ms
                 .max(link.pending_since_ms.map_or(0, |since| self.clock.monotonic_ms().saturating_sub(since) as i64)),
             state: link.is_exchanging.then_some("full-exchange").or(link.is_catching_up.then_some("catching-up")),
-            protocol: self.ledger.lock().is_old(name).then_some(protocol),
+            protocol: (protocol < PROTOCOL).then_some(protocol),
             pending: pending.max(link.is_exchanging.into()),
         }
     }

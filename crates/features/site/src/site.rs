@@ -19,6 +19,7 @@ use crate::changes::{Change, ChangeList};
 use crate::check::Checks;
 use crate::clock::Clock;
 use crate::expiry::Pass;
+use crate::export::Exporter;
 use crate::ledger::{Ledger, Serving};
 use crate::message::PROTOCOL;
 use crate::outbox::Outbox;
@@ -27,7 +28,8 @@ use crate::reads::Reads;
 use crate::receipts::Receipts;
 use crate::refusal::refusal;
 use crate::report::LinkState;
-use crate::shadow::{self, Exporter};
+use crate::settings::Folding;
+use crate::shadow;
 use crate::{BySlot, Layout, MERGE, Settings, Unmergeable, flush, merge, record, visible};
 
 /// One node of an active-active site.
@@ -41,6 +43,7 @@ pub struct Site {
     /// More copies of what the ledger says. See [`Site::publish_state`].
     serving: AtomicU8,
     has_old_peer: AtomicBool,
+    pub(crate) folding: AtomicU8,
     /// `serving` has changed since the links last reported it.
     pub(crate) has_new_state: AtomicBool,
     /// A note has come from the present primary, so that is a node of a site.
@@ -130,6 +133,7 @@ impl Site {
             edits: (0..map.shards()).map(|_| Mutex::default()).collect(),
             serving: AtomicU8::new(Serving::Open as u8),
             has_old_peer: AtomicBool::new(false),
+            folding: AtomicU8::new(Folding::All as u8),
             has_new_state: AtomicBool::new(false),
             has_seen_note: AtomicBool::new(false),
             tombstone_bytes: AtomicUsize::new(0),
@@ -166,15 +170,27 @@ impl Site {
         all[usize::from(self.serving.load(Ordering::Acquire))]
     }
 
-    /// Whether a node of a peer is known to speak an earlier protocol. Then a write must make only states that
+    /// Whether a node of a peer is known to speak protocol 2. Then a write must make only states that
     /// protocol 2 can carry. A peer in the ledger of an earlier release counts as old until it has answered.
     pub(crate) fn has_old_peer(&self) -> bool {
         self.has_old_peer.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn folding(&self) -> Folding {
+        [Folding::All, Folding::Folded, Folding::None][usize::from(self.folding.load(Ordering::Relaxed))]
+    }
+
     /// Copies from the ledger what commands read without a lock.
-    pub(crate) fn publish_state(&self, ledger: &Ledger) {
-        self.has_old_peer.store(ledger.has_old_peer(), Ordering::Relaxed);
+    pub(crate) fn publish_state(&self, ledger: &mut Ledger) {
+        self.has_old_peer.store(ledger.least_protocol() < 3, Ordering::Relaxed);
+        let folding = match self.settings.lock().unfolds_json {
+            true => Folding::None,
+            false if ledger.least_protocol() < 4 => Folding::Folded,
+            false => Folding::All,
+        };
+        if self.folding.swap(folding as u8, Ordering::Relaxed) != folding as u8 && folding != Folding::Folded {
+            ledger.rescan();
+        }
         let is_forced = self.settings.lock().serves_stale_data;
         let serving = if is_forced { Serving::Open } else { ledger.serving(self.clock.monotonic_ms()) };
         if self.serving.swap(serving as u8, Ordering::AcqRel) != serving as u8 {
@@ -229,7 +245,7 @@ impl Site {
         let mut ledger = self.ledger.lock();
         ledger.configure(settings.peers.iter().map(|(name, _)| name.clone()).collect());
         *self.settings.lock() = Arc::new(settings);
-        self.publish_state(&ledger);
+        self.publish_state(&mut ledger);
         self.wake_links();
     }
 
@@ -237,7 +253,7 @@ impl Site {
     pub fn start(&self) {
         let mut ledger = self.ledger.lock();
         ledger.refill.start(self.clock.monotonic_ms());
-        self.publish_state(&ledger);
+        self.publish_state(&mut ledger);
     }
 
     /// The node has a new link to a primary, or none.
@@ -260,7 +276,7 @@ impl Site {
             Some(layout) if ledger.writer != Writer::NONE => ledger.change_layout(layout, self.clock.monotonic_ms()),
             layout => self.begin_term(&mut ledger, layout),
         }
-        self.publish_state(&ledger);
+        self.publish_state(&mut ledger);
         self.wake_links();
     }
 
@@ -301,7 +317,7 @@ impl Site {
             self.begin_term(&mut ledger, Some(layout));
             self.wake_links();
         }
-        self.publish_state(&ledger);
+        self.publish_state(&mut ledger);
     }
 
     /// Applies a note from a journal. `space` holds the shard of its key.

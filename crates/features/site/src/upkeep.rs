@@ -2,14 +2,16 @@
 //!
 //! | Task | When |
 //! |---|---|
-//! | Gives keys without a shadow one, and rebuilds the change lists | after a start or a promotion, and for slots that arrive |
+//! | Gives keys without a shadow one, converts JSON documents, and rebuilds the change lists | after a start or a promotion, and for slots that arrive |
 //! | Journals the ledger unless the site is idle, and looks whether the keys that cannot be merged are gone | twice a second |
 //! | Removes settled changes from the lists, and collects their garbage | after that |
 //! | Computes digests | for `SITE CHECK`, here or at a peer |
 
+use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
-use crate::crdt::{Cell, Root, Stamp, Writer};
+use crate::crdt::json::BASE;
+use crate::crdt::{Cell, Kind, Root, Stamp, Writer};
 use keyspace::shadow::{Note, ROOT};
 use keyspace::{DbIndex, Key, ShardId, Space};
 use value::Limits;
@@ -226,9 +228,12 @@ fn is_kept(space: &Space<'_>, key: &[u8]) -> bool {
 
 fn adopt(site: &Site, space: &mut Space<'_>, key: Key<'_>, limits: &Limits, notes: &mut Notes) {
     let Some(kind) = space.stored(&key).and_then(|view| visible::kind(&view)) else { return };
-    if !shadow::describes(&shadow::read::<Root>(space, &key, ROOT).state, kind) {
+    if kind == Kind::Whole || !shadow::describes(&shadow::read::<Root>(space, &key, ROOT).state, kind) {
         let mut editor = Editor::open(site, space, key, limits);
         editor.adopt(space);
+        if kind == Kind::Whole {
+            document::convert(&mut editor, space);
+        }
         editor.finish(space, notes);
     }
 }
@@ -236,9 +241,12 @@ fn adopt(site: &Site, space: &mut Space<'_>, key: Key<'_>, limits: &Limits, note
 /// Lists the cells of a key that have garbage, or were listed from `from` on.
 fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
     let (root, base) = shadow::root_and_base(space, key);
-    let base = base.dot.map(|_| (inherit::ALL, base.listed, Garbage::None));
-    let root = (ROOT, root.listed, garbage_of_root(&root.state, space.stored(key).is_some()));
-    let cells = shadow::cells(space, key).map(|(name, cell)| (name, cell.listed, garbage_of_cell(&cell.state)));
+    let base = base.dot.map(|_| (Cow::Borrowed(inherit::ALL), base.listed, Garbage::None));
+    let root = (Cow::Borrowed(ROOT), root.listed, garbage_of_root(&root.state, space.stored(key).is_some()));
+    let cells = shadow::cells(space, key).map(|(name, cell)| {
+        let garbage = garbage_of_cell(&name, &cell.state);
+        (name, cell.listed, garbage)
+    });
     let mut cells: Vec<_> = cells
         .chain(base)
         .chain([root])
@@ -248,7 +256,7 @@ fn relist(site: &Site, space: &Space<'_>, key: &Key<'_>, from: Stamp) {
     let shared = Name::new(key.bytes);
     for (at, (name, listed, garbage)) in cells.into_iter().enumerate() {
         let stamp = listed.max(site.clock.tick());
-        let mut change = Change::new(stamp, space.db, shared.clone(), name, Writer::NONE, garbage);
+        let mut change = Change::new(stamp, space.db, shared.clone(), &name, Writer::NONE, garbage);
         change.is_continuation = at > 0;
         site.list(space.map().of(key.hash), change, Stamp::NEVER);
     }
@@ -262,6 +270,9 @@ pub(crate) fn collect(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8
             document::drop_below_expired(editor, space, name, &cell.state);
             cell.state.collect();
             editor.store_cell(space, name, &cell);
+        }
+        if name.starts_with(BASE) {
+            document::settle(editor, space, name, settled);
         }
     }
     let root = editor.root();

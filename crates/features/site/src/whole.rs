@@ -1,7 +1,7 @@
 //! A JSON document as one value (`SitePolicy::Json`): the base that its edits are bound to.
 //!
 //! Of two concurrent writes the later one's value wins, and a write survives a concurrent delete. The cell's value is
-//! the key's `DUMP` payload, which is made only when the cell is sent or merged, or the document is first edited.
+//! the key's `DUMP` payload, which is made only when the cell is sent or merged.
 
 use crate::crdt::{Delta, Kind};
 use rdb::{Acceptance, Content, Form, dump};

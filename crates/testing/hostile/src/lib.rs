@@ -17,6 +17,7 @@ mod scripts;
 mod sentinels;
 mod server;
 mod site_link;
+mod site_page;
 mod texts;
 mod wire;
 
@@ -94,6 +95,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "shared_baseline", run: texts::shared_baseline },
     Target { name: "shared_config", run: texts::shared_config },
     Target { name: "site_merge", run: server::site_merge },
+    Target { name: "site_page", run: site_page::site_page },
     Target { name: "site_round", run: server::site_round },
     Target { name: "site_reply", run: site_link::replies },
     Target { name: "vector_filter", run: data::vector_filter },

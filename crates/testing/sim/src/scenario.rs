@@ -20,6 +20,7 @@
 //!   choices    lose-nothing  failovers are planned: whatever was answered is there behind each
 //!   deletes    final         of single sites: what one has deleted, or has seen expire, never returns there
 //!   sessions   yes           single sites also get keys and fields with a TTL; one that a site extends must stay
+//!   documents  only          the random commands of the sites are on JSON documents
 //!   max-backlog 3000         bytes of unsettled changes that an idle site keeps during a last outage
 //!   history    linearizable  for `durability replicated`: clients append and read, and nothing excuses a lost write
 //!   history    complete      the faults give no cause to lose a write, so the final primaries must have every acknowledged one
@@ -122,6 +123,8 @@ pub struct Scenario {
     pub deletes_are_final: bool,
     /// Whether the sites have clients that create and extend sessions.
     pub has_sessions: bool,
+    /// Whether their random commands are all on JSON documents.
+    pub has_only_documents: bool,
     /// The most bytes in the backlog of an idle site whose peer is away.
     pub max_backlog: Option<usize>,
     /// The history of the clients must be linearizable.
@@ -210,6 +213,7 @@ impl Scenario {
             nothing_lost: false,
             deletes_are_final: false,
             has_sessions: false,
+            has_only_documents: false,
             max_backlog: None,
             linearizable: false,
             keeps_all_writes: false,
@@ -282,6 +286,7 @@ impl Scenario {
             "choices" if value == "lose-nothing" => self.nothing_lost = true,
             "deletes" if value == "final" => self.deletes_are_final = true,
             "sessions" if value == "yes" => self.has_sessions = true,
+            "documents" if value == "only" => self.has_only_documents = true,
             "max-backlog" => self.max_backlog = Some(value.parse().ok()?),
             "history" if value == "linearizable" => self.linearizable = true,
             "history" if value == "complete" => self.keeps_all_writes = true,

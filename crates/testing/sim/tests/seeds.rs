@@ -95,6 +95,7 @@ scenarios! {
     sites_outage_restore: "sites-outage-restore.txt",
     sites_restore: "sites-restore.txt",
     sites_sentinel: "sites-sentinel.txt",
+    sites_json: "sites-json.txt",
     sites_sessions: "sites-sessions.txt",
     threads: "threads.txt",
 }

@@ -6,10 +6,11 @@
 //! ```
 //!
 //! Every value knows its size, so `SAMPLES` is checked and has no effect.
-//! Field names are divided among the hashes that share them.
+//! Field names are divided among the hashes that share them. On an active-active site, the key's metadata count too.
 //! What the tables take MEMORY STATS tells. Looking is no access, and finds nothing to count a miss for.
 
 use command::context::{Context, Done};
+use keyspace::View;
 use resp::error;
 use structures::entry::Payload;
 use value::Value;
@@ -30,14 +31,19 @@ pub(super) fn usage(ctx: &mut Context<'_, '_>) -> Done {
         ctx.reply.null();
         return Ok(());
     };
+    let own = bytes_of(view);
+    let metadata: usize = ctx.space.hidden_entries(&key, ctx.env.databases.into()).map(bytes_of).sum();
+    ctx.reply.integer((own + metadata) as i64);
+    Ok(())
+}
+
+fn bytes_of(view: View<'_>) -> usize {
     let beside = match view.payload() {
         Payload::Int(_) | Payload::Bytes { .. } => 0,
         Payload::Value(Value::Hash(hash)) => hash.memory() + hash.memory_of_names(),
         Payload::Value(value) => value.memory(),
     };
-    let bytes = view.allocation_size() + beside;
-    ctx.reply.integer(bytes as i64);
-    Ok(())
+    view.allocation_size() + beside
 }
 
 #[cfg(test)]

@@ -27,6 +27,9 @@ section! {
     backlog_size: u64 = 256 << 20 => "site-backlog-size", memory(1024, i64::MAX as u64), [shared];
     /// Whether a site that has started serves clients before it has caught up with its peers.
     serve_stale_data: bool = false => "site-serve-stale-data", YES_NO, [shared];
+    /// Whether an edited JSON document is stored once. `no` converts documents to the form of release 0.6.0, which takes at
+    /// least twice the memory. Set it only before a downgrade.
+    json_folding: bool = true => "site-json-folding", YES_NO;
 }
 
 impl Config {
@@ -34,7 +37,11 @@ impl Config {
     pub(crate) fn check_site(&self) -> Result<(), (&'static str, Reason)> {
         let refuse = |directive, text| Err((directive, Reason::fixed(text)));
         let Some(name) = &self.site.name else {
-            return if self.site.peers.is_empty() { Ok(()) } else { refuse("site-peers", "site-peers needs site-name") };
+            return if self.site.peers.is_empty() {
+                Ok(())
+            } else {
+                refuse("site-peers", "site-peers needs site-name")
+            };
         };
         if self.site.peers.iter().any(|peer| peer.name.as_bytes() == name) {
             return refuse("site-peers", "duplicate site name: site-peers must not contain this site's own site-name");

@@ -53,13 +53,21 @@ pub struct Cell {
     pub(crate) attributes: Option<Box<Attributes>>,
     /// Set while a write or a run has expired, but not finally.
     pub(crate) mark: Option<ExpiryMark>,
+    /// Where a JSON member was before its removal. It is stored, but never sent or merged. See `json/fold.rs`.
+    pub(crate) rank: Option<u32>,
 }
 
 impl Cell {
     /// One that has only this write.
     #[inline]
     pub fn of_write(dot: Dot, value: Vec<u8>) -> Self {
-        Cell { writes: Register::of_write(dot, value), counter: Counter::default(), attributes: None, mark: None }
+        Cell {
+            writes: Register::of_write(dot, value),
+            counter: Counter::default(),
+            attributes: None,
+            mark: None,
+            rank: None,
+        }
     }
 
     /// Whether it has no entry at all.
@@ -102,6 +110,12 @@ impl Cell {
         if let Some(content) = self.writes.live_mut().next() {
             *content = value;
         }
+    }
+
+    /// Takes over how another copy of this cell stores the writes that are live in both.
+    pub(crate) fn store_like(&mut self, other: &Cell) {
+        other.writes.live().for_each(|write| self.writes.set_content(write.dot, write.content.clone()));
+        self.rank = other.rank;
     }
 
     /// Cancels all entries, and adds a write.
@@ -305,7 +319,7 @@ impl Cell {
             true => Ok(Vec::new()),
             false => codec::bytes(input).map(|value| value[..value.len().min(max_bytes)].to_vec()),
         })?;
-        let mut cell = Cell { writes, counter: Counter::decode(input)?, attributes, mark };
+        let mut cell = Cell { writes, counter: Counter::decode(input)?, attributes, mark, rank: None };
         if mark.is_some() {
             cell.counter.decode_deleted(input)?;
             cell.drop_unused_mark();

@@ -15,13 +15,16 @@
 //! 2. A cell that hides a part of a write's content keeps a live write, if only [`Form::Removed`], for as long as that
 //!    content can be shown. Collecting a tombstone never changes the document.
 //! 3. A name fixes the depth of its value, so no merge exceeds the nesting limit.
+//! 4. By 2, what an edit hides is never shown again. So copies of a write may differ there, and `fold.rs` drops it.
 
 mod edit;
+mod fold;
 mod name;
 mod number;
 mod render;
 
-pub(crate) use edit::{Edit, Form, HEADER_BYTES, check};
+pub(crate) use edit::{Edit, Form, HEADER_BYTES, beaten, check, is_folded, shown_base};
+pub(crate) use fold::{fold, rank_in, unfold, vacates};
 pub(crate) use name::{BASE, Step, is_edit, split, steps};
 pub(crate) use number::increment;
-pub(crate) use render::{render, render_base};
+pub(crate) use render::{find, render, render_base};

@@ -76,6 +76,13 @@ impl<C: Content> Register<C> {
         self.0.iter_mut().filter(|write| !write.is_cancelled).map(|write| &mut write.content)
     }
 
+    /// Changes the content of a write, if that is live.
+    pub fn set_content(&mut self, dot: Dot, content: C) {
+        if let Some(write) = self.0.iter_mut().find(|write| write.dot == dot && !write.is_cancelled) {
+            write.content = content;
+        }
+    }
+
     fn find(&self, writer: Writer) -> Result<usize, usize> {
         self.0.binary_search_by_key(&writer, |write| write.dot.writer)
     }

@@ -5,6 +5,9 @@
 //!   1 dot delay deadline    a root after a SET with a deadline
 //!   2 listed state          anything else
 //!   3 listed dot root       a root in one of these forms, after the base of its elements
+//!   4 root                  the root of a JSON document that release 0.6.0 would misread
+//!   5 rank cell             a member that was removed from a JSON document
+//!   6, 7                    no cell, but a page of them
 //! ```
 //!
 //! `delay` is how long after the write the cell was listed.
@@ -18,6 +21,8 @@ pub(super) const ONE_WRITE: u8 = 0;
 pub(super) const WITH_DEADLINE: u8 = 1;
 pub(super) const GENERAL: u8 = 2;
 const WITH_BASE: u8 = 3;
+pub(crate) const FOLDED: u8 = 4;
+const WITH_RANK: u8 = 5;
 
 /// A root or a cell, and when it last entered this node's change list.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,6 +58,7 @@ impl Base {
     /// Takes it from the front of a stored root.
     #[inline]
     pub fn take(input: &mut &[u8]) -> Result<Base, Malformed> {
+        *input = input.strip_prefix(&[FOLDED]).unwrap_or(input);
         let Some(rest) = input.strip_prefix(&[WITH_BASE]) else { return Ok(Base::default()) };
         *input = rest;
         Codec::decode(input).map(|(listed, dot)| Base { dot, listed })
@@ -90,6 +96,7 @@ impl Stored<Cell> {
         if !self.state.keeps_value(name) {
             return self.encode(out);
         }
+        self.state.rank.into_iter().for_each(|rank| (WITH_RANK, rank).encode(out));
         (GENERAL, self.listed).encode(out);
         self.state.encode(out);
     }
@@ -99,6 +106,10 @@ impl Stored<Cell> {
         match u8::decode(input)? {
             ONE_WRITE => decode_write(input).map(|(_, stored)| stored),
             GENERAL => Ok(Stored { listed: Stamp::decode(input)?, state: Cell::decode_with(input, max_bytes)? }),
+            WITH_RANK => {
+                let (rank, (GENERAL, listed)) = <(u32, (u8, Stamp))>::decode(input)? else { return Err(Malformed) };
+                Ok(Stored { listed, state: Cell { rank: Some(rank), ..Cell::decode_with(input, max_bytes)? } })
+            }
             _ => Err(Malformed),
         }
     }

@@ -6,15 +6,16 @@
 use command::context::Context;
 use command::effects::class;
 use json::read::View;
-use json::write::{Kind, Node};
+use json::write::Node;
 use keyspace::Expiry;
 use structures::number;
 
 use super::cells::{self, index, names_below, read_sorted, visible};
+use super::contents::{self, Tree};
 use super::index::{Class, entry};
 use super::target::Target;
-use crate::crdt::json::{BASE, Edit, Form, Step, render, render_base, split};
-use crate::crdt::{Cell, Dot};
+use crate::crdt::Cell;
+use crate::crdt::json::{BASE, Edit, Form, Step, find, render, render_base, shown_base, split};
 use crate::editor::Editor;
 use crate::merge::apply::{delete, journal};
 use crate::{shadow, whole};
@@ -22,13 +23,8 @@ use crate::{shadow, whole};
 /// The bytes of members that one message may move in a document that is smaller.
 const MOVED_BYTES: usize = 4096;
 
-/// The write of a base that is shown, and its payload.
-pub(super) fn shown_base(base: &Cell) -> Option<(Dot, &[u8])> {
-    base.writes.live().map(|write| (write.dot, &write.content[..])).max_by_key(|(dot, _)| *dot)
-}
-
 /// Renders the whole document from its base and its edits. The key keeps its deadline.
-pub(super) fn replace(editor: &Editor<'_>, ctx: &mut Context<'_, '_>, base: &Cell, edits: Vec<Vec<u8>>) {
+pub(super) fn replace(editor: &Editor<'_>, ctx: &mut Context<'_, '_>, base: &Cell, edits: &[(Vec<u8>, Cell)]) {
     let key = &editor.key;
     let Some((dot, payload)) = shown_base(base) else {
         if visible(ctx.space, key).is_some() {
@@ -41,7 +37,7 @@ pub(super) fn replace(editor: &Editor<'_>, ctx: &mut Context<'_, '_>, base: &Cel
     let Some(mut value) = whole::decode(payload, &ctx.env.limits) else { return };
     let mut edited = None;
     if let Some(content) = json::read::root(&value).filter(|_| !edits.is_empty()).map(|root| root.cloned()) {
-        value = json::write::value(render_base(dot, content, &read_sorted(ctx.space, key, edits)));
+        value = json::write::value(render_base(dot, content, edits));
         edited = whole::encode(&value);
     }
     let deadline = ctx.space.stored(key).and_then(|view| view.expire());
@@ -56,8 +52,8 @@ pub(super) fn replace(editor: &Editor<'_>, ctx: &mut Context<'_, '_>, base: &Cel
 /// The changes that one message or command makes to a document.
 #[derive(Default)]
 pub(super) struct Update {
-    /// The document no longer follows the cells, and is rendered at the end.
-    is_stale: bool,
+    /// Set once the document no longer follows the cells, and is rendered at the end: the cells that it last showed, unfolded.
+    stale: Option<Tree>,
     moved_bytes: usize,
 }
 
@@ -73,11 +69,11 @@ impl Update {
     /// Follows a cell that has been stored, and raises the event.
     pub fn follow(&mut self, editor: &Editor<'_>, ctx: &mut Context<'_, '_>, name: &[u8], old: &Cell, cell: &Cell) {
         let (was, now, has_counted) = (Edit::of(old), Edit::of(cell), old.counter != cell.counter);
-        let is_number = |edit: Edit<'_>| edit.value().is_some_and(|value| value.get().kind() == Kind::Number);
+        let is_number = |edit: Edit<'_>| edit.is_number();
         let is_increment = has_counted && cell.is_counter() && now.is_some_and(is_number);
         let stays_removed = [was, now].iter().all(|edit| edit.is_some_and(|edit| edit.form == Form::Removed));
         if (was != now && !stays_removed || has_counted && now.is_some_and(is_number))
-            && let Some(event) = self.show(editor, ctx, Changed { name, cell, was: was.map(|edit| edit.form) })
+            && let Some(event) = self.show(editor, ctx, name, old, cell)
         {
             ctx.changed(&editor.key, class::MODULE, if is_increment { "json.numincrby" } else { event }, 1);
         }
@@ -86,32 +82,60 @@ impl Update {
     /// Sets a value to what its cell shows, without an event.
     pub fn refresh(&mut self, editor: &Editor<'_>, ctx: &mut Context<'_, '_>, name: &[u8]) {
         let cell = &shadow::read::<Cell>(ctx.space, &editor.key, name).state;
-        self.show(editor, ctx, Changed { name, cell, was: Edit::of(cell).map(|edit| edit.form) });
+        self.show(editor, ctx, name, cell, cell);
     }
 
-    pub fn finish(self, editor: &Editor<'_>, ctx: &mut Context<'_, '_>) {
-        if self.is_stale {
-            let mut base = shadow::read::<Cell>(ctx.space, &editor.key, BASE).state;
-            shadow::fill(ctx.space, &editor.key, BASE, &mut base);
-            let edits = names_below(editor, ctx.space, BASE);
-            replace(editor, ctx, &base, edits);
+    /// Whether the document is what the cells show.
+    pub fn is_current(&self) -> bool {
+        self.stale.is_none()
+    }
+
+    pub fn finish(self, editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>) {
+        let Some(unfolded) = self.stale else { return };
+        let mut tree = contents::tree(ctx.space, &editor.key, BASE, editor.limits);
+        for (name, cell) in &mut tree {
+            let rank = cell.rank;
+            find(&unfolded, name).into_iter().for_each(|at| cell.store_like(&unfolded[at].1));
+            cell.rank = rank;
+        }
+        replace(editor, ctx, &tree[0].1, &tree[1..]);
+        if shadow::has_folded_base(ctx.space, &editor.key) {
+            for (at, rank) in contents::missing_ranks(&tree, editor.limits) {
+                cells::set_rank(editor, ctx.space, &tree[at].0, rank);
+            }
         }
     }
 
     /// Returns the event, if the document has changed in place.
-    fn show(&mut self, editor: &Editor<'_>, ctx: &mut Context<'_, '_>, changed: Changed<'_>) -> Option<&'static str> {
-        let (key, name) = (&editor.key, changed.name);
-        visible(ctx.space, key).filter(|_| !self.is_stale)?;
-        cells::ensure_index(editor, ctx.space);
+    fn show(
+        &mut self,
+        editor: &Editor<'_>,
+        ctx: &mut Context<'_, '_>,
+        name: &[u8],
+        old: &Cell,
+        cell: &Cell,
+    ) -> Option<&'static str> {
+        let (key, limits, edit) = (&editor.key, editor.limits, Edit::of(cell));
+        let before = cells::copy(ctx.space, key).filter(|_| self.is_current())?;
+        if cells::is_in_array(name) || edit.is_none_or(|edit| edit.form.order().is_some()) {
+            cells::ensure_index(ctx.space, key, limits);
+        }
         let parent = Target::parent_of(ctx.space, key, name)?;
-        let shown = Edit::of(changed.cell).and_then(|edit| {
-            let names = names_below(editor, ctx.space, &Step::Write(edit.dot).after(name));
-            let mut cells = read_sorted(ctx.space, key, names);
-            cells.insert(0, (name.to_vec(), changed.cell.clone()));
+        let shown = edit.and_then(|edit| {
+            let names =
+                edit.can_enclose().then(|| names_below(ctx.space, key, &Step::Write(edit.dot).after(name), limits));
+            let mut cells = read_sorted(ctx.space, key, names.unwrap_or_default());
+            cells.insert(0, (name.to_vec(), cell.clone()));
             render(name, None, &cells).map(|(_, value)| value)
         });
-        let event = self.change(ctx, &parent, changed, shown);
-        self.is_stale = event.is_none();
+        let event = self.change(ctx, &parent, Changed { name, cell, was: Edit::of(old).map(|edit| edit.form) }, shown);
+        if event.is_none() {
+            let mut tree = contents::tree(ctx.space, key, BASE, limits);
+            tree.retain(|(other, _)| other != name);
+            tree.insert(tree.partition_point(|(other, _)| **other < *name), (name.to_vec(), old.clone()));
+            contents::unfold(&mut tree, before, BASE);
+            self.stale = Some(tree);
+        }
         event
     }
 
@@ -124,20 +148,17 @@ impl Update {
         shown: Option<Node>,
     ) -> Option<&'static str> {
         let now = Edit::of(cell).map(|edit| edit.form);
-        // The content that the cell has hidden is not at hand.
-        if now.is_none() && was.is_some_and(Form::hides_content) {
-            return None;
-        }
-        let ((parent_name, step), index) = (split(name)?, index(ctx.space, &parent.key));
+        let (parent_name, step) = split(name)?;
         let value = parent.value(ctx.space)?;
         match (step, value.view()) {
             (Step::Top, _) => parent.set(ctx, shown?),
             (Step::Suffix(_), View::String(_)) => {
-                let is_last = index.last(parent_name, Class::Inserted).is_some_and(|last| last == name);
+                let is_last =
+                    index(ctx.space, &parent.key).last(parent_name, Class::Inserted).is_some_and(|last| last == name);
                 parent.append(ctx, shown.filter(|_| was.is_none() && is_last)?)
             }
             (Step::Original(_) | Step::Inserted(..), View::Array(elements)) => {
-                let at = index.array(parent_name).index_of(step);
+                let at = index(ctx.space, &parent.key).array(parent_name).index_of(step);
                 let exists = was.map_or(matches!(step, Step::Original(_)), |was| was != Form::Removed);
                 match shown {
                     _ if at + usize::from(exists) > elements.len() => None,

@@ -1,7 +1,7 @@
 //! The derived index of a document: an entry for each live edit, in a sorted set whose scores are equal.
 //!
 //! ```text
-//!   parent's name   0   class   order, if it is an added member   last step
+//!   parent's name   0   class   order or rank, if it has one   last step
 //! ```
 //!
 //! All entries below a value begin with its name, and the children of one class are adjacent. Their ranks give an
@@ -12,7 +12,7 @@ use std::ops::Range;
 use value::{LexBound, Zset};
 
 use crate::crdt::Cell;
-use crate::crdt::json::{Edit, Form, Step, split, steps};
+use crate::crdt::json::{Edit, Form, Step, split, steps, vacates};
 
 /// What an edit does to the children of its parent.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub(super) enum Class {
     Removed,
     AddedMember,
     Other,
+    /// The second entry of a member that has left its place in the content.
+    Vacated,
 }
 
 fn prefix(parent: &[u8], class: Class) -> Vec<u8> {
@@ -42,9 +44,23 @@ pub(super) fn entry(name: &[u8], cell: &Cell) -> Option<Vec<u8>> {
     }))
 }
 
+/// All entries of a cell.
+pub(super) fn entries(name: &[u8], cell: &Cell) -> [Option<Vec<u8>>; 2] {
+    let vacated = cell.rank.filter(|_| vacates(name, cell)).and_then(|rank| {
+        let (parent, step) = split(name)?;
+        Some(step.after(&vacated_prefix(parent, rank as usize)))
+    });
+    [entry(name, cell), vacated]
+}
+
+fn vacated_prefix(parent: &[u8], rank: usize) -> Vec<u8> {
+    [&prefix(parent, Class::Vacated)[..], &(rank as u64).to_be_bytes()].concat()
+}
+
 fn name_of(entry: &[u8]) -> Vec<u8> {
     let parent = steps(entry).last().map_or(Vec::new(), |(before, step)| step.after(before));
-    let is_ordered = entry.get(parent.len() + 1) == Some(&(Class::AddedMember as u8));
+    let is_ordered =
+        [Class::AddedMember, Class::Vacated].iter().any(|it| entry.get(parent.len() + 1) == Some(&(*it as u8)));
     [&parent[..], entry.get(parent.len() + if is_ordered { 10 } else { 2 }..).unwrap_or_default()].concat()
 }
 
@@ -67,6 +83,7 @@ impl<'z> Index<'z> {
         self.within(&prefix(parent, class))
     }
 
+    /// A name can occur twice.
     pub fn names(self, ranks: Range<usize>) -> impl Iterator<Item = Vec<u8>> + use<'z> {
         let entries = (!ranks.is_empty()).then(|| self.0.range(ranks));
         entries.into_iter().flatten().map(|(entry, _)| name_of(&entry.text()))
@@ -79,6 +96,19 @@ impl<'z> Index<'z> {
     /// The name of the last child of a class.
     pub fn last(self, parent: &[u8], class: Class) -> Option<Vec<u8>> {
         self.children(parent, class).next_back().map(|rank| self.name(rank))
+    }
+
+    /// The names of a suffix and of the later ones.
+    pub fn suffixes_from(self, parent: &[u8], name: &[u8]) -> Vec<Vec<u8>> {
+        let first = self.rank(&[&prefix(parent, Class::Inserted)[..], &name[parent.len()..]].concat());
+        self.names(first..self.children(parent, Class::Inserted).end).collect()
+    }
+
+    /// The rank in the content of the member that the object shows at a position.
+    pub fn member_rank(self, parent: &[u8], at: usize) -> u32 {
+        let vacated = self.children(parent, Class::Vacated);
+        let precedes = |nth| self.rank(&vacated_prefix(parent, at + nth + 1)) > vacated.start + nth;
+        (at + partition_point(vacated.len(), precedes)) as u32
     }
 
     pub fn array(self, parent: &'z [u8]) -> Array<'z> {

@@ -1,12 +1,13 @@
 //! Removes the edits below a value that is gone.
 //!
-//! An edit that is bound to a cancelled write is an *orphan*. Every site can tell, so each drops it without a tombstone
-//! and ignores it when it arrives. A tombstone could overtake the cancellation, and show the content that the edit hid.
+//! An edit is an *orphan* if it is bound to a cancelled write, or lies in a part of a content that another edit hides.
+//! Every site can tell, so each drops it without a tombstone and ignores it when it arrives. A tombstone could overtake
+//! the cancellation, and show the content that the edit hid.
 
 use keyspace::Space;
 
 use super::cells::{self, ensure_index, index, names_below, visible};
-use crate::crdt::json::{BASE, Edit, Step, is_edit, steps};
+use crate::crdt::json::{BASE, Edit, Form, Step, is_edit, steps};
 use crate::crdt::{Cell, Dot, Stored};
 use crate::editor::Editor;
 use crate::shadow;
@@ -33,11 +34,22 @@ fn binding_to(editor: &Editor<'_>, cell: &Cell, dot: Dot) -> Binding {
 
 /// The worst state of the writes that enclose an edit.
 pub(super) fn binding(editor: &Editor<'_>, space: &Space<'_>, name: &[u8]) -> Binding {
-    let of_step = |(parent, step)| match step {
-        Step::Write(dot) => binding_to(editor, &shadow::preview(space, &editor.key, parent), dot),
-        _ => Binding::Intact,
+    let mut is_cell = true;
+    let of_step = |(parent, step): (&[u8], Step<'_>)| {
+        let cell = if is_cell { shadow::preview(space, &editor.key, parent) } else { Cell::default() };
+        is_cell = !matches!(step, Step::Write(_));
+        match step {
+            Step::Write(dot) => binding_to(editor, &cell, dot),
+            _ if covers(&cell) => Binding::Cancelled,
+            _ => Binding::Intact,
+        }
     };
     steps(name).map(of_step).max().unwrap_or(Binding::Intact)
+}
+
+/// Whether a cell hides a value that may have edits.
+fn covers(cell: &Cell) -> bool {
+    Edit::of(cell).is_some_and(|edit| edit.form.hides_content() && edit.form != Form::Original)
 }
 
 /// Removes an orphan, if it is stored.
@@ -58,10 +70,10 @@ pub(super) fn drop_below(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &
     let is_gone = |dot| binding_to(editor, cell, dot) != Binding::Intact;
     let mut orphans = Vec::new();
     if name == BASE {
-        orphans = names_below(editor, space, name);
+        orphans = names_below(space, &editor.key, name, editor.limits);
         orphans.retain(|below| write_of(below).is_some_and(is_gone));
     } else {
-        ensure_index(editor, space);
+        ensure_index(space, &editor.key, editor.limits);
         let index = index(space, &editor.key);
         let mut ranks = index.within(&Step::Write(Dot::default()).after(name)[..=name.len()]);
         while let Some(dot) = (!ranks.is_empty()).then(|| write_of(&index.name(ranks.start))).flatten() {
@@ -84,19 +96,14 @@ pub(crate) fn drop_below_expired(editor: &mut Editor<'_>, space: &mut Space<'_>,
     }
 }
 
-/// A cell has got its first write, so what was added to the content below it is cancelled. The edits that hide a part
-/// of that content stay, because the write may expire before it has reached another site.
-pub(super) fn cancel_added_below(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8]) {
-    let mut names = names_below(editor, space, name);
-    names.retain(|below| !matches!(Step::take(&mut &below[name.len()..]), Some(Step::Write(_))));
-    names.sort_unstable();
-    for below in names {
-        let old = shadow::read::<Cell>(space, &editor.key, &below);
-        if Edit::of(&old.state).is_some_and(|edit| !edit.form.hides_content()) {
-            let mut new = old.clone();
-            new.state.cancel();
-            drop_below(editor, space, &below, &new.state);
-            cells::change(editor, space, &below, &old.state, new);
-        }
+/// Drops the orphans that a change of an edit has made.
+pub(super) fn drop_after_change(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], [old, new]: [&Cell; 2]) {
+    if covers(new) && !covers(old) {
+        let mut names = names_below(space, &editor.key, name, editor.limits);
+        names.retain(|below| !matches!(Step::take(&mut &below[name.len()..]), Some(Step::Write(_))));
+        names.iter().for_each(|below| drop_cell(editor, space, below));
+    }
+    if new.writes != old.writes && visible(space, &editor.key).is_some() {
+        drop_below(editor, space, name, new);
     }
 }

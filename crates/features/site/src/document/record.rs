@@ -7,7 +7,7 @@ use keyspace::Space;
 use super::apply::Update;
 use super::cells::{self, index, parent_name};
 use super::index::Class;
-use super::orphans;
+use super::{folding, orphans};
 use crate::crdt::json::{self as crdt, BASE, Edit, Form, Step, split};
 use crate::crdt::{Cell, position};
 use crate::editor::Editor;
@@ -22,14 +22,20 @@ pub(crate) fn record(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, Changes
         editor.write_element(ctx.space, BASE);
         let base = shadow::preview(ctx.space, &editor.key, BASE);
         orphans::drop_below(editor, ctx.space, BASE, &base);
-        return cells::trim_index(ctx.space, &editor.key);
+        return ctx.space.remove_index(&editor.key);
     };
-    let mut rounded = Vec::new();
+    if !editor.folds(ctx.space) && !list.is_empty() {
+        folding::unfold_from(editor, ctx.space, BASE, before);
+    }
+    let (folds, mut rounded) = (shadow::has_folded_base(ctx.space, &editor.key), Vec::new());
     for Change { path, action } in list {
-        cells::keep_base(editor, ctx.space, &before);
-        cells::ensure_index(editor, ctx.space);
+        if !matches!(action, Action::Increment { .. } | Action::Set(_))
+            || path.iter().any(|it| matches!(it, Child::Element(_)))
+        {
+            cells::ensure_index(ctx.space, &editor.key, editor.limits);
+        }
         editor.renew_dot();
-        let mut recorder = Recorder { editor, space: ctx.space };
+        let mut recorder = Recorder { editor, space: ctx.space, folds };
         let name = path.iter().fold(Step::Top.after(&base), |name, at| recorder.child(&recorder.parent(&name), at));
         if !recorder.record(&name, action) {
             rounded.push(name);
@@ -39,11 +45,13 @@ pub(crate) fn record(editor: &mut Editor<'_>, ctx: &mut Context<'_, '_>, Changes
     let mut update = Update::default();
     rounded.iter().for_each(|name| update.refresh(editor, ctx, name));
     update.finish(editor, ctx);
+    cells::trim_index(editor.site, ctx.space, &editor.key);
 }
 
 struct Recorder<'r, 'e, 's> {
     editor: &'r mut Editor<'e>,
     space: &'r mut Space<'s>,
+    folds: bool,
 }
 
 impl Recorder<'_, '_, '_> {
@@ -59,12 +67,7 @@ impl Recorder<'_, '_, '_> {
             Action::Insert(at, value) => self.insert(&self.parent(name), at, &value),
             Action::Remove(children) => {
                 let parent = self.parent(name);
-                for child in children {
-                    self.edit(&self.child(&parent, &child), |cell| match Edit::of(cell) {
-                        Some(edit) if !edit.form.hides_content() => cell.cancel(),
-                        _ => cell.write(dot, Form::Removed.with(None)),
-                    });
-                }
+                children.iter().for_each(|child| self.remove(&parent, child));
             }
         }
         is_exact
@@ -76,7 +79,7 @@ impl Recorder<'_, '_, '_> {
 
     fn child(&self, parent: &[u8], child: &Child) -> Vec<u8> {
         match child {
-            Child::Member(member) => Step::Member(member).after(parent),
+            Child::Member(member, _) => Step::Member(member).after(parent),
             Child::Element(at) => index(self.space, &self.editor.key).array(parent).name_at(*at),
         }
     }
@@ -85,14 +88,35 @@ impl Recorder<'_, '_, '_> {
         let old = shadow::read::<Cell>(self.space, &self.editor.key, name);
         let mut new = old.clone();
         change(&mut new.state);
-        if new.state.writes != old.state.writes && !old.state.is_empty() {
-            orphans::drop_below(self.editor, self.space, name, &new.state);
+        if self.folds && new.state.plain_dot() == Some(self.editor.dot) && folding::is_long(name, &new.state) {
+            crdt::fold(name, &mut new.state);
         }
-        let is_first = Edit::of(&old.state).is_none() && Edit::of(&new.state).is_some_and(|it| it.form.hides_content());
+        let cell = new.state.clone();
         cells::change(self.editor, self.space, name, &old.state, new);
-        if is_first {
-            orphans::cancel_added_below(self.editor, self.space, name);
+        // Nothing is below a number, or below what has just been added.
+        let may_have_orphans = match old.state.is_empty() {
+            true => Edit::of(&cell).is_some_and(|edit| !matches!(edit.form, Form::Original | Form::Added(_))),
+            false => old.state.has_cancelled() || Edit::all(&old.state).any(|edit| edit.can_enclose()),
+        };
+        if may_have_orphans {
+            orphans::drop_after_change(self.editor, self.space, name, [&old.state, &cell]);
         }
+    }
+
+    fn remove(&mut self, parent: &[u8], child: &Child) {
+        let (name, dot) = (self.child(parent, child), self.editor.dot);
+        let rank = match child {
+            Child::Member(_, at) if self.folds => Some(index(self.space, &self.editor.key).member_rank(parent, *at)),
+            _ => None,
+        };
+        self.edit(&name, |cell| match Edit::of(cell).map(|edit| edit.form) {
+            Some(Form::Added(_)) => cell.cancel(),
+            Some(Form::AddedAgain(_)) => cell.write(dot, Form::Removed.with(None)),
+            _ => {
+                cell.write(dot, Form::Removed.with(None));
+                cell.rank = rank;
+            }
+        });
     }
 
     fn create(&mut self, name: &[u8], value: &Node) {

@@ -8,7 +8,7 @@ use json::write::{MAX_PATH_BYTES, Node};
 use keyspace::{Key, Space};
 
 use super::cells::{index, parent_name, visible};
-use crate::crdt::json::{BASE, Step};
+use crate::crdt::json::{BASE, Step, split};
 use crate::merge::apply::journal;
 
 type Event = Option<&'static str>;
@@ -20,7 +20,7 @@ pub(super) struct Target<'k> {
 }
 
 impl<'k> Target<'k> {
-    /// The value that the last step of a name starts from; `None` if that is not shown. The document is indexed.
+    /// The value that the last step of a name starts from; `None` if that is not shown. Arrays need the index.
     pub fn parent_of(space: &Space<'_>, key: &Key<'k>, name: &[u8]) -> Option<Self> {
         let mut target = Target { key: *key, location: Vec::new(), path: b"$".to_vec() };
         let (mut cell, mut value) = (BASE, visible(space, key)?);
@@ -41,6 +41,24 @@ impl<'k> Target<'k> {
             value = child(value, at)?;
             target = target.child(at, member);
         }
+    }
+
+    /// The value of a cell that has one; for a suffix, its string.
+    pub fn of(space: &Space<'_>, key: &Key<'k>, name: &[u8]) -> Option<Self> {
+        let (parent, (parent_name, step)) = (Target::parent_of(space, key, name)?, split(name)?);
+        match (step, parent.value(space)?.view()) {
+            (Step::Top, _) | (Step::Suffix(_), View::String(_)) => Some(parent),
+            (Step::Member(member), View::Object(all)) => Some(parent.child(all.member(member)?.0, Some(member))),
+            (Step::Original(_) | Step::Inserted(..), View::Array(_)) => {
+                Some(parent.child(index(space, key).array(parent_name).index_of(step), None))
+            }
+            _ => None,
+        }
+    }
+
+    /// Its position in its container.
+    pub fn position(&self) -> Option<usize> {
+        self.location.last().copied()
     }
 
     /// The child at a position. It has a name if it is a member.

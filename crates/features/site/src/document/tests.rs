@@ -1,6 +1,7 @@
 //! Documents at sites that run real commands and merges, without a server. Each site has a replica.
 
 mod commands;
+mod folding;
 mod oracle;
 
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -19,10 +20,11 @@ use resp::value::{Decoder, Value};
 use smallvec::smallvec;
 use value::Limits;
 
-use super::{apply, cells, orphans};
-use crate::crdt::json::{BASE, is_edit, render_base};
-use crate::crdt::{Cell, Delta, DeltaWriter, Dot, Stamp};
+use super::{cells, orphans};
+use crate::crdt::json::{BASE, render_base, shown_base};
+use crate::crdt::{Delta, DeltaWriter, Dot, Stamp};
 use crate::editor::{Editor, Notes};
+use crate::settings::Folding;
 use crate::{BySlot, Layout, MERGE, Site, shadow, upkeep, whole};
 
 const KEY: &[u8] = b"k";
@@ -68,6 +70,25 @@ impl Data {
         self.root().map(|root| text(&root))
     }
 
+    /// Those of the shadow.
+    fn fields(&mut self) -> std::collections::BTreeMap<Vec<u8>, Vec<u8>> {
+        let space = self.space(0);
+        let fields = space
+            .shadow(&space.key(KEY))
+            .into_iter()
+            .flat_map(|it| it.elements().chain(it.get(b"").map(|root| (&b""[..], root))));
+        fields.map(|(name, value)| (name.to_vec(), value.to_vec())).collect()
+    }
+
+    fn replay(&mut self, site: &Site, now: i64, journal: &[Words]) {
+        for words in journal {
+            match Note::parse(&words[1]).filter(|_| words[0] == b"PING") {
+                Some(note) => site.apply_note(&mut self.space(now), &note, &Limits::default()),
+                None => assert!(!self.call(None, now, words).0.starts_with('-')),
+            }
+        }
+    }
+
     /// Returns the reply and the journal.
     fn call(&mut self, site: Option<&Site>, now: i64, words: &[impl AsRef<[u8]>]) -> (String, Vec<Words>) {
         let owned = OwnedArgs::from_slices(words);
@@ -102,6 +123,30 @@ struct Member {
     site: Site,
     data: Data,
     replica: Data,
+    /// The time and the journal of each operation.
+    log: Vec<(i64, Vec<Words>)>,
+}
+
+impl Member {
+    /// Checks that the replica follows an operation, and that the document is what its cells show.
+    fn commit(&mut self, now: i64, journal: Vec<Words>) {
+        self.replica.replay(&self.site, now, &journal);
+        self.log.push((now, journal));
+        assert_eq!(self.replica.text(), self.data.text(), "the replica of {:?}", self.site);
+        assert_eq!(self.replica.fields(), self.data.fields(), "the replica of {:?}", self.site);
+        assert_eq!(rendered(&mut self.replica), self.data.text(), "the cells of {:?}", self.site);
+    }
+
+    fn in_background(&mut self, now: i64, work: impl FnOnce(&mut Editor<'_>, &mut Space<'_>)) {
+        let (mut space, mut notes, limits) = (self.data.space(now), Notes::new(), Limits::default());
+        let mut editor = Editor::open(&self.site, &space, space.key(KEY), &limits);
+        work(&mut editor, &mut space);
+        let is_changed = editor.finish(&mut space, &mut notes);
+        drop(space);
+        if is_changed {
+            self.commit(now, notes.into_iter().map(|(_, note)| vec![b"PING".to_vec(), note]).collect());
+        }
+    }
 }
 
 struct Sites {
@@ -120,6 +165,7 @@ impl Sites {
             site: Site::new(format!("s{at}"), 1, ShardMap::new(1), time.clone(), random.draw()),
             data: Data::new(),
             replica: Data::new(),
+            log: Vec::new(),
         };
         let mut sites = Sites { all: (0..count).map(member).collect(), time, random, writers: Vec::new() };
         (0..count).for_each(|at| sites.restart(at));
@@ -144,19 +190,28 @@ impl Sites {
         self.writers.push(Dot { born: site.clock.tick(), writer: site.writer() });
     }
 
-    /// Runs a command, and checks that the replica follows and that the document is what its cells show.
+    /// The site changes its form of storage, whatever the others have received.
+    fn convert(&mut self, at: usize, folding: Folding) {
+        println!("{at}: folds {folding:?}");
+        let (now, member) = (self.tick(), &mut self.all[at]);
+        member.site.folding.store(folding as u8, Ordering::Relaxed);
+        if member.data.root().is_some() {
+            member.in_background(now, super::convert);
+        }
+    }
+
+    fn convert_at_random(&mut self) {
+        let (at, choice) = (self.below(self.all.len()), self.below(10));
+        if let Some(folding) = [Folding::All, Folding::All, Folding::All, Folding::Folded, Folding::None].get(choice) {
+            self.convert(at, *folding);
+        }
+    }
+
     fn call(&mut self, at: usize, words: &[impl AsRef<[u8]>]) -> (String, Vec<Words>) {
         let now = self.tick();
-        let Member { site, data, replica } = &mut self.all[at];
+        let Member { site, data, .. } = &mut self.all[at];
         let (reply, journal) = data.call(Some(site), now, words);
-        for words in &journal {
-            match Note::parse(&words[1]).filter(|_| words[0] == b"PING") {
-                Some(note) => site.apply_note(&mut replica.space(now), &note, &Limits::default()),
-                None => assert!(!replica.call(None, now, words).0.starts_with('-')),
-            }
-        }
-        assert_eq!(replica.text(), data.text(), "the replica of site {at}");
-        assert_eq!(rendered(data), data.text(), "the cells of site {at}");
+        self.all[at].commit(now, journal.clone());
         (reply, journal)
     }
 
@@ -219,28 +274,31 @@ impl Sites {
     /// Also collects all tombstones. The version vectors take their place.
     fn settle(&mut self) {
         println!("settling");
+        // The first collection cancels the writes that others have beaten.
+        self.collect(false);
+        self.collect(true);
+    }
+
+    fn collect(&mut self, is_last: bool) {
         self.sync();
         let (now, limits) = (self.tick(), Limits::default());
-        for Member { site, data, replica } in &mut self.all {
+        for member in &mut self.all {
             for dot in &self.writers {
                 let dot = Dot { born: Stamp::from_millis(now), ..*dot };
-                site.ledger.lock().vector.advance(dot, &BySlot::all(true));
+                member.site.ledger.lock().vector.advance(dot, &BySlot::all(true));
             }
-            let (mut space, mut notes) = (data.space(now), Notes::new());
-            let key = space.key(KEY);
-            for name in shadow::names(&space, &key).into_iter().chain([Box::default()]) {
-                let mut editor = Editor::open(site, &space, key, &limits);
-                upkeep::collect(&mut editor, &mut space, &name, Stamp::END);
-                editor.finish(&mut space, &mut notes);
+            let space = member.data.space(now);
+            let (key, names) = (space.key(KEY), shadow::names(&space, &space.key(KEY)));
+            drop(space);
+            for name in names.into_iter().chain([Box::default()]) {
+                member.in_background(now, |editor, space| upkeep::collect(editor, space, &name, Stamp::END));
             }
+            let (site, space) = (&member.site, member.data.space(now));
             let (editor, is_document) =
                 (Editor::open(site, &space, key, &limits), cells::visible(&space, &key).is_some());
-            for (name, cell) in shadow::cells(&space, &key).filter(|(name, _)| name.starts_with(BASE)) {
-                let is_bound = orphans::binding(&editor, &space, name) == orphans::Binding::Intact;
+            for (name, cell) in shadow::cells(&space, &key).filter(|(name, _)| is_last && name.starts_with(BASE)) {
+                let is_bound = orphans::binding(&editor, &space, &name) == orphans::Binding::Intact;
                 assert!(is_document && cell.state.is_live() && is_bound, "{name:?} is left: {cell:?}");
-            }
-            for (_, note) in notes {
-                site.apply_note(&mut replica.space(now), &Note::parse(&note).unwrap(), &limits);
             }
         }
     }
@@ -248,12 +306,12 @@ impl Sites {
 
 /// The document that the cells show.
 fn rendered(data: &mut Data) -> Option<String> {
-    let space = &data.space(0);
+    let space = &mut data.space(0);
     let key = &space.key(KEY);
-    let mut base = shadow::read::<Cell>(space, key, BASE).state;
-    shadow::fill(space, key, BASE, &mut base);
-    let (dot, payload) = apply::shown_base(&base)?;
+    let cells = super::outgoing(space, key, BASE, &Limits::default());
+    space.remove_index(key);
+    assert!(cells[1..].iter().all(|(_, cell)| cell.is_live()), "a folded write is out of sight: {cells:?}");
+    let (dot, payload) = shown_base(&cells[0].1)?;
     let content = json::read::root(&whole::decode(payload, &Limits::default()).unwrap()).unwrap().cloned();
-    let names = shadow::cells(space, key).map(|(name, _)| name.to_vec()).filter(|name| is_edit(name)).collect();
-    Some(text(&render_base(dot, content, &cells::read_sorted(space, key, names))))
+    Some(text(&render_base(dot, content, &cells[1..])))
 }

@@ -43,6 +43,7 @@ fn settings(config: &Config) -> Settings {
         may_evict: memory.maxmemory > 0 && memory.maxmemory_policy != MaxmemoryPolicy::Noeviction,
         evicts_by_reads: memory.maxmemory_policy.is_lru() || memory.maxmemory_policy.is_lfu(),
         serves_stale_data: site.serve_stale_data,
+        unfolds_json: !site.json_folding,
     }
 }
 

@@ -179,11 +179,11 @@ impl Editor<'_> {
         }
     }
 
-    fn unlist<'n>(&self, space: &Space<'_>, cells: impl Iterator<Item = (&'n [u8], Stamp)>) {
+    fn unlist(&self, space: &Space<'_>, cells: impl Iterator<Item = (impl AsRef<[u8]>, Stamp)>) {
         // A rollback would bring the cells back without their changes.
         if space.undo.is_none() {
             self.site.edit_list(space.map().of(self.key.hash), |list| {
-                cells.for_each(|(name, listed)| _ = list.remove(listed, (space.db, self.key.bytes, name)));
+                cells.for_each(|(name, listed)| _ = list.remove(listed, (space.db, self.key.bytes, name.as_ref())));
             });
         }
     }

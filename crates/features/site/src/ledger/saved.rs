@@ -5,7 +5,7 @@
 //! earlier release saves that name again beside a changed state, the checksum voids it.
 //!
 //! The extension cannot grow either. Releases 0.4.0 and 0.5.0 list the peers of protocol 1 in it, and ignore other
-//! entries. That list now has a mark for each peer that is not old, which the same checksum voids.
+//! entries. That list now has a mark for each peer and each protocol from 3 on that it speaks, which the same checksum voids.
 
 use crate::crdt::codec::Codec;
 use crate::crdt::{Dot, Stamp, codec};
@@ -13,6 +13,7 @@ use structures::crc64::crc64;
 
 use super::{Contact, Ledger, Own, Refill};
 use crate::BySlot;
+use crate::message::PROTOCOL;
 use crate::vector::VersionVector;
 
 #[derive(Default)]
@@ -60,9 +61,9 @@ impl Saved {
     }
 }
 
-/// Says that a peer is not known to speak an earlier protocol. No name of a site has a space.
-fn current_mark(peer: &str, checksum: u64) -> String {
-    format!("{peer} {checksum:x}")
+/// Says that a peer is not known to speak a protocol before this one. No name of a site has a space.
+fn mark(peer: &str, checksum: u64, protocol: u8) -> String {
+    if protocol == 3 { format!("{peer} {checksum:x}") } else { format!("{peer} {checksum:x} {protocol}") }
 }
 
 /// Whether the payload of a state record can be decoded.
@@ -75,10 +76,12 @@ impl Ledger {
         let peers = self.peers.iter().map(|(name, contacts)| (name.clone(), contacts.map(|it| (it.heard, it.pushed))));
         let (site, settled, terms) = (self.site.clone(), self.own.map(|own| own.settled), self.terms.clone());
         let mut saved = Saved { site, clock, settled, peers: peers.collect(), terms };
-        let (current, checksum) = (self.peers.keys().filter(|name| !self.is_old(name)), saved.checksum());
+        let checksum = saved.checksum();
+        let marks =
+            self.peers.keys().flat_map(|name| (3..=self.protocol_of(name)).map(move |it| mark(name, checksum, it)));
         saved.extend(Extension {
             vector: self.vector.clone(),
-            marks: current.map(|name| current_mark(name, checksum)).collect(),
+            marks: marks.collect(),
             missing: self.refill.missing.clone(),
             is_untracked: self.is_untracked,
         });
@@ -92,8 +95,8 @@ impl Ledger {
         if !saved.site.is_empty() {
             self.site = saved.site;
         }
-        let names = saved.peers.iter().map(|(name, _)| name.clone());
-        self.old_peers = names.filter(|name| !extension.marks.contains(&current_mark(name, checksum))).collect();
+        let marked = |name: &str| (3..=PROTOCOL).rfind(|it| extension.marks.contains(&mark(name, checksum, *it)));
+        self.protocols = saved.peers.iter().map(|(name, _)| (name.clone(), marked(name).unwrap_or(2))).collect();
         (self.vector, self.is_untracked) = (extension.vector, extension.is_untracked);
         self.refill = Refill::of(extension.missing);
         self.own = self.own.zip(&saved.settled, |own, settled| Own { settled, ..own });
@@ -124,21 +127,21 @@ mod tests {
     fn the_peers_in_a_ledger_of_an_earlier_release_are_old() {
         let mut ledger = Ledger::default();
         ledger.configure(vec!["asia".into(), "us".into()]);
-        ledger.set_old("us", true);
+        ledger.set_protocol("us", 3);
         let state = ledger.save(Stamp(1));
         ledger.configure(vec!["asia".into(), "us".into(), "new".into()]);
         let mut old_after = |state: &[u8]| {
             ledger.restore(Some(state));
-            ["asia", "us", "new"].map(|name| ledger.is_old(name))
+            ["asia", "us", "new"].map(|name| ledger.protocol_of(name))
         };
-        assert_eq!(old_after(&state), [false, true, false]);
+        assert_eq!(old_after(&state), [4, 3, 4]);
 
         // Release 0.3.0 saves no extension, and 0.5.0 saves the marks that it has loaded.
         let mut saved = Saved::from_bytes(&state).unwrap();
         let extension = saved.take_extension().unwrap();
-        assert_eq!(old_after(&saved.to_bytes()), [true, true, false]);
+        assert_eq!(old_after(&saved.to_bytes()), [2, 2, 4]);
         saved.clock = Stamp(2);
         saved.extend(extension);
-        assert_eq!(old_after(&saved.to_bytes()), [true, true, false]);
+        assert_eq!(old_after(&saved.to_bytes()), [2, 2, 4]);
     }
 }

@@ -68,7 +68,13 @@ impl Exchange {
                 self.has_sent = true;
                 space.select(*db);
                 let names = self.names.get_or_insert_with(|| shadow::names(space, &space.key(key)).into());
-                let end = if shadow::is_whole(names) { names.len() } else { names.len().min(self.sent + PER_HOLD) };
+                // A JSON document takes its edits along.
+                let has_document = names[self.sent..].iter().take(2).any(|name| **name == *crate::crdt::json::BASE);
+                let end = if has_document || shadow::is_whole(names) {
+                    names.len()
+                } else {
+                    names.len().min(self.sent + PER_HOLD)
+                };
                 let next = &names[self.sent..end];
                 let count = outlet.add(body, space, (*db, key), next, Source::Other);
                 (self.sent, cells) = (self.sent + count, cells + count + 1);

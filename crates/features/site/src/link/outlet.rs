@@ -7,10 +7,10 @@ use value::Limits;
 
 use super::flow::{Flow, Phase};
 use crate::dictionary::Similar;
+use crate::export::{Exporter, NeedsUpgrade};
 use crate::patches::{LONG, Patcher, is_hyperloglog};
 use crate::round::Item;
-use crate::shadow::{self, Exporter, NeedsUpgrade};
-use crate::{BySlot, Site, inherit};
+use crate::{BySlot, Site, inherit, shadow};
 
 /// The size at which the cells of one key are continued in another message.
 const MESSAGE_BYTES: usize = 256 * 1024;

@@ -35,7 +35,7 @@ pub(super) struct Peer {
     /// The addresses that were tried, each with the reason why its last session ended.
     tried: BTreeMap<Address, Down>,
     /// The addresses whose nodes spoke an earlier protocol when they last answered.
-    old_nodes: BTreeSet<Address>,
+    old_nodes: BTreeMap<Address, u8>,
     pub state: LinkState,
 }
 
@@ -105,15 +105,17 @@ impl Peer {
         for session in self.sessions.iter().filter(|session| session.is_up()) {
             if session.pipeline.protocol == PROTOCOL {
                 self.old_nodes.remove(&session.address);
-            } else if !self.old_nodes.contains(&session.address) {
-                self.old_nodes.insert(session.address.clone());
+            } else if self.old_nodes.get(&session.address) != Some(&session.pipeline.protocol) {
+                self.old_nodes.insert(session.address.clone(), session.pipeline.protocol);
             }
         }
-        let is_old = !self.old_nodes.is_empty();
-        if is_old || self.state.down.is_none() && self.was_asked(0) {
+        let least = self.old_nodes.values().copied().min().unwrap_or(PROTOCOL);
+        let is_complete = self.state.down.is_none() && self.was_asked(0);
+        if least < PROTOCOL || is_complete {
             let mut ledger = turn.site.ledger.lock();
-            ledger.set_old(&self.name, is_old);
-            turn.site.publish_state(&ledger);
+            let least = if is_complete { least } else { least.min(ledger.protocol_of(&self.name)) };
+            ledger.set_protocol(&self.name, least);
+            turn.site.publish_state(&mut ledger);
         }
     }
 
@@ -159,7 +161,7 @@ impl Peer {
         self.bookmarks.extend(bookmark.map(|bookmark| (address.clone(), bookmark)));
         turn.site.note_dropped(outbox.take().len());
         turn.actions.push(Action::Close(link));
-        self.old_nodes.extend((why == Down::TooOld).then(|| address.clone()));
+        self.old_nodes.extend((why == Down::TooOld).then(|| (address.clone(), 1)));
         self.tried.insert(address, why);
         for slot in forwarded.iter().map(|(slot, _)| *slot).collect::<BTreeSet<_>>() {
             self.sessions.iter_mut().for_each(|session| session.stop_slots(&BySlot::only(slot)));
@@ -178,7 +180,7 @@ impl Peer {
             self.close(at, Down::Connecting, turn);
         }
         self.tried.retain(|address, _| is_wanted(&self.learned, address));
-        self.old_nodes.retain(|address| is_wanted(&self.learned, address));
+        self.old_nodes.retain(|address, _| is_wanted(&self.learned, address));
         self.bookmarks.retain(|address, _| is_wanted(&self.learned, address));
         for address in configured.iter().chain(&self.learned) {
             let is_due = turn.is_tick || !self.tried.contains_key(address);

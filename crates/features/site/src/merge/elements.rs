@@ -40,7 +40,11 @@ pub(super) fn merge(
     let (mut difference, mut document) = (Difference::default(), document::Merge::default());
     for (name, theirs) in elements {
         let Stored { state: mut mine, listed } = shadow::cell(ctx.space, &key, base, name);
-        shadow::fill(ctx.space, &key, name, &mut mine);
+        let aligned = document::align(ctx.space, &key, delta, name, [&mine, theirs]);
+        if aligned.is_none() {
+            shadow::fill(ctx.space, &key, name, &mut mine);
+        }
+        let theirs = aligned.as_ref().unwrap_or(theirs);
         // The sender lacks the key tombstone, which may be about to settle here.
         if cleared.changes(theirs) {
             editor.edit_root();

@@ -53,8 +53,8 @@ fn an_emptied_key_has_no_base_to_become_a_tombstone_that_an_old_peer_cannot_merg
     a.say("SADD k x y");
     let mut ledger = a.site.ledger.lock();
     ledger.configure(vec!["b".into()]);
-    ledger.set_old("b", true);
-    a.site.publish_state(&ledger);
+    ledger.set_protocol("b", 2);
+    a.site.publish_state(&mut ledger);
     drop(ledger);
     // B empties the key when it has only the first member, and so cancels the head.
     b.merge(&a.everything(0)[0].1);

@@ -18,7 +18,8 @@ use value::Limits;
 use crate::changes::Change;
 use crate::crdt::{Dot, Header, Stamp, Writer};
 use crate::editor::Notes;
-use crate::shadow::{self, Exporter};
+use crate::export::Exporter;
+use crate::shadow;
 use crate::upkeep::{Progress, Upkeep};
 use crate::{BySlot, Keyspace, Layout, MERGE, Settings, Site, inherit};
 

@@ -95,3 +95,19 @@ fn an_index_follows_merged_edits_which_cost_what_they_change() {
     wait::until("the index", || us.run("FT.SEARCH i \"@n:[5 5] @tags:{tea}\" NOCONTENT").items().len() == 2);
     assert_eq!(words(us, "JSON.ARRLEN doc .items"), "3999");
 }
+
+#[test]
+fn an_edited_document_is_stored_once_and_its_usage_counts_the_metadata() {
+    let Some(sites) = Sites::start(2, &[]) else { return };
+    let (eu, long) = (&sites.servers[0], "x".repeat(5000));
+    let usage = || {
+        assert_eq!(words(eu, "SITE WAIT 0"), "1");
+        [0, 1].map(|at| sites.servers[at].run("MEMORY USAGE d").integer())
+    };
+    run(eu, "d", &format!("SET $ {{'n':0,'a':'{long}','b':['{long}']}}"));
+    let [unedited, _] = usage();
+    run(eu, "d", &format!("NUMINCRBY $.n 1; SET $.b ['{long}']"));
+    assert!(usage().iter().all(|bytes| (unedited + 1..unedited + 1000).contains(bytes)), "{unedited} {:?}", usage());
+    eu.connect().expect("CONFIG SET site-json-folding no", "OK");
+    assert!(usage()[0] > unedited + 10_000);
+}

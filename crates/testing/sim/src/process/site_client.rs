@@ -49,6 +49,8 @@ const COMMANDS: &[(char, &[&str])] = &[
             r#"JSON.ARRINSERT K $.* 0 {"n":N}"#, "JSON.ARRPOP K $.l N", "JSON.DEL K $.mN"]),
     ('j', &[r#"JSON.SET K $ {"s":"","l":[N,N],"o":{"b":false}} nx"#, "JSON.MSET K $.o.n N K $.l [N]",
             "JSON.ARRTRIM K $.l 1 N", "JSON.CLEAR K $.o", r#"JSON.STRAPPEND K $.s "N""#, "JSON.TOGGLE K $..b"]),
+    ('j', &[r#"JSON.SET K $ {"s":"N","o":{"n":N,"s":""},"l":[[N]]} nx"#, "JSON.DEL K $..s", r#"JSON.SET K $.s "N""#,
+            r#"JSON.SET K $.o {"s":"a-value-that-is-long-enough-to-be-folded-at-once","l":[N],"n":N}"#, "JSON.DEL K $.o.l"]),
 ];
 
 const ON_ANY_TYPE: &[&str] =
@@ -77,6 +79,8 @@ pub struct SiteClient {
     pub nodes: Vec<Pid>,
     /// Keys have the hash tags from 0 up to this.
     pub tags: u64,
+    /// Whether its random commands are all on JSON documents.
+    pub has_only_documents: bool,
     /// The average pause between two commands.
     pub think: Micros,
     /// Its source of randomness.
@@ -103,7 +107,7 @@ impl SiteClient {
                 Some(2) => format!("JSON.NUMINCRBY {document} $.n 1"),
                 Some(3) => format!("JSON.ARRAPPEND {document} $.l {}", hand.now()),
                 Some(_) => format!("JSON.SET {document} $.m.m{} 1", self.random.below(1 << 60)),
-                None if self.random.chance(300) => self.command_on_unique_name(),
+                None if !self.has_only_documents && self.random.chance(300) => self.command_on_unique_name(),
                 None => self.command(),
             };
             counted.into_iter().for_each(|at| self.tally.borrow_mut().possible[at] += 1);
@@ -144,8 +148,10 @@ impl SiteClient {
 
     fn command(&mut self) -> String {
         let random = &mut self.random;
-        let (kind, commands) = *random.pick(COMMANDS);
-        let template = if random.chance(200) { random.pick(ON_ANY_TYPE) } else { random.pick(commands) };
+        let choices: Vec<_> = COMMANDS.iter().filter(|(kind, _)| *kind == 'j' || !self.has_only_documents).collect();
+        let (kind, commands) = **random.pick(&choices);
+        let on_any_type = if self.has_only_documents { 30 } else { 200 };
+        let template = if random.chance(on_any_type) { random.pick(ON_ANY_TYPE) } else { random.pick(commands) };
         let (tag, kind) = (random.below(self.tags), if random.chance(150) { 'x' } else { kind });
         let mut line = String::new();
         let (name, arguments) = template.split_once(' ').unwrap_or_default();

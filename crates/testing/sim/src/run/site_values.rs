@@ -6,7 +6,7 @@ use keyspace::shadow::{ROOT, Shadow, shadows_of};
 use keyspace::{DbIndex, Shard};
 use site::crdt::codec::Codec;
 use site::crdt::stream::{Element, Group};
-use site::crdt::{Base, Cell, Kind, Stored};
+use site::crdt::{Base, Cell, Kind, Stored, page};
 use value::{Stream, Value};
 
 /// How many cells a settled collection must have, and a text that is equal at all sites.
@@ -25,16 +25,31 @@ pub(super) fn describe(shard: &Shard, key: &[u8], value: &Value) -> Result<(usiz
             Ok((cells(&|field| hash.contains(field)), format!("{deadlines:?}")))
         }
         Value::Extension(_) => {
-            let cells = shadow.elements().filter_map(|(_, bytes)| Stored::<Cell>::from_bytes(bytes).ok());
-            let live = cells.filter(|cell| cell.state.is_live());
+            check_folded(shadow)?;
             let text = json::read::root(value).map(json::read::compact).unwrap_or_default();
-            Ok((live.count(), String::from_utf8_lossy(&text).into_owned()))
+            Ok((shadow.element_count(), String::from_utf8_lossy(&text).into_owned()))
         }
         Value::Set(set) => Ok((cells(&|member| set.contains(member)), String::new())),
         Value::Zset(zset) => Ok((cells(&|member| zset.score(member).is_some()), String::new())),
         Value::Stream(stream) => describe_stream(stream, shadow),
         _ => Ok((value.len(), String::new())),
     }
+}
+
+/// A settled document has a base without a payload, and pages of live edits that hold no string, array or object.
+fn check_folded(shadow: Shadow<'_>) -> Result<(), String> {
+    let check = |name: &[u8], bytes: &[u8], is_folded: fn(&[u8]) -> bool| {
+        let cell = Stored::<Cell>::from_bytes(bytes).unwrap_or_default().state;
+        let is_settled = cell.is_live() && !cell.has_cancelled() && cell.values().all(is_folded);
+        is_settled.then_some(()).ok_or_else(|| format!("the cell {} is not folded: {cell:?}", name.escape_ascii()))
+    };
+    shadow.elements().try_for_each(|(name, bytes)| match Kind::split_name(name) {
+        Some((Kind::Whole, [])) => check(name, bytes, <[u8]>::is_empty),
+        Some((Kind::Whole, [0, ..])) => page::decode(bytes)
+            .iter()
+            .try_for_each(|(name, bytes)| check(name, bytes, |value| !matches!(value, [.., b'"' | b']' | b'}']))),
+        _ => Err(format!("the cell {} is in no page", name.escape_ascii())),
+    })
 }
 
 /// An entry after a group's start must be unread or pending exactly if no site has acknowledged it.

@@ -1,7 +1,8 @@
 //! A universe of active-active sites.
 //!
 //! After healing, all sites must have equal keys, values and deadlines; every replica must equal its primary; every link must be
-//! up with nothing left to send; and no tombstone may be left. Under `choices lose-nothing` the counter, the list and the
+//! up with nothing left to send; no tombstone may be left; and each JSON document must be folded.
+//! Under `choices lose-nothing` the counter, the list and the
 //! JSON document that are only added to must have every acknowledged addition once. Between single servers, no element
 //! of that list may ever be cancelled. With `sessions yes`, every session that a site has extended must exist.
 
@@ -49,7 +50,8 @@ impl World<'_> {
         let tally = Rc::<RefCell<Tally>>::default();
         for nodes in &sites {
             let (nodes, random, tally) = (nodes.clone(), self.u.random.fork(), tally.clone());
-            let client = SiteClient { nodes, tags: scenario.tags, think: self.think, random, tally };
+            let (tags, has_only_documents) = (scenario.tags, scenario.has_only_documents);
+            let client = SiteClient { nodes, tags, has_only_documents, think: self.think, random, tally };
             self.start_script(|hand| client.work(hand));
         }
         for nodes in sites.iter().filter(|_| scenario.has_sessions) {

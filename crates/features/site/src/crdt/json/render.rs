@@ -10,7 +10,7 @@ use super::name::{BASE, Step};
 use super::number::with_increments;
 use crate::crdt::{Cell, Dot};
 
-type Cells<'c> = &'c [(Vec<u8>, Cell)];
+pub(super) type Cells<'c> = &'c [(Vec<u8>, Cell)];
 
 /// The document that a write of the base shows with the edits.
 pub(crate) fn render_base(dot: Dot, content: Node, edits: Cells<'_>) -> Node {
@@ -29,13 +29,18 @@ pub(crate) fn render(name: &[u8], original: Option<Node>, cells: Cells<'_>) -> O
     Some((edit.form, apply_edits(&Step::Write(edit.dot).after(name), value, cells)))
 }
 
+/// The index of a cell.
+pub(crate) fn find(cells: Cells<'_>, name: &[u8]) -> Option<usize> {
+    cells.binary_search_by(|(other, _)| other[..].cmp(name)).ok()
+}
+
 fn within<'c>(cells: Cells<'c>, prefix: &[u8]) -> Cells<'c> {
     let cells = &cells[cells.partition_point(|(name, _)| **name < *prefix)..];
     &cells[..cells.partition_point(|(name, _)| name.starts_with(prefix))]
 }
 
 /// The distinct steps that follow `parent` in the names, each with the name up to its end.
-fn children<'c>(parent: &[u8], cells: Cells<'c>) -> Vec<(&'c [u8], Step<'c>)> {
+pub(super) fn children<'c>(parent: &[u8], cells: Cells<'c>) -> Vec<(&'c [u8], Step<'c>)> {
     let child = |(name, _): &'c (Vec<u8>, Cell)| {
         let mut rest = &name[parent.len()..];
         Step::take(&mut rest).map(|step| (&name[..name.len() - rest.len()], step))

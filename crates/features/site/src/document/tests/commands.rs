@@ -6,11 +6,23 @@ use proptest::prelude::*;
 use super::{Data, KEY, Sites};
 use crate::crdt::json::{BASE, Form, Step};
 use crate::crdt::{Cell, Delta, DeltaWriter, Dot, Header, position};
-use crate::shadow::{self, Exporter};
+use crate::export::Exporter;
+use crate::shadow;
 
-const DOCUMENT: &str = r#"{"a":1,"s":"x","l":[1,[2,"t"],{"a":3},true],"o":{"b":1.5,"a":[],"é\"\n'\\":null}}"#;
-const VALUES: &[&str] =
-    &["7", "2.0", r#""v""#, "false", "null", "[]", "{}", r#"[1,[2],"w"]"#, r#"{"b":null,"c":{"a":4},"a":[5]}"#];
+pub(super) const DOCUMENT: &str =
+    r#"{"a":1,"s":"x","l":[1,[2,"t"],{"a":3},true],"o":{"b":1.5,"a":[],"é\"\n'\\":null}}"#;
+const VALUES: &[&str] = &[
+    "7",
+    "2.0",
+    r#""v""#,
+    "false",
+    "null",
+    "[]",
+    "{}",
+    r#"[1,[2],"w"]"#,
+    r#"{"b":null,"c":{"a":4},"a":[5]}"#,
+    r#"{"a":[6,7],"b":"a-value-that-is-long-enough-to-be-folded-at-once","c":8}"#,
+];
 const PATHS: &[&str] = &["$..a", "$.*", "$..*", "$.l[*]", "$.l[0,0,-1]", "$..[?(@>1)]", "$.o.*"];
 
 /// `P` is a path, `V` a value and `N` a number.
@@ -48,7 +60,7 @@ fn paths(path: String, value: Ref<'_>, of_containers: bool, all: &mut Vec<String
     all.extend((value.children().is_some() == of_containers).then_some(path));
 }
 
-fn command(sites: &mut Sites, site: usize, numbers: &[&'static str]) -> String {
+pub(super) fn command(sites: &mut Sites, site: usize, numbers: &[&'static str]) -> String {
     let space = sites.all[site].data.space(0);
     if space.stored(&space.key(KEY)).is_some() && super::cells::visible(&space, &space.key(KEY)).is_none() {
         return "DEL k".into();
@@ -106,6 +118,7 @@ proptest! {
                     sites.run(site, &line);
                 }
             }
+            sites.convert_at_random();
             messages.extend(sites.messages(site));
         }
         sites.settle();
@@ -257,7 +270,7 @@ fn what_is_added_and_removed_again_leaves_nothing() {
     for line in ["ARRPOP k $.queue 0", "ARRPOP k $.queue 0", "DEL k $.m", "SET k $.log 0"] {
         sites.run(1, &format!("JSON.{line}"));
     }
-    assert_eq!(stored(sites), (2, true));
+    assert_eq!(stored(sites), (2, false));
     sites.run(0, whole);
     assert_eq!(stored(sites), (1, false));
 }

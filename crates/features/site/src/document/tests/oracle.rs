@@ -226,6 +226,7 @@ proptest! {
                     sites.run(site, &line);
                 }
             }
+            sites.convert_at_random();
             oracle.check(sites, site);
             states.push((sites.messages(site), oracle.sites[site].clone()));
         }

@@ -32,7 +32,8 @@ impl Session {
         let is_complete = is_complete && moment.is_some();
         let takes_reads = self.pipeline.protocol >= 3 && self.is_sending();
         let reads = turn.site.reads.next_batch(&mut self.reads_sent, &self.owned.map(|it| it && takes_reads));
-        let has_old_node = (self.pipeline.protocol >= 3 && ledger.is_old(peer)).then_some(true);
+        let has_old_node = (self.pipeline.protocol >= 3 && ledger.protocol_of(peer) < crate::message::PROTOCOL)
+            .then(|| ledger.protocol_of(peer) < 3);
         let beat = Box::new(Beat {
             dot: Dot { born, writer: turn.writer },
             receiver: self.receiver,

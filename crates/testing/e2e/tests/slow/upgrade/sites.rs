@@ -181,6 +181,53 @@ fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
     let check = || servers[0].run("SITE CHECK us").items()[0].items()[3].text();
     assert_eq!(wait::until_some("a finished check", || Some(check()).filter(|it| it != "changing")), "equal");
     servers.iter().for_each(|server| verify(server, counts));
+    // Protocol 2 replaces the whole document.
+    for line in ["JSON.GET doc .n", "JSON.ARRLEN doc .items"].iter().filter(|_| !has_protocol_2) {
+        assert_eq!(words(&servers[0], line), (counts[0].0 + counts[1].0).to_string(), "{line}");
+    }
+}
+
+/// Each site is restarted while the other edits the same document.
+#[test]
+fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
+    let (old, new) = (Program::released(), Program::ours());
+    let mut servers = start(&old).map(|site| site.server.into_inner().unwrap());
+    let edit = |server: &Server| {
+        for line in ["NUMINCRBY d .n 1", "ARRINSERT d .l 1 []", r#"STRAPPEND d .s '"x"'"#] {
+            run(&mut server.connect(), &format!("JSON.{line}"));
+        }
+    };
+    let has_secret = |server: &Server| {
+        server.connect().expect("CONFIG SET rdbcompression no", "OK");
+        server.connect().expect("SAVE", "OK");
+        std::fs::read(server.folder().join("dump.rdb")).unwrap().windows(8).any(|bytes| bytes == b"passport")
+    };
+    run(&mut servers[0].connect(), r#"JSON.SET d $ '{"n":0,"id":"passport","l":[1,2],"s":""}'"#);
+    run(&mut servers[0].connect(), "JSON.DEL d .id");
+    let mut edits = 0;
+    let mut restart = |servers: &mut [Server; 2], at: usize, program: &Program| {
+        assert_eq!(words(&servers[at], "SITE WAIT 0"), "1");
+        servers[at].signal("TERM");
+        assert!(servers[at].wait_for_end().success());
+        edit(&servers[1 - at]);
+        servers[at].set_program(program);
+        servers[at].boot();
+        servers.iter().for_each(edit);
+        edits += 3;
+        servers.iter().chain(&*servers).for_each(|server| assert_eq!(words(server, "SITE WAIT 0"), "1"));
+        let expected = format!(r#"{{"n":{edits},"l":[1,{}2],"s":"{}"}}"#, "[],".repeat(edits), "x".repeat(edits));
+        servers.iter().for_each(|server| assert_eq!(server.run("JSON.GET d").text(), expected));
+    };
+    // While the peer is not upgraded, going back needs no preparation.
+    [&old, &new, &old, &new].into_iter().for_each(|program| restart(&mut servers, 0, program));
+    assert!(servers.iter().all(has_secret) && servers[0].info("site_peer_us").contains("protocol=3"));
+    restart(&mut servers, 1, &new);
+    wait::until("snapshots without the deleted value", || !servers.iter().any(has_secret));
+    restart(&mut servers, 0, &new);
+    for at in 0..2 {
+        servers[at].connect().expect("CONFIG SET site-json-folding no", "OK");
+        restart(&mut servers, at, &old);
+    }
 }
 
 /// `counts` are the steps and the deletes of each site.
