@@ -9,7 +9,7 @@ use crate::crdt::codec::Codec;
 use crate::crdt::json::{beaten, is_edit};
 use crate::crdt::{Base, Cell, Dot, FOLDED, Kind, Root, Stamp, Stored, Writer, position};
 use command::context::Context;
-use keyspace::shadow::{NoteWriter, ROOT};
+use keyspace::shadow::{NoteWriter, ROOT, Shadow};
 use keyspace::{DbIndex, Key, Space};
 use value::Limits;
 
@@ -147,7 +147,7 @@ impl<'e> Editor<'e> {
     /// Stores the cell of an element without listing it. An empty one is removed.
     pub fn store_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
         if is_edit(name) && !self.has_field(space, name) {
-            self.set_in_page(space, name, None);
+            self.write_pages(space, |shadow| pages::remove(shadow, name));
         }
         self.buffer.0.clear();
         cell.encode_as(name, &mut self.buffer.0);
@@ -155,23 +155,26 @@ impl<'e> Editor<'e> {
         live::follow(space, &self.key, name, &cell.state, self.limits);
     }
 
-    /// Stores a live edit in its page, without listing it.
-    pub fn page_cell(&mut self, space: &mut Space<'_>, name: &[u8], cell: &Stored<Cell>) {
-        let mut bytes = Vec::new();
-        cell.encode_as(name, &mut bytes);
-        if self.has_field(space, name) {
-            self.store_buffer(space, name, false);
+    /// Stores edits that were live already in their pages, without listing them.
+    pub fn page_cells(&mut self, space: &mut Space<'_>, cells: Vec<(Vec<u8>, Stored<Cell>)>) {
+        let mut records = Vec::new();
+        for (name, cell) in cells {
+            if self.has_field(space, &name) {
+                self.store_buffer(space, &name, false);
+            }
+            let mut bytes = Vec::new();
+            cell.encode_as(&name, &mut bytes);
+            records.push((name, bytes));
         }
-        self.set_in_page(space, name, Some(&bytes));
-        live::follow(space, &self.key, name, &cell.state, self.limits);
+        self.write_pages(space, |shadow| pages::insert(shadow, records));
     }
 
     fn has_field(&self, space: &Space<'_>, name: &[u8]) -> bool {
         space.shadow(&self.key).is_some_and(|shadow| shadow.get(name).is_some())
     }
 
-    fn set_in_page(&mut self, space: &mut Space<'_>, name: &[u8], value: Option<&[u8]>) {
-        for (page, bytes) in space.shadow(&self.key).map(|shadow| pages::set(shadow, name, value)).unwrap_or_default() {
+    fn write_pages(&mut self, space: &mut Space<'_>, writes: impl FnOnce(Shadow<'_>) -> pages::Writes) {
+        for (page, bytes) in space.shadow(&self.key).map(writes).unwrap_or_default() {
             space.set_shadow_field(&self.key, &page, bytes.as_deref(), self.limits);
             self.pages.get_or_insert_default().insert(page);
             self.is_stored = true;

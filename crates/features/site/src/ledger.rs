@@ -97,8 +97,9 @@ pub(crate) struct Ledger {
     pub vector: VersionVector,
     /// By peer, the earliest protocol that one of its nodes may speak. The default is ours.
     protocols: BTreeMap<String, u8>,
-    /// The peers that see such a node in this site. It could be promoted, and must then understand its shadows.
-    reporting_old_node: BTreeMap<String, u8>,
+    /// The same for this site's nodes, as each peer sees them: a replica must understand its shadows when it is promoted.
+    /// Release 0.6.0 does not report protocol 3, so that is assumed until the first heartbeat after the peer's upgrade.
+    own_protocols: BTreeMap<String, u8>,
     /// A primary without `site-name` has changed the keys, so the shadows do not describe them.
     pub is_untracked: bool,
     pub refill: Refill,
@@ -134,8 +135,7 @@ impl Ledger {
 
     /// The earliest protocol that a node of any site, this one included, may speak.
     pub fn least_protocol(&self) -> u8 {
-        let known =
-            self.configured.iter().flat_map(|name| [self.protocols.get(name), self.reporting_old_node.get(name)]);
+        let known = self.configured.iter().flat_map(|name| [self.protocols.get(name), self.own_protocols.get(name)]);
         known.flatten().copied().min().unwrap_or(PROTOCOL)
     }
 
@@ -147,6 +147,8 @@ impl Ledger {
         if protocol != self.protocol_of(peer) {
             self.must_journal = true;
             self.protocols.insert(peer.to_owned(), protocol);
+            let reported = self.own_protocols.entry(peer.to_owned()).or_insert(3);
+            *reported = (*reported).min(3);
         }
     }
 
@@ -282,11 +284,12 @@ impl Ledger {
 
     /// Accepts the claims of a peer's heartbeat, where they are still valid.
     pub fn hear(&mut self, peer: &str, beat: &Beat) {
-        if let Some(is_protocol_2) = beat.has_old_node.0 {
-            self.reporting_old_node.insert(peer.to_owned(), if is_protocol_2 { 2 } else { 3 });
-        } else {
-            self.reporting_old_node.remove(peer);
-        }
+        let reported = match beat.has_old_node.0 {
+            Some(true) => 2,
+            None if self.protocol_of(peer) == PROTOCOL => PROTOCOL,
+            _ => 3,
+        };
+        self.must_journal |= self.own_protocols.insert(peer.to_owned(), reported).unwrap_or(PROTOCOL) != reported;
         let Some(contacts) = self.peers.get_mut(peer).filter(|_| beat.receiver == self.writer) else { return };
         let claims = beat.claims.zip(&self.own, |claim, own| claim.filter(|_| own.role == Role::Stable));
         let is_news = |it: Contact, claim: Option<Claim>| {

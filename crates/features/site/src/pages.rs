@@ -9,6 +9,8 @@
 //!
 //! A cell is in its page or in a field of its own, never in both. Each operation reads `O(log cells)` fields, and one page.
 
+use std::collections::BTreeMap;
+
 use keyspace::shadow::Shadow;
 use structures::crc64::crc64;
 
@@ -41,18 +43,28 @@ pub(crate) fn get(shadow: Shadow<'_>, name: &[u8]) -> Option<Vec<u8>> {
     page::find(leaf(shadow, name).1, name)
 }
 
-/// What puts a cell into its page, or takes it out.
-pub(crate) fn set(shadow: Shadow<'_>, name: &[u8], value: Option<&[u8]>) -> Writes {
+/// What puts cells into their pages.
+pub(crate) fn insert(shadow: Shadow<'_>, records: Vec<Record>) -> Writes {
+    let (mut pages, mut writes) = (BTreeMap::new(), Writes::new());
+    for (name, value) in records {
+        let (number, bytes) = leaf(shadow, &name);
+        if page::find(bytes, &name).as_ref() != Some(&value) {
+            pages.entry(number).or_insert_with(|| BTreeMap::from_iter(page::decode(bytes))).insert(name, value);
+        }
+    }
+    pages.into_iter().for_each(|(number, records)| write(number, Vec::from_iter(records), &mut writes));
+    writes
+}
+
+/// What takes a cell out of its page, if it is there.
+pub(crate) fn remove(shadow: Shadow<'_>, name: &[u8]) -> Writes {
     let ((mut number, bytes), mut writes) = (leaf(shadow, name), Writes::new());
-    if page::find(bytes, name).as_deref() == value {
+    if page::find(bytes, name).is_none() {
         return writes;
     }
     let mut records = page::decode(bytes);
     records.retain(|(other, _)| other != name);
-    if let Some(value) = value {
-        records.insert(records.partition_point(|(other, _)| **other < *name), (name.to_vec(), value.to_vec()));
-    }
-    while number > 1 && records.len() < MOST_RECORDS / 8 && value.is_none() {
+    while number > 1 && records.len() < MOST_RECORDS / 8 {
         let sibling = shadow.get(&name_of(number ^ 1)).unwrap_or_default();
         if sibling == SPLIT {
             break;

@@ -116,7 +116,11 @@ impl Update {
         cell: &Cell,
     ) -> Option<&'static str> {
         let (key, limits, edit) = (&editor.key, editor.limits, Edit::of(cell));
-        let before = cells::copy(ctx.space, key).filter(|_| self.is_current())?;
+        visible(ctx.space, key).filter(|_| self.is_current())?;
+        // Only adding a member can fail after it has changed the document.
+        let adds =
+            edit.is_some_and(|it| it.form.order().is_some()) && matches!(split(name), Some((_, Step::Member(_))));
+        let before = adds.then(|| cells::copy(ctx.space, key)).flatten();
         if cells::is_in_array(name) || edit.is_none_or(|edit| edit.form.order().is_some()) {
             cells::ensure_index(ctx.space, key, limits);
         }
@@ -133,7 +137,7 @@ impl Update {
             let mut tree = contents::tree(ctx.space, key, BASE, limits);
             tree.retain(|(other, _)| other != name);
             tree.insert(tree.partition_point(|(other, _)| **other < *name), (name.to_vec(), old.clone()));
-            contents::unfold(&mut tree, before, BASE);
+            contents::unfold(&mut tree, before.or_else(|| cells::copy(ctx.space, key))?, BASE);
             self.stale = Some(tree);
         }
         event

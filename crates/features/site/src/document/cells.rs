@@ -18,7 +18,7 @@ use crate::{Site, live, shadow};
 const FEW_ENTRIES: [usize; 2] = [6, 128];
 
 /// A shadow with more fields keeps its index, because building it would hold the shard for too long.
-const MANY_FIELDS: usize = 2048;
+const MANY_FIELDS: usize = 256;
 
 /// The document that clients see.
 pub(super) fn visible<'s>(space: &'s Space<'_>, key: &Key<'_>) -> Option<Ref<'s>> {

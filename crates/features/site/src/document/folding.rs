@@ -41,6 +41,7 @@ pub(super) fn fold(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8]) 
         cells::set_rank(editor, space, &tree[at].0, rank);
         tree[at].1.rank = rank;
     }
+    let mut paged = Vec::new();
     for (below, mut state) in tree {
         // Release 0.6.0 has kept the edits inside a value that was replaced or removed.
         if name == BASE && orphans::binding(editor, space, &below) == Binding::Cancelled {
@@ -52,10 +53,11 @@ pub(super) fn fold(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8]) 
         }
         let cell = Stored { state, listed: shadow::listed(space, key, &below) };
         match below != name && fits_page(&cell.state) {
-            true => editor.page_cell(space, &below, &cell),
+            true => paged.push((below, cell)),
             false => editor.store_cell(space, &below, &cell),
         }
     }
+    editor.page_cells(space, paged);
 }
 
 fn is_foldable(cell: &Cell) -> bool {
@@ -131,13 +133,17 @@ fn pack(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], mut cell: S
         cell = shadow::read(space, &editor.key, name);
     }
     if fits_page(&cell.state) {
-        editor.page_cell(space, name, &cell);
+        editor.page_cells(space, vec![(name.to_vec(), cell)]);
     }
 }
 
 /// Brings a document to the form that the site uses now. It may come from a file, or from a former primary.
 pub(crate) fn convert(editor: &mut Editor<'_>, space: &mut Space<'_>) {
     let key = &{ editor.key };
+    // After a downgrade, release 0.6.0 has written the document again, and kept the cells that it could not read.
+    if !editor.was_folded(space) {
+        orphans::drop_below(editor, space, BASE, &shadow::preview(space, key, BASE));
+    }
     if !editor.folds(space) {
         if editor.was_folded(space) {
             unfold(editor, space, BASE);

@@ -61,6 +61,9 @@ impl Saved {
     }
 }
 
+/// Takes the place of a name in the mark about the nodes of this site.
+const OWN_SITE: &str = "";
+
 /// Says that a peer is not known to speak a protocol before this one. No name of a site has a space.
 fn mark(peer: &str, checksum: u64, protocol: u8) -> String {
     if protocol == 3 { format!("{peer} {checksum:x}") } else { format!("{peer} {checksum:x} {protocol}") }
@@ -79,6 +82,12 @@ impl Ledger {
         let checksum = saved.checksum();
         let marks =
             self.peers.keys().flat_map(|name| (3..=self.protocol_of(name)).map(move |it| mark(name, checksum, it)));
+        let is_upgraded = self
+            .configured
+            .iter()
+            .filter_map(|name| self.own_protocols.get(name))
+            .all(|protocol| *protocol == PROTOCOL);
+        let marks = marks.chain(is_upgraded.then(|| mark(OWN_SITE, checksum, PROTOCOL)));
         saved.extend(Extension {
             vector: self.vector.clone(),
             marks: marks.collect(),
@@ -97,6 +106,8 @@ impl Ledger {
         }
         let marked = |name: &str| (3..=PROTOCOL).rfind(|it| extension.marks.contains(&mark(name, checksum, *it)));
         self.protocols = saved.peers.iter().map(|(name, _)| (name.clone(), marked(name).unwrap_or(2))).collect();
+        let own = marked(OWN_SITE).unwrap_or(3);
+        self.own_protocols = self.protocols.keys().map(|name| (name.clone(), own)).collect();
         (self.vector, self.is_untracked) = (extension.vector, extension.is_untracked);
         self.refill = Refill::of(extension.missing);
         self.own = self.own.zip(&saved.settled, |own, settled| Own { settled, ..own });
@@ -121,6 +132,17 @@ mod tests {
         assert!(ledger.is_untracked && ledger.peers.is_empty());
         ledger.restore(Some(&Saved { clock: Stamp(2), ..Saved::from_bytes(&state).unwrap() }.to_bytes()));
         assert!(!ledger.is_untracked && ledger.peers.is_empty());
+    }
+
+    #[test]
+    fn the_upgrade_of_a_peer_says_nothing_about_our_replicas() {
+        let mut ledger = Ledger::default();
+        ledger.configure(vec!["us".into()]);
+        for (answers, least) in [(&[4][..], 4), (&[3, 4], 3)] {
+            answers.iter().for_each(|protocol| ledger.set_protocol("us", *protocol));
+            ledger.restore(Some(&ledger.save(Stamp(1))));
+            assert_eq!(ledger.least_protocol(), least);
+        }
     }
 
     #[test]

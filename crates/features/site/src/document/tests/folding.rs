@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::commands::{DOCUMENT, command};
 use super::{Data, Folding, KEY, Sites};
 use crate::crdt::json::is_folded;
-use crate::crdt::{FOLDED, Header, Stamp};
+use crate::crdt::{Delta, DeltaWriter, FOLDED, Header, Stamp};
 use crate::export::Exporter;
 use crate::{pages, shadow};
 
@@ -153,6 +153,26 @@ fn no_two_folded_edits_undo_a_concurrent_one() {
         twins.deliver(2, &folded);
         twins.sync();
     }
+}
+
+#[test]
+fn an_edit_that_is_cancelled_without_its_document_is_written_again() {
+    let sites = &mut Sites::new(2, 1);
+    sites.run(0, r#"JSON.SET k $ {"token":1,"roles":["admin"]}"#);
+    sites.sync();
+    sites.run(0, r#"JSON.MERGE k $ {"token":null,"roles":["guest"]}"#);
+    sites.convert(0, Folding::All);
+    for message in sites.messages(0) {
+        let (Delta { header, root, elements }, mut tombstones) = (Delta::parse(&message).unwrap(), Vec::new());
+        let mut writer = DeltaWriter::new(&mut tombstones, &header, &root);
+        for (name, mut cell) in elements.into_iter().filter(|(name, _)| name.len() > 1) {
+            cell.cancel();
+            writer.add(name, &cell);
+        }
+        (0..2).for_each(|at| sites.deliver(at, std::slice::from_ref(&tombstones)));
+    }
+    sites.settle();
+    assert_eq!(sites.all[1].data.text().unwrap(), r#"{"roles":["guest"]}"#);
 }
 
 fn metadata(sites: &mut Sites, at: usize) -> Vec<u8> {

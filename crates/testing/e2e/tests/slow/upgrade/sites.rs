@@ -228,6 +228,16 @@ fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
         servers[at].connect().expect("CONFIG SET site-json-folding no", "OK");
         restart(&mut servers, at, &old);
     }
+
+    // Without that step the document counts as written at the downgrade.
+    (0..2).for_each(|at| restart(&mut servers, at, &new));
+    let document = servers[0].run("JSON.GET d").text();
+    servers[0].signal("TERM");
+    assert!(servers[0].wait_for_end().success());
+    servers[0].set_program(&old);
+    servers[0].boot();
+    assert_eq!(run(&mut servers[0].connect(), "JSON.GET d").text(), document);
+    [&old, &new].into_iter().for_each(|program| restart(&mut servers, 0, program));
 }
 
 /// `counts` are the steps and the deletes of each site.
@@ -261,27 +271,43 @@ fn verify(server: &Server, counts: [(usize, usize); 2]) {
 /// In a rolling upgrade, the former primary follows the upgraded one until it is restarted.
 #[test]
 fn a_replica_that_is_not_upgraded_yet_can_still_be_promoted() {
+    promote_old_replica(Program::rubellite_0_5(), "protocol=2");
+}
+
+#[test]
+fn a_promoted_replica_of_the_last_release_keeps_concurrent_edits() {
+    let us = promote_old_replica(Program::released(), "protocol=3");
+    assert_eq!(words(&us, "JSON.GET shared .late"), "1");
+}
+
+/// Returns the other site.
+fn promote_old_replica(release: Program, protocol: &str) -> Server {
     let site = |program: Program, name| Server::prepare(&program, &["--site-name", name]);
     let [mut eu, mut us] = NAMES.map(|name| site(Program::ours(), name));
-    let mut old = site(Program::rubellite_0_5(), "eu");
+    let mut old = site(release, "eu");
     let peers = format!("us=127.0.0.1:{}", us.port());
     us.add_arguments(&["--site-peers", &format!("eu=127.0.0.1:{},127.0.0.1:{}", eu.port(), old.port())]);
     eu.add_arguments(&["--site-peers", &peers]);
     old.add_arguments(&["--site-peers", &peers, "--replicaof", "127.0.0.1", &eu.port().to_string()]);
     [&mut eu, &mut us, &mut old].into_iter().for_each(Server::boot);
     old.wait_for_info("master_link_status", "up");
-    wait::until("the peer to meet the replica", || us.info("site_peer_eu").contains("protocol=2"));
+    wait::until("the peer to meet the replica", || us.info("site_peer_eu").contains(protocol));
     assert_eq!(words(&us, "SITE WAIT 0"), "1");
 
     let client = &mut eu.connect();
+    ["JSON.SET shared $ {}", "JSON.SET shared $.early 1", "SITE WAIT 0"]
+        .iter()
+        .for_each(|line| drop(run(client, line)));
     for line in [r#"JSON.SET doc $ '{"n":1}'"#, "JSON.SET doc $.n 2", "SADD set x y", "RPUSH list x", "DEL list"] {
         run(client, line);
     }
     client.expect("WAIT 1 0", "(integer) 1");
     drop(eu);
+    run(&mut us.connect(), "JSON.SET shared $.late 1");
     old.connect().expect("REPLICAOF NO ONE", "OK");
     run(&mut old.connect(), "SREM set x");
-    assert_eq!(words(&old, "SITE WAIT 0"), "1");
+    [&old, &us].iter().for_each(|server| assert_eq!(words(server, "SITE WAIT 0"), "1"));
     assert_eq!((words(&us, "JSON.GET doc .n"), words(&us, "SMEMBERS set")), ("2".to_owned(), "y".to_owned()));
     dataset::assert_equal(&old, &us);
+    us
 }
