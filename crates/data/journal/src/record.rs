@@ -63,6 +63,8 @@ kinds! {
     SharedConfig = "rubellite:optional:shared-config:1 ",
     /// A heartbeat of `durability replicated` that carries the committed offset.
     Committed = "rubellite:optional:committed:1 ",
+    /// A `SiteUpdate` with the root of a folded JSON document, which release 0.6.0 must refuse.
+    SiteFolded = "rubellite:required:folded-json:1 ",
 }
 
 /// A text that begins like this and is of no known kind must not be skipped, unless it says so.
@@ -130,7 +132,7 @@ impl<'a> Record<'a> {
             return if is_required { Err(BadRecord::new(text, true)) } else { Ok(None) };
         };
         let scope = match kind {
-            Kind::SiteUpdate => {
+            Kind::SiteUpdate | Kind::SiteFolded => {
                 Scope::Key(varint::read_bytes(&mut payload).ok_or_else(|| BadRecord::new(text, false))?)
             }
             Kind::SiteRemove => Scope::Key(std::mem::take(&mut payload)),

@@ -22,7 +22,7 @@ use structures::entry::{Entry, Payload, PayloadMut};
 use structures::table::FoundMut;
 use value::{Hash, Item, Limits, RawString, Set, Value, Zset};
 
-pub use self::note::{AUX_FIELD, Fields, Note, NoteWriter};
+pub use self::note::{AUX_FIELD, FOLDED, Fields, Note, NoteWriter};
 use self::packed::Packer;
 use crate::mutation::EMBED_MAX;
 use crate::{DbIndex, Deletion, Expiry, Key, Shard, ShardId, Space, UnixMillis, View};

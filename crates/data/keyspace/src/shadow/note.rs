@@ -17,6 +17,9 @@ use structures::varint;
 /// The name of the auxiliary field.
 pub const AUX_FIELD: &[u8] = b"site";
 
+/// Begins a root that release 0.6.0 would misread. An update that sets one is a [`RecordKind::SiteFolded`].
+pub const FOLDED: u8 = 4;
+
 /// An update is continued in another note when it has reached this size.
 const PIECE: usize = 16 * 1024;
 
@@ -47,7 +50,7 @@ impl<'a> Note<'a> {
         match record.kind {
             RecordKind::SiteState => Some(Note::State(record.payload)),
             RecordKind::SiteRemove => record.key().map(Note::Remove),
-            RecordKind::SiteUpdate => {
+            RecordKind::SiteUpdate | RecordKind::SiteFolded => {
                 let mut fields = Fields(record.payload);
                 while !fields.0.is_empty() {
                     fields.next()?;
@@ -114,6 +117,9 @@ impl NoteWriter {
 
     /// Sets or removes a field.
     pub fn add(&mut self, name: &[u8], value: Option<&[u8]>) {
+        if let ([], Some([FOLDED, ..])) = (name, value) {
+            self.mark_folded();
+        }
         varint::write_bytes(&mut self.open, name);
         self.open.push(u8::from(value.is_some()));
         if let Some(value) = value {
@@ -122,6 +128,15 @@ impl NoteWriter {
         if self.open.len() - self.header >= PIECE.max(self.header) {
             let next = self.open[..self.header].to_vec();
             self.full.push(std::mem::replace(&mut self.open, next));
+        }
+    }
+
+    #[cold]
+    fn mark_folded(&mut self) {
+        if let Some(rest) = self.open.strip_prefix(RecordKind::SiteUpdate.prefix().as_bytes()) {
+            let marked = RecordKind::SiteFolded.text(rest);
+            self.header += marked.len() - self.open.len();
+            self.open = marked;
         }
     }
 

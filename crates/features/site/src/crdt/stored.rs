@@ -21,7 +21,7 @@ pub(super) const ONE_WRITE: u8 = 0;
 pub(super) const WITH_DEADLINE: u8 = 1;
 pub(super) const GENERAL: u8 = 2;
 const WITH_BASE: u8 = 3;
-pub(crate) const FOLDED: u8 = 4;
+pub(crate) const FOLDED: u8 = keyspace::shadow::FOLDED;
 const WITH_RANK: u8 = 5;
 
 /// A root or a cell, and when it last entered this node's change list.

@@ -140,10 +140,6 @@ fn pack(editor: &mut Editor<'_>, space: &mut Space<'_>, name: &[u8], mut cell: S
 /// Brings a document to the form that the site uses now. It may come from a file, or from a former primary.
 pub(crate) fn convert(editor: &mut Editor<'_>, space: &mut Space<'_>) {
     let key = &{ editor.key };
-    // After a downgrade, release 0.6.0 has written the document again, and kept the cells that it could not read.
-    if !editor.was_folded(space) {
-        orphans::drop_below(editor, space, BASE, &shadow::preview(space, key, BASE));
-    }
     if !editor.folds(space) {
         if editor.was_folded(space) {
             unfold(editor, space, BASE);

@@ -172,7 +172,15 @@ impl Peer {
     fn dial(&mut self, configured: &[Address], turn: &mut Turn<'_>) {
         let named = || self.sessions.iter().flat_map(|session| &session.primaries);
         if named().next().is_some() && (turn.is_tick || self.learned.is_empty()) {
-            self.learned = named().collect::<BTreeSet<_>>().into_iter().take(MAX_LEARNED).cloned().collect();
+            // A former primary that is not upgraded yet still holds back what it could not read as a replica.
+            let old = self.sessions.iter().filter(|it| it.is_up() && it.pipeline.protocol < PROTOCOL);
+            self.learned = named()
+                .chain(old.map(|it| &it.address))
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .take(MAX_LEARNED)
+                .cloned()
+                .collect();
         }
         let is_wanted =
             |learned: &BTreeSet<Address>, address: &Address| configured.contains(address) || learned.contains(address);

@@ -17,6 +17,9 @@ fn samples(kind: RecordKind) -> (Vec<u8>, Vec<u8>) {
     let cut = |good: &[u8]| (good.to_vec(), good[..good.len() - 1].to_vec());
     let pair = |good: &str, bad: &str| (good.into(), bad.into());
     match kind {
+        RecordKind::SiteFolded => {
+            cut(b"rubellite:required:folded-json:1 \x01k\x00\x01\x0e\x04\x00\x18\x81\"O<\x1d3\xacV\r\xf7\x00")
+        }
         RecordKind::SiteUpdate => cut(b"site u\x01k\x00\x01\r\x00\x18\x81\"O<\x1d3\xacV\r\xf7\x00"),
         RecordKind::SiteRemove => pair("site rk", "site Rk"),
         RecordKind::SiteState => {

@@ -223,21 +223,25 @@ fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
     assert!(servers.iter().all(has_secret) && servers[0].info("site_peer_us").contains("protocol=3"));
     restart(&mut servers, 1, &new);
     wait::until("snapshots without the deleted value", || !servers.iter().any(has_secret));
+
+    // Without preparation, the earlier release refuses the AOF and the snapshot.
+    assert!(servers[0].shut_down("SAVE").success());
+    for has_aof in ["yes", "no"] {
+        let folder = servers[0].folder().to_str().unwrap();
+        let mut server = Server::prepare(&old, &["--site-name", "eu", "--appendonly", has_aof, "--dir", folder]);
+        server.spawn();
+        assert!(!server.wait_for_end().success());
+        server.wait_for_log("rubellite:required:folded-json");
+    }
+    servers[0].boot();
     restart(&mut servers, 0, &new);
     for at in 0..2 {
-        servers[at].connect().expect("CONFIG SET site-json-folding no", "OK");
+        for line in ["CONFIG SET site-json-folding no", "SITE WAIT 0", "BGREWRITEAOF"] {
+            run(&mut servers[at].connect(), line);
+        }
+        ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[at].wait_for_info(it, "0"));
         restart(&mut servers, at, &old);
     }
-
-    // Without that step the document counts as written at the downgrade.
-    (0..2).for_each(|at| restart(&mut servers, at, &new));
-    let document = servers[0].run("JSON.GET d").text();
-    servers[0].signal("TERM");
-    assert!(servers[0].wait_for_end().success());
-    servers[0].set_program(&old);
-    servers[0].boot();
-    assert_eq!(run(&mut servers[0].connect(), "JSON.GET d").text(), document);
-    [&old, &new].into_iter().for_each(|program| restart(&mut servers, 0, program));
 }
 
 /// `counts` are the steps and the deletes of each site.
