@@ -38,8 +38,32 @@ fn needs_protocol_3(root: &Root) -> bool {
     !root.cleared.is_empty()
 }
 
-/// Cells that no message may split, with their names.
+/// Cells that travel together, with their names.
 type Cells<'n> = SmallVec<[(Cow<'n, [u8]>, Stored<Cell>); 1]>;
+
+/// Cells that were listed before the horizon need it in full, or what the receiver has deleted returns. If others limit
+/// it, this leaves out either kind, but never the first cell. Returns the first name that is left out.
+///
+/// That is safe for a folded document: the receiver has had the earlier cells, so they bring it no new write.
+fn keep_one_horizon(
+    cells: &mut Cells<'_>,
+    horizon: Stamp,
+    horizon_of: impl Fn(&mut Stored<Cell>) -> Option<Stamp>,
+) -> Option<Vec<u8>> {
+    let limits_it = |cell: &mut Stored<Cell>| horizon_of(cell) != Some(horizon);
+    if !cells.iter_mut().any(|(_, cell)| limits_it(cell)) {
+        return None;
+    }
+    let (needs_it, mut left_out) = (cells[0].1.listed < horizon, None);
+    cells.retain(|(name, cell)| {
+        let conflicts = if needs_it { limits_it(cell) } else { cell.listed < horizon };
+        if conflicts && left_out.is_none() {
+            left_out = Some(name.to_vec());
+        }
+        !conflicts
+    });
+    left_out
+}
 
 /// Encodes messages about keys.
 pub(crate) struct Exporter<'e> {
@@ -109,12 +133,16 @@ impl Exporter<'_> {
         let mut header = Header { patch, horizon: of_root, base: base.dot.filter(|_| is_whole), ..self.header };
         let (mut writer, mut sent) = (DeltaWriter::new(out, &header, &root), 0);
         while let Some(name) = names.get(sent).map(AsRef::as_ref) {
-            let (mut cells, count) = if name.starts_with(BASE) {
+            let (mut cells, mut count) = if name.starts_with(BASE) {
                 self.document_cells(space, key, &names[sent..])
             } else {
                 (smallvec![(Cow::Borrowed(name), shadow::cell(space, key, base, name))], 1)
             };
             // A message has one horizon.
+            let left_out = of_root.and_then(|horizon| keep_one_horizon(&mut cells, horizon, horizon_of));
+            if let Some(first) = &left_out {
+                count = names[sent..].partition_point(|name| *name.as_ref() < **first);
+            }
             match cells.iter_mut().map(|(_, cell)| horizon_of(cell)).min().flatten() {
                 horizon if horizon == header.horizon => {}
                 _ if sent > 0 => break,
@@ -138,7 +166,7 @@ impl Exporter<'_> {
                 is_full |= !cell.is_empty() && writer.add(name, cell) >= self.max_bytes;
             }
             sent += count;
-            if is_full {
+            if is_full || left_out.is_some() {
                 break;
             }
         }

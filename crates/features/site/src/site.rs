@@ -164,6 +164,11 @@ impl Site {
         Writer(self.writer.load(Ordering::Acquire))
     }
 
+    /// A writer that has not been used.
+    pub(crate) fn draw_writer(&self) -> Writer {
+        Writer((self.random.lock().draw() as u32).max(1))
+    }
+
     /// What the node does with commands on data.
     pub fn serving(&self) -> Serving {
         let all = [Serving::Open, Serving::Unconfirmed, Serving::Waiting, Serving::Refilling];
@@ -295,7 +300,7 @@ impl Site {
             *self.checks.lock() = Checks::default();
         }
         if let Some(layout) = layout {
-            ledger.activate(Writer((self.random.lock().draw() as u32).max(1)), layout);
+            ledger.activate(self.draw_writer(), layout);
         }
         self.passed_ms.store(0, Ordering::Relaxed);
         self.writer.store(ledger.writer.0, Ordering::Release);

@@ -9,7 +9,7 @@ use super::orphans::{self, Binding};
 use super::target::Target;
 use super::{contents, folding};
 use crate::crdt::json::{BASE, Edit, Form, Step, is_edit, is_folded, render, shown_base, split, steps, vacates};
-use crate::crdt::{Cell, Cleared, Delta, Dot, Stored, Writer};
+use crate::crdt::{Cell, Cleared, Delta, Dot, Stamp, Stored, Writer};
 use crate::editor::Editor;
 use crate::shadow;
 
@@ -134,6 +134,11 @@ fn is_in_live_writes(space: &Space<'_>, key: &Key<'_>, name: &[u8]) -> bool {
     })
 }
 
+/// The stamp of an edit that is written again: that of the enclosing write. Every client's write to the cell is later.
+fn restated_at(name: &[u8]) -> Stamp {
+    steps(name).fold(Stamp::NEVER, |born, (_, step)| if let Step::Write(dot) = step { dot.born } else { born })
+}
+
 impl Merged<'_> {
     /// Whether the write that was shown goes out of sight, and may be shown again.
     fn hides(&self, [was, now]: [Option<Dot>; 2]) -> bool {
@@ -142,6 +147,7 @@ impl Merged<'_> {
 
     /// Takes from the document what an edit will need after it has changed. Returns whether cells were unfolded.
     fn prepare(&mut self, editor: &mut Editor<'_>, space: &mut Space<'_>) -> bool {
+        self.yield_to_removal();
         let Some(was) = Edit::of(&self.old) else { return false };
         let (form, now) = (was.form, Edit::of(&self.new.state).map(|edit| edit.dot));
         let is_suffix = matches!(split(self.name), Some((_, Step::Suffix(_))));
@@ -156,6 +162,9 @@ impl Merged<'_> {
 
     /// A peer has cancelled an edit, but not the content that it hides: it has deleted or expired a key of which it had
     /// only a part. That content may be gone here, so a new write states what the cell has shown.
+    ///
+    /// Its stamp is old, so that a concurrent write wins. Version vectors cover that stamp for this node's writer, so it
+    /// needs a writer of its own.
     fn write_again(&mut self, editor: &mut Editor<'_>, space: &mut Space<'_>, form: Form) {
         let tree = contents::outgoing(space, &editor.key, self.name, editor.limits);
         let value = render(self.name, None, &tree).map(|(_, value)| value).unwrap_or_else(json::write::Node::null);
@@ -163,9 +172,21 @@ impl Merged<'_> {
             Form::Removed => form.with(None),
             _ => Edit::replacing(&self.old).with(Some(&value)),
         };
-        editor.renew_dot();
-        self.new.state.write(editor.dot, content);
+        let dot = Dot { born: restated_at(self.name), writer: editor.site.draw_writer() };
+        self.new.state.write(dot, content);
         (self.new.state.rank, self.origin) = (self.old.rank, Some(Writer::NONE));
+    }
+
+    /// A value beats a removal whatever their stamps, so one that was only written again is cancelled beside a client's.
+    fn yield_to_removal(&mut self) {
+        let (name, cell) = (self.name, &mut self.new.state);
+        let is_restated = |dot: Dot| dot.born == restated_at(name);
+        if Edit::all(cell).any(|edit| edit.form == Form::Removed && !is_restated(edit.dot))
+            && Edit::all(cell).any(|edit| is_restated(edit.dot))
+        {
+            cell.writes.cancel_if(|write| !write.is_cancelled && is_restated(write.dot));
+            self.origin = Some(Writer::NONE);
+        }
     }
 
     /// The cell may be stored in another form than when it was merged.

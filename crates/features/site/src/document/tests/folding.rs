@@ -8,7 +8,7 @@ use super::{Data, Folding, KEY, Sites};
 use crate::crdt::json::is_folded;
 use crate::crdt::{Delta, DeltaWriter, FOLDED, Header, Stamp};
 use crate::export::Exporter;
-use crate::{pages, shadow};
+use crate::{pages, shadow, upkeep};
 
 /// The sites that never fold, and those that do.
 struct Twins([Sites; 2]);
@@ -155,13 +155,8 @@ fn no_two_folded_edits_undo_a_concurrent_one() {
     }
 }
 
-#[test]
-fn an_edit_that_is_cancelled_without_its_document_is_written_again() {
-    let sites = &mut Sites::new(2, 1);
-    sites.run(0, r#"JSON.SET k $ {"token":1,"roles":["admin"]}"#);
-    sites.sync();
-    sites.run(0, r#"JSON.MERGE k $ {"token":null,"roles":["guest"]}"#);
-    sites.convert(0, Folding::All);
+/// Sites 0 and 1 get tombstones for the edits that site 0 has, but none for its base.
+fn cancel_edits(sites: &mut Sites) {
     for message in sites.messages(0) {
         let (Delta { header, root, elements }, mut tombstones) = (Delta::parse(&message).unwrap(), Vec::new());
         let mut writer = DeltaWriter::new(&mut tombstones, &header, &root);
@@ -171,8 +166,75 @@ fn an_edit_that_is_cancelled_without_its_document_is_written_again() {
         }
         (0..2).for_each(|at| sites.deliver(at, std::slice::from_ref(&tombstones)));
     }
+}
+
+#[test]
+fn an_edit_that_is_cancelled_without_its_document_is_written_again() {
+    let sites = &mut Sites::new(2, 1);
+    sites.run(0, r#"JSON.SET k $ {"token":1,"roles":["admin"]}"#);
+    sites.sync();
+    sites.run(0, r#"JSON.MERGE k $ {"token":null,"roles":["guest"]}"#);
+    sites.convert(0, Folding::All);
+    cancel_edits(sites);
     sites.settle();
     assert_eq!(sites.all[1].data.text().unwrap(), r#"{"roles":["guest"]}"#);
+}
+
+#[test]
+fn an_edit_that_is_written_again_loses_against_a_concurrent_one() {
+    for (edit, expected) in [("JSON.SET k $.a 3", r#"{"a":3,"z":0}"#), ("JSON.DEL k $.a", r#"{"z":0}"#)] {
+        for (has_seen_it, folding) in [(true, Folding::All), (false, Folding::All), (true, Folding::None)] {
+            let sites = &mut Sites::new(3, 1);
+            sites.convert(2, folding);
+            sites.run(0, r#"JSON.SET k $ {"a":1,"z":0}"#);
+            sites.settle();
+            sites.run(0, "JSON.SET k $.a [2]");
+            if has_seen_it {
+                sites.settle();
+            }
+            sites.run(2, edit);
+            cancel_edits(sites);
+            assert_eq!(sites.all[0].data.text().unwrap(), r#"{"a":[2],"z":0}"#);
+            sites.settle();
+            assert_eq!(sites.all[0].data.text().unwrap(), expected);
+        }
+    }
+}
+
+/// Site 1 has collected its tombstones and has no version vector, so only the horizon cancels what it has removed.
+#[test]
+fn a_stale_edit_of_an_old_cell_brings_back_no_removed_value() {
+    let sites = &mut Sites::new(2, 1);
+    for edit in [r#"SET k $ {"a":[],"n":0,"z":0}"#, "NUMINCRBY k $.n 1", "ARRAPPEND k $.a [7]", "SET k $.z 7"] {
+        sites.run(0, &format!("JSON.{edit}"));
+    }
+    sites.sync();
+    sites.convert(0, Folding::All);
+    let horizon = Some(Stamp::from_millis(sites.tick()));
+    sites.run(0, "JSON.NUMINCRBY k $.n 1");
+    sites.run(1, "JSON.ARRPOP k $.a");
+    sites.run(1, "JSON.DEL k $.z");
+    let [stale_names, names] = [0, 1].map(|at| {
+        let space = &sites.all[at].data.space(0);
+        shadow::names(space, &space.key(KEY))
+    });
+    for name in names {
+        let now = sites.tick();
+        sites.all[1].in_background(now, |editor, space| upkeep::collect(editor, space, &name, Stamp::END));
+    }
+    let header = Header { sender: sites.all[0].site.writer(), horizon, ..Header::default() };
+    let (acknowledged, limits, mut sent) = (Stamp::NEVER, &Default::default(), 0);
+    let exporter = Exporter { header, acknowledged, protocol: 4, patcher: None, max_bytes: usize::MAX, limits };
+    while sent < stale_names.len() {
+        let (mut space, mut message) = (sites.all[0].data.space(0), Vec::new());
+        let key = space.key(KEY);
+        sent += exporter.encode(&mut space, &key, &stale_names[sent..], &mut message).unwrap().unwrap();
+        drop(space);
+        sites.deliver(1, &[message]);
+    }
+    assert_eq!(sites.all[1].data.text().unwrap(), r#"{"a":[],"n":2}"#);
+    sites.settle();
+    assert_eq!(sites.all[0].data.text().unwrap(), r#"{"a":[],"n":2}"#);
 }
 
 fn metadata(sites: &mut Sites, at: usize) -> Vec<u8> {
