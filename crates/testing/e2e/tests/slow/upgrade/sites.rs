@@ -181,6 +181,67 @@ fn upgrade_under_writes(old: &Program, has_protocol_2: bool) {
     let check = || servers[0].run("SITE CHECK us").items()[0].items()[3].text();
     assert_eq!(wait::until_some("a finished check", || Some(check()).filter(|it| it != "changing")), "equal");
     servers.iter().for_each(|server| verify(server, counts));
+    // Protocol 2 replaces the whole document.
+    for line in ["JSON.GET doc .n", "JSON.ARRLEN doc .items"].iter().filter(|_| !has_protocol_2) {
+        assert_eq!(words(&servers[0], line), (counts[0].0 + counts[1].0).to_string(), "{line}");
+    }
+}
+
+/// Each site is restarted while the other edits the same document.
+#[test]
+fn documents_are_folded_after_an_upgrade_and_unfolded_for_a_downgrade() {
+    let (old, new) = (Program::released(), Program::ours());
+    let mut servers = start(&old).map(|site| site.server.into_inner().unwrap());
+    let edit = |server: &Server| {
+        for line in ["NUMINCRBY d .n 1", "ARRINSERT d .l 1 []", r#"STRAPPEND d .s '"x"'"#] {
+            run(&mut server.connect(), &format!("JSON.{line}"));
+        }
+    };
+    let has_secret = |server: &Server| {
+        server.connect().expect("CONFIG SET rdbcompression no", "OK");
+        server.connect().expect("SAVE", "OK");
+        std::fs::read(server.folder().join("dump.rdb")).unwrap().windows(8).any(|bytes| bytes == b"passport")
+    };
+    run(&mut servers[0].connect(), r#"JSON.SET d $ '{"n":0,"id":"passport","l":[1,2],"s":""}'"#);
+    run(&mut servers[0].connect(), "JSON.DEL d .id");
+    let mut edits = 0;
+    let mut restart = |servers: &mut [Server; 2], at: usize, program: &Program| {
+        assert_eq!(words(&servers[at], "SITE WAIT 0"), "1");
+        servers[at].signal("TERM");
+        assert!(servers[at].wait_for_end().success());
+        edit(&servers[1 - at]);
+        servers[at].set_program(program);
+        servers[at].boot();
+        servers.iter().for_each(edit);
+        edits += 3;
+        servers.iter().chain(&*servers).for_each(|server| assert_eq!(words(server, "SITE WAIT 0"), "1"));
+        let expected = format!(r#"{{"n":{edits},"l":[1,{}2],"s":"{}"}}"#, "[],".repeat(edits), "x".repeat(edits));
+        servers.iter().for_each(|server| assert_eq!(server.run("JSON.GET d").text(), expected));
+    };
+    // While the peer is not upgraded, going back needs no preparation.
+    [&old, &new, &old, &new].into_iter().for_each(|program| restart(&mut servers, 0, program));
+    assert!(servers.iter().all(has_secret) && servers[0].info("site_peer_us").contains("protocol=3"));
+    restart(&mut servers, 1, &new);
+    wait::until("snapshots without the deleted value", || !servers.iter().any(has_secret));
+
+    // Without preparation, the earlier release refuses the AOF and the snapshot.
+    assert!(servers[0].shut_down("SAVE").success());
+    for has_aof in ["yes", "no"] {
+        let folder = servers[0].folder().to_str().unwrap();
+        let mut server = Server::prepare(&old, &["--site-name", "eu", "--appendonly", has_aof, "--dir", folder]);
+        server.spawn();
+        assert!(!server.wait_for_end().success());
+        server.wait_for_log("rubellite:required:folded-json");
+    }
+    servers[0].boot();
+    restart(&mut servers, 0, &new);
+    for at in 0..2 {
+        for line in ["CONFIG SET site-json-folding no", "SITE WAIT 0", "BGREWRITEAOF"] {
+            run(&mut servers[at].connect(), line);
+        }
+        ["aof_rewrite_scheduled", "aof_rewrite_in_progress"].iter().for_each(|it| servers[at].wait_for_info(it, "0"));
+        restart(&mut servers, at, &old);
+    }
 }
 
 /// `counts` are the steps and the deletes of each site.
@@ -214,27 +275,43 @@ fn verify(server: &Server, counts: [(usize, usize); 2]) {
 /// In a rolling upgrade, the former primary follows the upgraded one until it is restarted.
 #[test]
 fn a_replica_that_is_not_upgraded_yet_can_still_be_promoted() {
+    promote_old_replica(Program::rubellite_0_5(), "protocol=2");
+}
+
+#[test]
+fn a_promoted_replica_of_the_last_release_keeps_concurrent_edits() {
+    let us = promote_old_replica(Program::released(), "protocol=3");
+    assert_eq!(words(&us, "JSON.GET shared .late"), "1");
+}
+
+/// Returns the other site.
+fn promote_old_replica(release: Program, protocol: &str) -> Server {
     let site = |program: Program, name| Server::prepare(&program, &["--site-name", name]);
     let [mut eu, mut us] = NAMES.map(|name| site(Program::ours(), name));
-    let mut old = site(Program::rubellite_0_5(), "eu");
+    let mut old = site(release, "eu");
     let peers = format!("us=127.0.0.1:{}", us.port());
     us.add_arguments(&["--site-peers", &format!("eu=127.0.0.1:{},127.0.0.1:{}", eu.port(), old.port())]);
     eu.add_arguments(&["--site-peers", &peers]);
     old.add_arguments(&["--site-peers", &peers, "--replicaof", "127.0.0.1", &eu.port().to_string()]);
     [&mut eu, &mut us, &mut old].into_iter().for_each(Server::boot);
     old.wait_for_info("master_link_status", "up");
-    wait::until("the peer to meet the replica", || us.info("site_peer_eu").contains("protocol=2"));
+    wait::until("the peer to meet the replica", || us.info("site_peer_eu").contains(protocol));
     assert_eq!(words(&us, "SITE WAIT 0"), "1");
 
     let client = &mut eu.connect();
+    ["JSON.SET shared $ {}", "JSON.SET shared $.early 1", "SITE WAIT 0"]
+        .iter()
+        .for_each(|line| drop(run(client, line)));
     for line in [r#"JSON.SET doc $ '{"n":1}'"#, "JSON.SET doc $.n 2", "SADD set x y", "RPUSH list x", "DEL list"] {
         run(client, line);
     }
     client.expect("WAIT 1 0", "(integer) 1");
     drop(eu);
+    run(&mut us.connect(), "JSON.SET shared $.late 1");
     old.connect().expect("REPLICAOF NO ONE", "OK");
     run(&mut old.connect(), "SREM set x");
-    assert_eq!(words(&old, "SITE WAIT 0"), "1");
+    [&old, &us].iter().for_each(|server| assert_eq!(words(server, "SITE WAIT 0"), "1"));
     assert_eq!((words(&us, "JSON.GET doc .n"), words(&us, "SMEMBERS set")), ("2".to_owned(), "y".to_owned()));
     dataset::assert_equal(&old, &us);
+    us
 }
