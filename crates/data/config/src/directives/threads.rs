@@ -14,7 +14,7 @@ section! {
     /// Threads.
     Threads in threads, [per_host];
 
-    /// The most threads that execute commands; the load decides how many are in use. 0 means one per available CPU, up to 8. A change takes effect at the next start.
+    /// The most threads that execute commands; the load decides how many are in use. 0 means one per available CPU, up to 16. A change takes effect at the next start.
     threads: u32 = 0 => "threads", int(0, 1024), takes Restart;
     /// Same as `threads`, and used only while `threads` is 0. Shown as 1 when not set. A change takes effect at the next
     /// start.
@@ -47,7 +47,7 @@ section! {
 
 /// The default never starts more threads. A container without a CPU limit sees every CPU of its host, and each thread costs
 /// memory for its shards and buffers.
-const MOST_BY_DEFAULT: u32 = 8;
+const MOST_BY_DEFAULT: u32 = 16;
 
 const ALL_THREADS: &str = "Every thread reads, executes and writes for its own clients.";
 const NO_COPY: &str = "Zero-copy replies depend on a fixed size threshold.";
@@ -73,7 +73,7 @@ mod tests {
         assert_eq!(given(3, Some(4)), 3);
         assert_eq!(given(3, None), 3);
         assert_eq!(Threads::default().count(0), 1);
-        assert_eq!(Threads::default().count(96), 8);
+        assert_eq!(Threads::default().count(96), 16);
         assert_eq!(given(32, None), 32);
     }
 }

@@ -24,6 +24,9 @@ use crate::links::LinkLoop;
 use crate::server::settings::{self, Outside, Title};
 use crate::server::start::{self, Files, VERSION, during};
 
+/// Lower than a server's limit: all threads of a proxy are active, and each has its own connections to every server.
+const MOST_DEFAULT_THREADS: usize = 8;
+
 const HELP: &str = "\
 Usage: rubellite proxy [/path/to/proxy.conf] [options] [-]
 
@@ -171,7 +174,7 @@ fn run(title: Title, mut config: Config, registry: Registry) -> Result<ExitCode,
     settings.run_id = (0..5).map(|_| format!("{:08x}", entropy::seed() as u32)).collect();
     settings.config_file = Some(outside.title.file.clone()).filter(|file| file != "-").unwrap_or_default();
     let dialer = Dialer::new(&config, &settings.seeds)?;
-    let threads = config.threads.count(cores::available() as u32) as usize;
+    let threads = config.threads.count(cores::available().min(MOST_DEFAULT_THREADS) as u32) as usize;
     let reactors: io::Result<Vec<Reactor>> = (0..=threads).map(|_| Reactor::new()).collect();
     let mut reactors = reactors.map_err(during("cannot create an event loop"))?;
     let mut own = reactors.remove(0);
